@@ -461,6 +461,8 @@ paths:
       responses:
         "200":
           description: All versions of the block are there, durably.
+          headers:
+            Sluice-Time: {description: "A read that has it as `Sluice-After` sees them, through any gateway and at any replica.", schema: {$ref: "#/components/schemas/TimeText"}}
           content:
             application/json:
               schema: {type: object, required: [restored], properties: {restored: {type: boolean}}}

@@ -264,8 +264,8 @@ struct sluice_version {
 };
 /* Brings versions back with their numbers and times, those of a key in their order. Those that are there already are
  * passed over, so that a part may be repeated. CONFLICT: the key has other versions; the answer's object names it.
- * What came before it may be there then. A read at a time before this call may miss them for some milliseconds, where a
- * replica has not heard of them yet. Needs call.admin. */
+ * What came before it may be there then. Later calls of this client see them, at any replica; so do those of others
+ * with the answer's at_ns as their call.after_ns. Needs call.admin. */
 void sluice_restore(struct sluice_client *client, const struct sluice_call *call, const struct sluice_version *versions,
                     size_t count, sluice_done done, void *arg);
 

@@ -166,9 +166,10 @@ struct sluice_client {
     uint64_t sequence;     /* of the last write */
     struct list sequences; /* writes that are not answered yet, lowest first */
 
-    uint64_t seen_time;   /* the highest HLC that any message carried */
-    uint64_t now_time;    /* estimate of the cluster's HLC … */
-    uint64_t now_time_at; /* … at this monotonic time; 0: no message yet */
+    uint64_t seen_time;     /* the highest HLC that any message carried */
+    uint64_t restored_time; /* that, when a shard last took a part of our restore: no call is answered from before */
+    uint64_t now_time;      /* estimate of the cluster's HLC … */
+    uint64_t now_time_at;   /* … at this monotonic time; 0: no message yet */
     struct sluice_figures figures;
 };
 

@@ -30,7 +30,7 @@ void *job__create(struct sluice_client *client, size_t size, const struct sluice
     self->done = done;
     self->arg = arg;
     self->deadline_ns = clock_monotonic_ns() + timeout_ms * NS_PER_MS;
-    self->after = call->after_ns;
+    self->after = call->after_ns > client->restored_time ? call->after_ns : client->restored_time;
     self->admin = call->admin;
     self->deinit = deinit;
     self->verdict.fire = say_verdict;

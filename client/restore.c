@@ -125,6 +125,7 @@ static void came(struct ask *ask, const struct reply *reply)
     struct part *part = ask->owner;
     struct restore_job *self = part->restore;
     if (reply->status == SLUICE_OK) {
+        ask->client->restored_time = ask->client->seen_time;
         send_next(part);
         return;
     }

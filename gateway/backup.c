@@ -148,7 +148,7 @@ static void on_restored(void *arg, const struct sluice_answer *answer)
     }
     struct emit json = {0};
     emit_text(&json, "{\"restored\":true}");
-    reply__json(request, 200, &json);
+    reply__json_at(request, &json, answer->at_ns);
 }
 
 static void release_versions(struct request *request)

@@ -298,6 +298,7 @@ enum sluice_status machine_apply(struct machine *self, const struct entry *entry
             status = SLUICE_OK;
         }
     }
+    restore__follow(self, entry, made, made_count, &facts);
     if (made_count == 0) /* the rest of a batch that was refused */
         self->superseded = superseded;
     if (self->superseded != superseded)

@@ -94,7 +94,8 @@ struct machine {
     char **closed;
     size_t closed_count;
     struct machine_restored restored;
-    uint64_t began; /* see machine_began */
+    uint64_t restorable_until; /* see machine_restorable; 0: the shard is in use */
+    uint64_t began;            /* see machine_began */
 };
 
 /* The frozen value of an answer's fact. */
@@ -184,7 +185,11 @@ bool machine__load_retention(struct machine *self, struct slice name, struct sli
 enum sluice_status machine__cursor_set(struct machine *self, const char *name, size_t size, uint64_t revision);
 enum sluice_status machine__closed_add(struct machine *self, const char *prefix, size_t size);
 
-/* machine_restore.c. Fills `made` with what is not there yet. */
+/* machine_restore.c */
+/* Follows what machine_restorable says through an entry, which made these versions. */
+void restore__follow(struct machine *self, const struct entry *entry, const struct version *made, uint32_t made_count,
+                     struct facts *facts);
+/* Fills `made` with what is not there yet. */
 enum sluice_status restore__apply(struct machine *self, const struct entry *entry, const struct wire_command *command,
                                   struct version *made, uint32_t *made_count, struct facts *facts,
                                   struct machine_outcome *outcome);

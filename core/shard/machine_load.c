@@ -87,6 +87,8 @@ static void load_fact(void *arg, struct slice name, struct slice value)
         load_closed(loading, value);
     } else if (bytes[0] == 'B' && value.size == sizeof(loading->self->restored)) {
         memcpy(&loading->self->restored, value.data, value.size);
+    } else if (bytes[0] == 'U' && value.size == sizeof(loading->self->restorable_until)) {
+        memcpy(&loading->self->restorable_until, value.data, value.size);
     } else if (bytes[0] == 'E' && value.size == sizeof(loading->self->began)) {
         memcpy(&loading->self->began, value.data, value.size);
     } else if (bytes[0] == 'T') {

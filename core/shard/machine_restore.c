@@ -63,6 +63,23 @@ const struct machine_restored *machine_restored(const struct machine *self)
     return &self->restored;
 }
 
+bool machine_restorable(const struct machine *self, uint64_t time)
+{
+    return time < self->restorable_until && time >= self->restored.time;
+}
+
+void restore__follow(struct machine *self, const struct entry *entry, const struct version *made, uint32_t made_count,
+                     struct facts *facts)
+{
+    if (entry->index == 1 || (made_count > 0 && (made->flags & VERSION_RESTORED) != 0))
+        self->restorable_until = entry->time;
+    else if (self->restorable_until != 0 && made_count > 0 && !wire_key_internal(made->key, made->key_size))
+        self->restorable_until = 0;
+    else
+        return;
+    facts__add(facts, "U", 1, &self->restorable_until, sizeof(self->restorable_until));
+}
+
 static bool same(const struct version *a, const struct version *b)
 {
     return a->version == b->version && a->time == b->time && a->object_time == b->object_time &&

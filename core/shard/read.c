@@ -53,6 +53,26 @@ static bool timed_read(struct replica *self, const struct wire_header *header, c
     return query != NULL && (query->flags & WIRE_QUERY_AT) != 0;
 }
 
+/* Is everything here that the client has heard of? */
+static bool has_heard(struct replica *self, const struct wire_header *header)
+{
+    return header->after == 0 || replica__closed_time(self) >= header->after;
+}
+
+/* Once `time` is closed, is all known here that was up to it? A restore alone adds to the past, and this replica may
+ * have missed some of one. */
+static bool knows_past(struct replica *self, const struct wire_header *header, uint64_t time)
+{
+    return !machine_restorable(self->machine, time) && (header->after <= time || has_heard(self, header));
+}
+
+/* Must a read that waits know that this replica still leads? */
+static bool needs_lead(struct replica *self, const struct wire_header *header, const struct wire_query *query)
+{
+    uint64_t time;
+    return !timed_read(self, header, query, &time) || !knows_past(self, header, time);
+}
+
 static struct host__waiting *wait_for_it(struct replica *self, void *link, const struct wire_header *header,
                                          const void *body)
 {
@@ -73,8 +93,7 @@ static struct host__waiting *wait_for_it(struct replica *self, void *link, const
     waiting->header = *header;
     waiting->deadline_ns = host__now(self->host) + timeout_ms * NS_PER_MS;
     waiting->body_size = header->body_size;
-    uint64_t time;
-    waiting->asks = !timed_read(self, header, header->type == WIRE_TIME ? NULL : body, &time);
+    waiting->asks = needs_lead(self, header, header->type == WIRE_TIME ? NULL : body);
     if (header->body_size > 0)
         memcpy(waiting->body, body, header->body_size);
     *self->waiting_tail = waiting;
@@ -362,15 +381,12 @@ static enum sluice_status read_gate(struct replica *self, const struct wire_head
     bool stable = (header->flags & WIRE_FLAG_STABLE) != 0;
     bool leads = self->paxos.role == PAXOS_LEADER;
     uint64_t time;
-    if (timed_read(self, header, query, &time)) {
-        if (replica__closed(self, time))
-            return SLUICE_OK;
+    bool timed = timed_read(self, header, query, &time);
+    if (timed && !replica__closed(self, time))
         return leads ? SLUICE_AGAIN : SLUICE_NOT_LEADER;
-    }
-    /* Where it is not known that everything up to `after` is here, only a read that misses nothing will do: who leads
-     * may have been replaced and not have heard of it. */
-    if (stable && (header->after == 0 || replica__closed_time(self) >= header->after))
+    if (timed ? knows_past(self, header, time) : stable && has_heard(self, header))
         return SLUICE_OK;
+    /* Only a read that misses nothing will do: who leads may have been replaced and not have heard of it. */
     if (!leads)
         return SLUICE_NOT_LEADER;
     if (!self->leading)
@@ -506,6 +522,8 @@ static void look_again(struct replica *self, uint64_t now)
                    : now < self->leave_ns           ? SLUICE_AGAIN
                                                     : SLUICE_CORRUPT;
         if (gate == SLUICE_AGAIN && now < waiting->deadline_ns) {
+            if (!waiting->asks && waiting->round == 0) /* a restore may have begun meanwhile */
+                waiting->asks = needs_lead(self, &waiting->header, query);
             *self->waiting_tail = waiting;
             self->waiting_tail = &waiting->next;
             continue;

@@ -38,6 +38,8 @@ uint32_t object_time__reply_flags(struct replica *self, const struct wire_header
     if (known == UINT64_MAX)
         known = replica__closed_time(self);
     uint64_t fixed = machine_fixed_at(self->machine, until);
+    if ((header->flags & WIRE_FLAG_STABLE) != 0 && machine_restorable(self->machine, fixed))
+        return 0;
     return fixed != UINT64_MAX && fixed <= known ? WIRE_FLAG_CLOSED : 0;
 }
 

@@ -217,6 +217,33 @@ def test_a_restore_that_was_killed_is_gone_on_with():
         compare(source, target, [int(made["at_ns"])])
 
 
+def test_a_node_that_missed_a_restore_does_not_answer_for_its_times():
+    with tempfile.TemporaryDirectory() as folder:
+        with Cluster(nodes=1) as source:
+            times = [source.http().put("farm/cow", value).json["time_ns"] for value in (b"calf", b"cow")]
+            sluice(source, "backup", "--history", folder)
+        with Empty(nodes=3) as target:
+
+            def read(time_ns):
+                return target.http().get("farm/cow", f"?at={time_ns}&consistency=stable", Sluice_Timeout="500ms")
+
+            sluice(target, "restore", "--at", times[0], folder)
+            time.sleep(0.3)  # followers hear that it is stable
+            behind, *others = target.nodes.values()
+            behind.kill(signal.SIGTERM)
+            sluice(target, "restore", folder)
+            for process in *others, target.gateway:
+                process.kill()
+            behind.start()
+            target.gateway.start()
+            target.wait_for(lambda: target.http().call("GET", "/v1/pools").status == 200, 20, "the gateway finds no node")
+            alone = read(times[1])
+            assert alone.status in (503, 504), f"{alone.status} {alone.body}"
+            others[0].start()
+            target.wait_for(lambda: read(times[1]).status < 500, 20, "two of three do not answer")
+            assert [read(each).body for each in times] == [b"calf", b"cow"]
+
+
 def test_a_replay_puts_what_happened_into_another_store_once():
     with Cluster(nodes=1) as source, Empty(nodes=1) as target:
         for number in range(40):

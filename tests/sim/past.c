@@ -186,8 +186,7 @@ static void range(struct sim_event *event)
     self->last = 0;
     if (draw(2) == 0)
         self->now.from = self->of_old ? OLD_NS + draw(OLD_COUNT * NS_PER_S) : now - draw(5 * NS_PER_S);
-    /* Before it heard of the restore a replica had nothing to show up to an earlier time. */
-    if (draw(2) == 0 && !self->of_old)
+    if (draw(2) == 0)
         self->now.to = now - draw(NS_PER_S);
     if (self->now.to != 0 && self->now.to < self->now.from)
         self->now.to = self->now.from;

@@ -36,13 +36,18 @@ static struct wire_header request(uint8_t type, size_t size, uint32_t flags)
                                 .flags = flags};
 }
 
-static enum sluice_status send(struct wire_header *header, uint8_t *data, size_t size)
+static enum sluice_status send_to(uint16_t node, struct wire_header *header, uint8_t *data, size_t size)
 {
     header->body_crc = header->type == WIRE_WRITE ? crc32c(data + sizeof(*header), size) : 0;
     memcpy(data, header, sizeof(*header));
-    host_client_message(small.nodes[small_wait_leader()].host, &link, data, sizeof(*header) + size);
+    host_client_message(small.nodes[node].host, &link, data, sizeof(*header) + size);
     cr_assert(small_until(answered, 6000 * SMALL_MS), "not answered");
     return (enum sluice_status)link.header.status;
+}
+
+static enum sluice_status send(struct wire_header *header, uint8_t *data, size_t size)
+{
+    return send_to(small_wait_leader(), header, data, size);
 }
 
 static enum sluice_status restore_as(const struct piece *pieces, size_t count, uint32_t flags)
@@ -359,12 +364,12 @@ BOTH(before_a_restored_cut_the_history_is_gone_and_not_empty)
     cr_assert_eq(restore(&history[0], 1), SLUICE_CONFLICT);
 }
 
-/* How a read of what the sensors saw at a time is answered. */
-static enum sluice_status seen(const char *key, uint64_t time)
+/* How a node answers a read at a time, of a client that has heard of `after`. */
+static enum sluice_status read_at(uint16_t node, const char *key, uint64_t time, uint16_t clock, uint64_t after)
 {
     static uint8_t data[256] __attribute__((aligned(8)));
     struct wire_query query = {.version = 1,
-                               .flags = WIRE_QUERY_AT | WIRE_QUERY_OBJECT_CLOCK,
+                               .flags = WIRE_QUERY_AT | clock,
                                .key_size = (uint16_t)strlen(key),
                                .at = time,
                                .to = UINT64_MAX,
@@ -373,7 +378,14 @@ static enum sluice_status seen(const char *key, uint64_t time)
     memcpy(data + sizeof(struct wire_header), &query, sizeof(query));
     memcpy(data + sizeof(struct wire_header) + sizeof(query), key, query.key_size);
     struct wire_header header = request(WIRE_GET, sizeof(query) + query.key_size, 0);
-    return send(&header, data, sizeof(query) + query.key_size);
+    header.after = after;
+    return send_to(node, &header, data, sizeof(query) + query.key_size);
+}
+
+/* How a read of what the sensors saw at a time is answered. */
+static enum sluice_status seen(const char *key, uint64_t time)
+{
+    return read_at(small_wait_leader(), key, time, WIRE_QUERY_OBJECT_CLOCK, 0);
 }
 
 BOTH(before_a_restored_cut_what_stayed_behind_may_be_what_the_sensors_saw)
@@ -419,5 +431,75 @@ Test(restore, a_snapshot_to_a_replica_that_lags_carries_them)
     cr_assert_eq(memcmp(machine_restored(self->machine), machine_restored(small_replica(small_leader())->machine),
                         sizeof(struct machine_restored)),
                  0);
+    small_close();
+}
+
+static const struct piece calf = {"cow", "calf", 1, OLD + 10, 0, false},
+                          grown = {"cow", "grown", 2, OLD + 20, 0, false};
+
+/* Returns a follower. */
+static uint16_t start_three(bool leases_off)
+{
+    small_open(3);
+    small.options.leases_off = leases_off;
+    for (uint16_t id = 1; id <= 3; id++)
+        small_start(id);
+    uint16_t follower = (uint16_t)(small_wait_leader() % 3 + 1);
+    small_run(200 * SMALL_MS);
+    return follower;
+}
+
+static void cut_off(uint16_t node)
+{
+    for (uint16_t id = 1; id <= 3; id++)
+        small.cut[id][node] = small.cut[node][id] = id != node;
+}
+
+Test(restore, a_replica_that_missed_all_of_it_does_not_say_that_there_was_nothing)
+{
+    uint16_t follower = start_three(false);
+    cut_off(follower);
+    cr_assert_eq(restore(&calf, 1), SLUICE_OK);
+    cr_assert_eq(read_at(follower, "cow", OLD + 15, 0, 0), SLUICE_NOT_LEADER);
+    cr_assert_eq(read_at(small_leader(), "cow", OLD + 15, 0, 0), SLUICE_OK);
+    small_close();
+}
+
+Test(restore, a_replica_that_missed_its_end_answers_for_its_beginning_alone)
+{
+    const struct piece old = {"cow", "old", 3, OLD + 30, 0, false};
+    uint16_t follower = start_three(true);
+    cr_assert_eq(restore(&calf, 1), SLUICE_OK);
+    cr_assert_eq(restore(&grown, 1), SLUICE_OK);
+    small_run(200 * SMALL_MS);
+    cut_off(follower);
+    cr_assert_eq(restore(&old, 1), SLUICE_OK);
+    cr_assert_eq(read_at(follower, "cow", OLD + 15, 0, 0), SLUICE_OK);
+    cr_assert_eq(read_at(follower, "cow", OLD + 35, 0, 0), SLUICE_NOT_LEADER);
+    cr_assert_eq(read_at(small_leader(), "cow", OLD + 35, 0, 0), SLUICE_OK, "by a quorum's word, without a lease");
+    small_close();
+}
+
+Test(restore, once_the_shard_is_in_use_any_replica_answers_for_all_of_the_past)
+{
+    uint16_t follower = start_three(false);
+    cr_assert_eq(restore(&calf, 1), SLUICE_OK);
+    small_put("gate", "open", 4);
+    small_run(200 * SMALL_MS);
+    cut_off(follower);
+    cr_assert_eq(read_at(follower, "cow", OLD + 15, 0, 0), SLUICE_OK);
+    small_close();
+}
+
+Test(restore, who_has_heard_of_it_is_not_answered_by_a_replica_that_has_not)
+{
+    uint16_t follower = start_three(false);
+    small_put("gate", "open", 4);
+    small_run(200 * SMALL_MS);
+    cut_off(follower);
+    cr_assert_eq(restore(&calf, 1), SLUICE_OK);
+    uint64_t heard = link.header.time;
+    cr_assert_eq(read_at(follower, "cow", OLD + 15, 0, heard), SLUICE_NOT_LEADER);
+    cr_assert_eq(read_at(small_leader(), "cow", OLD + 15, 0, heard), SLUICE_OK);
     small_close();
 }
