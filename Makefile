@@ -68,7 +68,7 @@ last_release := $(out)/last/sluiced
 chaos_programs := $(out)/tests/chaos/load $(out)/tests/chaos/weather
 test_programs := $(unit_programs) $(sim_program) $(sim_paxos) $(out)/tests/linear $(chaos_programs) $(next_release) $(last_release) $(addprefix $(out)/,$(single))
 
-.PHONY: all run deps test chaos kills ledger unit units tests sim sim-paxos sim-campaign coverage mutants model stress bench demo demo-dairy dairy fuzz fuzzers rdma-vm libraries format clean help
+.PHONY: all run deps test chaos kills ledger past unit units tests sim sim-paxos sim-campaign coverage mutants model stress bench demo demo-dairy dairy fuzz fuzzers rdma-vm libraries format clean help
 all: libraries $(programs) $(modules) ## build the programs and the example lambdas (the default)
 libraries: $(libraries)
 tests: $(test_programs) ## build every test program
@@ -233,6 +233,11 @@ ledger: ## a lambda's effects while a node dies every two seconds for MINUTES=5,
 	@scripts/deps build test
 	@$(MAKE) --no-print-directory -j$(jobs) all
 	@SLUICE_BUILD=$(out) SLUICE_KILL_SECONDS=$$(($(or $(MINUTES),5) * 60)) exec tests/cluster/lambda_test.py ledger
+
+past: ## reads of the past against what was acknowledged, under retention and kills, for MINUTES=1 (SEED=)
+	@scripts/deps build test
+	@$(MAKE) --no-print-directory -j$(jobs) all
+	@SLUICE_BUILD=$(out) SLUICE_PAST_SECONDS=$$(($(or $(MINUTES),1) * 60)) $(if $(SEED),SLUICE_SEED=$(SEED)) exec tests/cluster/past_test.py
 
 chaos: ## real processes in network namespaces, faults from SEED= for MINUTES=1 (NODES=3 or 5; both by default; needs root)
 	@scripts/deps build test
