@@ -132,7 +132,11 @@ class Postgres:
             shutil.chown(self.directory, "postgres")
 
     def run(self, program, *arguments, **options):
-        return subprocess.run([*self.user, str(self.bin / program), *map(str, arguments)], cwd=self.directory, capture_output=True, text=True, check=True, **options).stdout
+        try:
+            return subprocess.run([*self.user, str(self.bin / program), *map(str, arguments)], cwd=self.directory, capture_output=True, text=True, check=True, **options).stdout
+        except subprocess.CalledProcessError as error:
+            error.add_note(error.stderr)
+            raise
 
     def sql(self, text):
         return self.run("psql", "-h", self.directory, "-U", "bench", "-d", "postgres", "-AtXq", "-v", "ON_ERROR_STOP=1", "-c", text)
@@ -157,7 +161,8 @@ class Postgres:
         self.low = time.time_ns() // 1000 - VERSIONS * 100
         self.high = self.low + VERSIONS * 100
         self.sql(f"""CREATE TABLE keys (key text PRIMARY KEY);
-            CREATE TABLE history (key text, time timestamptz DEFAULT clock_timestamp(), value bytea, PRIMARY KEY (key, time));
+            CREATE TABLE history (key text, time timestamptz DEFAULT clock_timestamp(), value bytea);
+            CREATE INDEX ON history (key, time); -- not unique: two clients may put one key in the same microsecond
             INSERT INTO keys SELECT 'bench/' || lpad(n::text, 6, '0') FROM generate_series(0, {KEYS - 1}) n;
             INSERT INTO history SELECT 'bench/' || lpad((n % {KEYS})::text, 6, '0'), 'epoch'::timestamptz + ({self.low} + n * 100) * interval '1 microsecond', '{self.value}'
                 FROM generate_series(0, {VERSIONS - 1}) n""")
