@@ -538,6 +538,15 @@ static void warm_up(struct sequence *known)
     }
 }
 
+/* The store that was filled first has lain idle since, and the system may have dropped its tables from the page cache.
+ * So those of both are read once. The values, in blob files, stay where they are. */
+static void touch_tables(void)
+{
+    char command[512];
+    snprintf(command, sizeof(command), "find '%s' -name '*.sst' -exec cat {} + >/dev/null", options.directory);
+    expect(system(command) == 0, "the tables cannot be read");
+}
+
 static void measure_reads(const struct sequence *known)
 {
     static const char *const names[] = {"get latest", "get by version", "get by time"};
@@ -694,6 +703,9 @@ static void run(void)
     printf("%-22s %13s %13s   %s\n", "", "ours", "plain", "ratio");
     measure_space(ours.puts);
     warm_up(&known);
+    settle(ours.store->cold.db);
+    settle(plain.cold.db);
+    touch_tables();
     measure_reads(&known);
     if (options.commits > 0)
         measure_puts(&known);
