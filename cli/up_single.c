@@ -68,6 +68,7 @@ static int with_gateway(const struct up *self, struct node *node, const char *ad
                                             .grpc_listen = self->grpc,
                                             .nodes = &address,
                                             .node_count = 1,
+                                            .embedded = true,
                                             .tokens_path = self->tokens,
                                             .tls_certificate_path = self->certificate,
                                             .tls_key_path = self->key,

@@ -9,9 +9,9 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
+#include "core/base/files.h"
 #include "core/base/log.h"
 #include "core/base/panic.h"
 #include "core/base/queue.h"
@@ -49,17 +49,11 @@ static void free_list(const char *const *list)
     free((void *)(uintptr_t)list);
 }
 
-/* What open files allow, less what the gateway, libsluice and gRPC need. */
-static uint32_t connections_max(uint32_t wanted)
+static uint32_t connections_max(const struct gateway_options *options)
 {
-    struct rlimit limit;
-    uint32_t most = wanted > 0 ? wanted : CONNECTIONS_DEFAULT;
-    if (getrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_cur != RLIM_INFINITY) {
-        uint64_t room = limit.rlim_cur > 512 ? limit.rlim_cur - 256 : limit.rlim_cur / 2;
-        if (most > room)
-            most = (uint32_t)room;
-    }
-    return most;
+    uint32_t wanted = options->connections_max > 0 ? options->connections_max : CONNECTIONS_DEFAULT;
+    uint32_t room = files_for_connections(options->embedded);
+    return wanted < room ? wanted : room;
 }
 
 static enum sluice_status take_options(struct gateway *self, const struct gateway_options *from, char *error,
@@ -83,7 +77,7 @@ static enum sluice_status take_options(struct gateway *self, const struct gatewa
         options->value_bytes_max = HTTP_VALUE_BYTES_MAX;
     if (options->memory_max == 0)
         options->memory_max = MEMORY_DEFAULT;
-    options->connections_max = connections_max(from->connections_max);
+    options->connections_max = connections_max(from);
     if (failed) {
         snprintf(error, error_size, "no memory");
         return SLUICE_MEMORY;

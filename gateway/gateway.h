@@ -24,6 +24,7 @@ struct gateway_options {
     uint64_t value_bytes_max;                                      /* 0: 64 MiB, which is also the most */
     uint64_t memory_max; /* of bodies and answers under way, all requests together; beyond it they get 429; 0: 1 GiB */
     uint32_t connections_max;                        /* 0: 20,000, or what the limit of open files allows */
+    bool embedded;                                   /* a node runs in this process, and needs open files too */
     const char *tokens_path;                         /* JSON (see README.md); NULL: no tokens, everything is allowed */
     const char *tls_certificate_path, *tls_key_path; /* PEM; both or neither */
     bool insecure;                                   /* listen beyond loopback without tokens or without TLS */

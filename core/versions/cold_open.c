@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "core/base/files.h"
 #include "core/base/log.h"
 #include "core/base/panic.h"
 #include "core/versions/cold.h"
@@ -15,14 +16,13 @@
 #define WRITE_BUFFER_BYTES (64u << 20) /* the index thread flushes long before */
 #define BLOB_BYTES_MIN     512u
 #define BLOB_FILE_BYTES    (256u << 20)
-#define OPEN_FILES_MAX     512
 #define INFO_LOG_BYTES     (1u << 20)
 #define INFO_LOG_FILES     2u
-#define SORTED_RUNS        8 /* more of them cost reads, fewer cost writes */
-#define MERGE_WIDTH        4
-#define RUNS_SLOW          40 /* merges are far behind: writes are slowed down to a trickle, … */
-#define RUNS_STOP          60 /* … and wait */
-#define BUFFERS_MAX        8  /* written, and not yet flushed: the same when there are as many */
+#define SORTED_RUNS        6   /* more of them cost reads, fewer cost writes */
+#define MERGE_PERCENT      100 /* a run joins a merge while it is at most so much larger than the newer ones together */
+#define RUNS_SLOW          40  /* merges are far behind: writes are slowed down to a trickle, … */
+#define RUNS_STOP          60  /* … and wait */
+#define BUFFERS_MAX        8   /* written, and not yet flushed: the same when there are as many */
 #define BLOOM_BITS         10
 
 /* What is wrong in a blob file is one value, and written anew when a peer gives it. A table holds many keys to a block,
@@ -82,6 +82,7 @@ static void set_table(const struct cold *self, rocksdb_options_t *options)
     rocksdb_block_based_table_options_t *table = rocksdb_block_based_options_create();
     rocksdb_block_based_options_set_block_cache(table, self->cache);
     rocksdb_block_based_options_set_cache_index_and_filter_blocks(table, 1);
+    rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(table, 1); /* each lookup passes them */
     /* In parts: a table's whole filter grows to megabytes, more than a shard of the cache takes, and would be read anew
      * with each lookup. */
     rocksdb_block_based_options_set_index_type(table, rocksdb_block_based_table_index_type_two_level_index_search);
@@ -96,8 +97,11 @@ static rocksdb_options_t *make_options(const struct cold *self, uint32_t blob_by
 {
     rocksdb_options_t *options = rocksdb_options_create();
     rocksdb_options_set_create_if_missing(options, 1);
-    rocksdb_options_set_max_background_jobs(options, 2);
-    rocksdb_options_set_max_open_files(options, OPEN_FILES_MAX);
+    /* A flush and two merges: behind a long one alone small runs pile up, which slow every read down, and in the end
+     * hold back the flushes, so that there is much to replay after a crash. */
+    rocksdb_options_set_max_background_jobs(options, 3);
+    /* Each flush leaves a blob file, and to open one costs two more reads of the disk. */
+    rocksdb_options_set_max_open_files(options, (int)files_for_store());
     rocksdb_options_set_max_log_file_size(options, INFO_LOG_BYTES);
     rocksdb_options_set_keep_log_file_num(options, INFO_LOG_FILES);
     rocksdb_options_set_info_log_level(options, 2); /* warnings */
@@ -116,7 +120,7 @@ static rocksdb_options_t *make_options(const struct cold *self, uint32_t blob_by
     /* What is left in the tables is small and rewritten by every compaction: size-tiered ones write the least. */
     rocksdb_options_set_compaction_style(options, rocksdb_universal_compaction);
     rocksdb_universal_compaction_options_t *universal = rocksdb_universal_compaction_options_create();
-    rocksdb_universal_compaction_options_set_min_merge_width(universal, MERGE_WIDTH);
+    rocksdb_universal_compaction_options_set_size_ratio(universal, MERGE_PERCENT);
     rocksdb_options_set_universal_compaction_options(options, universal);
     rocksdb_universal_compaction_options_destroy(universal);
     rocksdb_options_set_level0_file_num_compaction_trigger(options, SORTED_RUNS);
@@ -125,6 +129,7 @@ static rocksdb_options_t *make_options(const struct cold *self, uint32_t blob_by
     rocksdb_options_set_prefix_extractor(
         options, rocksdb_slicetransform_create(NULL, prefix_destroy, prefix_of, prefix_has, prefix_is, prefix_name));
     rocksdb_options_set_memtable_prefix_bloom_size_ratio(options, 0.02);
+    rocksdb_options_set_memtable_whole_key_filtering(options, 1); /* old versions of a key that has a new one there */
     set_table(self, options);
     if (self->env != NULL)
         rocksdb_options_set_env(options, self->env);

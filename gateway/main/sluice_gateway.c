@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 
+#include "core/base/files.h"
 #include "core/base/log.h"
 #include "gateway/gateway.h"
 
@@ -250,11 +250,7 @@ int main(int argc, char **argv)
     settings.options.origins = settings.origins;
     argp_parse(&argp, argc, argv, 0, NULL, &settings);
 
-    struct rlimit files;
-    if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
-        files.rlim_cur = files.rlim_max;
-        (void)setrlimit(RLIMIT_NOFILE, &files);
-    }
+    files_raise_limit();
     char error[512] = "";
     if (gateway_create(&settings.options, &running, error, sizeof(error)) != SLUICE_OK) {
         fprintf(stderr, "sluice-gateway: %s\n", error);

@@ -11,6 +11,7 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
+#include "core/base/files.h"
 #include "core/base/log.h"
 #include "core/node/node.h"
 
@@ -435,6 +436,7 @@ int main(int argc, char **argv)
     settings.node.peers = settings.peers;
     settings.node.join = settings.join;
     argp_parse(&argp, argc, argv, 0, NULL, &settings);
+    files_raise_limit();
     int result = run(&settings);
     free_texts(&settings);
     if (result != ANEW)

@@ -1,0 +1,33 @@
+#include "core/base/files.h"
+
+#include <sys/resource.h>
+
+#define STORE_MAX 65536u /* containers allow a billion; each open file takes memory */
+#define OTHERS    256u
+
+void files_raise_limit(void)
+{
+    struct rlimit files;
+    if (getrlimit(RLIMIT_NOFILE, &files) != 0)
+        return;
+    files.rlim_cur = files.rlim_max;
+    (void)setrlimit(RLIMIT_NOFILE, &files);
+}
+
+static uint32_t limit(void)
+{
+    struct rlimit files;
+    return getrlimit(RLIMIT_NOFILE, &files) != 0 || files.rlim_cur > UINT32_MAX ? UINT32_MAX : (uint32_t)files.rlim_cur;
+}
+
+uint32_t files_for_store(void)
+{
+    uint32_t share = limit() / 4;
+    return share < STORE_MAX ? share : STORE_MAX;
+}
+
+uint32_t files_for_connections(bool with_store)
+{
+    uint32_t left = limit() - (with_store ? files_for_store() : 0);
+    return left > 2 * OTHERS ? left - OTHERS : left / 2;
+}

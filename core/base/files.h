@@ -1,0 +1,15 @@
+/* How many files and connections this process may have open, and who gets them. Any thread may call. */
+#ifndef BASE_FILES_H
+#define BASE_FILES_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* As many as the system allows, for this process and those that it starts. Where it refuses, the limit stays. */
+void files_raise_limit(void);
+/* What a store may keep open: a quarter of the limit, and 65,536 at most. */
+uint32_t files_for_store(void);
+/* What is left for clients' connections beside links and logs, and beside a store where this process has one. */
+uint32_t files_for_connections(bool with_store);
+
+#endif
