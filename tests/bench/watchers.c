@@ -14,11 +14,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
-#include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "core/base/clock.h"
+#include "core/base/files.h"
 #include "core/base/panic.h"
 
 #define PATIENCE_NS (60 * NS_PER_S)
@@ -114,10 +114,7 @@ int main(int count, char **arguments)
         fprintf(stderr, "usage: watchers PORT CLIENTS SUBSCRIBE READY EVENT PORT PUT ROUNDS\n");
         return 2;
     }
-    struct rlimit files;
-    getrlimit(RLIMIT_NOFILE, &files);
-    files.rlim_cur = files.rlim_max;
-    (void)setrlimit(RLIMIT_NOFILE, &files);
+    files_raise_limit();
     client_count = (unsigned)atoi(arguments[2]);
     unsigned rounds = (unsigned)atoi(arguments[8]);
     clients = calloc(client_count, sizeof(*clients));

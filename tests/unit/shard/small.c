@@ -399,6 +399,12 @@ static void step(void)
     }
 }
 
+void small_cut_off(uint16_t id)
+{
+    for (uint16_t other = 1; other <= small.count; other++)
+        small.cut[id][other] = small.cut[other][id] = other != id;
+}
+
 void small_run(uint64_t ns)
 {
     for (uint64_t end = small.now + ns; small.now < end; small.now += SMALL_MS)

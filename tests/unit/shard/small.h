@@ -83,6 +83,8 @@ void small_close(void);
 void small_start(uint16_t id);
 /* The process ends; what was on its disk stays. */
 void small_stop(uint16_t id);
+/* No frame passes between this node and the others any more. */
+void small_cut_off(uint16_t id);
 /* Time passes, in steps of a millisecond. */
 void small_run(uint64_t ns);
 /* Until the condition holds; false: it did not within `ns`. */

@@ -449,16 +449,10 @@ static uint16_t start_three(bool leases_off)
     return follower;
 }
 
-static void cut_off(uint16_t node)
-{
-    for (uint16_t id = 1; id <= 3; id++)
-        small.cut[id][node] = small.cut[node][id] = id != node;
-}
-
 Test(restore, a_replica_that_missed_all_of_it_does_not_say_that_there_was_nothing)
 {
     uint16_t follower = start_three(false);
-    cut_off(follower);
+    small_cut_off(follower);
     cr_assert_eq(restore(&calf, 1), SLUICE_OK);
     cr_assert_eq(read_at(follower, "cow", OLD + 15, 0, 0), SLUICE_NOT_LEADER);
     cr_assert_eq(read_at(small_leader(), "cow", OLD + 15, 0, 0), SLUICE_OK);
@@ -472,7 +466,7 @@ Test(restore, a_replica_that_missed_its_end_answers_for_its_beginning_alone)
     cr_assert_eq(restore(&calf, 1), SLUICE_OK);
     cr_assert_eq(restore(&grown, 1), SLUICE_OK);
     small_run(200 * SMALL_MS);
-    cut_off(follower);
+    small_cut_off(follower);
     cr_assert_eq(restore(&old, 1), SLUICE_OK);
     cr_assert_eq(read_at(follower, "cow", OLD + 15, 0, 0), SLUICE_OK);
     cr_assert_eq(read_at(follower, "cow", OLD + 35, 0, 0), SLUICE_NOT_LEADER);
@@ -486,7 +480,7 @@ Test(restore, once_the_shard_is_in_use_any_replica_answers_for_all_of_the_past)
     cr_assert_eq(restore(&calf, 1), SLUICE_OK);
     small_put("gate", "open", 4);
     small_run(200 * SMALL_MS);
-    cut_off(follower);
+    small_cut_off(follower);
     cr_assert_eq(read_at(follower, "cow", OLD + 15, 0, 0), SLUICE_OK);
     small_close();
 }
@@ -496,7 +490,7 @@ Test(restore, who_has_heard_of_it_is_not_answered_by_a_replica_that_has_not)
     uint16_t follower = start_three(false);
     small_put("gate", "open", 4);
     small_run(200 * SMALL_MS);
-    cut_off(follower);
+    small_cut_off(follower);
     cr_assert_eq(restore(&calf, 1), SLUICE_OK);
     uint64_t heard = link.header.time;
     cr_assert_eq(read_at(follower, "cow", OLD + 15, 0, heard), SLUICE_NOT_LEADER);

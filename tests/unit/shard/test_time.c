@@ -106,8 +106,7 @@ Test(shard_time, a_stable_read_with_a_token_is_never_answered_from_before_it)
 {
     uint16_t former = small_wait_leader();
     small_replica(former)->paxos.options.election_ns = 3600 * NS_PER_S;
-    for (uint16_t id = 1; id <= 3; id++)
-        small.cut[former][id] = small.cut[id][former] = id != former;
+    small_cut_off(former);
     small_run(1500 * SMALL_MS);
     uint16_t next = 0;
     for (uint16_t id = 1; id <= 3; id++)

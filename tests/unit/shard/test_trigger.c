@@ -215,8 +215,7 @@ Test(trigger, only_who_surely_leads_dispatches_and_the_next_ones_times_are_later
     small_send_write(follower, &link, "bell/door", "ding", 4, 0);
     cr_assert_eq(link.header.status, SLUICE_NOT_LEADER);
     cr_assert_eq(link.header.node, leader);
-    for (uint16_t other = 1; other <= 3; other++)
-        small.cut[leader][other] = small.cut[other][leader] = other != leader;
+    small_cut_off(leader);
     small_run(400 * SMALL_MS);
     memset(&link, 0, sizeof(link));
     small_send_write(leader, &link, "bell/door", "ding", 4, 0);
