@@ -102,17 +102,19 @@ _Static_assert(sizeof(struct cold_record) == 56 && offsetof(struct cold_record, 
 #define COLD_RECORD_PIECES 2u /* the entry's body was written in pieces */
 
 struct fetches;
+struct records;
 
 struct cold {
     rocksdb_t *db;
     rocksdb_readoptions_t *point; /* one key, or one object's newest record: filters apply */
     rocksdb_readoptions_t *walk;  /* over many keys or backwards, in the order of all keys */
     rocksdb_options_t *options;
-    rocksdb_env_t *env;     /* in memory; NULL otherwise */
-    rocksdb_cache_t *cache; /* of index, filters and small entries */
-    rocksdb_cache_t
-        *value_cache; /* of entries in blob files: apart, since each of them would drive out fifty records */
-    uint32_t format;  /* that the store says it has */
+    rocksdb_env_t *env;           /* in memory; NULL otherwise */
+    rocksdb_cache_t *cache;       /* of index, filters and small entries */
+    rocksdb_cache_t *value_cache; /* of entries in blob files: apart, since each would drive out fifty records */
+    uint64_t cache_bytes;         /* of those two together, and as many of … */
+    struct records *records;      /* … the record cache */
+    uint32_t format;              /* that the store says it has */
     /* A shard's own copy of this struct says what its reads may see. */
     uint64_t until;  /* records of later revisions belong to a snapshot that is not whole: they are not there */
     uint64_t gaps;   /* up to here revisions may be missing, beyond it none is */
@@ -145,6 +147,8 @@ size_t cold__entry_key(cold_key out, uint32_t group, uint64_t revision);
 /* What all records of a key begin with. */
 size_t cold__index_prefix(cold_key out, uint32_t group, struct slice key);
 size_t cold__index_key(cold_key out, uint32_t group, struct slice key, uint64_t version);
+/* What comes after all records of a key, and before those of the next. */
+size_t cold__index_end(cold_key out, uint32_t group, struct slice key);
 /* What all of a key's places on the object clock begin with, and one of them. */
 size_t cold__clock_prefix(cold_key out, uint32_t group, struct slice key);
 size_t cold__clock_key(cold_key out, uint32_t group, struct slice key, uint64_t object_time, uint64_t version);
@@ -160,6 +164,8 @@ enum sluice_status cold__piece_read(const void *key, size_t key_size, const void
 size_t cold__mark_key(cold_key out, uint32_t group, uint64_t time, uint64_t revision);
 /* Takes an index key apart; false when it is none of `group`. */
 bool cold__index_key_parse(const void *data, size_t size, uint32_t group, struct slice *key, uint64_t *version);
+/* The version that an index key ends with. */
+uint64_t cold__index_key_version(const void *data, size_t size);
 uint32_t cold__record_crc(const struct cold_record *record, const void *type, const void *key, size_t key_size);
 /* Checks a record. `*type` borrows from `value`. */
 enum sluice_status cold__record_read(const void *key, size_t key_size, const void *value, size_t value_size,

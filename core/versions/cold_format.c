@@ -81,6 +81,19 @@ size_t cold__index_key(cold_key out, uint32_t group, struct slice key, uint64_t 
     return size + 8;
 }
 
+size_t cold__index_end(cold_key out, uint32_t group, struct slice key)
+{
+    size_t size = cold__index_prefix(out, group, key);
+    out[size - 1] = 1; /* in the place of the zero byte */
+    return size;
+}
+
+uint64_t cold__index_key_version(const void *data, size_t size)
+{
+    ASSERT(size >= COLD_INDEX_KEY_BYTES_MIN);
+    return ~get64((const uint8_t *)data + size - 8);
+}
+
 bool cold__index_key_parse(const void *data, size_t size, uint32_t group, struct slice *key, uint64_t *version)
 {
     const uint8_t *bytes = data;
@@ -90,7 +103,7 @@ bool cold__index_key_parse(const void *data, size_t size, uint32_t group, struct
     if (bytes[size - 9] != 0)
         return false;
     *key = (struct slice){bytes + COLD_HEAD_BYTES, size - COLD_HEAD_BYTES - 9};
-    *version = ~get64(bytes + size - 8);
+    *version = cold__index_key_version(data, size);
     return true;
 }
 

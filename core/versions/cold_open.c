@@ -10,6 +10,7 @@
 #include "core/base/log.h"
 #include "core/base/panic.h"
 #include "core/versions/cold.h"
+#include "core/versions/records.h"
 
 #define CACHE_BYTES        (128u << 20)
 #define VALUES_PART        8u          /* of the cache */
@@ -229,11 +230,16 @@ enum sluice_status cold_open(struct cold *self, const struct store_options *opti
         if (checked != SLUICE_OK)
             return checked;
     }
+    self->cache_bytes = options->cache_bytes == 0 ? CACHE_BYTES : options->cache_bytes;
+    self->records = records_create(self->cache_bytes);
+    if (self->records == NULL) {
+        snprintf(error, error_size, "no memory for the store");
+        return SLUICE_MEMORY;
+    }
     if (options->memory)
         self->env = rocksdb_create_mem_env();
-    size_t cache_bytes = options->cache_bytes == 0 ? CACHE_BYTES : options->cache_bytes;
-    self->value_cache = rocksdb_cache_create_lru(cache_bytes / VALUES_PART);
-    self->cache = rocksdb_cache_create_lru(cache_bytes - cache_bytes / VALUES_PART);
+    self->value_cache = rocksdb_cache_create_lru(self->cache_bytes / VALUES_PART);
+    self->cache = rocksdb_cache_create_lru(self->cache_bytes - self->cache_bytes / VALUES_PART);
     self->point = rocksdb_readoptions_create();
     rocksdb_readoptions_set_prefix_same_as_start(self->point, 1);
 
@@ -265,6 +271,7 @@ void cold_close(struct cold *self)
     rocksdb_readoptions_destroy(self->walk);
     rocksdb_cache_destroy(self->cache);
     rocksdb_cache_destroy(self->value_cache);
+    records_destroy(self->records);
     if (self->env != NULL)
         rocksdb_env_destroy(self->env);
     *self = (struct cold){0};

@@ -8,6 +8,7 @@
 #include "core/versions/cold.h"
 #include "core/versions/delta.h"
 #include "core/versions/fetch.h"
+#include "core/versions/records.h"
 
 /* A value of one key, pinned where RocksDB has it; NULL with OK: there is none. */
 static enum sluice_status get(const struct cold *self, const void *key, size_t key_size, rocksdb_pinnableslice_t **out)
@@ -215,29 +216,33 @@ enum sluice_status cold__version(const struct cold *self, uint32_t group, struct
                                  : cold__whole_version(self, group, key, record, out);
 }
 
-enum sluice_status cold__find(const struct cold *self, uint32_t group, struct slice key, uint64_t version,
-                              struct cold_found *out)
+static enum sluice_status read_record(const struct cold *self, uint32_t group, struct slice name,
+                                      struct cold_found *out)
 {
-    cold_key name;
     const char *type;
     rocksdb_pinnableslice_t *found;
-    if (key.size > KEY_BYTES_MAX)
-        return SLUICE_NOT_FOUND;
-    size_t name_size = cold__index_key(name, group, key, version);
-    enum sluice_status status = get(self, name, name_size, &found);
+    enum sluice_status status = get(self, name.data, name.size, &found);
     if (status != SLUICE_OK || found == NULL)
         return status != SLUICE_OK ? status : SLUICE_NOT_FOUND;
     size_t size;
     const char *value = rocksdb_pinnableslice_value(found, &size);
-    status = cold__record_read(name, name_size, value, size, &out->record, &type);
-    if (status == SLUICE_OK) {
-        out->number = version;
+    status = cold__record_read(name.data, name.size, value, size, &out->record, &type);
+    if (status == SLUICE_OK)
         memcpy(out->type, type, out->record.type_size);
-    }
     rocksdb_pinnableslice_destroy(found);
-    if (status != SLUICE_OK)
-        return damaged(group, "the index record of version", version);
-    return out->record.revision > self->until ? SLUICE_NOT_FOUND : SLUICE_OK;
+    return status == SLUICE_OK ? status : damaged(group, "the index record of version", out->number);
+}
+
+enum sluice_status cold__find(const struct cold *self, uint32_t group, struct slice key, uint64_t version,
+                              struct cold_found *out)
+{
+    cold_key bytes;
+    if (key.size > KEY_BYTES_MAX)
+        return SLUICE_NOT_FOUND;
+    const struct slice name = {bytes, cold__index_key(bytes, group, key, version)};
+    out->number = version;
+    enum sluice_status status = records_get(self->records, name, out) ? SLUICE_OK : read_record(self, group, name, out);
+    return status == SLUICE_OK && out->record.revision > self->until ? SLUICE_NOT_FOUND : status;
 }
 
 enum sluice_status cold_by_version(const struct cold *self, uint32_t group, struct slice key, uint64_t version,

@@ -350,12 +350,10 @@ enum sluice_status cold_keys_newest(const struct cold_keys *self, uint64_t at, b
     return version_here(self->cold, self->group, self->iterator, at, with_value, out);
 }
 
-/* A key's records end where its zero byte would be a one. */
 static void keys_seek_past(struct cold_keys *self)
 {
     cold_key name;
-    size_t size = cold__index_prefix(name, self->group, (struct slice){self->key, self->key_size});
-    name[size - 1] = 1;
+    size_t size = cold__index_end(name, self->group, (struct slice){self->key, self->key_size});
     rocksdb_iter_seek(self->iterator, (const char *)name, size);
 }
 

@@ -7,44 +7,12 @@
 #include "core/base/random.h"
 #include "core/base/text.h"
 #include "core/versions/delta.h"
+#include "core/versions/hash.h"
 #include "core/versions/memory.h"
 
 #define BUCKETS_FIRST   1024u
 #define BUCKETS_PER_PUT 4u  /* of the old table, moved with each new key */
 #define ALLOCATION_COST 16u /* what malloc keeps beside a block, roughly */
-
-static uint64_t load64(const uint8_t *bytes)
-{
-    uint64_t value;
-    memcpy(&value, bytes, sizeof(value));
-    return value;
-}
-
-static uint64_t fold(uint64_t a, uint64_t b)
-{
-    __uint128_t product = (__uint128_t)a * b;
-    return (uint64_t)product ^ (uint64_t)(product >> 64);
-}
-
-/* Multiply and fold, sixteen bytes at a time. Keys come from clients, so the seed is secret: nobody can choose keys
- * that all land in one bucket. */
-static uint64_t hash_key(uint64_t seed, struct slice key)
-{
-    const uint64_t odd = UINT64_C(0x9e3779b97f4a7c15);
-    const uint8_t *bytes = key.data;
-    size_t left = key.size;
-    uint64_t hash = seed ^ (key.size * odd);
-    while (left > 16) {
-        hash = fold(load64(bytes) ^ odd ^ hash, load64(bytes + 8) ^ seed);
-        bytes += 16;
-        left -= 16;
-    }
-    uint8_t rest[16] = {0};
-    if (left > 0)
-        memcpy(rest, bytes, left);
-    hash = fold(load64(rest) ^ odd ^ hash, load64(rest + 8) ^ seed);
-    return fold(hash ^ seed, odd);
-}
 
 int hot__compare(const char *a, size_t a_size, const char *b, size_t b_size)
 {

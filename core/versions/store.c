@@ -222,6 +222,11 @@ void store_flush(struct store *self)
     ASSERT(pushed);
 }
 
+struct store_figures store_figures(const struct store *self)
+{
+    return records_figures(self->cold.records);
+}
+
 bool store_full(const struct store *self)
 {
     return atomic_load(&self->full);

@@ -8,6 +8,7 @@
 #include "core/base/queue.h"
 #include "core/versions/fetch.h"
 #include "core/versions/hot.h"
+#include "core/versions/records.h"
 #include "core/versions/store.h"
 
 #define STORE_BATCH_BYTES_MAX (4u << 20)
@@ -108,6 +109,7 @@ struct store {
     atomic_bool damaged; /* see store_damaged */
     atomic_bool full;    /* the flush thread waits for room */
     atomic_bool pieces;  /* the store's format allows them */
+    atomic_bool loaded;  /* the record cache has got what it will of the index that the start found */
     struct fetcher *fetcher;
     bool flush_asked, flush_runs, stop;
     bool reclaim_started, reclaim_runs, reclaim_again;
@@ -137,6 +139,14 @@ void store__run_repair(struct store *self, const struct store_item *item);
 void store__run_sweep(struct store *self, const struct store_item *item);
 /* How many versions an entry made, where that is more than one. */
 void store__count_encode(struct store *self, uint32_t group, uint64_t revision, uint32_t count);
+/* store_records.c, likewise. The batch, one of entries, was written: the record cache takes its records. */
+void store__records_written(struct store *self);
+/* Reading the index into that cache after a start. NULL: it can't be, and reads go to RocksDB. */
+struct store_load *store__load_create(const struct cold *cold);
+/* A piece of some milliseconds. False: that was the last one. */
+bool store__load_piece(struct store_load *self);
+/* NULL is fine. */
+void store__load_destroy(struct store_load *self);
 /* store_aside.c */
 bool store__was_set_aside(const char *path);
 enum sluice_status store__set_aside(const char *path, char *error, size_t error_size) SLUICE_MUST_CHECK;

@@ -71,9 +71,11 @@ static void write_batch(struct store *self, uint64_t entries, uint64_t bytes)
     rocksdb_writebatch_data(self->batch, &size);
     if (!failed(self))
         rocksdb_write(self->cold.db, self->write_options, self->batch, &failure);
-    rocksdb_writebatch_clear(self->batch);
     if (failure != NULL)
         store__fail(self, cold__error(&self->cold, "writing", failure));
+    if (!failed(self))
+        store__records_written(self);
+    rocksdb_writebatch_clear(self->batch);
 
     pthread_mutex_lock(&self->mutex);
     self->since_flush += size;
@@ -148,6 +150,7 @@ bool store__write_now(struct store *self, const char *what)
 /* Drops all keys of the group, durably: marked as gone here, and by and by from the disk. */
 static void erase_group(struct store *self, uint32_t group)
 {
+    records_forget_group(self->cold.records, group);
     for (size_t i = 0; i < COLD_KINDS; i++)
         store__delete_kind(self, cold_kinds[i], group);
     if (!store__write_now(self, "erasing a group"))
@@ -230,10 +233,24 @@ static bool drain(struct store *self)
     return goes_on;
 }
 
+/* Fills the record cache while nothing else is to do. False once it is told to stop. */
+static bool load_records(struct store *self)
+{
+    struct store_load *load = store__load_create(&self->cold);
+    bool goes_on = true;
+    while (goes_on && load != NULL && !failed(self) && store__load_piece(load))
+        goes_on = drain(self);
+    store__load_destroy(load);
+    atomic_store(&self->loaded, true);
+    return goes_on;
+}
+
 void *store__index_run(void *arg)
 {
     struct store *self = arg;
     pthread_setname_np(pthread_self(), "index");
+    if (!load_records(self))
+        return NULL;
     while (drain(self)) {
         if (!queue_prepare_sleep(self->queue))
             continue;

@@ -127,6 +127,7 @@ static void drop(struct sweep *self, struct slice key, const struct met *version
 {
     cold_key name;
     size_t size = cold__index_key(name, self->group, key, version->number);
+    records_forget(self->cold.records, (struct slice){name, size});
     rocksdb_writebatch_delete(self->store->batch, (const char *)name, size);
     if (version_is_clocked(version->flags)) {
         size = cold__clock_key(name, self->group, key, version->object_time, version->number);
@@ -218,13 +219,9 @@ static void sweep_object(struct sweep *self, struct slice key)
 static bool next_object(struct sweep *self, struct hot_place *place, bool here)
 {
     cold_key name;
-    struct slice key;
+    struct slice key = {place->key, place->size}; /* empty: before all */
     uint64_t number;
-    size_t size = cold__index_prefix(name, self->group, (struct slice){place->key, place->size});
-    if (place->size == 0)
-        size = cold__head(name, 'I', self->group);
-    else if (!here)
-        name[size - 1] = 1; /* a key's records end where its zero byte would be a one */
+    size_t size = here ? cold__index_prefix(name, self->group, key) : cold__index_end(name, self->group, key);
     rocksdb_iter_seek(self->iterator, (const char *)name, size);
     if (!rocksdb_iter_valid(self->iterator))
         return false;

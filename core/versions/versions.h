@@ -273,7 +273,7 @@ enum sluice_status versions_repair(struct versions *self, const struct entry *en
  * than a stated bound behind. */
 struct store_options {
     const char *path;        /* a directory; created */
-    uint64_t cache_bytes;    /* of index and entries; 0: 128 MiB */
+    uint64_t cache_bytes;    /* for RocksDB, and as many again for the index in memory; 0: 128 MiB */
     uint32_t blob_bytes_min; /* values of at least this many bytes go to blob files; 0: 512 */
     bool memory;             /* RocksDB on its in-memory environment, for tests */
     /* Not NULL: a store that is damaged beyond single entries is renamed `path`.damaged-TIME and an empty one opened;
@@ -322,6 +322,12 @@ typedef void (*store_news)(void *arg, uint32_t group, uint64_t indexed, uint64_t
 enum sluice_status store_poll(struct store *self, store_news news, void *arg) SLUICE_MUST_CHECK;
 /* Asks the index thread to flush what it has, so that segments can be recycled; news follow. */
 void store_flush(struct store *self);
+/* Of the part of the index that is kept in memory. Any thread. */
+struct store_figures {
+    uint64_t index_hits, index_misses; /* looks for one version that it answered, and that went to RocksDB */
+    uint64_t index_bytes;
+};
+struct store_figures store_figures(const struct store *self);
 /* Is there too little room on the disk to flush? What was written stays in memory and in the log until there is: a
  * flush that fails for want of room would end the store. Any thread. */
 bool store_full(const struct store *self);

@@ -44,7 +44,8 @@ static void open_both(struct twin *self)
     char error[512] = "";
     struct versions_options options = {.group = GROUP, .epoch = EPOCH, .hot_bytes_max = 1u << 30};
     if (self->kind != TWIN_MEMORY) {
-        const struct store_options store = {.path = self->path, .memory = self->kind != TWIN_REOPENED};
+        const struct store_options store = {
+            .path = self->path, .cache_bytes = self->cache_bytes, .memory = self->kind != TWIN_REOPENED};
         cr_assert_eq(store_open(&store, &self->store, error, sizeof(error)), SLUICE_OK, "%s", error);
         options.store = self->store;
     }
@@ -59,7 +60,7 @@ static void open_both(struct twin *self)
 void twin_open(struct twin *self, enum twin_kind kind)
 {
     log_set_level(LOG_LEVEL_ERROR);
-    *self = (struct twin){.kind = kind};
+    *self = (struct twin){.kind = kind, .cache_bytes = kind == TWIN_REOPENED ? 1 : 0};
     twin_directory(self->path);
     open_both(self);
 }

@@ -11,7 +11,7 @@ enum twin_kind {
     TWIN_MEMORY,   /* no store */
     TWIN_STORED,   /* a store, and everything hot */
     TWIN_EVICTED,  /* a store, and twin_settle leaves next to nothing hot */
-    TWIN_REOPENED, /* twin_settle closes and opens the store on disk */
+    TWIN_REOPENED, /* twin_settle closes and opens the store on disk, which keeps nothing in memory */
     TWIN_KINDS
 };
 
@@ -21,6 +21,7 @@ struct twin {
     struct versions *versions;
     uint64_t time;
     uint64_t hot_bytes_max; /* 0: what fits the kind */
+    uint64_t cache_bytes;   /* the store's; 0: its default */
     char path[64];          /* of the store */
 };
 
