@@ -164,6 +164,8 @@ void metrics_emit_nodes(const char *cluster_json, struct emit *out)
     emit_node_figure(out, nodes, "reads", "Reads that the node answered.");
     emit_node_figure(out, nodes, "cache_hits", "Looks at one version, by reads and writes, that memory answered.");
     emit_node_figure(out, nodes, "cache_misses", "Looks at one version, by reads and writes, that went to the store.");
+    emit_node_figure(out, nodes, "index_hits", "Looks into the store's index that memory answered.");
+    emit_node_figure(out, nodes, "index_misses", "Looks into the store's index that went to its tables.");
     json_decref(document);
 }
 

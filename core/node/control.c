@@ -112,31 +112,52 @@ static bool whole(const struct node *self)
     return whole;
 }
 
+static json_t *figures_json(struct node *self)
+{
+    struct host_figures host;
+    host_figures(self->host, &host);
+    const struct store_figures store = store_figures(self->store);
+    const struct {
+        const char *name;
+        uint64_t value;
+    } figures[] = {
+        {"writes", host.writes},
+        {"reads", host.reads},
+        {"watch_events", host.watch_events},
+        {"proposals", host.proposals},
+        {"applied", host.applied},
+        {"peer_messages", host.peer_messages},
+        {"triggers", host.triggers},
+        {"triggers_missed", host.triggers_missed},
+        {"cache_hits", host.cache_hits},
+        {"cache_misses", host.cache_misses},
+        {"index_hits", store.index_hits},
+        {"index_misses", store.index_misses},
+        {"index_bytes", store.index_bytes},
+    };
+    json_t *object = json_object();
+    for (size_t i = 0; i < sizeof(figures) / sizeof(figures[0]); i++)
+        json_object_set_new(object, figures[i].name, json_integer((json_int_t)figures[i].value));
+    return object;
+}
+
 static void reply_status(struct node *self, struct fabric_link *link, const struct wire_header *header)
 {
-    struct host_figures figures;
     struct wal_figures log;
     json_t *groups = json_array();
-    host_figures(self->host, &figures);
     wal_figures(self->wal, &log);
     host_each_group(self->host, add_group, groups);
     json_t *document = json_pack(
-        "{s:i, s:o, s:I, s:o, s:{s:o, s:o, s:s, s:b}, s:{s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}, s:{s:o, "
-        "s:o, "
-        "s:I, s:I}, s:o}",
-        "node", (int)self->options.id, "incarnation", number_text(self->identity.incarnation), "uptime_ms",
+        "{s:i, s:o, s:I, s:o, s:{s:o, s:o, s:s, s:b}, s:o, s:{s:o, s:o, s:I, s:I}, s:o}", "node", (int)self->options.id,
+        "incarnation", number_text(self->identity.incarnation), "uptime_ms",
         (json_int_t)((clock_monotonic_ns() - self->started_ns) / NS_PER_MS), "peers", peers_json(self), "storage",
         "free_bytes", number_text(self->free_bytes), "total_bytes", number_text(self->total_bytes), "state",
         self->damaged        ? "damaged"
         : self->storage_full ? "full"
                              : "ok",
-        "whole", whole(self), "figures", "writes", (json_int_t)figures.writes, "reads", (json_int_t)figures.reads,
-        "watch_events", (json_int_t)figures.watch_events, "proposals", (json_int_t)figures.proposals, "applied",
-        (json_int_t)figures.applied, "peer_messages", (json_int_t)figures.peer_messages, "triggers",
-        (json_int_t)figures.triggers, "triggers_missed", (json_int_t)figures.triggers_missed, "cache_hits",
-        (json_int_t)figures.cache_hits, "cache_misses", (json_int_t)figures.cache_misses, "log", "bytes_written",
-        number_text(log.bytes_written), "bytes_payload", number_text(log.bytes_payload), "batches",
-        (json_int_t)log.batches, "records", (json_int_t)log.records, "shards", groups);
+        "whole", whole(self), "figures", figures_json(self), "log", "bytes_written", number_text(log.bytes_written),
+        "bytes_payload", number_text(log.bytes_payload), "batches", (json_int_t)log.batches, "records",
+        (json_int_t)log.records, "shards", groups);
     char *text = document == NULL ? NULL : json_dumps(document, JSON_COMPACT);
     if (text != NULL)
         host_reply(self->host, link, header, SLUICE_OK, 0, text, strlen(text));

@@ -22,7 +22,7 @@ struct node_options {
                                     by repeating. A node that is not among them joins them at its first start */
     size_t peer_count;           /* 0: a cluster of one */
     uint64_t segment_bytes;      /* of the log; 0: 64 MiB */
-    uint64_t cache_bytes;        /* of recent versions, and half as much of older ones and the index; 0: 256 MiB */
+    uint64_t cache_bytes;        /* of recent versions, and as many of older ones and the index; 0: 256 MiB */
     uint64_t volatile_bytes;     /* of volatile pools, at most; 0: 1 GiB */
     uint64_t history_ms_min;     /* history of so long is kept whatever a pool's retention says; 0: 60,000 */
     uint64_t catch_up_rate;      /* bytes a second to replicas that lag, while clients work; 0: 8 MiB a processor */

@@ -89,7 +89,7 @@ static const struct argp_option options[] = {
      0},
     {"health", OPTION_HEALTH, "HOST:PORT", 0, "Answer /healthz and /readyz there", 0},
     {"cache-bytes", OPTION_CACHE, "N", 0,
-     "Recent versions kept in memory (default: 268435456), beside half as many bytes of older ones and the index", 0},
+     "Recent versions kept in memory (default: 268435456), beside as many bytes of older ones and the index", 0},
     {"volatile-bytes", OPTION_VOLATILE, "N", 0, "Memory of volatile pools (default: 1073741824)", 0},
     {"history-ms-min", OPTION_HISTORY, "N", 0,
      "Milliseconds of history that are kept whatever a pool's retention says; all nodes need the same (default: 60000)",

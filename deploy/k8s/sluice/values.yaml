@@ -31,7 +31,7 @@ core:
   logLevel: info
   # Lambdas may run inside the core nodes, as trusted code. "false": in processes of their own alone.
   allowInprocess: true
-  cacheBytes: 268435456 # recent versions kept in memory
+  cacheBytes: 268435456 # recent versions kept in memory; older ones and the index take as much again
   volatileBytes: 1073741824 # memory of volatile pools
   ports:
     fabric: 7000
