@@ -1,15 +1,16 @@
 /* A long history against plain RocksDB: reads by version and time, puts, space, and opening after a crash.
  *
  * usage: versions_bench [--dir DIR] [--versions N] [--keys N] [--value BYTES] [--rounds N] [--reads N] [--commits N]
- * [--keep]
+ * [--cache-bytes N] [--keep]
  *
  * The data lie in DIR/sluice-versions-bench (DIR: /tmp), which is erased before and after. With --keep they stay, and a
  * later run with --keep takes them as they are.
  * A process of its own fills log and store as a node does, with eight shards and the defaults of a node, and is killed
  * in the middle of its work once it has put N versions. What it left is opened (timed) and compared with what it had
- * acknowledged. The same keys, versions and values then go into a RocksDB with the very options of the store. Each read
- * of ours is followed by the plain get of the same value, each commit by a synced write batch of the same bytes. Values
- * do not compress, and each one that is read is checked. Prints a table, and as the last line the figures as JSON. */
+ * acknowledged. The same keys, versions and values then go into a RocksDB with the very options of the store, and a
+ * cache as large as all of ours. Each read of ours is followed by the plain get of the same value, each commit by a
+ * synced write batch of the same bytes. Values do not compress, and each one that is read is checked. Prints a table,
+ * and as the last line the figures as JSON. */
 #include <dirent.h>
 #include <getopt.h>
 #include <poll.h>
@@ -34,7 +35,6 @@
 
 #define SHARDS        8u
 #define OWN_DIRECTORY "sluice-versions-bench"
-#define HOT_BYTES     ((256u << 20) / SHARDS) /* core/node/node.c */
 #define LOAD_GROUP    256u
 #define GROUP_MAX     256u
 #define ROUNDS_MAX    32u
@@ -45,9 +45,10 @@
 static struct {
     char directory[256];
     uint64_t versions;
+    uint64_t cache_bytes;                               /* as a node's, and dealt out as in core/node/node.c */
     uint32_t keys, value_bytes, rounds, reads, commits; /* the last two: in each round */
     bool keep;
-} options = {"/tmp/" OWN_DIRECTORY, 200000, 10000, 1024, 7, 2000, 200, false};
+} options = {"/tmp/" OWN_DIRECTORY, 200000, 256u << 20, 10000, 1024, 7, 2000, 200, false};
 
 static void check(enum sluice_status status, const char *what, const char *why)
 {
@@ -257,11 +258,11 @@ static void ours_open(uint64_t *replayed)
 {
     char path[300], error[512] = "";
     snprintf(path, sizeof(path), "%s/ours/store", options.directory);
-    const struct store_options store = {.path = path};
+    const struct store_options store = {.path = path, .cache_bytes = options.cache_bytes / 2};
     check(store_open(&store, &ours.store, error, sizeof(error)), "store", error);
     for (uint32_t i = 0; i < SHARDS; i++) {
         const struct versions_options shard = {
-            .group = i + 1, .epoch = 1, .store = ours.store, .hot_bytes_max = HOT_BYTES};
+            .group = i + 1, .epoch = 1, .store = ours.store, .hot_bytes_max = options.cache_bytes / SHARDS};
         check(versions_create(&shard, &ours.shards[i].versions), "versions", "");
     }
     struct wal_options log = {.thread = true};
@@ -393,7 +394,7 @@ static void plain_open(uint64_t count, bool filled)
 {
     char path[300], error[512] = "";
     snprintf(path, sizeof(path), "%s/plain", options.directory);
-    const struct store_options store = {.path = path};
+    const struct store_options store = {.path = path, .cache_bytes = 2 * options.cache_bytes};
     check(cold_open(&plain.cold, &store, error, sizeof(error)), "plain", error);
     plain.write = rocksdb_writeoptions_create();
     plain.batch = rocksdb_writebatch_create();
@@ -563,6 +564,9 @@ static void measure_reads(const struct sequence *known)
         }
     for (int kind = 0; kind < 3; kind++)
         pair_print(&pairs[kind], names[kind], 1.5);
+    const struct store_figures figures = store_figures(ours.store);
+    printf("%-22s %10llu     in memory, %llu in RocksDB\n", "looks into the index",
+           (unsigned long long)figures.index_hits, (unsigned long long)figures.index_misses);
     free(ours_us);
     free(plain_us);
 }
@@ -692,6 +696,10 @@ static void run(void)
            (unsigned long long)replayed, seconds <= 3 ? "" : "   MISSED");
     json_size += (size_t)snprintf(json, sizeof(json), "{\"versions\":%llu,\"keys\":%u,\"open_s\":%.3f,",
                                   (unsigned long long)ours.puts, options.keys, seconds);
+    while (!ours.store->loaded)
+        usleep(10000);
+    printf("%-22s %10.2f s   after the start, %.1f MiB\n", "index in memory",
+           (double)(clock_monotonic_ns() - began) / 1e9, (double)store_figures(ours.store).index_bytes / (1 << 20));
     plain_open(ours.puts, filled);
     plain_flush(ours.store->cold.db);
     settle(ours.store->cold.db);
@@ -728,6 +736,7 @@ int main(int count, char **arguments)
                                           {"rounds", required_argument, NULL, 'r'},
                                           {"reads", required_argument, NULL, 'g'},
                                           {"commits", required_argument, NULL, 'c'},
+                                          {"cache-bytes", required_argument, NULL, 'C'},
                                           {0}};
     int option;
     while ((option = getopt_long(count, arguments, "", names, NULL)) != -1) {
@@ -737,6 +746,8 @@ int main(int count, char **arguments)
             snprintf(options.directory, sizeof(options.directory), "%s/" OWN_DIRECTORY, optarg);
         else if (option == 'n')
             options.versions = strtoull(optarg, NULL, 10);
+        else if (option == 'C')
+            options.cache_bytes = strtoull(optarg, NULL, 10);
         else if (option == 'k')
             options.keys = (uint32_t)strtoul(optarg, NULL, 10);
         else if (option == 'v')
