@@ -72,7 +72,7 @@ test_programs := $(unit_programs) $(sim_program) $(sim_paxos) $(out)/tests/linea
 all: libraries $(programs) $(modules) ## build the programs and the example lambdas (the default)
 libraries: $(libraries)
 tests: $(test_programs) ## build every test program
-units: $(unit_programs)
+units: $(patsubst %,$(out)/tests/unit-%,$(or $(UNIT),$(units)))
 
 # --- Rules -------------------------------------------------------------------------------------------------------
 
@@ -189,7 +189,7 @@ test: ## run every check there is (ONLY="unit sim" picks some)
 	@exec scripts/test $(ONLY)
 
 # Half of the time a test waits for a clock or a disk: so twice as many run as there are processors.
-unit: $(patsubst %,$(out)/tests/unit-%,$(or $(UNIT),$(units))) ## run the unit tests (UNIT=base picks a folder; MODE=asan, tsan)
+unit: units ## run the unit tests (UNIT=base picks a folder; MODE=asan, tsan)
 	@bad=; for u in $(or $(UNIT),$(units)); do \
 	    printf 'UNIT    %s (%s)\n' $$u $(MODE); $(out)/tests/unit-$$u --jobs $$((2 * $(jobs))) || bad="$$bad $$u"; done; \
 	[ -z "$$bad" ] || { echo "unit tests failed:$$bad"; exit 1; }
