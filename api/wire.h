@@ -46,7 +46,7 @@ enum wire_type {
     WIRE_LAMBDA_CHECK = 11,  /* body: u32 config size, config JSON, wire_signed if the flag SIGNED is set, shared
                                 object: tries it in a throw-away process.
                                 Reply: JSON {"watches":[…],"isolation"?:"process"} or UNPROCESSABLE with the loader's
-                                words */
+                                words; STALE_MAP while the node's map is older than header.map_epoch */
     WIRE_LAMBDA_STATUS = 12, /* body: name or empty. Reply: JSON: state and counters of lambdas on this node */
     WIRE_LAMBDA_LOG = 13,    /* body: name. WIRE_EVENTs with one text line each, until WIRE_CANCEL */
     WIRE_TRANSFER = 14, /* body: JSON {"shard"?, "from"?, "to"?}. Reply: JSON {"shards":[{"shard","from","to"}]}: those

@@ -495,6 +495,12 @@ static void start_check(struct node *node, struct fabric_link *link, const struc
         host_reply(node->host, link, header, SLUICE_INVALID, 0, malformed, sizeof(malformed) - 1);
         return;
     }
+    /* The map says whose signature is needed, and the client may have changed that a moment ago. */
+    if (node__map(node)->epoch < header->map_epoch) {
+        static const char behind[] = "this node's cluster map is older than the client's; ask another, or again";
+        host_reply(node->host, link, header, SLUICE_STALE_MAP, 0, behind, sizeof(behind) - 1);
+        return;
+    }
     const uint32_t file_at = 4 + config_size + proof_size;
     struct signature_claim claim;
     memcpy(&proof, body + 4 + config_size, proof_size);

@@ -314,6 +314,22 @@ def test_while_there_is_a_key_nothing_runs_that_it_did_not_sign():
         assert upload(cluster, "greet", GREET, {"word": "Boo"}).status == 201
 
 
+def test_a_key_counts_as_soon_as_it_is_added_and_until_it_is_removed():
+    """Also at a node that follows the map, and hears of a change later than the client that made it."""
+    private = subprocess.check_output(["openssl", "genpkey", "-algorithm", "ed25519"])
+    public = subprocess.check_output(["openssl", "pkey", "-pubout"], input=private)
+    with Cluster(nodes=3) as cluster:
+        for node in cluster.nodes.values():
+            node.kill(signal.SIGKILL)
+            cluster.wait_ready()
+            node.start()
+            for method, body in (("PUT", json.dumps({"public_key": public.decode()}).encode()), ("DELETE", None)) * 10:
+                changed = cluster.http().call(method, "/v1/lambda-keys/release", body)
+                assert changed.status < 300, changed.body
+                refused = upload(cluster, "junk", module("hello")[:100])
+                assert refused.status == 422 and ("not signed" in refused.json["detail"]) == (method == "PUT"), (method, refused.body)
+
+
 def exactly_once_while(disturb, nodes=3, fabric="shm", name="", isolation=None):
     with Cluster(nodes=nodes, fabric=fabric) as cluster:
         install(cluster, isolation=isolation)
