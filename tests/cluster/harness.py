@@ -14,6 +14,7 @@ import sys
 import tempfile
 import threading
 import time
+import traceback
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = pathlib.Path(os.environ.get("SLUICE_BUILD", ROOT / "build"))
@@ -277,6 +278,7 @@ def run_tests(namespace):
             print(f"ok    {name} ({time.monotonic() - began:.1f} s)", flush=True)
         except Exception as error:  # noqa: BLE001 - a test may fail in any way; the next one still runs
             failed += 1
+            traceback.print_exc(file=sys.stdout)
             print(f"FAIL  {name} ({time.monotonic() - began:.1f} s): {type(error).__name__}: {error}", flush=True)
             if os.environ.get("SLUICE_TEST_TRACE"):
                 raise
