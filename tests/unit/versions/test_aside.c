@@ -137,8 +137,13 @@ static enum sluice_status write_table(struct twin *twin)
     uint64_t applied = versions_applied(twin->versions, &twin->time), durable = 0;
     enum sluice_status status = SLUICE_OK;
     twin->time++;
-    for (uint64_t i = 1; i <= PER_ROUND; i++)
-        twin_put(twin, "key", applied + i, "value");
+    for (uint64_t i = 1; i <= PER_ROUND && status == SLUICE_OK; i++) {
+        const struct twin_put put = {
+            .key = "key", .type = "text/plain", .value = "value", .value_size = 5, .version = applied + i};
+        status = twin_apply(twin, twin->time + 10, &put, 1, NULL, 0);
+    }
+    if (status != SLUICE_OK) /* a merge may end the store between two puts; nothing else may refuse one */
+        cr_assert_eq(store_poll(twin->store, take_durable, &durable), status);
     for (int i = 0; i < 5000 && status == SLUICE_OK && durable < applied + PER_ROUND; i++) {
         store_flush(twin->store);
         usleep(2000);
@@ -161,6 +166,7 @@ static enum sluice_status merge_damaged(const char *path, bool rests, bool *dama
     struct twin twin;
     open_twin(&twin, path);
     enum sluice_status status = write_table(&twin);
+    cr_assert_eq(status, SLUICE_OK);
     versions_destroy(twin.versions);
     store_close(twin.store);
     run("for f in %s/*.sst; do s=$(stat -c %%s $f); printf 'xxxx' | dd of=$f bs=1 seek=$((s / 3)) conv=notrunc "
