@@ -1,11 +1,11 @@
 #include <string.h>
 
 #include "core/base/text.h"
+#include "core/base/varint.h"
 #include "gateway/protowire.h"
 
-#define VARINT_BYTES_MAX 10
-#define NUMBER_MAX       ((1u << 29) - 1)
-#define DEPTH_MAX        16
+#define NUMBER_MAX ((1u << 29) - 1)
+#define DEPTH_MAX  16
 
 static const char malformed[] = "the message is no well-formed protocol buffer";
 static const char no_memory[] = "no memory could be had for the message";
@@ -256,15 +256,6 @@ enum sluice_status protowire_unpack(const ProtobufCMessageDescriptor *descriptor
 }
 
 /* --- Building ----------------------------------------------------------------------------------------------------*/
-
-static size_t varint_write(uint64_t value, uint8_t out[VARINT_BYTES_MAX])
-{
-    size_t size = 0;
-    for (; value >= 0x80; value >>= 7)
-        out[size++] = (uint8_t)(value | 0x80);
-    out[size++] = (uint8_t)value;
-    return size;
-}
 
 static size_t head_write(uint32_t number, size_t size, uint8_t out[2 * VARINT_BYTES_MAX])
 {

@@ -10,6 +10,7 @@
 
 #include "core/base/panic.h"
 #include "core/base/random.h"
+#include "core/base/varint.h"
 #include "core/versions/hash.h"
 
 #define HASH_NONFATAL_OOM 1
@@ -32,7 +33,6 @@ enum field {
 #define MASK_TYPE   (1u << FIELDS)
 #define MASK_FIELDS (MASK_TYPE - 1)
 
-#define VARINT_BYTES_MAX 10u
 #define PACKED_BYTES_MAX (1 + (1 + FIELDS) * VARINT_BYTES_MAX + UINT8_MAX)
 #define SPARED_MAX       64u /* pages that the clock passes over for one record, since writes wait meanwhile */
 #define GROWTH_BYTES     64u
@@ -92,13 +92,7 @@ static struct cold_record gather(const uint64_t fields[FIELDS])
     };
 }
 
-static void varint_write(uint8_t **at, uint64_t value)
-{
-    for (; value >= 0x80; value >>= 7)
-        *(*at)++ = (uint8_t)(value | 0x80);
-    *(*at)++ = (uint8_t)value;
-}
-
+/* Checks nothing: these bytes are our own, and have never left memory. */
 static uint64_t varint_read(const uint8_t **at)
 {
     uint64_t value = 0;
@@ -125,11 +119,11 @@ static size_t pack(struct page *page, const struct cold_record *record, const ch
         mask |= MASK_TYPE;
     if (mask != page->mask || (mask & MASK_FIELDS) == 0) {
         *at++ = 0;
-        varint_write(&at, mask);
+        at += varint_write(mask, at);
     }
     for (uint32_t left = mask & MASK_FIELDS; left != 0; left &= left - 1) {
         uint64_t difference = fields[__builtin_ctz(left)] - before[__builtin_ctz(left)];
-        varint_write(&at, (difference << 1) ^ -(difference >> 63));
+        at += varint_write((difference << 1) ^ -(difference >> 63), at);
     }
     if (mask & MASK_TYPE) {
         page->type_at = (uint16_t)(page->size + (at - out));
