@@ -304,18 +304,13 @@ Test(pieces, they_go_with_the_version_that_retention_drops, .timeout = 60)
 {
     struct twin twin;
     struct version version;
-    struct versions_retention retention = {0};
     open_with_pieces(&twin);
     for (uint64_t number = 1; number <= 3; number++)
         free(put_long(&twin, number));
     uint8_t *last = put_long(&twin, 4);
     twin_settle(&twin);
     cr_assert_eq(pieces_held(&twin), 4 * (BYTES / PIECE + 1));
-    versions_retention_rule(&retention, twin.time, 1);
-    versions_retain(twin.versions, &retention);
-    cr_assert_eq(versions_compact(twin.versions, versions_applied(twin.versions, NULL)), SLUICE_OK);
-    for (bool more = true; more; twin_drain(&twin))
-        cr_assert_eq(versions_sweep(twin.versions, &more), SLUICE_OK);
+    twin_keep_newest(&twin, 1);
     cr_assert_eq(pieces_held(&twin), BYTES / PIECE + 1);
     cr_assert_eq(read_as(&twin, 0, 10, 3, &version), SLUICE_GONE);
     cr_assert_eq(read_as(&twin, 0, 10, 4, &version), SLUICE_OK);
@@ -374,7 +369,6 @@ Test(pieces, long_deltas_are_read_by_the_thread_too_all_at_once, .timeout = 60)
     enum { PARTS = 6 };
     struct twin twin;
     struct version version;
-    struct versions_retention retention = {0};
     open_with_pieces(&twin);
     uint8_t *whole = realloc(put_long(&twin, 1), PARTS * BYTES);
     uint32_t size = BYTES, sizes[PARTS + 1] = {0, BYTES};
@@ -409,11 +403,7 @@ Test(pieces, long_deltas_are_read_by_the_thread_too_all_at_once, .timeout = 60)
     /* They go with their versions. */
     free(put_long(&twin, PARTS + 1));
     twin_settle(&twin);
-    versions_retention_rule(&retention, twin.time, 1);
-    versions_retain(twin.versions, &retention);
-    cr_assert_eq(versions_compact(twin.versions, versions_applied(twin.versions, NULL)), SLUICE_OK);
-    for (bool more = true; more; twin_drain(&twin))
-        cr_assert_eq(versions_sweep(twin.versions, &more), SLUICE_OK);
+    twin_keep_newest(&twin, 1);
     cr_assert_eq(pieces_held(&twin), BYTES / PIECE + 1);
     twin_close(&twin);
     free(whole);

@@ -146,16 +146,6 @@ static void restart(struct twin *twin, uint64_t cache_bytes)
     twin_settle(twin);
 }
 
-static void keep_newest(struct twin *twin, uint64_t count)
-{
-    struct versions_retention retention = {0};
-    versions_retention_rule(&retention, twin->time, count);
-    versions_retain(twin->versions, &retention);
-    cr_assert_eq(versions_compact(twin->versions, UINT64_MAX), SLUICE_OK);
-    for (bool more = true; more; twin_drain(twin))
-        cr_assert_eq(versions_sweep(twin->versions, &more), SLUICE_OK);
-}
-
 /* How many of these versions of all keys the cache has. Each must be what RocksDB says. */
 static uint64_t count_cached(struct twin *twin, uint64_t first, uint64_t last)
 {
@@ -183,7 +173,7 @@ Test(records, the_cache_follows_writes_retention_and_erasing)
     twin_open(&twin, TWIN_EVICTED);
     write_all(&twin, 1, 300);
     cr_assert_eq(count_cached(&twin, 2, 400), KEYS * 299);
-    keep_newest(&twin, 100);
+    twin_keep_newest(&twin, 100);
     cr_assert_eq(count_cached(&twin, 1, 400), KEYS * 100);
     cr_assert_eq(versions_erase(twin.versions), SLUICE_OK);
     cr_assert_eq(count_cached(&twin, 1, 400), 0);
@@ -229,7 +219,7 @@ Test(records, a_start_passes_over_long_rows_of_dropped_versions)
     restart(&twin, 0);
     write_all(&twin, 1, 4500);
     restart(&twin, 0); /* records and their deletions lie in tables of their own, so both are stepped over */
-    keep_newest(&twin, 10);
+    twin_keep_newest(&twin, 10);
     restart(&twin, 0);
     cr_assert_eq(count_cached(&twin, 1, 4500), KEYS * 10);
     twin_close(&twin);

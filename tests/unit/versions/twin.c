@@ -96,6 +96,16 @@ void twin_drain(struct twin *self)
     cr_assert_eq(store_poll(self->store, take_news, self), SLUICE_OK);
 }
 
+void twin_keep_newest(struct twin *self, uint64_t count)
+{
+    struct versions_retention retention = {0};
+    versions_retention_rule(&retention, self->time, count);
+    versions_retain(self->versions, &retention);
+    cr_assert_eq(versions_compact(self->versions, UINT64_MAX), SLUICE_OK);
+    for (bool more = true; more; twin_drain(self))
+        cr_assert_eq(versions_sweep(self->versions, &more), SLUICE_OK);
+}
+
 void twin_settle(struct twin *self)
 {
     if (self->kind == TWIN_EVICTED) {

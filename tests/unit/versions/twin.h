@@ -32,6 +32,8 @@ void twin_close(struct twin *self);
 void twin_settle(struct twin *self);
 /* Waits until the store has all that was applied. */
 void twin_drain(struct twin *self);
+/* Retention drops all but so many versions of each object, and their room is given back. */
+void twin_keep_newest(struct twin *self, uint64_t count);
 
 /* What an operation makes. */
 struct twin_put {
