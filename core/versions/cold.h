@@ -139,6 +139,12 @@ enum sluice_status cold__error(const struct cold *self, const char *what, char *
 extern const char cold_kinds[COLD_KINDS];
 /* Where the iterator stands: a key of this kind, and of which group. */
 bool cold__group_at(const rocksdb_iterator_t *iterator, char kind, uint32_t *group);
+/* The key (borrowed) and version number, if it stands at a record of `group`. */
+bool cold__stands_at(const rocksdb_iterator_t *iterator, uint32_t group, struct slice *key, uint64_t *number);
+/* The version number, if it stands among the records of this key. */
+bool cold__stands_in(const rocksdb_iterator_t *iterator, uint32_t group, struct slice key, uint64_t *number);
+/* Checks the record at which it stands. `*type` is borrowed until it moves. */
+enum sluice_status cold__record_here(const rocksdb_iterator_t *iterator, struct cold_record *out, const char **type);
 
 /* Encodings; each returns the key's size. */
 typedef uint8_t cold_key[COLD_KEY_BYTES_MAX];

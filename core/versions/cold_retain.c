@@ -34,7 +34,6 @@ enum sluice_status cold__aside_at(const struct cold *self, uint32_t group, struc
                                   uint64_t below, uint64_t *number)
 {
     cold_key name;
-    struct slice at;
     uint64_t found;
     *number = 0;
     size_t size = cold__index_key(name, group, key, 0);
@@ -43,13 +42,10 @@ enum sluice_status cold__aside_at(const struct cold *self, uint32_t group, struc
     for (rocksdb_iter_seek_for_prev(iterator, (const char *)name, size); rocksdb_iter_valid(iterator);
          rocksdb_iter_prev(iterator)) {
         struct cold_record record;
-        const char *type, *record_key = rocksdb_iter_key(iterator, &size);
-        size_t value_size;
-        const char *value = rocksdb_iter_value(iterator, &value_size);
-        if (!cold__index_key_parse(record_key, size, group, &at, &found) || at.size != key.size ||
-            memcmp(at.data, key.data, key.size) != 0 || found >= below)
+        const char *type;
+        if (!cold__stands_in(iterator, group, key, &found) || found >= below)
             break;
-        status = cold__record_read(record_key, size, value, value_size, &record, &type);
+        status = cold__record_here(iterator, &record, &type);
         if (status != SLUICE_OK || record.time > time || record.revision > self->until)
             break;
         *number = found;

@@ -15,8 +15,7 @@ static enum sluice_status iterator_status(const struct cold *self, rocksdb_itera
     return failure == NULL ? SLUICE_OK : cold__error(self, "walking the index", failure);
 }
 
-/* Where the iterator stands: the key (borrowed) and version number, if it is a record of `group`. */
-static bool stands_at(const rocksdb_iterator_t *iterator, uint32_t group, struct slice *key, uint64_t *number)
+bool cold__stands_at(const rocksdb_iterator_t *iterator, uint32_t group, struct slice *key, uint64_t *number)
 {
     if (!rocksdb_iter_valid(iterator))
         return false;
@@ -25,12 +24,14 @@ static bool stands_at(const rocksdb_iterator_t *iterator, uint32_t group, struct
     return cold__index_key_parse(name, size, group, key, number);
 }
 
-static bool same_key(struct slice a, struct slice b)
+bool cold__stands_in(const rocksdb_iterator_t *iterator, uint32_t group, struct slice key, uint64_t *number)
 {
-    return a.size == b.size && memcmp(a.data, b.data, a.size) == 0;
+    struct slice at;
+    return cold__stands_at(iterator, group, &at, number) && at.size == key.size &&
+           memcmp(at.data, key.data, key.size) == 0;
 }
 
-static enum sluice_status record_here(const rocksdb_iterator_t *iterator, struct cold_record *out, const char **type)
+enum sluice_status cold__record_here(const rocksdb_iterator_t *iterator, struct cold_record *out, const char **type)
 {
     size_t name_size, value_size;
     const char *name = rocksdb_iter_key(iterator, &name_size);
@@ -114,7 +115,6 @@ enum sluice_status cold__newest(const struct cold *self, rocksdb_iterator_t *ite
                                 uint64_t below, struct cold_found *out)
 {
     cold_key name;
-    struct slice at;
     if (key.size > KEY_BYTES_MAX)
         return SLUICE_NOT_FOUND;
     size_t size = cold__index_key(name, group, key, below == UINT64_MAX ? UINT64_MAX : below - 1);
@@ -122,10 +122,10 @@ enum sluice_status cold__newest(const struct cold *self, rocksdb_iterator_t *ite
     enum sluice_status status = iterator_status(self, iterator);
     const char *type = NULL;
     for (bool seen = false; status == SLUICE_OK && !seen;) {
-        if (!stands_at(iterator, group, &at, &out->number) || !same_key(at, key))
+        if (!cold__stands_in(iterator, group, key, &out->number))
             status = SLUICE_NOT_FOUND;
         else
-            status = record_here(iterator, &out->record, &type);
+            status = cold__record_here(iterator, &out->record, &type);
         seen = status != SLUICE_OK || out->record.revision <= self->until;
         if (!seen)
             rocksdb_iter_next(iterator);
@@ -157,9 +157,9 @@ static enum sluice_status version_here(const struct cold *self, uint32_t group, 
     uint64_t number;
     struct cold_record record;
     const char *type;
-    bool here = stands_at(iterator, group, &key, &number);
+    bool here = cold__stands_at(iterator, group, &key, &number);
     ASSERT(here);
-    enum sluice_status status = record_here(iterator, &record, &type);
+    enum sluice_status status = cold__record_here(iterator, &record, &type);
     if (status != SLUICE_OK)
         return status;
     return cold__version(self, group, key, number, &record, type, with_value && record.time <= at, out);
@@ -199,7 +199,7 @@ static enum sluice_status history_step(const struct cold *self, uint32_t group, 
 {
     struct cold_record record;
     const char *type;
-    enum sluice_status status = record_here(iterator, &record, &type);
+    enum sluice_status status = cold__record_here(iterator, &record, &type);
     if (status != SLUICE_OK)
         return status;
     if (record.revision > self->until)
@@ -221,7 +221,6 @@ enum sluice_status cold_history(const struct cold *self, uint32_t group, struct 
 {
     struct versions_span span = *asked;
     cold_key name;
-    struct slice at;
     uint64_t number;
     *more = true;
     if (key.size > KEY_BYTES_MAX)
@@ -237,8 +236,8 @@ enum sluice_status cold_history(const struct cold *self, uint32_t group, struct 
     else
         rocksdb_iter_seek_for_prev(iterator, (const char *)name, size);
     bool in_span = true;
-    while (*more && in_span && stands_at(iterator, group, &at, &number) && same_key(at, key) &&
-           number >= span.version_from && number <= span.version_to) {
+    while (*more && in_span && cold__stands_in(iterator, group, key, &number) && number >= span.version_from &&
+           number <= span.version_to) {
         status = history_step(self, group, key, number, iterator, &span, visit, arg, &in_span, more);
         if (status != SLUICE_OK)
             break;
@@ -269,7 +268,7 @@ static bool seen_here(const struct cold *self, const rocksdb_iterator_t *iterato
 {
     struct cold_record record;
     const char *type;
-    return self->until == UINT64_MAX || record_here(iterator, &record, &type) != SLUICE_OK ||
+    return self->until == UINT64_MAX || cold__record_here(iterator, &record, &type) != SLUICE_OK ||
            record.revision <= self->until;
 }
 
@@ -289,7 +288,7 @@ static void keys_settle(struct cold_keys *self)
     const char *name = rocksdb_iter_key(self->iterator, &size);
     if (size < self->prefix_size || memcmp(name, self->prefix, self->prefix_size) != 0)
         return;
-    if (!stands_at(self->iterator, self->group, &key, &number) || key.size > KEY_BYTES_MAX) {
+    if (!cold__stands_at(self->iterator, self->group, &key, &number) || key.size > KEY_BYTES_MAX) {
         self->status = SLUICE_CORRUPT;
         return;
     }
@@ -359,12 +358,10 @@ static void keys_seek_past(struct cold_keys *self)
 
 void cold_keys_skip(struct cold_keys *self)
 {
-    struct slice key;
     uint64_t number;
     struct slice current = {self->key, self->key_size};
     int steps = 0;
-    while (steps < NEXT_BEFORE_SEEK && stands_at(self->iterator, self->group, &key, &number) &&
-           same_key(key, current)) {
+    while (steps < NEXT_BEFORE_SEEK && cold__stands_in(self->iterator, self->group, current, &number)) {
         rocksdb_iter_next(self->iterator);
         steps++;
     }
@@ -375,11 +372,10 @@ void cold_keys_skip(struct cold_keys *self)
 
 enum sluice_status cold_keys_count(struct cold_keys *self, uint64_t below, uint64_t limit, uint64_t *out)
 {
-    struct slice key;
     uint64_t number;
     struct slice current = {self->key, self->key_size};
     *out = 0;
-    while (*out < limit && stands_at(self->iterator, self->group, &key, &number) && same_key(key, current)) {
+    while (*out < limit && cold__stands_in(self->iterator, self->group, current, &number)) {
         if (number < below && seen_here(self->cold, self->iterator))
             ++*out;
         rocksdb_iter_next(self->iterator);

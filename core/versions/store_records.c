@@ -109,11 +109,8 @@ static bool note_next(struct store_load *self)
 {
     struct slice key;
     uint32_t group;
-    size_t size;
-    if (!cold__group_at(self->iterator, 'I', &group))
-        return false;
-    const char *name = rocksdb_iter_key(self->iterator, &size);
-    if (!cold__index_key_parse(name, size, group, &key, &self->number) || key.size > KEY_BYTES_MAX)
+    if (!cold__group_at(self->iterator, 'I', &group) || !cold__stands_at(self->iterator, group, &key, &self->number) ||
+        key.size > KEY_BYTES_MAX)
         return false;
     if (group != self->group || self->object.size == 0)
         self->from = wanted_from(self, group);
@@ -144,16 +141,9 @@ static void step(struct store_load *self)
 /* Takes the record at which the iterator stands if it is that version's, whole and wanted, and moves on. */
 static bool take(struct store_load *self, struct slice key, uint64_t number, struct cold_found *out)
 {
-    cold_key wanted;
     const char *type;
-    size_t name_size, value_size;
-    if (!rocksdb_iter_valid(self->iterator))
-        return false;
-    const char *name = rocksdb_iter_key(self->iterator, &name_size);
-    const char *value = rocksdb_iter_value(self->iterator, &value_size);
-    if (name_size != cold__index_key(wanted, self->group, key, number) || memcmp(name, wanted, name_size) != 0 ||
-        cold__record_read(name, name_size, value, value_size, &out->record, &type) != SLUICE_OK ||
-        out->record.revision < self->from)
+    if (!cold__stands_in(self->iterator, self->group, key, &out->number) || out->number != number ||
+        cold__record_here(self->iterator, &out->record, &type) != SLUICE_OK || out->record.revision < self->from)
         return false;
     memcpy(out->type, type, out->record.type_size);
     step(self);

@@ -67,19 +67,12 @@ struct met {
 
 static void meet(const struct sweep *self, struct slice key, struct met *out)
 {
-    size_t name_size, size;
-    struct slice at;
     struct cold_record record;
     const char *type;
-    *out = (struct met){0};
-    if (!rocksdb_iter_valid(self->iterator))
-        return;
-    const char *name = rocksdb_iter_key(self->iterator, &name_size);
-    const char *value = rocksdb_iter_value(self->iterator, &size);
     uint64_t number;
-    if (!cold__index_key_parse(name, name_size, self->group, &at, &number) || at.size != key.size ||
-        memcmp(at.data, key.data, key.size) != 0 ||
-        cold__record_read(name, name_size, value, size, &record, &type) != SLUICE_OK)
+    *out = (struct met){0};
+    if (!cold__stands_in(self->iterator, self->group, key, &number) ||
+        cold__record_here(self->iterator, &record, &type) != SLUICE_OK)
         return;
     *out = (struct met){.number = number,
                         .revision = record.revision,
@@ -223,10 +216,7 @@ static bool next_object(struct sweep *self, struct hot_place *place, bool here)
     uint64_t number;
     size_t size = here ? cold__index_prefix(name, self->group, key) : cold__index_end(name, self->group, key);
     rocksdb_iter_seek(self->iterator, (const char *)name, size);
-    if (!rocksdb_iter_valid(self->iterator))
-        return false;
-    const char *at = rocksdb_iter_key(self->iterator, &size);
-    if (!cold__index_key_parse(at, size, self->group, &key, &number) || key.size > sizeof(place->key))
+    if (!cold__stands_at(self->iterator, self->group, &key, &number) || key.size > sizeof(place->key))
         return false;
     memcpy(place->key, key.data, key.size);
     place->size = key.size;
