@@ -36,7 +36,7 @@ say = $(if $(V),,@printf '%-7s %s\n' $(1) $(2);)
 # --- What is built -----------------------------------------------------------------------------------------------
 
 # From high to low, as the linker needs them; DESIGN.md's order of folders, checked by scripts/borders.
-folders := gateway core/node client core/lambda core/cluster core/shard core/versions core/rdma core/consensus core/base api
+folders := gateway core/node client core/lambda core/cluster core/shard core/versions core/rdma core/consensus core/base protocol
 protos := $(wildcard api/proto/*.proto)
 lambdas := $(patsubst lambdas/%/,%,$(sort $(dir $(wildcard lambdas/*/*.c lambdas/*/*.cc))))
 units := $(patsubst tests/unit/%/,%,$(sort $(dir $(wildcard tests/unit/*/test_*.c))))
@@ -61,7 +61,7 @@ sim_program := $(if $(call sources,tests/sim),$(out)/tests/sim/sim)
 sim_paxos := $(out)/tests/sim/paxos/sim_paxos
 # Judges histories: linked by the simulator, and a program of its own.
 check_library := $(out)/tests/libcheck.a
-# A node of a release that is one ahead (api/release.c), for tests that roll it out.
+# A node of a release that is one ahead (protocol/release.c), for tests that roll it out.
 next_release := $(out)/next/sluiced
 # And of the one before.
 last_release := $(out)/last/sluiced
@@ -93,10 +93,10 @@ $(out)/%.cc.o: %.cc $(out)/flags | $(proto_c)
 	$(call say,CXX,$<)mkdir -p $(@D); $(CXX) $(cxxflags) -c -o $@ $<
 $(out)/gen/%.pb-c.c: %.proto
 	$(call say,PROTO,$<)mkdir -p $(out)/gen; protoc-c --c_out=$(out)/gen $<
-# What gRPC's reflection answers from (api/descriptors.h): all descriptors as one C array.
+# What gRPC's reflection answers from (protocol/descriptors.h): all descriptors as one C array.
 $(out)/gen/api/proto/descriptors.pb-c.c: $(protos)
 	$(call say,PROTO,$@)mkdir -p $(@D); protoc-c --descriptor_set_out=$@.bin $^ && \
-	{ printf '#include "api/descriptors.h"\nconst unsigned char api_descriptors[] = {\n'; od -An -v -tx1 $@.bin | sed 's/ \(..\)/0x\1,/g'; \
+	{ printf '#include "protocol/descriptors.h"\nconst unsigned char api_descriptors[] = {\n'; od -An -v -tx1 $@.bin | sed 's/ \(..\)/0x\1,/g'; \
 	printf '};\nconst size_t api_descriptors_size = sizeof(api_descriptors);\n'; } >$@
 $(out)/gen/%.pb-c.c.o: $(out)/gen/%.pb-c.c $(out)/flags
 	$(call say,CC,$<)$(CC) -std=gnu11 $(common) $(CFLAGS) -c -o $@ $<
@@ -105,7 +105,7 @@ $(out)/gen/%.pb-c.c.o: $(out)/gen/%.pb-c.c $(out)/flags
 $(out)/gateway/status.c.o: openapi.yaml
 
 $(foreach d,$(folders),$(eval $(call library,$(d)): $(call objects,$(d))))
-$(call library,api): $(proto_c:=.o)
+$(call library,protocol): $(proto_c:=.o)
 $(libraries) $(check_library): $(out)/sources
 	$(call say,AR,$@)rm -f $@; $(AR) rcs $@ $(filter %.o,$^)
 
@@ -115,8 +115,8 @@ $(out)/sluice: $(call objects,cli)
 $(out)/sluiced: $(call objects,core/node/main)
 $(out)/sluice-gateway: $(call objects,gateway/main)
 $(out)/fabric-perf: $(call objects,core/rdma/main)
-$(next_release): $(out)/next/api/release.c.o $(call objects,core/node/main)
-$(last_release): $(out)/last/api/release.c.o $(call objects,core/node/main)
+$(next_release): $(out)/next/protocol/release.c.o $(call objects,core/node/main)
+$(last_release): $(out)/last/protocol/release.c.o $(call objects,core/node/main)
 $(check_library): $(call objects,tests/check)
 $(out)/tests/linear: $(call objects,tests/check/main) $(check_library)
 $(out)/tests/sim/sim: $(call objects,tests/sim) $(check_library)

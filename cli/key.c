@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/signature.h"
 #include "cli/http.h"
+#include "protocol/signature.h"
 
 /* --- Signing ----------------------------------------------------------------------------------------------------- */
 

@@ -6,15 +6,15 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "api/map.h"
 #include "api/sluice.h"
-#include "api/wire.h"
 #include "core/base/buf.h"
 #include "core/base/clock.h"
 #include "core/base/drain.h"
 #include "core/base/pattern.h"
 #include "core/base/random.h"
 #include "core/rdma/fabric.h"
+#include "protocol/map.h"
+#include "protocol/wire.h"
 
 #define CLIENT_TIMEOUT_MS_DEFAULT 5000u
 #define CLIENT_TIMEOUT_MS_MAX     60000u

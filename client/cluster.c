@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/hex.h"
 #include "client/client__.h"
+#include "protocol/hex.h"
 
 #define NODES_MAX 64
 

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/graph.h"
-#include "api/graph_time.h"
 #include "client/client__.h"
+#include "protocol/graph.h"
+#include "protocol/graph_time.h"
 
 #define SETTLE_NS       (2 * NS_PER_S) /* so long an answer waits until the nodes have loaded the stages */
 #define SETTLE_EVERY_NS (50 * NS_PER_MS)

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/signature.h"
 #include "client/client__.h"
+#include "protocol/signature.h"
 
 struct key_job {
     struct job job;

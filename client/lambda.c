@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/signature.h"
 #include "client/client__.h"
+#include "protocol/signature.h"
 
 #define SETTLE_NS       (2 * NS_PER_S) /* so long an upload waits until the nodes have loaded it */
 #define SETTLE_EVERY_NS (50 * NS_PER_MS)

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/parked.h"
 #include "client/client__.h"
+#include "protocol/parked.h"
 
 #define SHOWN_MAX   1000u  /* with what they say: for one lambda */
 #define COUNTED_MAX 10000u /* over all lambdas */

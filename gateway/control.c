@@ -3,9 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/map.h"
 #include "core/base/text.h"
 #include "gateway/http__.h"
+#include "protocol/map.h"
 
 /* --- Pools ----------------------------------------------------------------------------------------------------------
  */

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/graph_time.h"
+#include "protocol/graph_time.h"
 
 static const char *const route_names[METRICS_ROUTE_COUNT] = {
 #define METRICS_ROUTE_NAME(name, text) [METRICS_##name] = text,

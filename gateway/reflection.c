@@ -1,10 +1,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "api/descriptors.h"
 #include "core/base/panic.h"
 #include "gateway/protowire.h"
 #include "gateway/reflection.h"
+#include "protocol/descriptors.h"
 
 /* Field numbers of google/protobuf/descriptor.proto. */
 enum { SET_FILE = 1 };

@@ -1,5 +1,5 @@
 #include "core/base/backup.h"
-#include "api/hex.h"
+#include "protocol/hex.h"
 
 #include <string.h>
 

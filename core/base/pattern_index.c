@@ -7,9 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/wire.h"
 #include "core/base/panic.h"
 #include "core/base/text.h"
+#include "protocol/wire.h"
 
 #define BUCKETS_MIN       16u
 #define SEGMENTS_MAX      40u

@@ -23,9 +23,9 @@
 #ifndef CLUSTER_CLUSTER_H
 #define CLUSTER_CLUSTER_H
 
-#include "api/map.h"
 #include "core/shard/machine.h"
 #include "core/versions/versions.h"
+#include "protocol/map.h"
 
 struct cluster;
 

@@ -2,8 +2,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/graph.h"
 #include "core/cluster/changes__.h"
+#include "protocol/graph.h"
 
 static const json_t *stage_named(const json_t *stages, const char *name)
 {

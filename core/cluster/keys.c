@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/signature.h"
 #include "core/cluster/changes__.h"
+#include "protocol/signature.h"
 
 #define KEY_NAME_BYTES_MAX 64u
 

@@ -6,7 +6,7 @@
 #ifndef CLUSTER_PLACEMENT_H
 #define CLUSTER_PLACEMENT_H
 
-#include "api/map.h"
+#include "protocol/map.h"
 
 #define PLACEMENT_NODES_MAX 64
 

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/graph.h"
 #include "core/base/crc.h"
 #include "core/lambda/lambda__.h"
+#include "protocol/graph.h"
 
 void lambda__arrivals_free(struct lambda__slot *slot)
 {

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/wire.h"
 #include "core/base/text.h"
 #include "core/lambda/lambda__.h"
+#include "protocol/wire.h"
 
 static int code_of(enum sluice_status status)
 {

@@ -16,12 +16,12 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "api/map.h"
-#include "api/signature.h"
 #include "api/sluice_status.h"
 #include "core/base/buf.h"
 #include "core/base/pattern.h"
 #include "core/versions/versions.h"
+#include "protocol/map.h"
+#include "protocol/signature.h"
 
 #define LAMBDA_NAME_BYTES_MAX MAP_LAMBDA_NAME_BYTES_MAX
 #define LAMBDA_FILE_BYTES_MAX (64u << 20)

@@ -12,13 +12,13 @@
 #include <stdarg.h>
 #include <stdatomic.h>
 
-#include "api/graph.h"
-#include "api/graph_time.h"
 #include "api/sluice_lambda.h"
 #include "core/base/clock.h"
 #include "core/base/panic.h"
 #include "core/base/pattern.h"
 #include "core/lambda/lambda.h"
+#include "protocol/graph.h"
+#include "protocol/graph_time.h"
 
 #define LAMBDA__ERROR_BYTES   2048u            /* room for a traceback */
 #define LAMBDA__OVERDUE_MAX   2u               /* runs past their deadline before a lambda is given no more threads */

@@ -8,9 +8,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "api/hex.h"
 #include "core/base/log.h"
 #include "core/lambda/crash__.h"
+#include "protocol/hex.h"
 
 #define FETCH_PAUSE_NS    (500 * NS_PER_MS) /* the shard that holds the file may have no leader yet */
 #define INSTANCE_PAUSE_NS (100 * NS_PER_MS) /* a former instance of the same file is still in use */

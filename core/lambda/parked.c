@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/parked.h"
 #include "core/lambda/lambda__.h"
+#include "protocol/parked.h"
 
 #define NOTE_KEY_BYTES (sizeof(PARKED_PREFIX) + LAMBDA_NAME_BYTES_MAX + 80)
 

@@ -10,9 +10,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "api/hex.h"
 #include "core/base/crc.h"
 #include "core/node/node__.h"
+#include "protocol/hex.h"
 
 #define CHECKSUM "crc32c"
 

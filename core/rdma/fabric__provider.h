@@ -9,11 +9,11 @@
 #include <netinet/in.h>
 #include <sys/socket.h>
 
-#include "api/release.h"
 #include "core/rdma/fabric.h"
 #include "core/rdma/fabric__bulk.h"
 #include "core/rdma/fabric__tls.h"
 #include "core/rdma/ring.h"
+#include "protocol/release.h"
 
 struct iovec;
 struct addrinfo;

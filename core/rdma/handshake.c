@@ -5,10 +5,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "api/hex.h"
 #include "core/base/crc.h"
 #include "core/base/panic.h"
 #include "core/rdma/fabric__provider.h"
+#include "protocol/hex.h"
 
 #define CRC_BYTES_HELLO offsetof(struct fabric__hello, crc)
 

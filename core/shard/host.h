@@ -6,13 +6,13 @@
 #ifndef SHARD_HOST_H
 #define SHARD_HOST_H
 
-#include "api/map.h"
-#include "api/wire.h"
 #include "core/base/pattern.h"
 #include "core/consensus/paxos.h"
 #include "core/shard/machine.h"
 #include "core/versions/versions.h"
 #include "core/versions/wal.h"
+#include "protocol/map.h"
+#include "protocol/wire.h"
 
 struct host;
 struct host_feed;

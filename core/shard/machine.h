@@ -6,9 +6,9 @@
 #ifndef SHARD_MACHINE_H
 #define SHARD_MACHINE_H
 
-#include "api/map.h"
-#include "api/wire.h"
 #include "core/versions/versions.h"
+#include "protocol/map.h"
+#include "protocol/wire.h"
 
 #define MACHINE_ANSWER_KEPT_NS  (900 * UINT64_C(1000000000)) /* how long an Idempotency-Key is remembered */
 #define MACHINE_IDEMPOTENCY_MAX 131072u /* keys a shard remembers; beyond, writes with new keys are BUSY */

@@ -3,9 +3,9 @@
 #ifndef SHARD_PEER_H
 #define SHARD_PEER_H
 
-#include "api/release.h"
 #include "core/consensus/paxos.h"
 #include "core/versions/entry.h"
+#include "protocol/release.h"
 
 #define PEER_MAGIC   0x5053u /* "SP" */
 #define PEER_VERSION sluice_release.peer

@@ -7,10 +7,10 @@
 #include <rocksdb/c.h>
 #include <stdatomic.h>
 
-#include "api/release.h"
 #include "core/base/text.h"
 #include "core/versions/entry.h"
 #include "core/versions/versions.h"
+#include "protocol/release.h"
 
 /* One column family holds all, so that one memtable flush is one consistent prefix of everything that was written (its
  * C interface flushes column families one by one, which atomic_flush does not join). */

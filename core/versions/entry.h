@@ -13,7 +13,7 @@
 
 enum entry_kind {
     ENTRY_NOOP = 0,    /* opens a ballot; no body */
-    ENTRY_COMMAND = 1, /* body: struct wire_command (api/wire.h) */
+    ENTRY_COMMAND = 1, /* body: struct wire_command (protocol/wire.h) */
     ENTRY_MAP = 2,     /* body: a change of the cluster map (the map group alone) */
     ENTRY_MEMBERS = 3, /* body: struct entry_members; who votes from the next index on */
 };

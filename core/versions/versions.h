@@ -10,8 +10,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "api/wire.h"
 #include "core/versions/entry.h"
+#include "protocol/wire.h"
 
 struct versions;
 struct store;

@@ -7,8 +7,8 @@
 #ifndef VERSIONS_WAL_FORMAT_H
 #define VERSIONS_WAL_FORMAT_H
 
-#include "api/release.h"
 #include "core/versions/wal.h"
+#include "protocol/release.h"
 
 #define WAL_BLOCK_BYTES 4096u
 #define WAL_BATCH_MAGIC 0x31424c53u /* "SLB1" */

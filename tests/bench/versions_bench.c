@@ -23,7 +23,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "api/wire.h"
 #include "core/base/clock.h"
 #include "core/base/crc.h"
 #include "core/base/log.h"
@@ -32,6 +31,7 @@
 #include "core/versions/store__.h"
 #include "core/versions/versions.h"
 #include "core/versions/wal.h"
+#include "protocol/wire.h"
 
 #define SHARDS        8u
 #define OWN_DIRECTORY "sluice-versions-bench"

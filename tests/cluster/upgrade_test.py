@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Two releases side by side: nodes are replaced one by one by a release that is one ahead in every level, protocol and format, under load.
 
-The later release is the same code linked with api/release.c of the next one (build/next/sluiced): it speaks and writes one more of each, once all nodes do.
+The later release is the same code linked with protocol/release.c of the next one (build/next/sluiced): it speaks and writes one more of each, once all nodes do.
 The one before (build/last/sluiced) is made in the same way: it works at the level before, at which no trace contexts are kept.
 """
 

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/map.h"
 #include "core/base/panic.h"
+#include "protocol/map.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

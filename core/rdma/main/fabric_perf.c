@@ -10,11 +10,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "api/release.h"
 #include "core/base/address.h"
 #include "core/base/log.h"
 #include "core/base/panic.h"
 #include "core/rdma/main/perf.h"
+#include "protocol/release.h"
 
 #define SELF_SHM "shm:fabric-perf-%d"
 

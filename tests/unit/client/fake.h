@@ -10,12 +10,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/map.h"
 #include "api/sluice.h"
-#include "api/wire.h"
 #include "core/base/buf.h"
 #include "core/base/clock.h"
 #include "core/rdma/fabric.h"
+#include "protocol/map.h"
+#include "protocol/wire.h"
 
 extern bool fake_in_client; /* the client is at work, not the nodes before it */
 

@@ -9,11 +9,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "api/map.h"
 #include "api/sluice.h"
 #include "core/base/clock.h"
 #include "core/base/log.h"
 #include "core/node/node.h"
+#include "protocol/map.h"
 
 #define NODES_MAX   4
 #define PATIENCE_NS (30 * NS_PER_S)

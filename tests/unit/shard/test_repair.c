@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "api/release.h"
+#include "protocol/release.h"
 #include "tests/unit/shard/small.h"
 
 #define VALUE_BYTES 2000

@@ -1,4 +1,4 @@
-#include "api/graph_time.h"
+#include "protocol/graph_time.h"
 
 #include <jansson.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-#include "api/graph.h"
+#include "protocol/graph.h"
 
 #include <jansson.h>
 #include <stdarg.h>
@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/wire.h"
+#include "protocol/wire.h"
 
 struct reading {
     struct graph *graph;

@@ -2,10 +2,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/graph.h"
-#include "api/map__.h"
-#include "api/signature.h"
-#include "api/wire.h"
+#include "protocol/graph.h"
+#include "protocol/map__.h"
+#include "protocol/signature.h"
+#include "protocol/wire.h"
 
 #define LAMBDAS_MAX 4096u
 

@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "api/filter.h"
-#include "api/wire.h"
+#include "protocol/wire.h"
 
 static bool wants(const struct sluice_filter *filter, uint64_t size, const char *type)
 {

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/wire.h"
+#include "protocol/wire.h"
 
 /* A heap copy of exactly `size` bytes: a sanitizer sees each byte read beyond it. */
 static void *exactly(const void *data, size_t size)

@@ -1,4 +1,4 @@
-#include "api/wire.h"
+#include "protocol/wire.h"
 
 #include <stdbool.h>
 #include <stdlib.h>

@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "api/map.h"
+#include "protocol/map.h"
 
 static enum sluice_status words_of_canary(const struct map *map, const struct map_lambda *lambda, const char *name,
                                           char *words, size_t size)

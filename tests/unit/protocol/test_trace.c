@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "api/filter.h"
-#include "api/wire.h"
+#include "protocol/wire.h"
 
 #define TRACE  "4bf92f3577b34da6a3ce929d0e0e4736"
 #define PARENT "00f067aa0ba902b7"

@@ -1,4 +1,4 @@
-#include "api/map__.h"
+#include "protocol/map__.h"
 
 #include <isa-l/crc.h>
 #include <limits.h>

@@ -7,7 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "api/map.h"
+#include "protocol/map.h"
 
 #define SIGNATURE_TEXT_BYTES        88u  /* base64 of the 64 bytes, as manifests and the map have it */
 #define SIGNATURE_KEY_TEXT_BYTES    60u  /* base64 of the public key's DER, as openssl puts it between its two lines */

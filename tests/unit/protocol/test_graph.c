@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/graph.h"
+#include "protocol/graph.h"
 
 static char error[GRAPH_ERROR_BYTES];
 

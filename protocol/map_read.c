@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/hex.h"
-#include "api/map__.h"
-#include "api/wire.h"
+#include "protocol/hex.h"
+#include "protocol/map__.h"
+#include "protocol/wire.h"
 
 #define ERROR_BYTES       256
 #define ADDRESS_BYTES_MAX 256u

@@ -1,4 +1,4 @@
-#include "api/signature.h"
+#include "protocol/signature.h"
 
 #include <openssl/err.h>
 #include <openssl/evp.h>

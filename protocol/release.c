@@ -1,4 +1,4 @@
-#include "api/release.h"
+#include "protocol/release.h"
 
 #ifdef SLUICE_RELEASE_NEXT
 /* A release that is one ahead in everything, for tests: it speaks, and writes once all do, the next of each. */

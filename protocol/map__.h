@@ -5,7 +5,7 @@
 
 #include <jansson.h>
 
-#include "api/map.h"
+#include "protocol/map.h"
 
 #define MAP__NAME_BYTES_MAX 255u
 #define MAP__ITEMS_MAX      65536u /* bounds what a hostile document can make us allocate */

@@ -1,4 +1,4 @@
-#include "api/release.h"
+#include "protocol/release.h"
 
 const struct release_formats *release_formats_at(uint32_t level)
 {

@@ -7,8 +7,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "api/release.h"
 #include "api/sluice_status.h"
+#include "protocol/release.h"
 
 struct json_t;
 

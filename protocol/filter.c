@@ -3,7 +3,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "api/wire.h"
+#include "protocol/wire.h"
 
 static const char default_type[] = "application/octet-stream";
 

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/wire.h"
+#include "protocol/wire.h"
 
 #define KEY "retention" /* an operation has one */
 

@@ -2,10 +2,10 @@
 #include <jansson.h>
 #include <stdio.h>
 
-#include "api/hex.h"
-#include "api/map.h"
-#include "api/signature.h"
-#include "api/wire.h"
+#include "protocol/hex.h"
+#include "protocol/map.h"
+#include "protocol/signature.h"
+#include "protocol/wire.h"
 
 static json_t *number_text(uint64_t number)
 {

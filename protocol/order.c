@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "api/map.h"
+#include "protocol/map.h"
 
 const char *map_lambda_order(const struct map_lambda *self)
 {
