@@ -31,6 +31,8 @@ struct json_t;
 
 /* From this level on a pool may name a lambda as its delta codec. */
 #define MAP_LEVEL_DELTAS 3u
+/* From this level on no node of a release without data directory and history identities is a member. */
+#define MAP_LEVEL_IDENTITY 4u
 /* Below this level a lambda that crashed a node is disabled without a word why. */
 #define MAP_LEVEL_CRASHED 3u
 

@@ -4,15 +4,16 @@
 /* A release that is one ahead in everything, for tests: it speaks, and writes once all do, the next of each. */
 const struct release sluice_release = {
     .level_min = 1,
-    .level = 4,
+    .level = 5,
     .peer_min = 2,
     .peer = 4,
     .fabric_min = 1,
     .fabric = 2,
     .formats = {{.level = 1, .node = 1, .log = 1, .store = 1},
                 {.level = 3, .node = 2, .log = 2, .store = 3},
-                {.level = 4, .node = 3, .log = 3, .store = 4}},
-    .format_count = 3,
+                {.level = 4, .node = 3, .log = 2, .store = 3},
+                {.level = 5, .node = 4, .log = 3, .store = 4}},
+    .format_count = 4,
 };
 #elif defined(SLUICE_RELEASE_LAST)
 /* The release before this one, as far as the others can tell: for the same tests. */
@@ -29,13 +30,15 @@ const struct release sluice_release = {
 #else
 const struct release sluice_release = {
     .level_min = 1,
-    .level = 3,
+    .level = 4,
     .peer_min = 2,
     .peer = 3,
     .fabric_min = 1,
     .fabric = 1,
     /* 2: content types may be followed by trace contexts. The store's 3: long values lie in pieces. */
-    .formats = {{.level = 1, .node = 1, .log = 1, .store = 1}, {.level = 3, .node = 2, .log = 2, .store = 3}},
-    .format_count = 2,
+    .formats = {{.level = 1, .node = 1, .log = 1, .store = 1},
+                {.level = 3, .node = 2, .log = 2, .store = 3},
+                {.level = 4, .node = 3, .log = 2, .store = 3}},
+    .format_count = 3,
 };
 #endif
