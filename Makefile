@@ -11,7 +11,18 @@ jobs ?= $(shell nproc)
 
 # --- Compilers and flags -----------------------------------------------------------------------------------------
 
-warnings := -Wall -Wextra -Wconversion -Wshadow -Werror
+# Flags from the command line add to the project's own. Make would ignore every later `CFLAGS +=`, so they are turned
+# into ordinary variables.
+define ordinary
+given := $$($(1))
+override undefine $(1)
+$(1) := $$(given)
+endef
+$(foreach v,CFLAGS CXXFLAGS LDFLAGS LDLIBS,$(if $(filter command,$(origin $(v))),$(eval $(call ordinary,$(v)))))
+# Other flags bring other warnings, which must not stop a user's build.
+WERROR ?= $(if $(CPPFLAGS)$(CFLAGS)$(CXXFLAGS),,-Werror)
+
+warnings := -Wall -Wextra -Wconversion -Wshadow $(WERROR)
 mode_release := -O2 -g -fstack-protector-strong
 mode_asan := -O1 -g1 -fsanitize=address,undefined -fno-sanitize-recover=undefined -fno-omit-frame-pointer
 mode_tsan := -O1 -g1 -fsanitize=thread -fno-omit-frame-pointer
@@ -25,10 +36,12 @@ warnings := $(filter-out -Werror,$(warnings)) # clang warns of other things; gcc
 endif
 
 # An empty definition agrees with a plain `#define _GNU_SOURCE` in a source file.
-common := -I. -I$(out)/gen -MMD -MP -pthread $(mode)
+common := -I. -I$(out)/gen -MMD -MP -pthread $(mode) $(CPPFLAGS)
 cflags = -std=gnu11 -D_GNU_SOURCE= $(common) $(warnings) $(CFLAGS)
 cxxflags = -std=gnu++17 $(common) $(warnings) $(CXXFLAGS)
-libs := -lrocksdb -lmicrohttpd -lcurl -lgrpc -lgpr -lprotobuf-c -ljansson -lzstd -lre2 -lisal -lssl -lcrypto -linih -libverbs -lrdmacm -ldl -lpthread -lm
+libs := -lrocksdb -lmicrohttpd -lcurl -lgrpc -lgpr -lprotobuf-c -ljansson -lzstd -lre2 -lisal -lssl -lcrypto -linih -libverbs -lrdmacm -ldl -lpthread -lm $(LDLIBS)
+# For the objects that libsluice.so shares with the programs.
+pic := -fPIC -fno-semantic-interposition
 
 Q := $(if $(V),,@)
 say = $(if $(V),,@printf '%-7s %s\n' $(1) $(2);)
@@ -77,8 +90,9 @@ units: $(patsubst %,$(out)/tests/unit-%,$(or $(UNIT),$(units)))
 # --- Rules -------------------------------------------------------------------------------------------------------
 
 # Changed flags rebuild everything, and a removed source leaves its archive.
-stamp = $(shell mkdir -p $(dir $(1)); printf '%s\n' '$(2)' | cmp -s - $(1) || printf '%s\n' '$(2)' >$(1))
-$(call stamp,$(out)/flags,$(CC) $(CXX) $(cflags) $(cxxflags) $(LDFLAGS) $(libs))
+quoted = '$(subst ','\'',$(1))'
+stamp = $(shell mkdir -p $(dir $(1)); printf '%s\n' $(call quoted,$(2)) | cmp -s - $(1) || printf '%s\n' $(call quoted,$(2)) >$(1))
+$(call stamp,$(out)/flags,$(CC) $(CXX) $(cflags) $(cxxflags) $(pic) $(LDFLAGS) $(libs))
 $(call stamp,$(out)/sources,$(call sources,$(folders) cli core/node/main core/rdma/main gateway/main $(sort $(dir $(wildcard tests/*/*.c tests/*/main/*.c tests/sim/paxos/*.c tests/unit/*/*.c)))))
 
 $(out)/%.c.o: %.c $(out)/flags | $(proto_c)
@@ -172,7 +186,9 @@ $(foreach l,$(lambdas) $(dairy),$(eval $(call lambda,$(l))))
 $(out)/lambdas/%.o: CFLAGS += -fPIC -fvisibility=hidden
 $(out)/lambdas/%.o: CXXFLAGS += -fPIC -fvisibility=hidden -fno-gnu-unique
 $(modules) $(dairy_modules):
-	$(call say,LAMBDA,$@)$(if $(filter %.cc.o,$^),$(CXX),$(CC)) $(mode) -shared -o $@ $^ -Wl,--as-needed $(LDLIBS)
+	$(call say,LAMBDA,$@)$(if $(filter %.cc.o,$^),$(CXX),$(CC)) $(mode) $(LDFLAGS) -shared -o $@ $^ -Wl,--as-needed $(LDLIBS)
+
+include packaging/install.mk
 
 # --- Targets -----------------------------------------------------------------------------------------------------
 

@@ -10,9 +10,10 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "api/sluice_version.h"
 #include "core/base/buf.h"
 
-#define CLI_RELEASE "0.1.0"
+#define CLI_RELEASE SLUICE_RELEASE
 
 /* Scripts depend on these; every --help states them. */
 enum cli_exit {

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/sluice_version.h"
 #include "core/base/files.h"
 #include "core/base/log.h"
 #include "gateway/gateway.h"
@@ -241,6 +242,8 @@ static void on_signal(int number)
     (void)number;
     gateway_stop(running);
 }
+
+const char *argp_program_version = "sluice-gateway " SLUICE_RELEASE;
 
 int main(int argc, char **argv)
 {

@@ -11,6 +11,7 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
+#include "api/sluice_version.h"
 #include "core/base/files.h"
 #include "core/base/log.h"
 #include "core/node/node.h"
@@ -424,6 +425,8 @@ static int run(struct settings *settings)
     node_destroy(node);
     return result;
 }
+
+const char *argp_program_version = "sluiced " SLUICE_RELEASE;
 
 int main(int argc, char **argv)
 {

@@ -10,6 +10,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "api/sluice_version.h"
 #include "core/base/address.h"
 #include "core/base/log.h"
 #include "core/base/panic.h"
@@ -266,6 +267,8 @@ static int both(struct perf_options *perf)
     (void)waitpid(child, NULL, 0);
     return code;
 }
+
+const char *argp_program_version = "fabric-perf " SLUICE_RELEASE;
 
 int main(int argc, char **argv)
 {

@@ -1,0 +1,39 @@
+# shellcheck shell=bash
+# Bash completion for the Sluice programs. It reads commands and options from --help, so it always matches the program.
+
+_sluice_help() {
+    ARGP_HELP_FMT=rmargin=9999 "$@" --help 2>/dev/null
+}
+
+_sluice() {
+    local current=${COMP_WORDS[COMP_CWORD]} previous=${COMP_WORDS[COMP_CWORD - 1]}
+    local command=("${COMP_WORDS[0]/#\~/$HOME}") help words next=1
+    help=$(_sluice_help "${command[@]}")
+    # Descend through the groups of commands. Only words that the help lists are passed to the program.
+    while [[ ${help%%$'\n'*} == *' COMMAND'* ]]; do
+        words=$(sed -n 's/^  \([a-z][a-z-]*\)  *[^ ].*/\1/p' <<<"$help")
+        if ((next == COMP_CWORD)); then
+            mapfile -t COMPREPLY < <(compgen -W "$words --help" -- "$current")
+            return
+        fi
+        grep -qxF -e "${COMP_WORDS[next]}" <<<"$words" || return 0
+        command+=("${COMP_WORDS[next++]}")
+        help=$(_sluice_help "${command[@]}")
+    done
+    # Bash splits --option=value into three words.
+    if [[ $current == = ]]; then
+        current=
+    elif [[ $previous == = ]]; then
+        previous=${COMP_WORDS[COMP_CWORD - 2]}
+    fi
+    if [[ $current == -* ]]; then
+        words=$(sed -n 's/^  \(-., \|    \)\(--[a-z0-9-]*\).*/\2/p' <<<"$help")
+    elif [[ $previous =~ ^--[a-z0-9-]+$ ]]; then
+        words=$(sed -n "s/^  \(-., \|    \)$previous=\([a-z+-]*|[a-z+|-]*\).*/\2/p" <<<"$help" | tr '|' ' ')
+    else
+        words=
+    fi
+    mapfile -t COMPREPLY < <(compgen -W "$words" -- "$current")
+}
+
+complete -o default -F _sluice sluice sluiced sluice-gateway fabric-perf

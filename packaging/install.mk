@@ -1,0 +1,97 @@
+# libsluice.so, the manual pages, and installation. The Makefile includes this file; docs/installation.md explains it.
+
+PREFIX ?= /usr/local
+LIBDIR ?= $(PREFIX)/lib
+SYSCONFDIR ?= $(if $(filter /usr /usr/,$(PREFIX)),/etc,$(PREFIX)/etc)
+# Runs the programs of a cross build, whose --help becomes the manual pages.
+EMULATOR ?=
+
+version := $(shell sed -n 's/.*SLUICE_RELEASE "\(.*\)"/\1/p' api/sluice_version.h)
+
+# --- libsluice.so ----------------------------------------------------------------------------------------------------
+
+# The number rises when a program that was linked against an earlier release could break.
+soname := libsluice.so.0
+shared_library := $(out)/libsluice.so.$(version)
+shared_folders := client core/rdma core/base protocol
+public_headers := $(wildcard api/*.h api/*.hpp)
+library_headers := $(filter-out api/sluice_lambda.%,$(public_headers))
+# Declared in a public header, but their argument is an internal wire format.
+internal_functions := sluice_filter_read sluice_filter_write
+
+$(foreach d,$(shared_folders),$(call objects,$(d))): private CFLAGS += $(pic)
+$(foreach d,$(shared_folders),$(call objects,$(d))): private CXXFLAGS += $(pic)
+
+# The library exports the functions that its public headers declare, and nothing else.
+$(out)/libsluice.symbols: $(library_headers) packaging/install.mk
+	$(call say,SYMBOLS,$@)cat $(library_headers) | $(CC) -I. -E -P - | grep -o '\bsluice_[a-z0-9_]*(' | tr -d '(' | \
+	sort -u | grep -vxF $(addprefix -e ,$(internal_functions)) >$@
+$(out)/libsluice.map: $(out)/libsluice.symbols
+	$(Q){ echo 'SLUICE_0 { global:'; sed 's/$$/;/' $<; echo 'local: *; };'; } >$@
+$(shared_library): $(out)/libsluice.map $(foreach d,$(shared_folders),$(call library,$(d)))
+	$(call say,LINK,$@)$(CXX) $(mode) $(LDFLAGS) -shared -pthread -o $@ -Wl,-soname,$(soname),-z,defs,--version-script=$< \
+	$$(sed 's/^/-Wl,--require-defined=/' $(out)/libsluice.symbols) $(filter %.a,$^) -Wl,--as-needed $(libs)
+all: $(if $(filter release,$(MODE)),$(shared_library))
+
+# --- Manual pages ----------------------------------------------------------------------------------------------------
+
+manual_pages := $(patsubst $(out)/%,$(out)/man/%.1,$(programs))
+$(out)/man/%.1: $(out)/% packaging/manual-page
+	$(call say,MAN,$@)mkdir -p $(@D); packaging/manual-page $(EMULATOR) $< >$@
+
+# --- Installation ----------------------------------------------------------------------------------------------------
+
+.PHONY: install uninstall
+
+# The programs find each other in bin/ and the Python runtime in ../lib/sluice/lambdas, whatever LIBDIR is.
+to = $(call quoted,$(DESTDIR)$(1))
+program_names := $(notdir $(programs))
+unit_files := sluiced.service sluice-gateway.service
+configurations := sluiced.conf gateway.env
+example_files := $(filter-out lambdas/python/%,$(wildcard lambdas/*.md lambdas/*/*.* lambdas/*/*/*.*)) $(wildcard examples/*.*)
+documents := README.md openapi.yaml $(public_headers) $(wildcard docs/*.* docs/*/*.* api/proto/*.proto)
+# $(call fill,TEMPLATE,TARGET)
+fill = sed -e 's|@PREFIX@|$(PREFIX)|g; s|@LIBDIR@|$(LIBDIR)|g; s|@SYSCONFDIR@|$(SYSCONFDIR)|g; s|@VERSION@|$(version)|g' \
+       $(1) | install -D -m 644 /dev/stdin $(call to,$(2))
+check_paths = $(foreach v,PREFIX LIBDIR SYSCONFDIR,printf '%s\n' $(call quoted,$($(v))) | grep -qx '/[[:alnum:]/._+~@-]*' || \
+              { echo $(call quoted,$(v) must be an absolute path of letters$(comma) digits and /._+~@-; got: $($(v))) >&2; exit 2; };)
+comma := ,
+# Only a real installation by root changes the system's library cache.
+refresh_libraries = $(if $(DESTDIR),,if [ "$$(id -u)" = 0 ]; then PATH="$$PATH:/sbin" ldconfig; fi)
+
+install: $(programs) $(modules) $(shared_library) $(manual_pages) ## install below PREFIX=/usr/local (DESTDIR= stages it)
+	@$(check_paths)
+	$(call say,INSTALL,$(call to,$(PREFIX)))install -D -m 755 -t $(call to,$(PREFIX)/bin) $(programs)
+	$(Q)install -D -m 644 -t $(call to,$(PREFIX)/lib/sluice/lambdas) $(modules)
+	$(Q)install -D -m 755 -t $(call to,$(PREFIX)/lib/sluice) scripts/certificates
+	$(Q)install -D -m 644 -t $(call to,$(LIBDIR)) $(shared_library)
+	$(Q)ln -sf $(notdir $(shared_library)) $(call to,$(LIBDIR)/$(soname))
+	$(Q)ln -sf $(soname) $(call to,$(LIBDIR)/libsluice.so)
+	$(Q)$(call fill,packaging/sluice.pc.in,$(LIBDIR)/pkgconfig/sluice.pc)
+	$(Q)install -d $(call to,$(PREFIX)/include/sluice/api)
+	$(Q)set -e; for header in $(notdir $(public_headers)); do \
+	    sed 's|^#include "api/|#include "|' api/$$header | install -m 644 /dev/stdin $(call to,$(PREFIX)/include/sluice)/$$header; \
+	    ln -sf ../$$header $(call to,$(PREFIX)/include/sluice/api)/$$header; done
+	$(Q)install -D -m 644 -t $(call to,$(PREFIX)/share/man/man1) $(manual_pages)
+	$(Q)set -e; for program in $(program_names); do \
+	    install -D -m 644 packaging/completion.bash $(call to,$(PREFIX)/share/bash-completion/completions)/$$program; done
+	$(Q)set -e; for unit in $(unit_files); do $(call fill,packaging/$$unit.in,$(PREFIX)/lib/systemd/system)/$$unit; done
+	$(Q)install -D -m 644 packaging/sysusers.conf $(call to,$(PREFIX)/lib/sysusers.d/sluice.conf)
+	$(Q)set -e; for file in $(configurations); do [ -e $(call to,$(SYSCONFDIR)/sluice)/$$file ] || \
+	    $(call fill,packaging/$$file,$(SYSCONFDIR)/sluice)/$$file; done
+	$(Q)set -e; for file in $(documents) $(example_files); do \
+	    install -D -m 644 $$file $(call to,$(PREFIX)/share/doc/sluice)/$$file; done
+	$(Q)$(refresh_libraries)
+
+uninstall: ## remove what `make install` wrote; data and edited configuration files stay
+	@$(check_paths)
+	$(call say,REMOVE,$(call to,$(PREFIX)))rm -f $(foreach p,$(program_names),$(call to,$(PREFIX)/bin/$(p)) \
+	    $(call to,$(PREFIX)/share/man/man1/$(p).1) $(call to,$(PREFIX)/share/bash-completion/completions/$(p))) \
+	    $(foreach f,libsluice.so $(soname) $(notdir $(shared_library)) pkgconfig/sluice.pc,$(call to,$(LIBDIR)/$(f))) \
+	    $(foreach f,$(addprefix systemd/system/,$(unit_files)) sysusers.d/sluice.conf,$(call to,$(PREFIX)/lib/$(f)))
+	$(Q)rm -rf $(foreach d,lib include share/doc,$(call to,$(PREFIX)/$(d)/sluice))
+	$(Q)for file in $(configurations); do path=$(call to,$(SYSCONFDIR)/sluice)/$$file; \
+	    if sed 's|@SYSCONFDIR@|$(SYSCONFDIR)|g' packaging/$$file | cmp -s - "$$path"; then rm "$$path"; \
+	    elif [ -e "$$path" ]; then echo "kept $$path, which was edited"; fi; done
+	$(Q)rmdir $(call to,$(SYSCONFDIR)/sluice) 2>/dev/null || true
+	$(Q)$(refresh_libraries)
