@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "api/sluice_status.h"
+#include "protocol/map_history.h"
 #include "protocol/release.h"
 
 struct json_t;
@@ -88,6 +89,10 @@ struct map_pool {
     char *delta_lambda;      /* whose format it takes beside them; NULL: none */
     uint32_t delta_chain;    /* deltas that may build on one another; 0: the nodes' own bound */
     void *affinity_compiled; /* the router's */
+    /* From MAP_LEVEL_IDENTITY on; see map_history.h. */
+    uint64_t live_ns;   /* when it went live; 0: before that level */
+    uint64_t history;   /* not 0: its keys may have had versions in an enclosing pool before this time */
+    bool had_retention; /* under an earlier policy */
 };
 
 struct map_watch {
@@ -166,6 +171,7 @@ struct map {
     size_t graph_count;
     struct map_key *keys;
     size_t key_count;
+    struct map_history history;
 };
 
 /* Parses a document. INVALID with a sentence in `error` (256 bytes); VERSION where the format is newer. map_destroy

@@ -35,6 +35,12 @@ bool map__prefix_good(const char *prefix);
 /* By number, in which order a map has its shards. */
 int map__compare_shards(const void *left, const void *right);
 
+/* map_history.c. The writer adds to a document that has its pools; false: out of memory. */
+enum sluice_status map__read_history(const struct map__reading *reading, const json_t *document);
+enum sluice_status map__read_pool_history(const struct map__reading *reading, const json_t *item,
+                                          struct map_pool *pool);
+bool map__write_history(const struct map *self, json_t *document);
+
 /* map_lambdas.c */
 enum sluice_status map__read_lambdas(const struct map__reading *reading, const json_t *document);
 enum sluice_status map__read_graphs(const struct map__reading *reading, const json_t *document);

@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "protocol/hex.h"
-#include "protocol/map.h"
+#include "protocol/map__.h"
 #include "protocol/signature.h"
 #include "protocol/wire.h"
 
@@ -268,6 +268,7 @@ char *map_format(const struct map *self)
         good = set(document, "graphs", format_graphs(self));
     if (good && self->key_count > 0)
         good = set(document, "lambda_keys", format_keys(self));
+    good = good && map__write_history(self, document);
     char *text = good ? json_dumps(document, JSON_COMPACT) : NULL;
     json_decref(document);
     return text;

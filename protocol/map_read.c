@@ -305,6 +305,8 @@ static enum sluice_status read_pools(const struct map__reading *reading, const j
             status = read_policy(reading, item, pool);
         if (status == SLUICE_OK)
             status = read_pool_shards(reading, item, pool);
+        if (status == SLUICE_OK)
+            status = map__read_pool_history(reading, item, pool);
     }
     if (status != SLUICE_OK)
         return status;
@@ -515,6 +517,8 @@ static enum sluice_status read_document(const struct map__reading *reading, cons
         status = map__read_graphs(reading, document);
     if (status == SLUICE_OK)
         status = map__read_keys(reading, document);
+    if (status == SLUICE_OK)
+        status = map__read_history(reading, document);
     return status;
 }
 

@@ -283,6 +283,7 @@ static enum sluice_status pool_again(struct edit *edit, struct map_pool *pool, c
                        field);
         return SLUICE_OK;
     }
+    change__history_pool_policy(edit, pool);
     pool->lateness_ns = policy->lateness_ns;
     pool->delta_codecs = policy->delta_codecs;
     pool->delta_chain = (uint32_t)policy->delta_chain;
@@ -364,6 +365,7 @@ static enum sluice_status apply_pool_live(struct edit *edit)
     struct map_pool *pool = pool_named(edit);
     if (pool == NULL)
         return SLUICE_OK;
+    change__history_pool_live(edit, pool);
     pool->state = MAP_POOL_LIVE;
     return pool_reply(edit, pool, false);
 }
@@ -400,8 +402,9 @@ static enum sluice_status apply_pool_remove(struct edit *edit, bool abort_only)
         change__refuse(edit, SLUICE_CONFLICT, "the pool is live by now");
         return SLUICE_OK;
     }
+    enum sluice_status status = change__history_pool_removed(edit, pool);
     remove_pool(edit->next, pool);
-    return SLUICE_OK;
+    return status;
 }
 
 /* ---- Lambdas ---- */
@@ -710,6 +713,8 @@ static enum sluice_status dispatch(struct edit *edit)
         return change__lambda_key(edit, name + 11);
     if (strncmp(name, "hold_", 5) == 0)
         return change__hold(edit, name + 5);
+    if (strncmp(name, "history_", 8) == 0)
+        return change__history(edit, name);
     change__refuse(edit, SLUICE_INVALID, "\"%.64s\" is no change that this release knows", name);
     return SLUICE_OK;
 }
@@ -733,6 +738,7 @@ static enum sluice_status finish(struct edit *edit)
     if (change->outcome != SLUICE_OK || edit->next == NULL)
         return SLUICE_OK;
     edit->next->epoch++;
+    change__history_found(edit);
     change->text = map_format(edit->next);
     if (change->text == NULL)
         return SLUICE_MEMORY;

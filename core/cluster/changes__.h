@@ -25,6 +25,16 @@ struct change_retention {
 bool change__retention(struct edit *edit, const json_t *policy, struct change_retention *out);
 enum sluice_status change__hold(struct edit *edit, const char *what) SLUICE_MUST_CHECK;
 
+/* history.c: the changes named "history_*", and what other changes mean for histories. The pool functions are called
+ * before the pool is changed. */
+enum sluice_status change__history(struct edit *edit, const char *name) SLUICE_MUST_CHECK;
+/* Starts a new history of the whole store; from MAP_LEVEL_IDENTITY on. */
+void change__history_start(struct edit *edit, enum map_history_cause cause);
+void change__history_found(struct edit *edit);
+void change__history_pool_policy(struct edit *edit, struct map_pool *pool);
+void change__history_pool_live(struct edit *edit, struct map_pool *pool);
+enum sluice_status change__history_pool_removed(struct edit *edit, const struct map_pool *pool) SLUICE_MUST_CHECK;
+
 /* keys.c: who may sign lambdas; and whether this one may come in: it is refused where the map has keys of which none
  * signed it. */
 enum sluice_status change__lambda_key(struct edit *edit, const char *what) SLUICE_MUST_CHECK;

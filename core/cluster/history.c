@@ -1,0 +1,122 @@
+/* Map changes that start a new history of the store or of some keys. See protocol/map_history.h. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/cluster/changes__.h"
+
+static bool recorded(const struct edit *edit)
+{
+    return edit->next->level >= MAP_LEVEL_IDENTITY;
+}
+
+/* The entry's timestamp, but later than every one in the map: a recovered log may have a clock that is behind. */
+static uint64_t next_time(const struct edit *edit)
+{
+    const struct map *map = edit->next;
+    uint64_t last = map_history_changed(map);
+    for (size_t i = 0; i < map->pool_count; i++)
+        if (map->pools[i].live_ns > last)
+            last = map->pools[i].live_ns;
+    return edit->change->time > last ? edit->change->time : last + 1;
+}
+
+void change__history_start(struct edit *edit, enum map_history_cause cause)
+{
+    uint64_t id = next_time(edit);
+    map_history_clear(&edit->next->history);
+    edit->next->history = (struct map_history){.id = id, .cause = cause};
+}
+
+/* The bootstrap entry cannot carry the identity, because an initial member may run a release that would drop it. A
+ * cluster that goes from level 1 straight to this level has never had such a member. */
+void change__history_found(struct edit *edit)
+{
+    const struct map *before = edit->change->map;
+    if (before != NULL && before->level == 1 && recorded(edit))
+        change__history_start(edit, MAP_HISTORY_FOUNDED);
+}
+
+enum sluice_status change__history(struct edit *edit, const char *name)
+{
+    if (!recorded(edit) || strcmp(name, "history_recovered") != 0)
+        change__refuse(edit, SLUICE_INVALID, "\"%.64s\" is no change that this release knows", name);
+    else
+        change__history_start(edit, MAP_HISTORY_RECOVERED);
+    return SLUICE_OK;
+}
+
+/* ---- Pools ---- */
+
+static bool has_retention(const struct map_pool *pool)
+{
+    return pool->retention_count != 0 || pool->retention_age_ns != 0 || pool->retention_bytes != 0;
+}
+
+void change__history_pool_policy(struct edit *edit, struct map_pool *pool)
+{
+    pool->had_retention |= recorded(edit) && has_retention(pool);
+}
+
+/* Can the pool have held keys of which it keeps no trace? */
+static bool may_have_forgotten(const struct map *map, const struct map_pool *pool)
+{
+    bool forgotten = pool->had_retention || has_retention(pool);
+    for (size_t i = 0; !forgotten && i < pool->shard_count; i++)
+        forgotten = map_shard_find(map, pool->shards[i])->epoch > 1;
+    return forgotten;
+}
+
+/* The enclosing pool holds no version under the new prefix. If it once did, the new pool reuses their numbers. */
+void change__history_pool_live(struct edit *edit, struct map_pool *pool)
+{
+    const struct map_pool *enclosing = map_pool_of(edit->next, pool->prefix, strlen(pool->prefix));
+    if (!recorded(edit) || pool->state == MAP_POOL_LIVE || enclosing == NULL)
+        return;
+    pool->live_ns = next_time(edit);
+    pool->history = may_have_forgotten(edit->next, enclosing) ? pool->live_ns : enclosing->history;
+}
+
+static int by_prefix(const void *left, const void *right)
+{
+    return strcmp(((const struct map_removal *)left)->prefix, ((const struct map_removal *)right)->prefix);
+}
+
+static int newest_first(const void *left, const void *right)
+{
+    uint64_t a = ((const struct map_removal *)left)->time_ns, b = ((const struct map_removal *)right)->time_ns;
+    return (a < b) - (a > b);
+}
+
+/* This changes the ETag of every key once, so it is done for many entries at a time. */
+static void forget_older_half(struct map_history *history)
+{
+    qsort(history->removals, history->removal_count, sizeof(*history->removals), newest_first);
+    history->forgotten_ns = history->removals[MAP_REMOVALS_MAX / 2].time_ns;
+    while (history->removal_count > MAP_REMOVALS_MAX / 2)
+        free(history->removals[--history->removal_count].prefix);
+}
+
+enum sluice_status change__history_pool_removed(struct edit *edit, const struct map_pool *pool)
+{
+    struct map_history *history = &edit->next->history;
+    if (!recorded(edit) || pool->state != MAP_POOL_LIVE || pool->kind == MAP_POOL_TRIGGER)
+        return SLUICE_OK; /* the other pools have never stored a version */
+    uint64_t time = next_time(edit);
+    for (size_t i = 0; i < history->removal_count; i++)
+        if (strcmp(history->removals[i].prefix, pool->prefix) == 0) {
+            history->removals[i].time_ns = time;
+            return SLUICE_OK;
+        }
+    if (history->removal_count == MAP_REMOVALS_MAX)
+        forget_older_half(history);
+    struct map_removal *removals = reallocarray(history->removals, history->removal_count + 1, sizeof(*removals));
+    if (removals == NULL)
+        return SLUICE_MEMORY;
+    history->removals = removals;
+    char *prefix = strdup(pool->prefix);
+    if (prefix == NULL)
+        return SLUICE_MEMORY;
+    removals[history->removal_count++] = (struct map_removal){.prefix = prefix, .time_ns = time};
+    qsort(removals, history->removal_count, sizeof(*removals), by_prefix);
+    return SLUICE_OK;
+}

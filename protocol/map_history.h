@@ -1,0 +1,61 @@
+/* Which history the store and each key are in. A token (ETag, cursor, backup) of one history is not valid in another.
+ *
+ * A history is identified by the commit timestamp of the map change that started it, so identities can be compared for
+ * equality and with other timestamps. All of this is recorded from MAP_LEVEL_IDENTITY on and is zero below it. */
+#ifndef SLUICE_MAP_HISTORY_H
+#define SLUICE_MAP_HISTORY_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct map;
+
+/* When the list is full, the older half is replaced by `forgotten_ns`. */
+#define MAP_REMOVALS_MAX 1024u
+
+enum map_history_cause {
+    MAP_HISTORY_ORIGINAL,  /* founded by a release without identities and unchanged since; the id is 0 */
+    MAP_HISTORY_FOUNDED,   /* set when the last initial member registers, which may be after the first writes */
+    MAP_HISTORY_RESTORED,  /* from a backup */
+    MAP_HISTORY_RECOVERED, /* from a minority of its nodes */
+};
+
+/* A removed pool. Its objects are gone, and their keys restart at version 1. */
+struct map_removal {
+    char *prefix;
+    uint64_t time_ns; /* of the latest removal at this prefix */
+};
+
+struct map_history {
+    uint64_t id;
+    enum map_history_cause cause;
+    struct map_removal *removals; /* since this history started, sorted by prefix */
+    size_t removal_count;
+    uint64_t forgotten_ns; /* any pool may have been removed up to this time; 0: the list is complete */
+};
+
+/* The history of one key, for ETags: within it, a version number and shard epoch stand for one value. It is 0 until a
+ * restore, a recovery or a pool change affects the key. */
+uint64_t map_history_of_key(const struct map *self, const char *key, size_t size);
+
+/* The time of the latest change: the start of the store's history or a pool removal. It never decreases. */
+uint64_t map_history_changed(const struct map *self);
+
+/* Does a token belong to the store's history? `id` is the history.id that it carries, or 0 if it has none; then its
+ * timestamp `time_ns` decides. */
+bool map_history_owns(const struct map *self, uint64_t id, uint64_t time_ns);
+
+/* Was a pool removed after `after_ns` that could hold keys starting with the bytes of `prefix`? Pass the value that
+ * map_history_changed had when the token was made, or else the token's timestamp. `*pool` is the pool's prefix
+ * (borrowed), or NULL if the map no longer records it. */
+bool map_history_removed(const struct map *self, uint64_t after_ns, const char *prefix, size_t size, const char **pool);
+
+/* "original", "founded", "restored" or "recovered". */
+const char *map_history_cause_name(enum map_history_cause cause);
+/* For error messages, such as "the store was restored from a backup". */
+const char *map_history_cause_text(enum map_history_cause cause);
+/* Frees what it points to and zeroes it. */
+void map_history_clear(struct map_history *self);
+
+#endif
