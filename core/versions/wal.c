@@ -273,8 +273,10 @@ uint64_t wal_completed(struct wal *self, enum sluice_status *error)
         do
             got = read(self->completed_fd, &count, sizeof(count));
         while (got < 0 && errno == EINTR);
-        /* In this order: a completion that finds `rung` still set does not ring, but is seen below. */
-        atomic_store(&self->rung, false);
+        /* In this order: a completion that finds `rung` still set does not ring, but is seen below. If the read found
+         * nothing, the persist thread has yet to write: the flag stays set so that a later call drains that write. */
+        if (got == (ssize_t)sizeof(count))
+            atomic_store(&self->rung, false);
     }
     *error = (enum sluice_status)atomic_load(&self->error);
     return atomic_load(&self->completed);
