@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <unistd.h>
 
 #include "core/base/panic.h"
 
@@ -115,7 +116,8 @@ static struct large *map(size_t bytes)
 
 static struct buf *large_create(size_t size)
 {
-    size_t bytes = (sizeof(struct large) + size + 4095) & ~(size_t)4095;
+    size_t page = (size_t)sysconf(_SC_PAGESIZE);
+    size_t bytes = (sizeof(struct large) + size + page - 1) & ~(page - 1);
     struct large *self = spare_take(bytes);
     if (self == NULL) {
         self = bytes >= MAPPED_BYTES_MIN ? map(bytes) : malloc(bytes);

@@ -18,12 +18,14 @@
 #include "core/lambda/lambda.h"
 
 /* Memory is taken as it is used, and given back after a run that needed much. */
-#define CHANNEL_HEAD_BYTES  4096u
+#define CHANNEL_HEAD_BYTES  (32u << 10)
 #define CHANNEL_NOTES_BYTES (32u << 10)
 #define CHANNEL_GIVEN_BYTES (256ull << 20)                                /* of one run: its event, all that it reads */
 #define CHANNEL_TAKEN_BYTES ((uint64_t)LAMBDA_RUN_BYTES_MAX + (4u << 20)) /* of one request, and of all effects */
 #define CHANNEL_BYTES       (CHANNEL_HEAD_BYTES + CHANNEL_NOTES_BYTES + CHANNEL_GIVEN_BYTES + CHANNEL_TAKEN_BYTES)
 #define CHANNEL_KEPT_BYTES  (1u << 20) /* stays for the next run */
+_Static_assert((CHANNEL_HEAD_BYTES + CHANNEL_NOTES_BYTES) % (64u << 10) == 0 && CHANNEL_BYTES % (64u << 10) == 0,
+               "channel_trim needs areas that are whole pages, of up to 64 KiB");
 
 enum channel_turn { CHANNEL_NODE, CHANNEL_PROCESS };
 
@@ -79,7 +81,7 @@ struct channel {
     int32_t result;                  /* of the node: of the request */
     uint64_t answer; /* of the node: the task, or the first object found; an address of the process, 0 none */
 } __attribute__((aligned(64)));
-_Static_assert(sizeof(struct channel) <= CHANNEL_HEAD_BYTES, "the head has a page");
+_Static_assert(sizeof(struct channel) <= CHANNEL_HEAD_BYTES, "the head has an area of its own");
 
 /* Objects found lie in a list; a lambda may keep each until its callback returns. */
 struct channel_found {

@@ -4,6 +4,7 @@
 #include <ctype.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "core/base/crc.h"
 #include "core/base/panic.h"
@@ -15,8 +16,10 @@
 uint32_t fabric__ring_bytes(const struct fabric *self, uint32_t peer_role)
 {
     const struct fabric_options *options = &self->options;
-    if (options->ring_bytes)
-        return options->ring_bytes;
+    if (options->ring_bytes) {
+        uint32_t page = (uint32_t)sysconf(_SC_PAGESIZE);
+        return options->ring_bytes < page ? page : options->ring_bytes;
+    }
     bool nodes = options->identity.role == FABRIC_ROLE_NODE && peer_role == FABRIC_ROLE_NODE;
     return nodes ? FABRIC__RING_BYTES_NODE : FABRIC__RING_BYTES_CLIENT;
 }

@@ -40,40 +40,46 @@ bool ring__sealed(int fd, uint64_t size)
     return seals >= 0 && (seals & F_SEAL_SHRINK) && fstat(fd, &info) == 0 && (uint64_t)info.st_size == size;
 }
 
-static enum sluice_status map_twice(int fd, uint32_t size, struct ring__memory *out)
+/* Maps the file, which is `header` bytes and then the ring, and the ring once more behind it. INVALID: the kernel's
+ * pages are larger than `header` or than the ring. */
+static enum sluice_status map_twice(int fd, uint32_t header, uint32_t size, struct ring__memory *out)
 {
-    size_t whole = RING__CONTROL_BYTES + 2 * (size_t)size;
+    size_t whole = header + 2 * (size_t)size;
     uint8_t *base = mmap(NULL, whole, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
     if (base == MAP_FAILED)
         return SLUICE_MEMORY;
-    size_t once = RING__CONTROL_BYTES + (size_t)size;
-    if (mmap(base, once, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_FIXED, fd, 0) == MAP_FAILED)
-        goto fail;
-    if (mmap(base + once, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_FIXED, fd, RING__CONTROL_BYTES) == MAP_FAILED)
-        goto fail;
+    size_t once = header + (size_t)size;
+    if (mmap(base, once, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_FIXED, fd, 0) == MAP_FAILED ||
+        mmap(base + once, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_FIXED, fd, header) == MAP_FAILED) {
+        enum sluice_status status = errno == EINVAL ? SLUICE_INVALID : SLUICE_MEMORY;
+        (void)munmap(base, whole);
+        return status;
+    }
     /* A child that lives on after its parent must not keep, or write, memory that the peer believes dead with the
      * parent. */
     (void)madvise(base, whole, MADV_DONTFORK);
-    out->control = (struct ring__control *)(void *)base;
-    out->bytes = base + RING__CONTROL_BYTES;
+    out->bytes = base + header;
+    out->control = (struct ring__control *)(void *)(out->bytes - RING__CONTROL_BYTES);
+    out->header = header;
     out->size = size;
     return SLUICE_OK;
-
-fail:
-    (void)munmap(base, whole);
-    return SLUICE_MEMORY;
 }
 
 enum sluice_status ring__memory_create(uint32_t size, struct ring__memory *out)
 {
     ASSERT(ring__size_valid(size));
-    *out = (struct ring__memory){.fd = ring__sealed_create("sluice-ring", RING__CONTROL_BYTES + (uint64_t)size)};
-    if (out->fd < 0)
-        return SLUICE_MEMORY;
-    enum sluice_status status = map_twice(out->fd, size, out);
-    if (status != SLUICE_OK) {
-        (void)close(out->fd);
-        out->fd = -1;
+    enum sluice_status status = SLUICE_INVALID;
+    /* The smallest header that the kernel accepts as an offset: one page. */
+    for (uint32_t header = RING__CONTROL_BYTES; header <= RING__PAGE_BYTES_MAX && status == SLUICE_INVALID;
+         header *= 2) {
+        *out = (struct ring__memory){.fd = ring__sealed_create("sluice-ring", header + (uint64_t)size)};
+        if (out->fd < 0)
+            return SLUICE_MEMORY;
+        status = map_twice(out->fd, header, size, out);
+        if (status != SLUICE_OK) {
+            (void)close(out->fd);
+            out->fd = -1;
+        }
     }
     return status;
 }
@@ -81,15 +87,20 @@ enum sluice_status ring__memory_create(uint32_t size, struct ring__memory *out)
 enum sluice_status ring__memory_open(int fd, uint32_t size, struct ring__memory *out)
 {
     *out = (struct ring__memory){.fd = -1};
-    if (!ring__size_valid(size) || !ring__sealed(fd, RING__CONTROL_BYTES + (uint64_t)size))
+    if (!ring__size_valid(size))
         return SLUICE_CORRUPT;
-    return map_twice(fd, size, out);
+    for (uint32_t header = RING__CONTROL_BYTES; header <= RING__PAGE_BYTES_MAX; header *= 2)
+        if (ring__sealed(fd, header + (uint64_t)size)) {
+            enum sluice_status status = map_twice(fd, header, size, out);
+            return status == SLUICE_INVALID ? SLUICE_CORRUPT : status;
+        }
+    return SLUICE_CORRUPT;
 }
 
 void ring__memory_close(struct ring__memory *self)
 {
     if (self->control)
-        (void)munmap(self->control, RING__CONTROL_BYTES + 2 * (size_t)self->size);
+        (void)munmap(self->bytes - self->header, self->header + 2 * (size_t)self->size);
     if (self->fd >= 0)
         (void)close(self->fd);
     *self = (struct ring__memory){.fd = -1};

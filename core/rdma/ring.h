@@ -21,6 +21,9 @@
 #define RING__BYTES_MIN     (16u << 10)
 #define RING__BYTES_MAX     (1u << 30)
 #define RING__CONTROL_BYTES 4096u
+/* With pages larger than RING__CONTROL_BYTES the control block is the end of the first page, so a remote peer finds the
+ * ring at the same distance from it whatever the page sizes of the two machines. */
+#define RING__PAGE_BYTES_MAX (64u << 10)
 
 /* Both words are written by the peer, together, so that a flush with data and credit dirties one cache line of the
  * control page. */
@@ -71,12 +74,14 @@ static inline uint32_t ring__frame_max(uint32_t ring_bytes)
 
 struct ring__memory {
     struct ring__control *control;
-    uint8_t *bytes; /* mapped twice, back to back */
+    uint8_t *bytes;  /* mapped twice, back to back */
+    uint32_t header; /* mapped bytes before `bytes`: one page */
     uint32_t size;
     int fd; /* -1 once it was given away */
 };
 bool ring__size_valid(uint32_t size);
-/* Our own ring. The memory is sealed against shrinking, so that nobody's access can fault. */
+/* Our own ring. The memory is sealed against shrinking, so that nobody's access can fault. INVALID: `size` is less than
+ * a page. */
 enum sluice_status ring__memory_create(uint32_t size, struct ring__memory *out) SLUICE_MUST_CHECK;
 /* A peer's ring from a descriptor that it sent. Does not take `fd`. CORRUPT: not what a ring of `size` bytes looks
  * like. */
