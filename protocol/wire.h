@@ -142,6 +142,8 @@ enum wire_command_kind {
                                  number and whose value begins with a wire_restored. Each is made, or there already */
     WIRE_COMMAND_LATENESS = 7, /* the leader's own: operation[0].if_version is the pool's lateness in nanoseconds, by
                                   which object times are judged from here on; 0 none */
+    WIRE_COMMAND_DEDUP = 8,    /* the leader's own, from cluster level 4: new idempotency keys go to the deduplication
+                                  table from here on. A repetition only lets time pass */
 };
 
 /* What a shard keeps of its history from here on. Followed by the rules, then the times of holds (rising). */

@@ -274,6 +274,7 @@ void participant_follow(struct participant *self)
     if (self->young_from == 0 && own != NULL && own->incarnation == self->options.incarnation)
         self->young_from = map->next_shard;
     host_set_map_epoch(self->host, map->epoch);
+    host_set_level(self->host, map->level);
     struct leftovers *leftovers = calloc(1, sizeof(*leftovers));
     if (leftovers == NULL) {
         participant__fail(self, SLUICE_MEMORY, "no memory to follow the cluster map");

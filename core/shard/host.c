@@ -57,6 +57,7 @@ void host__load_add(struct replica *self, uint64_t bytes)
         drain_begin(&self->drain, host__turn(self->host));
     self->load_bytes += bytes;
     self->host->load_bytes += bytes;
+    self->host->budget.load_bytes += self->memory_only ? bytes : 0;
 }
 
 void host__load_drop(struct replica *self, uint64_t bytes)
@@ -64,6 +65,7 @@ void host__load_drop(struct replica *self, uint64_t bytes)
     ASSERT(bytes <= self->load_bytes && self->load_bytes <= self->host->load_bytes);
     self->load_bytes -= bytes;
     self->host->load_bytes -= bytes;
+    self->host->budget.load_bytes -= self->memory_only ? bytes : 0;
 }
 
 /* One group can use up half of what there is, so that one that has lost its quorum does not stop the others. A single
@@ -97,6 +99,11 @@ void host_set_map_epoch(struct host *self, uint64_t epoch)
     self->map_epoch = epoch;
 }
 
+void host_set_level(struct host *self, uint32_t level)
+{
+    self->level = level;
+}
+
 enum sluice_status host_create(const struct host_options *options, const struct host_env *env, struct host **out)
 {
     struct host *self = calloc(1, sizeof(*self));
@@ -117,6 +124,10 @@ enum sluice_status host_create(const struct host_options *options, const struct 
     self->cache.bytes_max = self->options.cache_bytes;
     if (self->options.volatile_bytes_max == 0)
         self->options.volatile_bytes_max = 256u << 20;
+    if (self->options.dedup_from == 0)
+        self->options.dedup_from = 256;
+    if (self->options.scan_keys_max == 0)
+        self->options.scan_keys_max = 16384;
     if (self->options.behind_max == 0)
         self->options.behind_max = 65536;
     if (self->options.compact_tail < self->options.behind_max)
@@ -486,4 +497,5 @@ void host_figures(const struct host *self, struct host_figures *out)
     *out = self->figures;
     out->cache_hits = self->cache.hits;
     out->cache_misses = self->cache.misses;
+    out->volatile_bytes = self->budget.own.bytes;
 }

@@ -117,7 +117,9 @@ struct host_options {
     uint64_t progress_ns;         /* of watches; 0: 1 s */
     struct store *store;          /* NULL: everything in memory (the simulator) */
     uint64_t cache_bytes;         /* of recent versions of all persistent groups; 0: 64 MiB */
-    uint64_t volatile_bytes_max;  /* per volatile group; 0: 256 MiB */
+    uint64_t volatile_bytes_max;  /* of all volatile groups together; 0: 256 MiB */
+    uint32_t dedup_from;          /* idempotency keys at which a shard starts its deduplication table; 0: 256 */
+    uint32_t scan_keys_max;       /* keys that a listing skips in one round, whatever the time; 0: 16,384 */
     bool relays_off;              /* every follower is sent large values by the leader itself */
     bool leases_off;              /* clocks are not to be trusted: a linearizable read asks a quorum each time */
     uint32_t behind_max;          /* entries; who lacks more gets a snapshot; 0: 65,536 */
@@ -320,6 +322,8 @@ void host_reply(struct host *self, void *link, const struct wire_header *request
 void host_reply_record(struct host *self, void *link, const struct wire_header *request,
                        const struct wire_record *record, const char *key, const char *type, struct buf *value);
 void host_set_map_epoch(struct host *self, uint64_t epoch);
+/* The cluster level of the map in force: it decides what a leader may propose and what may be sent to peers. */
+void host_set_level(struct host *self, uint32_t level);
 
 struct host_figures {
     uint64_t writes, reads, watch_events, proposals, applied, peer_messages;
@@ -334,6 +338,7 @@ struct host_figures {
     uint64_t triggers;                 /* events of trigger pools that were dispatched here */
     uint64_t triggers_missed;          /* by readers that had no room, one for each of them */
     uint64_t cache_hits, cache_misses; /* see struct versions_cache */
+    uint64_t volatile_bytes;           /* that volatile groups hold now */
 };
 void host_figures(const struct host *self, struct host_figures *out);
 /* Was there a read that no replica's word could mend, since what finds the versions is damaged? Others had better lead,

@@ -39,6 +39,7 @@ struct host__waiting {
     uint32_t tries;               /* repairs that it has waited for */
     uint64_t repair;              /* revision: it waits until that is whole again; 0 none */
     struct versions_fetch *fetch; /* it waits for this value; NULL: none */
+    bool resumes;                 /* a listing that has yielded, and goes on in the next round */
     bool leaves;                  /* it can't be read here: another one is to lead and answer it */
     bool asks;                    /* for a round, where there is no lease */
     uint64_t round;               /* of asking a quorum, in this leadership; 0: none */
@@ -157,6 +158,8 @@ struct replica {
     struct host__opened opened;         /* at the end of the latest snapshot; kept as a fact */
     bool lateness_told;                 /* by a cluster map, in this process */
     uint64_t lateness;                  /* of the pool, as that map says it */
+    uint64_t budget_bytes;              /* its part of host.budget.own.bytes */
+    uint64_t dedup_asked_ns;            /* when it last queued a WIRE_COMMAND_DEDUP; 0: never */
     uint64_t lateness_said;             /* where this replica leads: what its log says at its end */
 };
 
@@ -201,6 +204,15 @@ struct host__direct {
 #define REPAIRS_MAX     64u /* of one group at a time */
 #define PEER_SPEECHLESS UINT8_MAX
 
+/* The memory of volatile groups, on this node and as its peers have reported it: see budget.c. */
+struct host__budget {
+    struct peer_memory own;
+    uint64_t load_bytes;          /* the volatile groups' part of host.load_bytes */
+    uint64_t told_bytes, told_ns; /* the latest report to the peers */
+    struct peer_memory peers[PAIRS_NODES_MAX];
+    uint64_t heard_ns[PAIRS_NODES_MAX];
+};
+
 struct host {
     struct host_env env;
     struct host_options options;
@@ -215,6 +227,8 @@ struct host {
     uint64_t next_tick_ns;
     uint64_t turn_ns, turn_wall; /* clocks as the round began; 0: nobody says when rounds begin */
     uint64_t map_epoch;
+    uint32_t level; /* see host_set_level */
+    struct host__budget budget;
     bool started;
     uint64_t heard;         /* which nodes were alive and granted leases at the last look, folded */
     uint64_t beats_due_ns;  /* when the next beats are */

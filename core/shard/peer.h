@@ -28,6 +28,7 @@ enum peer_kind {
     PEER_REPAIR_ASK = 6,   /* struct peer_repair: this stable entry is damaged here; give it to me */
     PEER_REPAIR = 7,       /* struct peer_repair, then the entry with its header */
     PEER_RELAY = 8,        /* struct peer_relay, then what is to be passed on */
+    PEER_MEMORY = 9,       /* struct peer_memory; from cluster level 4 */
     PEER_KIND_NODE = 64,
 };
 
@@ -86,7 +87,8 @@ struct peer_snapshot {
     uint64_t first, upto;  /* BEGIN: first: what came under another ballot than this does not count; 0: all does */
     uint64_t end;          /* where it ends as far as is known by now; for status alone */
     uint64_t time, opened; /* FINISH: of the entry `upto` */
-    uint64_t facts_size;   /* FINISH: bytes of all facts */
+    uint64_t facts_size;   /* FINISH: bytes of all facts. ENTRIES, from cluster level 4: bytes of the deduplication
+                              records of these revisions, which precede the entries */
 };
 _Static_assert(sizeof(struct peer_snapshot) == 72, "frozen layout");
 
@@ -126,6 +128,12 @@ struct peer_snapshot_ack {
     uint32_t state;    /* enum peer_snapshot_state */
 };
 _Static_assert(sizeof(struct peer_snapshot_ack) == 40, "frozen layout");
+
+/* What the sender's volatile groups hold, and its budget for them. */
+struct peer_memory {
+    uint64_t bytes, bytes_max;
+};
+_Static_assert(sizeof(struct peer_memory) == 16, "frozen layout");
 
 struct peer_repair {
     uint64_t epoch;

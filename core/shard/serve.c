@@ -256,6 +256,8 @@ static const char *write_error(struct host *self, const struct wire_header *head
     size_t offset = 0;
     if (command->kind == WIRE_COMMAND_LATENESS)
         return "a shard's leader alone says what the lateness is; change the pool";
+    if (command->kind == WIRE_COMMAND_DEDUP)
+        return "only a shard's leader starts its deduplication table";
     if (command->kind != WIRE_COMMAND_WRITE && (header->flags & WIRE_FLAG_ADMIN) == 0)
         return "this kind of command needs admin";
     if (command->kind == WIRE_COMMAND_CURSOR || command->kind == WIRE_COMMAND_OPEN_PREFIX ||
