@@ -1,0 +1,40 @@
+"""Reads the repository's Markdown files: their prose, fenced blocks and heading anchors."""
+
+import collections
+import pathlib
+import re
+import subprocess
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+FENCE = re.compile(r"(?ms)^ *```(\w*)\n(.*?)^ *```$")
+
+
+def all_pages():
+    """Every Markdown file, relative to the root. Outside a git checkout, every one that is not build output."""
+    listed = subprocess.run(["git", "ls-files", "-co", "--exclude-standard", "*.md"], cwd=ROOT, capture_output=True,
+                            text=True, check=False).stdout.splitlines()
+    found = listed or [str(path.relative_to(ROOT)) for path in ROOT.rglob("*.md")]
+    return sorted(page for page in set(found) if (ROOT / page).exists() and not page.startswith(("build", ".")))
+
+
+def read(page):
+    return (ROOT / page).read_text(encoding="utf-8")
+
+
+def blocks(text):
+    """(first line number, language, body) of each fenced block."""
+    return [(text.count("\n", 0, m.start()) + 2, m.group(1), m.group(2)) for m in FENCE.finditer(text)]
+
+
+def prose(text):
+    return FENCE.sub("", text)
+
+
+def anchors(text):
+    """The anchors that GitHub and GitLab derive from the headings."""
+    seen, found = collections.Counter(), set()
+    for heading in re.findall(r"(?m)^#+ +(.*)$", prose(text)):
+        slug = re.sub(r"[^\w\- ]", "", re.sub(r"\]\([^)]*\)", "", heading).strip().lower()).replace(" ", "-")
+        found.add(f"{slug}-{seen[slug]}" if seen[slug] else slug)
+        seen[slug] += 1
+    return found

@@ -1,0 +1,68 @@
+"""Runs the `sh` blocks of each page, in order and in one shell, against an empty store.
+
+The only change to the text is the port, so that the test can run beside a store on port 8080.
+"""
+
+import contextlib
+import os
+import signal
+import subprocess
+
+import pytest
+from harness import BUILD, Cluster, free_ports
+from pages import ROOT, blocks, read
+
+QUICK = ["README.md", "docs/lambdas/tutorial.md", "docs/lambdas/recipes.md"]
+DEEP = [f"docs/{name}.md" for name in ("api", "configuration", "deltas", "graphs", "monitoring", "pools", "security",
+                                       "time", "traces", "triggers", "upgrades", "watches")]
+PAGE_SECONDS = 120
+
+
+@contextlib.contextmanager
+def store(directory):
+    """Runs `sluice up` and yields its HTTP address. Ctrl-C must stop it cleanly."""
+    http, grpc = (f"127.0.0.1:{port}" for port in free_ports(2))
+    log = directory / "up.log"
+    with log.open("w") as output:
+        process = subprocess.Popen([BUILD / "sluice", "up", "--http", http, "--grpc", grpc], cwd=directory,
+                                   stdout=output, stderr=output)
+    try:
+        Cluster.wait_for(lambda: "Ctrl-C" in log.read_text() or process.poll() is not None, 60, "sluice up starts")
+        assert process.poll() is None, log.read_text()
+        yield http
+    finally:
+        process.send_signal(signal.SIGINT)
+        status = process.wait(30)
+    assert status == 0, log.read_text()
+
+
+def run_shell(script, directory, address):
+    """Returns the exit status (None after a timeout) and the output."""
+    environment = {name: value for name, value in os.environ.items()
+                   if not name.startswith("SLUICE_") and not name.lower().endswith("_proxy")}
+    environment.update(SLUICE_URL=f"http://{address}", PATH=f"{directory}/build:{environment['PATH']}")
+    output = directory / "shell.log"
+    with output.open("w") as file:
+        shell = subprocess.Popen(["bash", "-euo", "pipefail", "-c", script.replace("127.0.0.1:8080", address)],
+                                 cwd=directory, env=environment, stdin=subprocess.DEVNULL, stdout=file, stderr=file,
+                                 start_new_session=True)
+    try:
+        status = shell.wait(PAGE_SECONDS)
+    except subprocess.TimeoutExpired:
+        os.killpg(shell.pid, signal.SIGKILL)
+        shell.wait()
+        status = None
+    return status, output.read_text(errors="replace")
+
+
+@pytest.mark.parametrize("page", QUICK + [pytest.param(page, marks=pytest.mark.deep) for page in DEEP])
+def test_examples_run(page, tmp_path):
+    examples = [f"echo '== {page}:{line}'\n{body}" for line, language, body in blocks(read(page)) if language == "sh"]
+    assert examples, f"{page} has no sh block"
+    (tmp_path / "build").symlink_to(BUILD.resolve())
+    for folder in ("api", "lambdas", "scripts"):
+        (tmp_path / folder).symlink_to(ROOT / folder)
+    with store(tmp_path) as address:
+        status, output = run_shell("".join(examples), tmp_path, address)
+    assert status == 0, output[-3000:]
+    assert output.count(f"== {page}:") == len(examples), output[-3000:]
