@@ -90,9 +90,10 @@ struct map_pool {
     uint32_t delta_chain;    /* deltas that may build on one another; 0: the nodes' own bound */
     void *affinity_compiled; /* the router's */
     /* From MAP_LEVEL_IDENTITY on; see map_history.h. */
-    uint64_t live_ns;   /* when it went live; 0: before that level */
-    uint64_t history;   /* not 0: its keys may have had versions in an enclosing pool before this time */
-    bool had_retention; /* under an earlier policy */
+    uint64_t live_ns;    /* when it went live; 0: before that level */
+    uint64_t history;    /* not 0: its keys may have had versions in an enclosing pool before this time */
+    uint64_t removed_ns; /* the last removal of a pool that held its keys before it did; 0: none */
+    bool had_retention;  /* under an earlier policy */
 };
 
 struct map_watch {

@@ -49,13 +49,19 @@ static const struct map_removal *enclosing_removal(const struct map *self, const
     return latest;
 }
 
+uint64_t map_history_removed_at(const struct map *self, const char *prefix, size_t size)
+{
+    const struct map_pool *pool = map_pool_of(self, prefix, size);
+    const struct map_removal *removal = enclosing_removal(self, prefix, size);
+    return later(pool == NULL ? 0 : pool->removed_ns, removal == NULL ? 0 : removal->time_ns);
+}
+
 uint64_t map_history_of_key(const struct map *self, const char *key, size_t size)
 {
     const struct map_history *history = &self->history;
     const struct map_pool *pool = map_pool_of(self, key, size);
-    const struct map_removal *removal = enclosing_removal(self, key, size);
     uint64_t id = later(history->cause == MAP_HISTORY_FOUNDED ? 0 : history->id, history->forgotten_ns);
-    return later(later(id, pool == NULL ? 0 : pool->history), removal == NULL ? 0 : removal->time_ns);
+    return later(later(id, pool == NULL ? 0 : pool->history), map_history_removed_at(self, key, size));
 }
 
 uint64_t map_history_changed(const struct map *self)
@@ -80,7 +86,7 @@ bool map_history_removed(const struct map *self, uint64_t after_ns, const char *
         if (removal->time_ns > after_ns && (size == 0 || strncmp(removal->prefix, prefix, size) == 0))
             *pool = removal->prefix;
     }
-    return *pool != NULL || self->history.forgotten_ns > after_ns;
+    return *pool != NULL || later(self->history.forgotten_ns, map_history_removed_at(self, prefix, size)) > after_ns;
 }
 
 const char *map_history_cause_name(enum map_history_cause cause)
@@ -115,7 +121,17 @@ static bool set_time(json_t *object, const char *name, uint64_t time)
 static bool write_pool(const struct map_pool *pool, json_t *item)
 {
     return set_time(item, "live_ns", pool->live_ns) && set_time(item, "history", pool->history) &&
+           set_time(item, "removed_ns", pool->removed_ns) &&
            (!pool->had_retention || json_object_set_new(item, "had_retention", json_true()) == 0);
+}
+
+static bool write_restore(const struct map_restore *restore, json_t *history)
+{
+    if (restore->first[0] == '\0')
+        return true;
+    json_t *item =
+        json_pack("{s:s, s:s, s:s}", "first", restore->first, "current", restore->current, "last", restore->last);
+    return json_object_set_new(history, "restore", item) == 0 && set_time(item, "until_ns", restore->until_ns);
 }
 
 bool map__write_history(const struct map *self, json_t *document)
@@ -128,7 +144,7 @@ bool map__write_history(const struct map *self, json_t *document)
         return good;
     json_t *item = json_pack("{s:s, s:[]}", "cause", map_history_cause_name(history->cause), "removals");
     good = json_object_set_new(document, "history", item) == 0 && set_time(item, "id", history->id) &&
-           set_time(item, "forgotten_ns", history->forgotten_ns);
+           set_time(item, "forgotten_ns", history->forgotten_ns) && write_restore(&history->restore, item);
     for (size_t i = 0; good && i < history->removal_count; i++) {
         json_t *removal = json_pack("{s:s}", "prefix", history->removals[i].prefix);
         good = json_array_append_new(json_object_get(item, "removals"), removal) == 0 &&
@@ -149,6 +165,8 @@ enum sluice_status map__read_pool_history(const struct map__reading *reading, co
 {
     pool->had_retention = json_is_true(json_object_get(item, "had_retention"));
     enum sluice_status status = read_time(reading, item, "live_ns", &pool->live_ns);
+    if (status == SLUICE_OK)
+        status = read_time(reading, item, "removed_ns", &pool->removed_ns);
     return status == SLUICE_OK ? read_time(reading, item, "history", &pool->history) : status;
 }
 
@@ -170,6 +188,26 @@ static enum sluice_status read_removals(const struct map__reading *reading, cons
     return status;
 }
 
+static bool read_backup_id(const json_t *item, const char *name, char out[MAP_BACKUP_ID_BYTES])
+{
+    const json_t *value = json_object_get(item, name);
+    if (!json_is_string(value) || json_string_length(value) >= MAP_BACKUP_ID_BYTES)
+        return false;
+    memcpy(out, json_string_value(value), json_string_length(value) + 1);
+    return true;
+}
+
+static enum sluice_status read_restore(const struct map__reading *reading, const json_t *item)
+{
+    struct map_restore *restore = &reading->map->history.restore;
+    if (item == NULL)
+        return SLUICE_OK;
+    if (!read_backup_id(item, "first", restore->first) || restore->first[0] == '\0' ||
+        !read_backup_id(item, "current", restore->current) || !read_backup_id(item, "last", restore->last))
+        return map__refuse(reading, "cluster map: a restore needs the backups \"first\", \"current\" and \"last\"");
+    return read_time(reading, item, "until_ns", &restore->until_ns);
+}
+
 enum sluice_status map__read_history(const struct map__reading *reading, const json_t *document)
 {
     struct map_history *history = &reading->map->history;
@@ -187,5 +225,7 @@ enum sluice_status map__read_history(const struct map__reading *reading, const j
         status = read_time(reading, item, "forgotten_ns", &history->forgotten_ns);
     if (status == SLUICE_OK && (history->id == 0) != (history->cause == MAP_HISTORY_ORIGINAL))
         status = map__refuse(reading, "cluster map: the history's \"id\" does not match its \"cause\"");
+    if (status == SLUICE_OK)
+        status = read_restore(reading, json_object_get(item, "restore"));
     return status == SLUICE_OK ? read_removals(reading, item) : status;
 }

@@ -27,12 +27,22 @@ struct map_removal {
     uint64_t time_ns; /* of the latest removal at this prefix */
 };
 
+#define MAP_BACKUP_ID_BYTES 33u /* 32 hexadecimal digits */
+/* What a restored store was restored from, so that only the same restore can continue in it. */
+struct map_restore {
+    char first[MAP_BACKUP_ID_BYTES];   /* the full backup at the start of the chain */
+    char current[MAP_BACKUP_ID_BYTES]; /* the backup with which the latest run began */
+    char last[MAP_BACKUP_ID_BYTES];    /* the latest backup known to be restored in full; may be empty */
+    uint64_t until_ns;                 /* versions up to this time may have been restored; 0: unknown */
+};
+
 struct map_history {
     uint64_t id;
     enum map_history_cause cause;
     struct map_removal *removals; /* since this history started, sorted by prefix */
     size_t removal_count;
     uint64_t forgotten_ns; /* any pool may have been removed up to this time; 0: the list is complete */
+    struct map_restore restore;
 };
 
 /* The history of one key, for ETags: within it, a version number and shard epoch stand for one value. It is 0 until a
@@ -50,6 +60,9 @@ bool map_history_owns(const struct map *self, uint64_t id, uint64_t time_ns);
  * map_history_changed had when the token was made, or else the token's timestamp. `*pool` is the pool's prefix
  * (borrowed), or NULL if the map no longer records it. */
 bool map_history_removed(const struct map *self, uint64_t after_ns, const char *prefix, size_t size, const char **pool);
+
+/* The time of the last removal of a pool that held every key starting with the bytes of `prefix`; 0: none. */
+uint64_t map_history_removed_at(const struct map *self, const char *prefix, size_t size);
 
 /* "original", "founded", "restored" or "recovered". */
 const char *map_history_cause_name(enum map_history_cause cause);

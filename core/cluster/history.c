@@ -1,8 +1,10 @@
 /* Map changes that start a new history of the store or of some keys. See protocol/map_history.h. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "core/cluster/changes__.h"
+#include "protocol/wire.h"
 
 static bool recorded(const struct edit *edit)
 {
@@ -36,12 +38,39 @@ void change__history_found(struct edit *edit)
         change__history_start(edit, MAP_HISTORY_FOUNDED);
 }
 
+static bool read_backup_id(const struct edit *edit, const char *name, char out[MAP_BACKUP_ID_BYTES])
+{
+    const char *text = json_string_value(json_object_get(edit->document, name));
+    return text != NULL && snprintf(out, MAP_BACKUP_ID_BYTES, "%s", text) < (int)MAP_BACKUP_ID_BYTES;
+}
+
+/* The author has examined the store in the history "after". Of two restores that race, the second is refused. */
+static void restored(struct edit *edit)
+{
+    struct map_history *history = &edit->next->history;
+    struct map_restore restore = {0};
+    uint64_t after = 0;
+    if (!read_backup_id(edit, "first", restore.first) || !read_backup_id(edit, "current", restore.current) ||
+        !read_backup_id(edit, "last", restore.last) ||
+        !change__number(json_object_get(edit->document, "until_ns"), &restore.until_ns) ||
+        !change__number(json_object_get(edit->document, "after"), &after)) {
+        change__refuse(edit, SLUICE_INVALID, "history_restored needs first, current, last, until_ns and after");
+    } else if (after != history->id && strcmp(history->restore.first, restore.first) != 0) {
+        change__refuse(edit, SLUICE_CONFLICT, "another restore into this store has just started");
+    } else {
+        change__history_start(edit, MAP_HISTORY_RESTORED);
+        history->restore = restore;
+    }
+}
+
 enum sluice_status change__history(struct edit *edit, const char *name)
 {
-    if (!recorded(edit) || strcmp(name, "history_recovered") != 0)
-        change__refuse(edit, SLUICE_INVALID, "\"%.64s\" is no change that this release knows", name);
-    else
+    if (recorded(edit) && strcmp(name, "history_recovered") == 0)
         change__history_start(edit, MAP_HISTORY_RECOVERED);
+    else if (recorded(edit) && strcmp(name, "history_restored") == 0)
+        restored(edit);
+    else
+        change__refuse(edit, SLUICE_INVALID, "\"%.64s\" is no change that this release knows", name);
     return SLUICE_OK;
 }
 
@@ -72,6 +101,10 @@ void change__history_pool_live(struct edit *edit, struct map_pool *pool)
     const struct map_pool *enclosing = map_pool_of(edit->next, pool->prefix, strlen(pool->prefix));
     if (!recorded(edit) || pool->state == MAP_POOL_LIVE || enclosing == NULL)
         return;
+    char keys[WIRE_KEY_BYTES_MAX + 2];
+    snprintf(keys, sizeof(keys), "%s/", pool->prefix);
+    /* A later removal at the same enclosing prefix replaces the entry in the list, but does not affect this pool. */
+    pool->removed_ns = map_history_removed_at(edit->next, keys, strlen(keys));
     pool->live_ns = next_time(edit);
     pool->history = may_have_forgotten(edit->next, enclosing) ? pool->live_ns : enclosing->history;
 }

@@ -133,6 +133,20 @@ Test(history, a_removal_affects_only_the_keys_that_the_pool_held)
     remove_pool("a");
     cr_assert_eq(of_key("a/x"), now);
     cr_assert_eq(of_key("a/new/x"), removal);
+    cr_assert(removed(before, "a/new/") && !removed(removal, "a/new/"));
+}
+
+Test(history, of_two_racing_restores_the_second_is_refused)
+{
+    static const char change[] = "{\"change\":\"history_restored\",\"first\":\"%s\",\"current\":\"c\",\"last\":\"\","
+                                 "\"until_ns\":\"9\",\"after\":\"%llu\"}";
+    start_release(4);
+    unsigned long long founded = map->history.id;
+    cr_assert_eq(apply(change, "one", founded), SLUICE_OK);
+    cr_assert(map->history.cause == MAP_HISTORY_RESTORED && of_key("k") == now && map->history.restore.until_ns == 9);
+    cr_assert_eq(apply(change, "other", founded), SLUICE_CONFLICT);
+    cr_assert_eq(apply(change, "one", founded), SLUICE_OK, "a retry of the first");
+    cr_assert_str_eq(map->history.restore.first, "one");
 }
 
 Test(history, pools_that_stored_nothing_leave_no_record)
