@@ -76,12 +76,10 @@ sim_paxos := $(out)/tests/sim/paxos/sim_paxos
 check_library := $(out)/tests/libcheck.a
 # A node of a release that is one ahead (protocol/release.c), for tests that roll it out.
 next_release := $(out)/next/sluiced
-# And of the one before.
-last_release := $(out)/last/sluiced
 chaos_programs := $(out)/tests/chaos/load $(out)/tests/chaos/weather
-test_programs := $(unit_programs) $(sim_program) $(sim_paxos) $(out)/tests/linear $(chaos_programs) $(next_release) $(last_release) $(addprefix $(out)/,$(single))
+test_programs := $(unit_programs) $(sim_program) $(sim_paxos) $(out)/tests/linear $(chaos_programs) $(next_release) $(addprefix $(out)/,$(single))
 
-.PHONY: all run deps test chaos kills ledger past unit units tests sim sim-paxos sim-campaign coverage mutants model stress bench demo demo-dairy dairy fuzz fuzzers rdma-vm libraries format clean help
+.PHONY: all run deps test test-deep lint chaos kills ledger past unit units tests sim sim-paxos sim-campaign coverage mutants model stress bench demo demo-dairy dairy fuzz fuzzers rdma-vm libraries format clean help
 all: libraries $(programs) $(modules) ## build the programs and the example lambdas (the default)
 libraries: $(libraries)
 tests: $(test_programs) ## build every test program
@@ -100,9 +98,6 @@ $(out)/%.c.o: %.c $(out)/flags | $(proto_c)
 $(out)/next/%.c.o: CFLAGS += -DSLUICE_RELEASE_NEXT
 $(out)/next/%.c.o: %.c $(out)/flags
 	$(call say,NEXT,$<)mkdir -p $(@D); $(CC) $(cflags) -c -o $@ $<
-$(out)/last/%.c.o: CFLAGS += -DSLUICE_RELEASE_LAST
-$(out)/last/%.c.o: %.c $(out)/flags
-	$(call say,LAST,$<)mkdir -p $(@D); $(CC) $(cflags) -c -o $@ $<
 $(out)/%.cc.o: %.cc $(out)/flags | $(proto_c)
 	$(call say,CXX,$<)mkdir -p $(@D); $(CXX) $(cxxflags) -c -o $@ $<
 $(out)/gen/%.pb-c.c: %.proto
@@ -130,7 +125,6 @@ $(out)/sluiced: $(call objects,core/node/main)
 $(out)/sluice-gateway: $(call objects,gateway/main)
 $(out)/fabric-perf: $(call objects,core/rdma/main)
 $(next_release): $(out)/next/protocol/release.c.o $(call objects,core/node/main)
-$(last_release): $(out)/last/protocol/release.c.o $(call objects,core/node/main)
 $(check_library): $(call objects,tests/check)
 $(out)/tests/linear: $(call objects,tests/check/main) $(check_library)
 $(out)/tests/sim/sim: $(call objects,tests/sim) $(check_library)
@@ -169,7 +163,7 @@ $(out)/tests/unit/%.so: tests/unit/%.c $(out)/flags api/sluice_lambda.h
 	$(call say,FIXTURE,$<)mkdir -p $(@D); $(CC) $(filter-out -MMD -MP,$(cflags)) -fPIC -fvisibility=hidden -shared -o $@ $<
 $(out)/tests/unit/%.so: tests/unit/%.cc $(out)/flags api/sluice_lambda.h api/sluice_lambda.hpp
 	$(call say,FIXTURE,$<)mkdir -p $(@D); $(CXX) $(filter-out -MMD -MP,$(cxxflags)) -fPIC -fvisibility=hidden -fno-gnu-unique -shared -o $@ $<
-$(unit_programs): $(if $(filter-out release,$(MODE)),$(out)/tests/unit/runner.c.o)
+$(unit_programs): $(out)/tests/unit/$(if $(filter-out release,$(MODE)),runner,report).c.o
 $(programs) $(filter-out $(unit_programs),$(test_programs)): $(libraries)
 $(programs) $(test_programs): $(out)/sources
 	$(call say,LINK,$@)$(link)
@@ -200,9 +194,16 @@ run: ## build, and start a node and a gateway on this machine (ARGS= are handed 
 	@$(MAKE) --no-print-directory -j$(jobs) all
 	@exec $(out)/sluice up $(ARGS)
 
-test: ## run every check there is (ONLY="unit sim" picks some)
+test: ## build, and test every feature in a few minutes (ONLY="unit sim" picks steps of tests/steps.txt)
 	@scripts/deps build test
-	@exec scripts/test $(ONLY)
+	@set -f; exec scripts/test $(ONLY)
+
+test-deep: ## the remaining tests: sanitizers, the RDMA machine, chaos, models, fuzzers, long variants (ONLY=)
+	@scripts/deps build test
+	@set -f; exec scripts/test --deep $(ONLY)
+
+lint: libraries ## run clang-tidy, ruff and mypy on new files (FILES= picks some)
+	@BUILD=$(out) exec scripts/lint $(FILES)
 
 # Half of the time a test waits for a clock or a disk: so twice as many run as there are processors.
 unit: units ## run the unit tests (UNIT=base picks a folder; MODE=asan, tsan)
@@ -298,4 +299,4 @@ clean: ## remove what was built
 help: ## this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 16
 
--include $(shell find $(out) -name '*.d' 2>/dev/null)
+-include $(shell find $(out) -path $(out)/released -prune -o -name '*.d' -print 2>/dev/null)

@@ -8,7 +8,8 @@ import pytest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "cluster"))
 
-from harness import BUILD
+import skips
+from harness import BUILD, ROOT, Skip
 
 
 def pytest_configure(config):
@@ -20,5 +21,29 @@ def released():
     """The build folder of the released commit, with its sluiced, sluice, sluice-gateway and lambdas."""
     folder = pathlib.Path(os.environ.get("SLUICE_RELEASED", BUILD / "released" / "build")).resolve()
     if not (folder / "sluiced").exists():
-        pytest.skip(f"the released commit is not built in {folder}")
+        pytest.skip(f"the released commit is not built in {folder} (scripts/released)" if (ROOT / ".git").exists() else "this tree has no git history")
     return folder
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(call):
+    """Helpers that both kinds of test share raise the harness's Skip."""
+    report = (yield).get_result()
+    if call.excinfo is not None and call.excinfo.errisinstance(Skip):
+        report.outcome, report.longrepr = "skipped", (*report.location[:2], str(call.excinfo.value))
+
+
+@pytest.hookimpl(hookwrapper=True, tryfirst=True)
+def pytest_sessionfinish(session):
+    """After pytest's own summary, names the skips and prints the count in the form that scripts/test reads."""
+    yield
+    reporter = session.config.pluginmanager.get_plugin("terminalreporter")
+    if reporter is None or session.config.option.collectonly:
+        return
+    stats = reporter.stats
+    failed = len(stats.get("failed", [])) + len(stats.get("error", []))
+    skipped = [(report.nodeid, report.longrepr[2].removeprefix("Skipped: ")) for report in stats.get("skipped", [])]
+    skipped += [(report.nodeid, f"expected to fail: {report.wasxfail}") for report in stats.get("xfailed", [])]
+    if forbidden := sum(skips.report(name, reason) for name, reason in skipped):
+        session.exitstatus = pytest.ExitCode.TESTS_FAILED
+    print(f"{len(stats.get('passed', [])) + len(stats.get('xpassed', []))} passed, {failed + forbidden} failed, {len(skipped)} skipped")

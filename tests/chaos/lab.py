@@ -16,6 +16,7 @@ import time
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests" / "cluster"))
 from harness import BUILD, Cluster, Http, Process  # noqa: E402
+import skips  # noqa: E402 - on the path since harness was imported
 
 LOAD, WEATHER = BUILD / "tests/chaos/load", BUILD / "tests/chaos/weather"
 INSIDE = "SLUICE_LAB"
@@ -48,9 +49,9 @@ def enter():
         return
     why = missing()
     if why is not None:
-        print(f"skipped: {why}")
-        print("0 passed, 0 failed")
-        sys.exit(0)
+        failed = int(skips.report("chaos", why))
+        print(f"0 passed, {failed} failed, 1 skipped")
+        sys.exit(failed)
     sys.stdout.flush()
     os.environ[INSIDE] = "1"
     child = subprocess.Popen(["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "--propagation", "private", sys.executable, *sys.argv], preexec_fn=die_with_parent)

@@ -11,7 +11,7 @@ import subprocess
 import tempfile
 import time
 
-from harness import BUILD, Cluster, Http, Process, free_ports, run_tests
+from harness import BUILD, Cluster, Http, Process, Skip, free_ports, run_tests
 
 
 def garbage():
@@ -242,6 +242,8 @@ def test_a_disk_that_damages_its_store_again_is_left_to_a_person():
 @contextlib.contextmanager
 def small_disk(mount):
     """A file system of its own below `mount`, on a loop device."""
+    if os.geteuid() != 0:
+        raise Skip("root is needed to mount a loop device")
     with tempfile.TemporaryDirectory() as directory:
         image = f"{directory}/disk"
         os.makedirs(mount, exist_ok=True)
@@ -261,9 +263,6 @@ def fill(mount):
 
 
 def test_a_full_disk_makes_the_node_read_only_and_room_makes_it_write_again():
-    if os.geteuid() != 0:
-        print("      needs root for a loop device: not run")
-        return
     with tempfile.TemporaryDirectory() as mount, small_disk(mount):
         cluster = Cluster(nodes=1, directory=mount, sluiced_options=("--segment-bytes", "16777216"))
         with cluster:
@@ -280,9 +279,6 @@ def test_a_full_disk_makes_the_node_read_only_and_room_makes_it_write_again():
 
 
 def test_where_others_have_room_they_lead_instead_of_a_node_whose_disk_is_full():
-    if os.geteuid() != 0:
-        print("      needs root for a loop device: not run")
-        return
     with tempfile.TemporaryDirectory() as directory, small_disk(f"{directory}/node1"), small_disk(f"{directory}/node2"):
         with Cluster(nodes=3, directory=directory, sluiced_options=("--segment-bytes", "16777216")) as cluster:
             def led():

@@ -19,6 +19,9 @@ import traceback
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = pathlib.Path(os.environ.get("SLUICE_BUILD", ROOT / "build"))
 
+sys.path.append(str(ROOT / "tests"))
+import skips  # noqa: E402
+
 
 def free_ports(count):
     """Below those that the kernel gives to connections: another test's would take one before its server has."""
@@ -265,22 +268,37 @@ class Empty(Cluster):
         self.wait_for(ready, seconds, "the cluster is not ready")
 
 
+class Skip(Exception):
+    """Raised by a test of run_tests() that cannot run on this machine, with the reason."""
+
+
+def chosen_tests(names, arguments):
+    """The tests whose names contain one of the arguments; after --except, all others. Exits if an argument matches no test."""
+    inverted = arguments[:1] == ["--except"]
+    parts = arguments[inverted:]
+    for part in parts:
+        if not any(part in name for name in names):
+            sys.exit(f'no test name contains "{part}"; the tests are:\n  ' + "\n  ".join(names))
+    return [name for name in names if not parts or any(part in name for part in parts) != inverted]
+
+
 def run_tests(namespace):
-    """Runs every test_… function (or those named on the command line) and closes with the count."""
-    names = [name for name in namespace if name.startswith("test_")]
-    wanted = [name for name in names if not sys.argv[1:] or any(part in name for part in sys.argv[1:])]
-    passed = failed = 0
-    for name in wanted:
+    """Runs every test_… function (or those that the command line chooses) and closes with the count."""
+    passed = failed = skipped = 0
+    for name in chosen_tests([name for name in namespace if name.startswith("test_")], sys.argv[1:]):
         began = time.monotonic()
         try:
             namespace[name]()
             passed += 1
             print(f"ok    {name} ({time.monotonic() - began:.1f} s)", flush=True)
+        except Skip as reason:
+            skipped += 1
+            failed += skips.report(name, reason)
         except Exception as error:  # noqa: BLE001 - a test may fail in any way; the next one still runs
             failed += 1
             traceback.print_exc(file=sys.stdout)
             print(f"FAIL  {name} ({time.monotonic() - began:.1f} s): {type(error).__name__}: {error}", flush=True)
             if os.environ.get("SLUICE_TEST_TRACE"):
                 raise
-    print(f"{passed} passed, {failed} failed")
+    print(f"{passed} passed, {failed} failed, {skipped} skipped")
     sys.exit(1 if failed else 0)

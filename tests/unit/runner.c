@@ -21,7 +21,10 @@
 extern struct criterion_test *__start_cr_tst[], *__stop_cr_tst[];
 extern struct criterion_suite *__start_cr_sts[] __attribute__((weak)), *__stop_cr_sts[] __attribute__((weak));
 
+#define EXIT_SKIPPED 77
+
 static const struct criterion_test *current;
+static unsigned skipped;
 
 const char *__tsan_default_options(void);
 const char *__tsan_default_options(void)
@@ -52,6 +55,18 @@ void cr_log(enum criterion_severity severity, const char *format, ...)
     vfprintf(stderr, format, arguments);
     va_end(arguments);
     fputc('\n', stderr);
+}
+
+void criterion_skip_test(const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    fprintf(stderr, "skipped: %s/%s: ", current->category, current->name);
+    vfprintf(stderr, *format != '\0' ? format : "no reason given", arguments);
+    va_end(arguments);
+    fputc('\n', stderr);
+    fflush(NULL);
+    _exit(EXIT_SKIPPED); /* without a leak check: the test stops halfway */
 }
 
 void criterion_abort_test(void)
@@ -158,6 +173,10 @@ static bool finish(void)
     const struct criterion_test *test = job->test;
     if (time(NULL) - job->began > SLOW_S)
         fprintf(stderr, "[SLOW] %s::%s took %ld s\n", test->category, test->name, (long)(time(NULL) - job->began));
+    if (WIFEXITED(status) && WEXITSTATUS(status) == EXIT_SKIPPED) {
+        skipped++;
+        return false;
+    }
     const struct criterion_test_extra_data *suite = suite_of(test);
     int expected_signal = test->data->signal != 0 ? test->data->signal : suite != NULL ? suite->signal : 0;
     if (WIFSIGNALED(status) && WTERMSIG(status) == expected_signal)
@@ -207,7 +226,12 @@ int main(int argc, char **argv)
     }
     for (; running > 0; running--)
         passing += finish();
+    if (tested == 0) {
+        fprintf(stderr, "[FAIL] no test matches \"%s\"\n", filter != NULL ? filter : "*");
+        return EXIT_FAILURE;
+    }
+    tested -= skipped;
     fprintf(stderr, "[====] Synthesis: Tested: %u | Passing: %u | Failing: %u | Crashing: 0 \n", tested, passing,
             tested - passing);
-    return passing == tested && tested > 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return passing == tested ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -86,6 +86,12 @@ const char *peer_verbs_host(void)
     return getenv("SLUICE_VERBS");
 }
 
+void peer_require_verbs(void)
+{
+    if (peer_verbs_host() == NULL)
+        cr_skip_test("SLUICE_VERBS does not name an RDMA device");
+}
+
 const char *peer_listen(struct peer *self, const char *scheme)
 {
     static unsigned number;

@@ -92,11 +92,13 @@ void peers_use_tls(void);
     static void promise(const char *scheme);                                                                           \
     Test(suite, promise##_over_verbs)                                                                                  \
     {                                                                                                                  \
-        if (peer_verbs_host())                                                                                         \
-            promise("verbs");                                                                                          \
+        peer_require_verbs();                                                                                          \
+        promise("verbs");                                                                                              \
     }                                                                                                                  \
     OVER_BOTH(suite, promise)
 const char *peer_verbs_host(void);
+/* Skips the test unless SLUICE_VERBS is set. */
+void peer_require_verbs(void);
 
 /* Runs `body` in a child process; it never returns. */
 pid_t in_child(void (*body)(const char *address, int ready), const char *address, int *ready);

@@ -17,8 +17,9 @@
     static void promise(const char *scheme);                                                                           \
     Test(lanes, promise##_over_verbs)                                                                                  \
     {                                                                                                                  \
-        if (peer_verbs_host() && fabric_places("verbs:127.0.0.1:1"))                                                   \
-            promise("verbs");                                                                                          \
+        peer_require_verbs();                                                                                          \
+        cr_assert(fabric_places("verbs:127.0.0.1:1"));                                                                 \
+        promise("verbs");                                                                                              \
     }                                                                                                                  \
     Test(lanes, promise##_over_shm)                                                                                    \
     {                                                                                                                  \

@@ -80,8 +80,8 @@ OVER_BOTH(many, two_thousand_links_in_one_fabric_all_work)
 
 Test(many, a_hundred_links_in_one_fabric_all_work_over_verbs)
 {
-    if (peer_verbs_host())
-        all_work("verbs", 100);
+    peer_require_verbs();
+    all_work("verbs", 100);
 }
 
 struct sleeper {
