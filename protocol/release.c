@@ -15,18 +15,6 @@ const struct release sluice_release = {
                 {.level = 5, .node = 4, .log = 3, .store = 4}},
     .format_count = 4,
 };
-#elif defined(SLUICE_RELEASE_LAST)
-/* The release before this one, as far as the others can tell: for the same tests. */
-const struct release sluice_release = {
-    .level_min = 1,
-    .level = 2,
-    .peer_min = 2,
-    .peer = 2,
-    .fabric_min = 1,
-    .fabric = 1,
-    .formats = {{.level = 1, .node = 1, .log = 1, .store = 1}},
-    .format_count = 1,
-};
 #else
 const struct release sluice_release = {
     .level_min = 1,

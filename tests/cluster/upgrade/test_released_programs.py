@@ -1,0 +1,96 @@
+"""The lambda binaries, CLI and gateway of the released commit work with new nodes."""
+
+import json
+
+import pytest
+from harness import BUILD
+from mixed import LEVEL, Mixed
+from released_data import LARGE, assert_greets, ok, sluice, wait_value
+
+ISOLATIONS = ["process", "inprocess"]
+
+
+@pytest.fixture(scope="module")
+def store():
+    with Mixed(nodes=1) as cluster:
+        cluster.wait_level(LEVEL)
+        yield cluster
+
+
+@pytest.fixture
+def upload(store):
+    """Uploads lambdas, and removes them after the test."""
+    names = []
+
+    def put(path, isolation, *options):
+        names.append(f"{path.name.replace('.', '-').replace('_', '-')}-{isolation}")
+        sluice(BUILD, store, "lambda", "put", path, "--name", names[-1], "--isolation", isolation, *options)
+        return names[-1]
+
+    yield put
+    for name in names:
+        store.http().call("DELETE", f"/v1/lambdas/{name}")
+
+
+@pytest.mark.parametrize("isolation", ISOLATIONS)
+@pytest.mark.parametrize("path", ["lambdas/hello.so", "lambdas/hello_cpp.so", "../lambdas/hello_python/hello.py"], ids=["c", "cpp", "python"])
+def test_lambdas_handle_events(released, store, upload, path, isolation):
+    name = upload(released / path, isolation)
+    assert_greets(store, name)
+    ok(store.http().call("DELETE", f"/v1/objects/hello/{name}"))
+    store.wait_for(lambda: store.http().get(f"greetings/{name}").status == 404, 30, "the greeting is not removed")
+
+
+@pytest.mark.parametrize("isolation", ISOLATIONS)
+def test_lambda_binaries_read_objects_and_their_configuration(released, store, upload, isolation):
+    upload(released / "lambdas/peak.so", isolation)
+    upload(released / "lambdas/relay.so", isolation, "--config", json.dumps({"from": "peak/", "to": "relayed/", "say": "peak "}))
+    for reading, peak in ((b"38.5 60", b"38.5 60"), (b"39.5 80", b"39.5 80"), (b"39 70", b"39.5 80"), (b"39.75 84", b"39.75 84")):
+        ok(store.http().put(f"farm/north/{isolation}", reading, Content_Type="application/vnd.farm.reading"))
+        wait_value(store, f"relayed/north/{isolation}", b"peak " + peak)
+    assert [store.http().get(f"peak/north/{isolation}", f"?version={version}").body for version in (1, 2, 3)] == [b"38.5 60", b"39.5 80", b"39.75 84"]
+
+
+def test_a_lambda_binary_applies_patches(released, store, upload):
+    name = upload(released / "lambdas/count.so", "inprocess")
+    sluice(BUILD, store, "pool", "put", "visits", "--policy", json.dumps({"deltas": {"lambda": name}}))
+    sluice(BUILD, store, "put", "visits/trough", data=b"4")
+    sluice(BUILD, store, "patch", "visits/trough", "--delta", data=b"+3")
+    assert sluice(BUILD, store, "get", "visits/trough").strip() == b"7"
+
+
+@pytest.mark.parametrize("released_gateway", [True, False], ids=["released-gateway", "new-gateway"])
+def test_the_cli_works(released, released_gateway):
+    def cli(*arguments, **options):
+        return sluice(released, cluster, *arguments, **options)
+
+    def documents(*arguments, **options):
+        return [json.loads(line) for line in cli(*arguments, "--json", **options).splitlines()]
+
+    with Mixed(BUILD, released if released_gateway else BUILD) as cluster:
+        cluster.wait_level(LEVEL)
+        cli("pool", "put", "barn", "--shards", 2)
+        assert documents("pool", "get", "barn")[0]["shards"] == 2
+        [first] = documents("put", "barn/cow", "--content-type", "application/json", data=b'{"ill":true}')
+        cli("put", "barn/cow", "--if-match", 7, data=b"{}", status=4)
+        cli("put", "barn/cow", "--if-match", 1, "--content-type", "application/json", data=b'{"ill":false}')
+        cli("put", "barn/photo", data=LARGE)
+        assert cli("get", "barn/cow") == b'{"ill":false}'
+        assert cli("get", "barn/cow", "--version", 1) == cli("get", "barn/cow", "--at", first["time_ns"]) == b'{"ill":true}'
+        assert cli("get", "barn/photo") == LARGE
+        assert cli("ls", "barn/") == b"barn/cow\nbarn/photo\n"
+        cli("rm", "barn/cow")
+        cli("get", "barn/cow", status=3)
+        assert [(each["version"], each["deleted"]) for each in documents("history", "barn/cow")] == [(1, False), (2, False), (3, True)]
+
+        [event] = documents("watch", "barn/cow", "--from", first["time_ns"], "--count", 1)
+        [resumed] = documents("watch", "barn/cow", "--from", event["cursor"], "--count", 1)
+        assert (event["version"], resumed["version"]) == (2, 3)
+
+        cli("hold", "put", "audit")
+        assert b"audit" in cli("hold", "ls")
+        cli("lambda", "put", released / "lambdas/hello.so")
+        assert b"hello" in cli("lambda", "ls")
+        assert_greets(cluster, "cow")
+        assert [node["id"] for node in documents("cluster")[0]["nodes"]] == [1, 2, 3]
+        assert b"barn" in cli("cluster")

@@ -1,0 +1,46 @@
+"""A rolling upgrade from the released commit, under load."""
+
+import signal
+
+import pytest
+from harness import BUILD, Writers
+from mixed import LEVEL, NODE_FORMAT, RELEASED_LEVEL, RELEASED_NODE_FORMAT, Mixed
+from released_data import assert_greets, dump, populate, sluice
+
+
+@pytest.mark.parametrize("map_leader_first, fabric, released_gateway", [
+    (True, "shm", True),
+    pytest.param(False, "tcp", False, marks=pytest.mark.deep),
+], ids=["nodes-first", "gateway-first"])
+def test_no_request_fails_and_nodes_can_roll_back_until_the_level_rises(released, map_leader_first, fabric, released_gateway):
+    with Mixed(released, released if released_gateway else BUILD, fabric=fabric) as cluster:
+        cluster.wait_level(RELEASED_LEVEL)
+        populate(cluster)
+        sluice(released, cluster, "lambda", "put", released / "lambdas/hello.so")
+        expected = dump(cluster)
+        first, second, last = cluster.order(map_leader_first)
+        upgrade, roll_back = (BUILD / "sluiced", LEVEL), (released / "sluiced", RELEASED_LEVEL)
+        # The new code is the majority before the rollback, so the released code reads back what new leaders wrote.
+        steps = [(first, upgrade), (second, upgrade), (second, roll_back), (first, roll_back), (first, upgrade), (second, upgrade), (last, upgrade)]
+        with Writers(cluster, count=2) as writers:
+            for number, (node, release) in enumerate(steps):
+                assert cluster.status()["level"] == RELEASED_LEVEL
+                assert {cluster.format_of(each) for each in cluster.nodes} == {RELEASED_NODE_FORMAT}
+                assert dump(cluster) == expected
+                cluster.replace(node, *release)
+                wanted = writers.total + 20
+                cluster.wait_for(lambda wanted=wanted: writers.total > wanted, 30, f"no writes after step {number}")
+                assert_greets(cluster, f"step{number}")
+            cluster.wait_level(LEVEL)
+            cluster.wait_for(lambda: all(cluster.format_of(node) == NODE_FORMAT for node in cluster.nodes), 30, "the new format is not written")
+        assert not writers.errors
+        writers.verify(cluster.http())
+        assert dump(cluster) == expected
+
+        # Once the level has risen, the released node refuses the directory and leaves it unchanged.
+        cluster.nodes[first].kill(signal.SIGTERM)
+        before = cluster.digest(first)
+        cluster.refused(first, f"node.json has format {NODE_FORMAT}, this program reads formats up to {RELEASED_NODE_FORMAT}", released / "sluiced")
+        assert cluster.digest(first) == before
+        cluster.replace(first, *upgrade)
+        assert_greets(cluster, "upgraded")
