@@ -205,10 +205,22 @@ static void outcome_from_answer(const struct answer *answer, struct machine_outc
     outcome->detail = sluice_status_text(outcome->status);
 }
 
-static bool idempotent(const struct wire_command *command)
+bool answers__keyed(const struct wire_command *command)
 {
     static const uint8_t none[16];
     return memcmp(command->idempotency, none, sizeof(none)) != 0;
+}
+
+void answers__keyed_outcome(const struct answer *answer, const struct wire_command *command,
+                            struct machine_outcome *outcome)
+{
+    outcome_from_answer(answer, outcome);
+    if (answer->digest != command->request_digest) {
+        outcome->status = SLUICE_IDEMPOTENCY_MISMATCH;
+        outcome->replayed = false;
+        outcome->detail =
+            "this Idempotency-Key was used for a request with another body, conditions or query; use a new key";
+    }
 }
 
 /* Was this very request answered before? Fills the outcome then. */
@@ -230,27 +242,21 @@ bool answers__replay(const struct machine *self, const struct wire_command *comm
             return true;
         }
     }
-    if (!idempotent(command))
+    if (!answers__keyed(command))
         return false;
     name[0] = 'i';
     memcpy(name + 1, command->idempotency, 16);
     const struct answer *answer = answer_find(self, name);
     if (answer == NULL)
         return false;
-    outcome_from_answer(answer, outcome);
-    if (answer->digest != command->request_digest) {
-        outcome->status = SLUICE_IDEMPOTENCY_MISMATCH;
-        outcome->replayed = false;
-        outcome->detail =
-            "this Idempotency-Key was used for a request with another body, conditions or query; use a new key";
-    }
+    answers__keyed_outcome(answer, command, outcome);
     return true;
 }
 
 bool machine_answered(const struct machine *self, const struct wire_command *command)
 {
     struct machine_outcome outcome;
-    return answers__replay(self, command, &outcome);
+    return answers__replay(self, command, &outcome) || idempotency__replay(self, command, &outcome) == SLUICE_OK;
 }
 
 /* Kept out before the shard is full, and refuses everybody. What the writer confirms makes room a little at a time. */
@@ -270,7 +276,7 @@ bool answers__full(const struct machine *self, const struct wire_command *comman
 {
     return (command->client != 0 &&
             (self->answer_count >= MACHINE_ANSWERS_MAX || self->session_count >= MACHINE_SESSIONS_MAX)) ||
-           (idempotent(command) && self->keyed_count >= MACHINE_IDEMPOTENCY_MAX);
+           (answers__keyed(command) && self->dedup.time == 0 && self->keyed_count >= MACHINE_IDEMPOTENCY_MAX);
 }
 
 enum sluice_status answers__keep(struct machine *self, const struct wire_command *command, struct facts *facts,
@@ -286,7 +292,9 @@ enum sluice_status answers__keep(struct machine *self, const struct wire_command
         answer_name_client(name, command->client, command->sequence);
         status = answer_keep(self, facts, name, outcome, 0);
     }
-    if (status == SLUICE_OK && idempotent(command)) {
+    if (status == SLUICE_OK && answers__keyed(command) && self->dedup.time != 0) {
+        status = idempotency__keep(self, command, outcome);
+    } else if (status == SLUICE_OK && answers__keyed(command)) {
         name[0] = 'i';
         memcpy(name + 1, command->idempotency, 16);
         status = answer_keep(self, facts, name, outcome, command->request_digest);

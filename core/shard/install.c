@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "core/shard/host__.h"
+#include "core/versions/dedup.h"
 
 static uint64_t position_of(const struct replica *self)
 {
@@ -87,12 +88,38 @@ static enum sluice_status versions_of(const struct entry *entry, const uint8_t *
     return SLUICE_OK;
 }
 
+/* The deduplication records with which a chunk of entries begins. */
+static enum sluice_status take_records(struct replica *self, const struct peer_snapshot *snapshot, const uint8_t *data,
+                                       size_t size)
+{
+    if (snapshot->facts_size == 0)
+        return SLUICE_OK;
+    uint64_t count = snapshot->facts_size / sizeof(struct dedup_record), before = snapshot->first - 1;
+    if (snapshot->facts_size > size || snapshot->facts_size % sizeof(struct dedup_record) != 0)
+        return SLUICE_INVALID;
+    struct dedup_record *records = malloc(snapshot->facts_size); /* the message may not be aligned */
+    if (records == NULL)
+        return SLUICE_MEMORY;
+    memcpy(records, data, snapshot->facts_size);
+    enum sluice_status status = SLUICE_OK;
+    for (uint64_t i = 0; i < count; i++) {
+        if (records[i].revision <= before || records[i].revision > snapshot->upto ||
+            !sluice_status_known(records[i].status))
+            status = SLUICE_INVALID;
+        before = records[i].revision;
+    }
+    if (status == SLUICE_OK)
+        status = dedup_ingest(self->versions, records, (uint32_t)count);
+    free(records);
+    return status;
+}
+
 static enum sluice_status take_entries(struct replica *self, const struct peer_snapshot *snapshot, const uint8_t *data,
                                        size_t size)
 {
-    size_t offset = 0;
+    size_t offset = snapshot->facts_size;
     uint64_t before = snapshot->first - 1;
-    enum sluice_status status = SLUICE_OK;
+    enum sluice_status status = take_records(self, snapshot, data, size);
     for (uint32_t i = 0; i < snapshot->count && status == SLUICE_OK; i++) {
         struct entry entry = {0};
         struct version *made = NULL;

@@ -220,6 +220,11 @@ static enum sluice_status apply_write(struct machine *self, const struct entry *
 {
     if (answers__replay(self, command, outcome))
         return SLUICE_OK;
+    enum sluice_status replayed = idempotency__replay(self, command, outcome);
+    if (replayed != SLUICE_NOT_FOUND)
+        return replayed;
+    if (command->kind == WIRE_COMMAND_DEDUP)
+        return idempotency__start(self, entry, facts);
     if (command->deadline != 0 && entry->time > command->deadline) {
         outcome->status = SLUICE_DEADLINE;
         outcome->detail = "the deadline passed before the write was ordered; it was not applied";
@@ -274,7 +279,9 @@ enum sluice_status machine_apply(struct machine *self, const struct entry *entry
     struct facts facts = {.count = 0};
     struct version *made = NULL;
     uint32_t made_count = 0;
-    enum sluice_status status = SLUICE_OK;
+    enum sluice_status status = idempotency__advance(self, entry, &facts);
+    if (status != SLUICE_OK)
+        return status;
     uint64_t superseded = self->superseded;
     if (entry->index == 1 && entry->epoch > 1) {
         self->began = entry->time;

@@ -11,7 +11,7 @@
 #include "protocol/wire.h"
 
 #define MACHINE_ANSWER_KEPT_NS  (900 * UINT64_C(1000000000)) /* how long an Idempotency-Key is remembered */
-#define MACHINE_IDEMPOTENCY_MAX 131072u /* keys a shard remembers; beyond, writes with new keys are BUSY */
+#define MACHINE_IDEMPOTENCY_MAX 131072u /* in memory; beyond, new keys are BUSY: see idempotency.h */
 #define MACHINE_ANSWERS_MAX     262144u /* answers kept for clients that have not confirmed them */
 #define MACHINE_ANSWERS_CROWD   4096u   /* of one client: who has more gives way to others when room gets scarce */
 #define MACHINE_SESSIONS_MAX    65536u  /* clients remembered for as long */

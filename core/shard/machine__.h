@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/base/panic.h"
+#include "core/shard/idempotency.h"
 #include "core/shard/machine.h"
 
 #include <uthash.h>
@@ -77,7 +78,10 @@ struct samples_fact {
 };
 _Static_assert(sizeof(struct samples_fact) == 16 + 32 * 16, "frozen layout");
 
+#define IDEMPOTENCY_FACT "I"
+
 struct machine {
+    struct idempotency_clock dedup;
     struct machine_lateness lateness;
     struct versions *versions;
     struct retention_fact retention;
@@ -139,6 +143,11 @@ void answers__session_append(struct machine *self, struct session *session);
 enum sluice_status answers__link(struct machine *self, struct answer *answer);
 /* Was this very request answered before? Fills the outcome then. */
 bool answers__replay(const struct machine *self, const struct wire_command *command, struct machine_outcome *outcome);
+/* Does the command carry an idempotency key? */
+bool answers__keyed(const struct wire_command *command);
+/* The response to a command whose idempotency key got `answer` before. */
+void answers__keyed_outcome(const struct answer *answer, const struct wire_command *command,
+                            struct machine_outcome *outcome);
 bool answers__full(const struct machine *self, const struct wire_command *command);
 enum sluice_status answers__keep(struct machine *self, const struct wire_command *command, struct facts *facts,
                                  const struct machine_outcome *outcome);

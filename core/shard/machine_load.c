@@ -91,6 +91,8 @@ static void load_fact(void *arg, struct slice name, struct slice value)
         memcpy(&loading->self->restorable_until, value.data, value.size);
     } else if (bytes[0] == 'E' && value.size == sizeof(loading->self->began)) {
         memcpy(&loading->self->began, value.data, value.size);
+    } else if (bytes[0] == IDEMPOTENCY_FACT[0] && value.size == sizeof(loading->self->dedup)) {
+        memcpy(&loading->self->dedup, value.data, value.size);
     } else if (bytes[0] == 'T') {
         machine__lateness_load(loading->self, value);
     } else if (bytes[0] == 'L' && value.size == sizeof(uint64_t)) {
@@ -143,6 +145,8 @@ enum sluice_status machine_create(struct versions *versions, struct machine **ou
     }
     free(loading.answers);
     order_sessions(self);
+    if (status == SLUICE_OK)
+        status = idempotency__resume(self);
     if (status != SLUICE_OK) {
         machine_destroy(self);
         return status;

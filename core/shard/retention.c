@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/shard/host__.h"
+#include "core/shard/idempotency.h"
 
 #define SAMPLES_MAX      (2 * MACHINE_SAMPLES_MAX)
 #define SWEEP_MEMORY_NS  (500 * NS_PER_US)
@@ -366,6 +367,7 @@ void retain__turn(struct replica *self, uint64_t now)
         retain->sweep_ns = lower(retain->sweep_ns, now);
         if (self->leading)
             decide(self);
+        idempotency__lead(self);
     }
     if (now >= retain->sweep_ns)
         sweep(self, now);

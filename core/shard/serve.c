@@ -6,6 +6,7 @@
 #include "core/base/crc.h"
 #include "core/base/text.h"
 #include "core/shard/host__.h"
+#include "core/shard/idempotency.h"
 #include "core/versions/delta.h"
 
 void serve__send(struct host *self, void *link, const struct wire_header *header, const struct slice *parts,
@@ -387,6 +388,7 @@ static void serve_write(struct replica *self, void *link, const struct wire_head
         host_reply(host, link, header, SLUICE_OK, WIRE_FLAG_REPLAYED, NULL, 0);
         return;
     }
+    idempotency__lead(self);
     why = refusal(self, header, command, &status);
     if (why != NULL) {
         host->figures.refused_busy += status == SLUICE_BUSY;

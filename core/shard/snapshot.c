@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "core/shard/host__.h"
+#include "core/versions/dedup.h"
 
 #define CHUNKS_IN_FLIGHT 4u
 #define CHUNK_ENTRIES    1024u
@@ -28,6 +29,7 @@ struct host__sending {
     struct bytes facts; /* second lap: as of `end`, as they are sent */
     size_t facts_sent;
     uint64_t retained;               /* second lap: versions_retained as of `end` */
+    uint32_t dedup_second;           /* second lap: the deduplication table's time as of `end` */
     uint64_t time, opened;           /* second lap: of the entry `end` */
     uint64_t acked;                  /* the receiver's position, and the bytes of facts that it holds */
     uint64_t upto[CHUNKS_IN_FLIGHT]; /* where the latest chunks end, the oldest at `chunks` modulo their number */
@@ -200,6 +202,36 @@ static void chunk_sent(struct replica *self, struct host__sending *sending, stru
     sending->upto[sending->chunks++ % CHUNKS_IN_FLIGHT] = upto;
 }
 
+/* The deduplication records from sending->revision on. If they fill a chunk, `*last` is lowered to where they end. */
+static enum sluice_status append_records(struct replica *self, const struct host__sending *sending,
+                                         struct bytes *message, uint64_t *last)
+{
+    uint32_t count = CHUNK_ENTRIES;
+    enum sluice_status status = bytes_reserve(message, count * sizeof(struct dedup_record));
+    if (status != SLUICE_OK)
+        return status;
+    struct dedup_record *records = (struct dedup_record *)(void *)(message->data + message->size);
+    status = dedup_read(self->versions, sending->revision, *last, records, &count);
+    if (status != SLUICE_OK)
+        return status == SLUICE_CORRUPT ? SLUICE_IO : status; /* no peer can repair a record */
+    message->size += count * sizeof(*records);
+    if (count == CHUNK_ENTRIES)
+        *last = records[count - 1].revision;
+    return SLUICE_OK;
+}
+
+/* Removes the records beyond the chunk's last revision; the entries behind them move up. */
+static void trim_records(struct bytes *message, struct peer_snapshot *head)
+{
+    uint8_t *records = message->data + sizeof(*head);
+    size_t size = 0;
+    while (size < head->facts_size && ((const struct dedup_record *)(void *)(records + size))->revision <= head->upto)
+        size += sizeof(struct dedup_record);
+    memmove(records + size, records + head->facts_size, message->size - sizeof(*head) - head->facts_size);
+    message->size -= head->facts_size - size;
+    head->facts_size = size;
+}
+
 /* What is kept of the entries from sending->revision on, up to the end or a chunk's size. */
 static enum sluice_status send_entries(struct replica *self, struct host__sending *sending, uint64_t now)
 {
@@ -209,15 +241,19 @@ static enum sluice_status send_entries(struct replica *self, struct host__sendin
                                  .id = sending->id,
                                  .first = sending->revision,
                                  .end = sending->end};
-    uint64_t next = sending->revision;
+    uint64_t next = sending->revision, last = sending->end, until_ns = host__now(self->host) + HOST__PAGE_NS;
     enum sluice_status status = bytes_append(&message, &head, sizeof(head));
-    while (status == SLUICE_OK && next <= sending->end && head.count < CHUNK_ENTRIES &&
-           (head.count == 0 || message.size < self->host->options.snapshot_chunk)) {
+    if (status == SLUICE_OK)
+        status = append_records(self, sending, &message, &last);
+    head.facts_size = message.size - sizeof(head);
+    while (status == SLUICE_OK && next <= last && head.count < CHUNK_ENTRIES &&
+           (head.count == 0 || (message.size - head.facts_size < self->host->options.snapshot_chunk &&
+                                host__now(self->host) < until_ns))) {
         struct entry entry;
         uint64_t found = 0;
         status = versions_next(self->versions, next, &found);
-        if (status == SLUICE_NOT_FOUND || (status == SLUICE_OK && found > sending->end)) {
-            next = sending->end + 1; /* nothing more is kept */
+        if (status == SLUICE_NOT_FOUND || (status == SLUICE_OK && found > last)) {
+            next = last + 1; /* nothing more is kept */
             status = SLUICE_OK;
             break;
         }
@@ -242,6 +278,7 @@ static enum sluice_status send_entries(struct replica *self, struct host__sendin
     if (status == SLUICE_OK) {
         head.upto = next - 1;
         sending->revision = next;
+        trim_records(&message, &head);
         chunk_sent(self, sending, &message, &head, head.upto, now);
     }
     bytes_free(&message);
@@ -283,6 +320,7 @@ static enum sluice_status begin_second_lap(struct replica *self, struct host__se
     struct entry newest;
     sending->second_lap = true;
     sending->retained = versions_retained(self->versions);
+    sending->dedup_second = dedup_second(self->versions);
     sending->end = versions_applied(self->versions, &sending->time);
     enum sluice_status status = versions_entry(self->versions, sending->end, &newest);
     sending->damaged = sending->end;
@@ -345,7 +383,8 @@ static enum sluice_status send_next(struct replica *self, struct host__sending *
 {
     /* Retention may have dropped since what the facts say is there. */
     if (sending->second_lap && sending->revision <= sending->end &&
-        sending->retained != versions_retained(self->versions))
+        (sending->retained != versions_retained(self->versions) ||
+         !dedup_unchanged(self->versions, sending->revision, sending->dedup_second)))
         put_off_end(self, sending);
     if (sending->revision > sending->end && !sending->second_lap) {
         enum sluice_status status = begin_second_lap(self, sending);

@@ -25,6 +25,8 @@
  *  'O' key, 0x00, ~object time BE64, ~version   → nothing: the version's place on the object clock
  *      BE64
  *  'F' name                                     → a fact's value, then the CRC32C of both
+ *  'K' generation BE32, 'r', revision BE64      → struct dedup_record, then the CRC32C of it and the whole key
+ *  'K' generation BE32, 'k', key digest         → that record's revision, then the same checksum (both from format 4)
  *  'S'                                          → struct cold_state
  *  'M' time BE64, revision BE64                 → nothing: a mark for every COLD_MARK_EVERY-th revision, so that a time
  *                                                 is found
@@ -135,7 +137,7 @@ enum sluice_status cold_use_format(struct cold *self, uint32_t format) SLUICE_MU
 enum sluice_status cold__error(const struct cold *self, const char *what, char *error);
 
 /* The kinds of keys that belong to a group. */
-#define COLD_KINDS 11
+#define COLD_KINDS 12
 extern const char cold_kinds[COLD_KINDS];
 /* Where the iterator stands: a key of this kind, and of which group. */
 bool cold__group_at(const rocksdb_iterator_t *iterator, char kind, uint32_t *group);

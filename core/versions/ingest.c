@@ -103,6 +103,7 @@ enum sluice_status versions_ingest_begin(struct versions *self, bool anew, uint6
 {
     if (anew) {
         drop_next(self);
+        dedup_table_clear(&self->dedup.ingested);
         self->position = self->position_time = 0;
     }
     if (self->stored == NULL && self->next == NULL) {
@@ -179,6 +180,8 @@ static enum sluice_status finish_in_memory(struct versions *self, uint64_t upto,
     if (status != SLUICE_OK)
         return status;
     status = facts_prepare(facts, fact_count, &prepared);
+    if (status == SLUICE_OK)
+        status = dedup__ingest_finish(self);
     if (status == SLUICE_OK)
         status = hot_skip(self->next, upto);
     if (status != SLUICE_OK) {

@@ -3,6 +3,7 @@
 #define VERSIONS_STORE_H
 
 #include "core/versions/cold.h"
+#include "core/versions/dedup.h"
 #include "core/versions/versions.h"
 
 /* How far the index thread may be behind before versions_apply waits. */
@@ -53,5 +54,17 @@ uint64_t store__indexed(const struct store_group *group);
 enum sluice_status store__drain(struct store_group *group) SLUICE_MUST_CHECK;
 /* Drops all of the group, durably. */
 enum sluice_status store__erase(struct store_group *group) SLUICE_MUST_CHECK;
+
+/* store_dedup.c. `second`: the deduplication table's time. */
+uint32_t store__dedup_generation(uint32_t second);
+/* Queues the records, and the deletion of all generations before `expire_before`. */
+enum sluice_status store__dedup_push(struct store_group *group, const struct dedup_record *records, uint32_t count,
+                                     uint32_t expire_before) SLUICE_MUST_CHECK;
+/* The key's newest record up to revision `applied` in the last two generations. It may have expired. */
+enum sluice_status store__dedup_find(const struct store_group *group, uint32_t second, const uint8_t *key,
+                                     uint64_t applied, struct dedup_record *out) SLUICE_MUST_CHECK;
+/* As dedup_read. */
+enum sluice_status store__dedup_read(const struct store_group *group, uint32_t second, uint64_t from, uint64_t upto,
+                                     struct dedup_record *out, uint32_t *count) SLUICE_MUST_CHECK;
 
 #endif

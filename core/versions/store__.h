@@ -58,6 +58,7 @@ struct item_made {
 enum item_type {
     ITEM_ENTRY,
     ITEM_INGEST,
+    ITEM_DEDUP,
     ITEM_COMPACT,
     ITEM_SWEEP,
     ITEM_FINISH,
@@ -131,6 +132,8 @@ void store__fact_encode(struct store *self, uint32_t group, struct slice name, c
 void store__entry_encode(struct store *self, uint32_t group, const struct entry *entry, bool pieces);
 /* Marks an entry as gone, in the batch; `value_size`: of the last version that it had. */
 void store__entry_delete(struct store *self, uint32_t group, uint64_t revision, uint32_t value_size);
+/* store_dedup.c */
+void store__dedup_encode(struct store *self, const struct store_item *item);
 /* store_ingest.c, for the index thread: what these items ask for. */
 void store__run_finish(struct store *self, const struct store_item *item);
 void store__run_compact(struct store *self, const struct store_item *item);

@@ -101,10 +101,13 @@ static void write_batch(struct store *self, uint64_t entries, uint64_t bytes)
 static void add_entry(struct store *self, struct store_item *item)
 {
     struct store_group *group = item->group;
-    store__item_encode(self, item);
-    if (item->type == ITEM_INGEST) {
+    if (item->type == ITEM_DEDUP) {
+        store__dedup_encode(self, item);
+    } else if (item->type == ITEM_INGEST) {
+        store__item_encode(self, item);
         group->ingested = item->held;
     } else {
+        store__item_encode(self, item);
         group->written = item->entry.index;
         group->written_time = item->entry.time;
     }
@@ -205,7 +208,7 @@ static bool drain(struct store *self)
     struct store_item *item;
     while (goes_on && (item = queue_pop(self->queue)) != NULL) {
         enum item_type type = item->type;
-        bool is_entry = type == ITEM_ENTRY || type == ITEM_INGEST;
+        bool is_entry = type == ITEM_ENTRY || type == ITEM_INGEST || type == ITEM_DEDUP;
         if (is_entry) {
             add_entry(self, item);
             entries++;

@@ -73,6 +73,7 @@ void versions_destroy(struct versions *self)
     fetches__forget(&self->fetches);
     if (self->stored != NULL)
         store__group_close(self->stored);
+    dedup__clear(self);
     facts_deinit(&self->facts);
     hot_deinit(&self->hot);
     free(self);
@@ -101,6 +102,7 @@ enum sluice_status versions_erase(struct versions *self)
     hot_deinit(&self->hot);
     versions__forget_built(self);
     fetches__forget(&self->fetches);
+    dedup__clear(self);
     self->hot = fresh;
     self->applied = self->time = self->indexed = self->gaps = self->compacted = self->held = 0;
     self->view.begins = 0;
@@ -208,6 +210,7 @@ void versions_indexed(struct versions *self, uint64_t revision)
     ASSERT(revision <= self->applied);
     if (revision > self->indexed)
         self->indexed = revision;
+    dedup__trim(self);
     versions__evict(self, VERSIONS_EVICT_STEPS_NEWS);
 }
 
@@ -218,7 +221,7 @@ bool versions_full(const struct versions *self)
 
 uint64_t versions_hot_bytes(const struct versions *self)
 {
-    return self->hot.bytes + self->facts.bytes;
+    return self->hot.bytes + self->facts.bytes + dedup_bytes(self);
 }
 
 uint64_t versions_tail(const struct versions *self, uint64_t bytes, uint64_t most)

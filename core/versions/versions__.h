@@ -2,6 +2,7 @@
 #ifndef VERSIONS_VERSIONS___H
 #define VERSIONS_VERSIONS___H
 
+#include "core/versions/dedup_table.h"
 #include "core/versions/facts.h"
 #include "core/versions/fetch.h"
 #include "core/versions/hot.h"
@@ -17,7 +18,16 @@ struct versions__built {
 };
 #define VERSIONS_BUILT_SLOTS 64u
 
+struct versions__dedup {
+    struct dedup_table recent;   /* with a store: the records that it lacks; else all */
+    struct dedup_table ingested; /* without a store: those of a snapshot that is not complete */
+    struct dedup_record dropped; /* the last one that left `recent` */
+    uint32_t second;
+    bool used;
+};
+
 struct versions {
+    struct versions__dedup dedup;
     struct hot hot;
     struct facts facts;         /* without a store */
     struct store_group *stored; /* NULL: memory alone */
@@ -51,6 +61,12 @@ struct versions {
 enum sluice_status versions__rebuild(struct versions *self, const struct version *raw,
                                      struct version *out) SLUICE_MUST_CHECK;
 void versions__forget_built(struct versions *self);
+
+/* dedup.c. Drops from memory the records that the store has, or that have expired. */
+void dedup__trim(struct versions *self);
+void dedup__clear(struct versions *self);
+/* Without a store: the records of a snapshot join the others. */
+enum sluice_status dedup__ingest_finish(struct versions *self) SLUICE_MUST_CHECK;
 
 /* ingest.c. Brings the view up to date. */
 void versions__see(struct versions *self);

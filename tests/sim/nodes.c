@@ -289,6 +289,8 @@ void sim_node_start(struct sim_node *node)
         /* A volatile pool's memory fills, where clients don't delete (see clients.c). */
         .volatile_bytes_max = sim.retain_age_ns != 0 || sim.retain_bytes != 0 ? (32u << 10) << sim.seed % 3 : 0,
         .large_bytes = sim.large_bytes,
+        .dedup_from = sim.seed % 4 == 0 ? 0 : 2,
+        .scan_keys_max = sim.seed % 3 == 0 ? 0 : 1,
     };
     const struct host_env env = {
         .arg = node,
