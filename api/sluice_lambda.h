@@ -161,6 +161,8 @@ struct sluice_host {
                   void *closure);
     /* Within those: what was made, copied; at most 64 MiB. Called again, it begins anew. */
     int (*give)(struct sluice_context *context, const void *bytes, uint64_t size);
+    /* Like log, but without a run: from any thread, from initialize until shutdown returns. */
+    void (*print)(const struct sluice_host *host, const char *format, ...) SLUICE_LAMBDA_PRINTF;
 };
 
 /* Exported by every lambda. `config_json` is the manifest's `config` ("{}" without one). `*state` is handed to

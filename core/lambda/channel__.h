@@ -2,7 +2,7 @@
  *
  * They take turns. The node hands over an event (or the order to end); the process runs its callbacks and asks for what
  * they read, one request at a time, until it says how the run ended and what it is to effect. Log lines and counters
- * are noted on the way, and the node hears them when it looks.
+ * are notes in a ring buffer, which any thread of the process may write at any time, and the node reads when it looks.
  *
  * The process runs users' code and may write whatever it likes, whenever it likes. So the node reads each word of it
  * once, into memory of its own, and judges the copy. What the node writes it never reads back. */
@@ -71,7 +71,8 @@ struct channel {
     _Atomic uint32_t turn;           /* enum channel_turn */
     _Atomic uint32_t node_sleeps;    /* wake it */
     _Atomic uint32_t process_sleeps; /* wake it */
-    _Atomic uint32_t noted;          /* bytes of notes; back to 0 when the node gives the turn */
+    _Atomic uint32_t noted;          /* bytes of notes that the process has ever written; wraps around */
+    _Atomic uint32_t heard;          /* bytes of those that the node has read */
     _Atomic uint32_t step;           /* of loading: CHILD_STEP_… */
     _Atomic uint32_t forbidden;      /* 1 and the number of the system call that ended the process */
     struct channel_request request;  /* of the process */
@@ -92,6 +93,11 @@ struct channel_found {
 static inline uint8_t *channel_notes(struct channel *self)
 {
     return (uint8_t *)self + CHANNEL_HEAD_BYTES;
+}
+_Static_assert((CHANNEL_NOTES_BYTES & (CHANNEL_NOTES_BYTES - 1)) == 0, "positions in the ring wrap around at 2^32");
+static inline volatile uint8_t *channel_note_byte(struct channel *self, uint32_t position)
+{
+    return channel_notes(self) + position % CHANNEL_NOTES_BYTES;
 }
 static inline uint8_t *channel_given(struct channel *self)
 {

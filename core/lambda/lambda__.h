@@ -96,7 +96,8 @@ struct lambda__watch {
 };
 
 struct lambda__library {
-    struct sluice_host host; /* what the lambda holds on to; host.self is this struct */
+    struct sluice_host host;   /* what the lambda holds on to; host.self is this struct */
+    struct lambda__slot *slot; /* whose log host.print writes to; NULL: none, as during validation */
     void *handle;
     struct lambda__source source;
     int (*initialize)(const struct sluice_host *, const char *, void **);

@@ -98,6 +98,17 @@ static void host_error(const struct sluice_host *host, const char *format, ...)
     va_end(arguments);
 }
 
+static void host_print(const struct sluice_host *host, const char *format, ...)
+{
+    const struct lambda__library *self = host->self;
+    if (self->slot == NULL)
+        return;
+    va_list arguments;
+    va_start(arguments, format);
+    lambda__vprint(self->slot, format, arguments);
+    va_end(arguments);
+}
+
 /* The loader names the file by the path where it was put, which says nothing to whoever uploaded it. */
 static void loader_words(const struct lambda__library *self, const char *path, char *error, size_t error_size)
 {
@@ -121,6 +132,7 @@ enum sluice_status lambda__library_read(struct lambda__library *self, const char
     self->host.watch = host_watch;
     self->host.deltas = host_deltas;
     self->host.error = host_error;
+    self->host.print = host_print;
     enum sluice_status status = lambda__source_open(path, &self->source, error, error_size);
     self->host.source = self->source.text;
     self->host.source_size = self->source.size;

@@ -206,6 +206,7 @@ static enum sluice_status load(struct lambda_host *host, struct lambda *self, ch
     status = lambda__library_open(&self->library, self->path, error, error_size);
     if (status != SLUICE_OK)
         goto fail;
+    self->library.slot = self->slot;
     lambda__crash_watch_exit();
     lambda__work_begin(self, 0, 0);
     status = lambda__library_initialize(&self->library, self->config, error, error_size);

@@ -34,19 +34,24 @@ static void copy_once(void *out, const void *in, size_t size)
     __asm__ volatile("" ::: "memory");
 }
 
+static void read_notes(struct lambda__process *self, uint32_t position, void *out, uint32_t size)
+{
+    for (uint32_t i = 0; i < size; i++)
+        ((uint8_t *)out)[i] = *channel_note_byte(self->channel, position + i);
+}
+
 static void hear(struct lambda__process *self, struct lambda__slot *slot)
 {
     char text[LAMBDA_LOG_LINE_BYTES + 1];
     struct channel_note note;
     uint32_t noted = atomic_load(&self->channel->noted);
-    if (slot == NULL || noted > CHANNEL_NOTES_BYTES)
+    if (slot == NULL || noted == self->heard)
         return;
-    while (noted - self->heard >= sizeof(note) && noted > self->heard) {
-        const uint8_t *at = channel_notes(self->channel) + self->heard;
-        copy_once(&note, at, sizeof(note));
-        if (note.size > LAMBDA_LOG_LINE_BYTES || note.size > noted - self->heard - sizeof(note))
-            return;
-        copy_once(text, at + sizeof(note), note.size);
+    while (noted - self->heard >= sizeof(note) && noted - self->heard <= CHANNEL_NOTES_BYTES) {
+        read_notes(self, self->heard, &note, sizeof(note));
+        if (note.size > LAMBDA_LOG_LINE_BYTES || CHANNEL_ALIGNED(note.size) > noted - self->heard - sizeof(note))
+            break;
+        read_notes(self, self->heard + (uint32_t)sizeof(note), text, note.size);
         text[note.size] = '\0';
         self->heard += (uint32_t)(sizeof(note) + CHANNEL_ALIGNED(note.size));
         if (note.counter != 0)
@@ -56,6 +61,8 @@ static void hear(struct lambda__process *self, struct lambda__slot *slot)
         else if (self->lines == LINES_MAX + 1)
             lambda__print(slot, "it has written %u lines for one event; the others are left out", LINES_MAX);
     }
+    self->heard = noted; /* skips a malformed rest */
+    atomic_store(&self->channel->heard, noted);
 }
 
 static bool dead(const struct lambda__process *self)
@@ -107,8 +114,6 @@ bool process__next(struct lambda__process *self, uint64_t until_ns, struct lambd
 {
     struct channel *channel = self->channel;
     bool hurried = false;
-    self->heard = 0;
-    atomic_store(&channel->noted, 0);
     /* This thread is about to sleep, and its processor runs the next one sooner than another wakes: see near.c. */
     if (self->follows)
         keep_to(self, sched_getcpu());
@@ -324,6 +329,7 @@ static void look_at(struct lambda *lambda, uint64_t now, uint64_t *until, struct
         struct lambda__process *each = *link;
         uint64_t limit = each->idle_since_ns + (each->halted ? LAMBDA__EXTRA_IDLE_NS : HALT_NS);
         bool extra = each != lambda->idle;
+        hear(each, lambda->slot); /* its threads may print between runs */
         if (each->halted && !extra) {
             link = &each->next;
         } else if (now < limit) {

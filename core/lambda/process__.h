@@ -19,7 +19,7 @@ struct lambda__process {
     uint64_t base;  /* where the process has its side of the channel: for sums, never followed */
     uint64_t given; /* bytes of this run */
     uint64_t taken; /* most bytes of a request of this run */
-    uint32_t heard; /* bytes of notes */
+    uint32_t heard; /* position in the ring of notes */
     unsigned lines; /* of this run */
 };
 

@@ -1,6 +1,7 @@
 /* The process that runs a lambda for a node. Here the lambda is loaded and its callbacks run; what they ask for goes
  * over the channel (channel__.h), and the node does it. Nothing that stands here is relied upon there. */
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -48,17 +49,62 @@ static int say(uint32_t operation, uint32_t count, uint64_t number, const void *
     return self.channel->result;
 }
 
-static void note(bool counter, int64_t delta, const char *text, size_t size)
+/* Any thread may write notes. */
+static struct {
+    pthread_mutex_t lock;
+    atomic_bool running; /* the node waits for a run, and reads the ring every few milliseconds */
+    pthread_t run_thread;
+    uint64_t dropped; /* lines that found the ring full between runs */
+} notes = {.lock = PTHREAD_MUTEX_INITIALIZER};
+
+/* The note is dropped (false) if the ring is full while the node is not reading it. */
+static bool note_write(bool counter, int64_t delta, const char *text, size_t size)
 {
     const struct channel_note head = {.counter = counter, .size = (uint32_t)size, .delta = delta};
-    size_t whole = sizeof(head) + CHANNEL_ALIGNED(size);
-    if (atomic_load(&self.channel->noted) + whole > CHANNEL_NOTES_BYTES)
-        (void)say(CHANNEL_HEAR, 0, 0, NULL, 0);
+    uint32_t whole = (uint32_t)(sizeof(head) + CHANNEL_ALIGNED(size));
     uint32_t noted = atomic_load(&self.channel->noted);
-    uint8_t *at = channel_notes(self.channel) + noted;
-    memcpy(at, &head, sizeof(head));
-    memcpy(at + sizeof(head), text, size);
-    atomic_store(&self.channel->noted, noted + (uint32_t)whole);
+    while (noted + whole - atomic_load(&self.channel->heard) > CHANNEL_NOTES_BYTES) {
+        if (!atomic_load(&notes.running))
+            return false;
+        if (pthread_equal(pthread_self(), notes.run_thread))
+            (void)say(CHANNEL_HEAR, 0, 0, NULL, 0);
+        else
+            (void)usleep(1000);
+    }
+    for (uint32_t i = 0; i < sizeof(head); i++)
+        *channel_note_byte(self.channel, noted + i) = ((const uint8_t *)&head)[i];
+    for (uint32_t i = 0; i < size; i++)
+        *channel_note_byte(self.channel, noted + (uint32_t)sizeof(head) + i) = (uint8_t)text[i];
+    atomic_store(&self.channel->noted, noted + whole);
+    return true;
+}
+
+/* Under the lock. */
+static void note_dropped(void)
+{
+    char text[128];
+    if (notes.dropped == 0)
+        return;
+    int size = snprintf(text, sizeof(text), "%llu lines were dropped: between runs, at most %u bytes can wait",
+                        (unsigned long long)notes.dropped, CHANNEL_NOTES_BYTES);
+    if (note_write(false, 0, text, (size_t)size))
+        notes.dropped = 0;
+}
+
+static void note(bool counter, int64_t delta, const char *text, size_t size)
+{
+    pthread_mutex_lock(&notes.lock);
+    note_dropped();
+    if (!note_write(counter, delta, text, size))
+        notes.dropped++;
+    pthread_mutex_unlock(&notes.lock);
+}
+
+static void note_line(const char *format, va_list arguments)
+{
+    char text[LAMBDA_LOG_LINE_BYTES + 1];
+    if (vsnprintf(text, sizeof(text), format, arguments) >= 0)
+        note(false, 0, text, strlen(text));
 }
 
 /* --- What a lambda is offered ---------------------------------------------------------------------------------------
@@ -168,14 +214,20 @@ static int child_snapshot(struct sluice_context *context, const char *const *key
 
 static void child_log(struct sluice_context *context, const char *format, ...)
 {
-    char text[LAMBDA_LOG_LINE_BYTES + 1];
     va_list arguments;
     (void)context;
     va_start(arguments, format);
-    int printed = vsnprintf(text, sizeof(text), format, arguments);
+    note_line(format, arguments);
     va_end(arguments);
-    if (printed >= 0)
-        note(false, 0, text, strlen(text));
+}
+
+static void child_print(const struct sluice_host *host, const char *format, ...)
+{
+    va_list arguments;
+    (void)host;
+    va_start(arguments, format);
+    note_line(format, arguments);
+    va_end(arguments);
 }
 
 static void child_counter(struct sluice_context *context, const char *name, int64_t delta)
@@ -208,6 +260,7 @@ static void offer(struct sluice_host *host)
     host->list_at = child_list_at;
     host->snapshot_at = child_snapshot_at;
     host->log = child_log;
+    host->print = child_print;
     host->counter = child_counter;
     host->give = child_give;
     /* What a run is given lies where the next one's will. */
@@ -262,6 +315,10 @@ static void begin(struct sluice_context *context)
     context->error[0] = '\0';
     context->reads_only = self.channel->reads_only != 0;
     context->refused = false;
+    atomic_store(&notes.running, true);
+    pthread_mutex_lock(&notes.lock);
+    note_dropped();
+    pthread_mutex_unlock(&notes.lock);
 }
 
 /* What it made lies there already. */
@@ -277,6 +334,7 @@ static void code(sluice_delta_function function)
                                   : function(context, (const struct sluice_delta *)(uintptr_t)self.channel->answer,
                                              self.library.delta_closure);
     self.codes = false;
+    atomic_store(&notes.running, false);
     const char *why = function == NULL            ? "it registered no such function"
                       : result != 0               ? NULL
                       : context->outbox.count > 0 ? "a delta codec changes nothing but what it is asked for"
@@ -297,6 +355,7 @@ static void run(void)
     begin(context);
     context->event = (const struct sluice_event *)(uintptr_t)self.channel->answer;
     int result = lambda__library_call(&self.library, context, context->event);
+    atomic_store(&notes.running, false);
     uint32_t count = context->outbox.count;
     uint64_t size = result == 0 ? lambda__effects_lay(&context->outbox, channel_taken(self.channel)) : 0;
     lambda__arena_free(&context->outbox.arena);
@@ -317,6 +376,7 @@ int child__run(int argc, char **argv)
         return 2;
     close(CHILD_FD);
     self.channel = memory;
+    notes.run_thread = pthread_self();
     step(CHILD_STEP_JAIL);
     jail_limit(CHILD_MEMORY + CHANNEL_BYTES, JAIL_FILE_BYTES, 0);
     jail_enter(file, forbidden);

@@ -9,10 +9,13 @@
 A class with `type`, `encode` and `decode` is a codec: context.put(key, value) keeps its values under the Content-Type
 `type`, and event.decode(Class) reads them, whatever language put them there.
 
+A handler may be an `async def`: its run ends when it and all tasks that it started have ended.
+
 An exception that leaves a function is a failed run: tried again, then parked with its traceback. What a run puts and
 removes happens once it has returned. Different keys come on different threads, one at a time runs Python.
 """
 
+import functools
 import gc
 import json
 import linecache
@@ -21,13 +24,49 @@ import sys
 import traceback
 import types
 
-from _sluice_lambda import Context, Deadline, Object, _config, _deltas, _print, _watch  # noqa: F401 - for isinstance and except
+from _sluice_lambda import Context, Deadline, Object, _config, _current, _deltas, _embedded, _print, _watch  # noqa: F401 - for isinstance and except
 
 _count = 0
+_streams = _embedded("_sluice_streams")
+_flush = _streams.flush
+_YIELDS = 0x20 | 0x200  # inspect.CO_GENERATOR and CO_ASYNC_GENERATOR; that module is slow to import
+_AWAITABLE = 0x100  # inspect.CO_ITERABLE_COROUTINE
+
+
+@functools.cache
+def _coroutines():
+    """Loaded on demand, because asyncio is slow to import."""
+    return _embedded("_sluice_coroutines")
+
+
+def _is_generator(code):
+    return code is not None and code.co_flags & _YIELDS and not code.co_flags & _AWAITABLE
+
+
+def _generator_error(code):
+    return TypeError(f"{code.co_name} contains `yield`, so calling it would only create a generator and run none of its code; "
+                     "write results with context.put")
+
+
+def _refuse_generator(function):
+    while isinstance(function, functools.partial):
+        function = function.func
+    code = getattr(function, "__code__", None) or getattr(getattr(function, "__call__", None), "__code__", None)
+    if _is_generator(code):
+        raise _generator_error(code)
+
+
+def _finish(result, seconds):
+    """Completes a call that returned an awaitable, and fails one whose wrapper hid a generator."""
+    code = getattr(result, "gi_code", None) or getattr(result, "ag_code", None)
+    if _is_generator(code):
+        raise _generator_error(code)
+    return _coroutines().run(result, seconds, Deadline)
 
 
 def _decorator(kind, pattern):
     def register(function):
+        _refuse_generator(function)
         _watch(kind, pattern, function)
         return function
     return register
@@ -57,6 +96,8 @@ def deltas(apply, diff=None):
     """Makes the lambda a delta codec, for pools that name it: apply(value, patch) gives an object's next value, and
     diff(value, later) the patch that leads from one value to a later one, as text or bytes. An exception refuses the
     patch; its last line is what the client is told. Both run in a process of their own and know nothing of the store."""
+    _refuse_generator(apply)
+    _refuse_generator(diff)
     _deltas(apply, diff)
 
 
@@ -84,22 +125,6 @@ def _decode(found, kind):
         raise ValueError(f"{found.key} version {found.version}: {error}") from error
 
 
-class _Log:
-    """What is printed goes to the lambda's log."""
-
-    encoding = "utf-8"
-
-    def write(self, text):
-        _print(text)
-        return len(text)
-
-    def flush(self):
-        pass
-
-    def isatty(self):
-        return False
-
-
 def _begin(source):
     """Runs the text of an upload as a module of its own, and gives that."""
     global _count
@@ -109,23 +134,32 @@ def _begin(source):
     module.__file__ = name
     linecache.cache[name] = (len(source), None, source.splitlines(True), name)
     sys.modules[name] = module  # dataclasses and pickle look there
+    setattr(module, _streams.LOG_VARIABLE, _current())
+    _streams.loaded.append(_current())
     try:
+        if re.search(r"\basync(io)?\b", source):
+            _coroutines()  # before the lambda creates a loop, and outside the deadline of its first run
         exec(compile(source, name, "exec"), module.__dict__)
     except BaseException:
-        _end(module)
+        _end(module, _current())
         raise
     return module
 
 
-def _end(module):
+def _end(module, log):
+    _streams.loaded.remove(log)
     sys.modules.pop(module.__file__, None)
     module.__dict__.clear()
     gc.collect()
 
 
+def _is_runtime(frame):
+    return frame.f_globals is globals() or frame.f_globals.get("__name__", "").startswith(("_sluice_", "asyncio."))
+
+
 def _explain(error):
     """The exception's last line first: what is cut is cut at the end."""
-    while error.__traceback__ and error.__traceback__.tb_frame.f_globals is globals():
+    while error.__traceback__ and _is_runtime(error.__traceback__.tb_frame):
         error.__traceback__ = error.__traceback__.tb_next
     last = traceback.format_exception_only(error)[-1]
     whole = "".join(traceback.format_exception(error)).removesuffix(last)
@@ -134,8 +168,8 @@ def _explain(error):
 
 def _refuse(error):
     """The exception's last line, for a client; the whole goes to the log, for whoever wrote the lambda."""
-    _print(_explain(error) + "\n")
+    print(_explain(error), file=sys.__stderr__)
     return traceback.format_exception_only(error)[-1].strip()
 
 
-sys.stdout = sys.stderr = _Log()
+_streams.install(_current, _print)

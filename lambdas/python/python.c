@@ -11,30 +11,33 @@
 #include <stddef.h>
 #include <string.h>
 
-#define LINE_BYTES_MAX 1000u
+#define LOG_CAPSULE "sluice_lambda.log"
 
 const uint32_t sluice_lambda_abi = SLUICE_LAMBDA_ABI;
 
+#define EMBED(name, path)                                                                                              \
+    __asm__(".section .rodata\n.global " #name "\n.hidden " #name "\n" #name ":\n"                                     \
+            ".incbin \"" path "\"\n.byte 0\n.previous\n");                                                             \
+    extern const char name[] __attribute__((visibility("hidden")))
 /* prelude.py: what users import, in its own language. */
-__asm__(".section .rodata\n"
-        ".global python_prelude\n"
-        ".hidden python_prelude\n"
-        "python_prelude:\n"
-        ".incbin \"lambdas/python/prelude.py\"\n"
-        ".byte 0\n"
-        ".previous\n");
-extern const char python_prelude[] __attribute__((visibility("hidden")));
+EMBED(python_prelude, "lambdas/python/prelude.py");
+EMBED(python_streams, "lambdas/python/streams.py");
+EMBED(python_coroutines, "lambdas/python/coroutines.py");
 
 static pthread_mutex_t starting = PTHREAD_MUTEX_INITIALIZER;
 static bool started;
 static pthread_key_t thread_states;
 static PyObject *prelude; /* the module sluice_lambda */
 
-static __thread struct lambda *beginning; /* while its text is run for the first time */
-static __thread const struct sluice_host *host_now;
+static struct {
+    PyObject *variables; /* of the module sys */
+    PyObject *names[2], *own[2];
+} streams;
+
+static __thread struct lambda *beginning;        /* while its text is run for the first time */
+static __thread const struct lambda *lambda_now; /* whose code this thread is loading or running */
 static __thread struct sluice_context *context_now;
-static __thread char line[LINE_BYTES_MAX + 1]; /* printed, and not ended yet */
-static __thread size_t line_size;
+static __thread bool printed; /* since the last flush */
 
 /* --- What the prelude calls ----------------------------------------------------------------------------------------
  */
@@ -97,34 +100,53 @@ static PyObject *prelude_config(PyObject *module, PyObject *none)
     return PyUnicode_FromString(beginning->config);
 }
 
-static void line_end(void)
-{
-    line[line_size] = '\0';
-    if (context_now != NULL && line_size > 0)
-        host_now->log(context_now, "%s", line);
-    line_size = 0;
-}
-
-static PyObject *prelude_print(PyObject *module, PyObject *text_object)
+static PyObject *prelude_current(PyObject *module, PyObject *none)
 {
     (void)module;
-    const char *text = PyUnicode_AsUTF8(text_object);
-    if (text == NULL)
+    (void)none;
+    printed = true;
+    return Py_NewRef(lambda_now != NULL ? lambda_now->log : Py_None);
+}
+
+static PyObject *prelude_print(PyObject *module, PyObject *arguments)
+{
+    PyObject *log;
+    const char *line;
+    (void)module;
+    if (!PyArg_ParseTuple(arguments, "O!y", &PyCapsule_Type, &log, &line))
         return NULL;
-    for (; *text != '\0'; text++) {
-        if (*text == '\n' || line_size == LINE_BYTES_MAX)
-            line_end();
-        if (*text != '\n')
-            line[line_size++] = *text;
-    }
+    const struct sluice_host *host = PyCapsule_GetContext(log);
+    if (host != NULL && host->size > offsetof(struct sluice_host, print) && host->print != NULL)
+        host->print(host, "%s", line);
+    else if (host != NULL && context_now != NULL) /* a node of an earlier release, until it is restarted */
+        host->log(context_now, "%s", line);
     Py_RETURN_NONE;
+}
+
+static PyObject *module_create(const char *name, const char *file, const char *text)
+{
+    PyObject *code = Py_CompileString(text, file, Py_file_input);
+    PyObject *module = code == NULL ? NULL : PyImport_ExecCodeModule(name, code);
+    Py_XDECREF(code);
+    return module;
+}
+
+static PyObject *prelude_embedded(PyObject *module, PyObject *name_object)
+{
+    (void)module;
+    const char *name = PyUnicode_AsUTF8(name_object);
+    if (name == NULL)
+        return NULL;
+    return module_create(name, name, strcmp(name, "_sluice_streams") == 0 ? python_streams : python_coroutines);
 }
 
 static PyMethodDef prelude_calls[] = {
     {"_watch", prelude_watch, METH_VARARGS, NULL},
     {"_deltas", prelude_deltas, METH_VARARGS, NULL},
     {"_config", prelude_config, METH_NOARGS, NULL},
-    {"_print", prelude_print, METH_O, NULL},
+    {"_current", prelude_current, METH_NOARGS, NULL},
+    {"_print", prelude_print, METH_VARARGS, NULL},
+    {"_embedded", prelude_embedded, METH_O, NULL},
     {0},
 };
 static PyModuleDef prelude_module = {PyModuleDef_HEAD_INIT, .m_name = "_sluice_lambda", .m_size = -1,
@@ -197,6 +219,20 @@ static const char *text_of(PyObject *words)
     return text == NULL ? "an exception that can't be shown" : text;
 }
 
+static bool streams_remember(void)
+{
+    static const char *const names[] = {"stdout", "stderr"};
+    PyObject *sys = PyImport_ImportModule("sys");
+    if (sys == NULL)
+        return false;
+    streams.variables = PyModule_GetDict(sys);
+    for (size_t i = 0; i < 2; i++) {
+        streams.names[i] = PyUnicode_InternFromString(names[i]);
+        streams.own[i] = Py_XNewRef(PySys_GetObject(names[i]));
+    }
+    return streams.names[0] != NULL && streams.names[1] != NULL;
+}
+
 static bool interpreter_start(const struct sluice_host *host)
 {
     PyConfig config;
@@ -228,10 +264,8 @@ static bool interpreter_start(const struct sluice_host *host)
         host->error(host, "this node can't run Python: %s", status.err_msg == NULL ? "it ends" : status.err_msg);
         return false;
     }
-    PyObject *code = Py_CompileString(python_prelude, "sluice_lambda.py", Py_file_input);
-    prelude = code == NULL ? NULL : PyImport_ExecCodeModule("sluice_lambda", code);
-    Py_XDECREF(code);
-    bool good = prelude != NULL && python_deadlines_start();
+    prelude = module_create("sluice_lambda", "sluice_lambda.py", python_prelude);
+    bool good = prelude != NULL && streams_remember() && python_deadlines_start();
     if (!good) {
         PyErr_Print();
         host->error(host, "this node can't run Python: its own part, sluice_lambda, does not load");
@@ -258,6 +292,41 @@ static bool interpreter_ready(const struct sluice_host *host)
 /* --- A lambda -------------------------------------------------------------------------------------------------------
  */
 
+/* A stream that a lambda has put in the place of ours may hold text without our knowledge. */
+static bool streams_replaced(void)
+{
+    for (size_t i = 0; i < 2; i++)
+        if (PyDict_GetItem(streams.variables, streams.names[i]) != streams.own[i])
+            return true;
+    return false;
+}
+
+/* Ends the calling thread's work for a lambda. No exception is set. */
+static void leave_lambda(void)
+{
+    if (printed || streams_replaced()) {
+        PyObject *done = PyObject_CallMethod(prelude, "_flush", NULL);
+        Py_XDECREF(done);
+        PyErr_Clear();
+    }
+    printed = false;
+    lambda_now = NULL;
+    context_now = NULL;
+}
+
+/* Takes what a function returned (or NULL), and gives its final result: a coroutine is run to its end. */
+static PyObject *finish(PyObject *result, uint64_t timeout_ns)
+{
+    if (result == NULL || result == Py_None)
+        return result;
+    const PyAsyncMethods *async = Py_TYPE(result)->tp_as_async;
+    if ((async == NULL || async->am_await == NULL) && !PyGen_Check(result) && !PyAsyncGen_CheckExact(result))
+        return result;
+    PyObject *finished = PyObject_CallMethod(prelude, "_finish", "Od", result, (double)timeout_ns / 1e9);
+    Py_DECREF(result);
+    return finished;
+}
+
 static int run(struct sluice_context *context, const struct sluice_event *event, void *closure)
 {
     const struct watch *watch = closure;
@@ -266,7 +335,7 @@ static int run(struct sluice_context *context, const struct sluice_event *event,
     struct python_run self;
     PyObject *result = NULL, *object = NULL, *view = NULL;
     struct memory *memory = memory_create(host, context);
-    host_now = host;
+    lambda_now = watch->lambda;
     context_now = context;
     if (memory != NULL) {
         object = python_event_create(event, memory);
@@ -274,8 +343,9 @@ static int run(struct sluice_context *context, const struct sluice_event *event,
     }
     if (object != NULL && view != NULL) {
         PyObject *arguments[] = {object, view};
-        python_run_begin(&self, event->size > offsetof(struct sluice_event, timeout_ns) ? event->timeout_ns : 0);
-        result = PyObject_Vectorcall(watch->function, arguments, 2, NULL);
+        uint64_t timeout_ns = event->size > offsetof(struct sluice_event, timeout_ns) ? event->timeout_ns : 0;
+        python_run_begin(&self, timeout_ns);
+        result = finish(PyObject_Vectorcall(watch->function, arguments, 2, NULL), timeout_ns);
         python_run_end(&self);
     }
     bool good = result != NULL;
@@ -284,8 +354,7 @@ static int run(struct sluice_context *context, const struct sluice_event *event,
         host->fail(context, "%s", text_of(words));
         Py_XDECREF(words);
     }
-    line_end();
-    context_now = NULL;
+    leave_lambda();
     Py_XDECREF(result);
     Py_XDECREF(object);
     if (view != NULL)
@@ -308,10 +377,10 @@ static int code(const struct lambda *self, PyObject *function, struct sluice_con
     PyObject *made = NULL;
     Py_buffer bytes;
     bool good = false;
-    host_now = host;
+    lambda_now = self;
     context_now = context;
     if (other != NULL)
-        made = PyObject_CallFunctionObjArgs(function, value, other, NULL);
+        made = finish(PyObject_CallFunctionObjArgs(function, value, other, NULL), 0);
     if (made != NULL && python_bytes_borrow(made, &bytes)) {
         good = host->give(context, bytes.buf, (uint64_t)bytes.len) == 0;
         if (!good)
@@ -323,8 +392,7 @@ static int code(const struct lambda *self, PyObject *function, struct sluice_con
         host->fail(context, "%s", text_of(words));
         Py_XDECREF(words);
     }
-    line_end();
-    context_now = NULL;
+    leave_lambda();
     Py_XDECREF(made);
     Py_XDECREF(other);
     Py_XDECREF(value);
@@ -355,12 +423,14 @@ static void lambda_free(struct lambda *self)
     Py_XDECREF(self->apply);
     Py_XDECREF(self->diff);
     if (self->module != NULL) {
-        PyObject *done = PyObject_CallMethod(prelude, "_end", "O", self->module);
+        PyObject *done = PyObject_CallMethod(prelude, "_end", "OO", self->module, self->log);
         if (done == NULL)
             PyErr_Clear();
         Py_XDECREF(done);
         Py_DECREF(self->module);
     }
+    (void)PyCapsule_SetContext(self->log, NULL);
+    Py_DECREF(self->log);
     PyMem_Free(self);
 }
 
@@ -375,13 +445,17 @@ int sluice_lambda_initialize(const struct sluice_host *host, const char *config_
     PyGILState_STATE state = enter();
     int result = 1;
     struct lambda *self = PyMem_Calloc(1, sizeof(*self));
-    if (self != NULL) {
-        *self = (struct lambda){.host = host, .config = config_json};
-        beginning = self;
+    PyObject *log = self == NULL ? NULL : PyCapsule_New(self, LOG_CAPSULE, NULL);
+    if (log == NULL) {
+        PyErr_Clear();
+        PyMem_Free(self);
+    } else {
+        *self = (struct lambda){.host = host, .config = config_json, .log = log};
+        (void)PyCapsule_SetContext(log, (void *)(uintptr_t)host);
+        lambda_now = beginning = self;
         self->module = PyObject_CallMethod(prelude, "_begin", "s#", host->source, (Py_ssize_t)host->source_size);
         beginning = NULL;
         self->config = NULL;
-        line_size = 0;
         if (self->module != NULL)
             result = 0;
         else if (self->refused != 0)
@@ -391,6 +465,7 @@ int sluice_lambda_initialize(const struct sluice_host *host, const char *config_
             host->error(host, "%s", text_of(words));
             Py_XDECREF(words);
         }
+        leave_lambda();
         if (result != 0)
             lambda_free(self);
         else

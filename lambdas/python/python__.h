@@ -14,6 +14,7 @@ struct lambda {
     const struct sluice_host *host;
     const char *config;
     PyObject *module;
+    PyObject *log; /* a capsule whose context is `host` until the lambda is unloaded; threads may keep it longer */
     struct watch *watches;
     PyObject *apply, *diff; /* of a delta codec; NULL: it is none, or has no diff */
     int refused;            /* what the store said to a watch or a codec; it has given its own words then */
