@@ -110,8 +110,9 @@ void cli_base64_encode(const void *data, size_t size, struct bytes *out);
 /* The whole of a file, or of standard input for "-"; false after a complaint. */
 bool cli_read_file(const struct cli_common *common, const char *path, struct bytes *out);
 
-/* The signature of a file that is uploaded as `name`, as its manifest has it; false after a complaint. */
-bool cli_sign_lambda(const struct cli_common *common, const char *key_path, const char *name, struct bytes *file,
+/* The signature of a file with this hash that is uploaded as `name`, as its manifest has it; false after a complaint.
+ */
+bool cli_sign_lambda(const struct cli_common *common, const char *key_path, const char *name, const char *sha256,
                      struct bytes *out);
 
 /* --- Commands, each in a file of its group ----------------------------------------------------------------------- */
@@ -130,6 +131,7 @@ int cli_restore(int argc, char **argv);
 int cli_pool(int argc, char **argv);
 int cli_hold(int argc, char **argv);
 int cli_lambda(int argc, char **argv);
+int cli_lambda_new(int argc, char **argv);
 int cli_lambda_key(int argc, char **argv);
 int cli_lambda_canary(int argc, char **argv);
 int cli_graph(int argc, char **argv);

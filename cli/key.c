@@ -27,23 +27,19 @@ static bool read_private(const struct cli_common *common, const char *path, EVP_
     return false;
 }
 
-bool cli_sign_lambda(const struct cli_common *common, const char *key_path, const char *name, struct bytes *file,
+bool cli_sign_lambda(const struct cli_common *common, const char *key_path, const char *name, const char *sha256,
                      struct bytes *out)
 {
-    uint8_t digest[EVP_MAX_MD_SIZE], signature[64];
-    char sha256[2 * EVP_MAX_MD_SIZE + 1], message[SIGNATURE_MESSAGE_BYTES_MAX];
-    unsigned digest_size = 0;
+    uint8_t signature[64];
+    char message[SIGNATURE_MESSAGE_BYTES_MAX];
     size_t size = sizeof(signature);
     EVP_PKEY *key = NULL;
     if (!read_private(common, key_path, &key))
         return false;
     EVP_MD_CTX *context = cli_must(EVP_MD_CTX_new());
-    bool good = EVP_Digest(cli_text(file), file->size, digest, &digest_size, EVP_sha256(), NULL) == 1;
-    for (unsigned i = 0; i < digest_size; i++)
-        snprintf(sha256 + 2 * i, 3, "%02x", digest[i]);
-    good = good && EVP_DigestSignInit(context, NULL, NULL, NULL, key) == 1 &&
-           EVP_DigestSign(context, signature, &size, (const uint8_t *)message,
-                          signature_message(name, sha256, message)) == 1;
+    bool good = EVP_DigestSignInit(context, NULL, NULL, NULL, key) == 1 &&
+                EVP_DigestSign(context, signature, &size, (const uint8_t *)message,
+                               signature_message(name, sha256, message)) == 1;
     EVP_MD_CTX_free(context);
     EVP_PKEY_free(key);
     if (good)

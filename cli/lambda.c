@@ -1,8 +1,12 @@
 /* lambda: code that the store runs when objects change. */
+#include <ctype.h>
+#include <openssl/sha.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "cli/http.h"
+#include "protocol/hex.h"
+#include "protocol/lambda_name.h"
 
 #define SILENCE_SECONDS 45L /* the gateway keeps a silent stream alive every 15 to 20 */
 
@@ -15,6 +19,9 @@ enum {
     OPTION_FOR_GRAPHS,
     OPTION_SIGN,
     OPTION_CANARY,
+    OPTION_OBJECT,
+    OPTION_VERSION,
+    OPTION_SHA256,
     OPTION_FORCE
 };
 
@@ -23,13 +30,16 @@ enum {
 
 struct lambda {
     struct cli_common common;
-    const char *argument, *name; /* what stands on the line, and --name */
-    const char *isolation;       /* --isolation, or NULL */
-    const char *placement;       /* --placement, or NULL */
-    const char *order;           /* --order, or NULL */
-    const char *key;             /* of parked events, or NULL */
-    const char *sign;            /* --sign, or NULL */
-    const char *expected;        /* what argument is, for messages; NULL: there is none */
+    const char *argument, *name;               /* what stands on the line, and --name */
+    const char *isolation;                     /* --isolation, or NULL */
+    const char *placement;                     /* --placement, or NULL */
+    const char *order;                         /* --order, or NULL */
+    const char *key;                           /* of parked events, or NULL */
+    const char *sign;                          /* --sign, or NULL */
+    const char *expected;                      /* what argument is, for messages; NULL: there is none */
+    const char *object;                        /* --object, or NULL */
+    uint64_t version;                          /* of that object, or 0 */
+    char sha256[2 * SHA256_DIGEST_LENGTH + 1]; /* of that object, or "" */
     json_t *config;
     double canary; /* --canary, or 0 */
     bool for_graphs, force;
@@ -145,6 +155,12 @@ static int lambda_get(int argc, char **argv)
 
 static const struct argp_option put_options[] = {
     {"name", OPTION_NAME, "NAME", 0, "What it is called (default: the file's name without .so, .py or .c)", 0},
+    {"object", OPTION_OBJECT, "KEY", 0,
+     "Take the code from this object in the store instead of from FILE. The lambda keeps a copy, so later changes to "
+     "the object do not affect it",
+     0},
+    {"version", OPTION_VERSION, "N", 0, "With --object: take this version (default: the latest)", 0},
+    {"sha256", OPTION_SHA256, "HASH", 0, "With --object: refuse an object with another SHA-256; --sign needs it", 0},
     {"config", OPTION_CONFIG, "JSON", 0, "What its initialize is given; @FILE reads it from a file", 0},
     {"isolation", OPTION_ISOLATION, "process|inprocess", 0,
      "Where it runs: in a process of its own, which may crash, hang or leak and harms nobody else; or in the node's, "
@@ -192,6 +208,25 @@ static double read_share(const struct argp_state *state, const char *arg)
     return share;
 }
 
+static void read_sha256(const struct argp_state *state, struct lambda *self, const char *arg)
+{
+    if (strlen(arg) != sizeof(self->sha256) - 1 || arg[strspn(arg, "0123456789abcdefABCDEF")] != '\0')
+        argp_error(state, "--sha256: expected 64 hexadecimal digits, got: %s", arg);
+    for (size_t i = 0; i < sizeof(self->sha256); i++)
+        self->sha256[i] = (char)tolower((unsigned char)arg[i]);
+}
+
+static void check_source(const struct argp_state *state, const struct lambda *self)
+{
+    if ((self->object == NULL) == (self->argument == NULL))
+        argp_error(state,
+                   self->object == NULL ? "a FILE was expected, or --object KEY" : "give FILE or --object, not both");
+    if (self->object == NULL && (self->version != 0 || self->sha256[0] != '\0'))
+        argp_error(state, "--version and --sha256 need --object");
+    if (self->object != NULL && self->sign != NULL && self->sha256[0] == '\0')
+        argp_error(state, "--sign with --object needs --sha256, the hash of the code that you sign");
+}
+
 static error_t parse_put(int key, char *arg, struct argp_state *state)
 {
     struct lambda *self = state->input;
@@ -218,23 +253,24 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
     case OPTION_CANARY:
         self->canary = read_share(state, arg);
         return 0;
+    case OPTION_OBJECT:
+        self->object = arg;
+        return 0;
+    case OPTION_VERSION:
+        self->version = cli_number(state, "--version", arg, 1, INT64_MAX);
+        return 0;
+    case OPTION_SHA256:
+        read_sha256(state, self, arg);
+        return 0;
+    case ARGP_KEY_END:
+        check_source(state, self);
+        return 0;
     case OPTION_FOR_GRAPHS:
         self->for_graphs = true;
         return 0;
     default:
         return parse_one(key, arg, state);
     }
-}
-
-/* build/lambdas/shapes.so is called shapes, and so are shapes.py and shapes.c. */
-static char *name_of(const char *path)
-{
-    const char *slash = strrchr(path, '/');
-    char *name = cli_must(strdup(slash != NULL ? slash + 1 : path));
-    char *dot = strrchr(name, '.');
-    if (dot != NULL && dot != name && (strcmp(dot, ".so") == 0 || strcmp(dot, ".py") == 0 || strcmp(dot, ".c") == 0))
-        *dot = '\0';
-    return name;
 }
 
 static void add_part(curl_mime *mime, const char *name, const char *type, const char *file_name, const void *data,
@@ -255,15 +291,43 @@ static int show_upload(const struct lambda *self, const char *name, const json_t
         cli_print_json(json);
     else if (json != NULL)
         printf("%s: version %s, %s\n", name, cli_member(json, "version", version), cli_member(json, "state", scratch));
+    if (json != NULL && !self->common.json && self->object != NULL)
+        printf("from version %s of the object, SHA-256 %s\n",
+               cli_member(json_object_get(json, "object"), "version", version), cli_member(json, "sha256", scratch));
     return json != NULL ? CLI_OK : CLI_ERROR;
+}
+
+static json_t *object_json(const struct lambda *self)
+{
+    json_t *object = json_pack("{s:s}", "key", self->object);
+    if (object != NULL && self->version != 0)
+        json_object_set_new(object, "version", json_integer((json_int_t)self->version));
+    if (object != NULL && self->sha256[0] != '\0')
+        json_object_set_new(object, "sha256", json_string(self->sha256));
+    return object;
+}
+
+static bool sign(const struct lambda *self, const char *name, struct bytes *file, struct bytes *out)
+{
+    uint8_t digest[SHA256_DIGEST_LENGTH];
+    char sha256[sizeof(self->sha256)];
+    if (self->object == NULL)
+        hex_write(cli_must(SHA256((const uint8_t *)cli_text(file), file->size, digest)), sizeof(digest), sha256);
+    return cli_sign_lambda(&self->common, self->sign, name, self->object == NULL ? sha256 : self->sha256, out);
 }
 
 static int upload(const struct lambda *self, const char *name, struct bytes *file)
 {
     struct bytes signature = {0};
-    if (self->sign != NULL && !cli_sign_lambda(&self->common, self->sign, name, file, &signature))
+    if (self->sign != NULL && !sign(self, name, file, &signature))
         return CLI_ERROR;
-    json_t *manifest = cli_must(json_pack("{s:s}", "name", name));
+    json_t *manifest = json_pack("{s:s}", "name", name);
+    if (manifest == NULL || (self->object != NULL && json_object_set_new(manifest, "object", object_json(self)) != 0)) {
+        cli_complain(&self->common, "names and keys must be UTF-8");
+        json_decref(manifest);
+        bytes_free(&signature);
+        return CLI_USAGE;
+    }
     if (self->sign != NULL)
         json_object_set_new(manifest, "signature", json_string(cli_text(&signature)));
     bytes_free(&signature);
@@ -284,7 +348,8 @@ static int upload(const struct lambda *self, const char *name, struct bytes *fil
     struct http_answer answer = {0};
     request.mime = cli_must(curl_mime_init(http_handle()));
     add_part(request.mime, "manifest", "application/json", NULL, text, strlen(text));
-    add_part(request.mime, "file", "application/octet-stream", "lambda.so", cli_text(file), file->size);
+    if (self->object == NULL)
+        add_part(request.mime, "file", "application/octet-stream", "lambda.so", cli_text(file), file->size);
     int code = http_call(&self->common, &request, &answer);
     json_t *json = code == CLI_OK ? http_json(&self->common, &answer) : NULL;
     if (code == CLI_OK)
@@ -302,7 +367,7 @@ static int lambda_put(int argc, char **argv)
         .options = put_options,
         .parser = parse_put,
         .children = cli_common_child,
-        .args_doc = "FILE",
+        .args_doc = "FILE\n--object=KEY",
         .doc =
             "Uploads a shared object, or the text of a lambda in Python or C, and puts it to work, or replaces the "
             "one of that name. It is tried in a process of its own first; when it is refused, the version before stays "
@@ -311,6 +376,7 @@ static int lambda_put(int argc, char **argv)
             "  sluice lambda put greet.py\n"
             "  sluice lambda put greet.c\n"
             "  sluice lambda put shapes.so\n"
+            "  sluice lambda put --object releases/shapes.so --version 3\n"
             "  sluice lambda put shapes.so --name cows --config '{\"watch\":\"farm/*/photo\"}'\n"
             "  sluice lambda put risky.so --isolation process\n"
             "  sluice lambda put alarm.py --placement all\n"
@@ -321,8 +387,10 @@ static int lambda_put(int argc, char **argv)
     struct lambda self = {.common.timeout_ms = TRIAL_TIMEOUT_MS, .expected = "FILE"};
     struct bytes file = {0};
     cli_parse(&argp, argc, argv, &self);
-    char *name = self.name != NULL ? cli_must(strdup(self.name)) : name_of(self.argument);
-    int code = cli_read_file(&self.common, self.argument, &file) ? upload(&self, name, &file) : CLI_ERROR;
+    char *name = cli_must(self.name != NULL ? strdup(self.name)
+                                            : lambda_name_from_path(self.object != NULL ? self.object : self.argument));
+    int code = self.object != NULL || cli_read_file(&self.common, self.argument, &file) ? upload(&self, name, &file)
+                                                                                        : CLI_ERROR;
     json_decref(self.config);
     bytes_free(&file);
     free(name);

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "client/client__.h"
+#include "client/lambda_object__.h"
 #include "protocol/signature.h"
 
 #define SETTLE_NS       (2 * NS_PER_S) /* so long an upload waits until the nodes have loaded it */
@@ -593,7 +594,7 @@ static bool take_manifest(struct lambda_job *self, const char *manifest_json)
         if (good && i == sizeof(known) / sizeof(known[0])) {
             job__refuse(&self->job, SLUICE_UNPROCESSABLE,
                         "this release knows no \"%.32s\" in a manifest; known are name, config, placement, isolation, "
-                        "order, enabled, signature, canary",
+                        "order, enabled, signature, canary, object",
                         name);
             good = false;
         }
@@ -657,6 +658,8 @@ static void upload_go(struct job *job)
 void sluice_lambda_upload(struct sluice_client *client, const struct sluice_lambda_upload *request, sluice_done done,
                           void *arg)
 {
+    if (lambda_object__upload(client, request, done, arg))
+        return;
     struct lambda_job *self =
         lambda_create(client, &request->call, request->name == NULL ? "" : request->name, done, arg);
     if (self == NULL)
@@ -664,7 +667,7 @@ void sluice_lambda_upload(struct sluice_client *client, const struct sluice_lamb
     self->again.fire = settle_again;
     if (request->file == NULL || request->file_size == 0 || request->file_size > WIRE_VALUE_BYTES_MAX) {
         job__refuse(&self->job, request->file_size > WIRE_VALUE_BYTES_MAX ? SLUICE_TOO_LARGE : SLUICE_INVALID,
-                    "a lambda is a shared object of at most 64 MiB");
+                    "an upload needs a file of at most 64 MiB, or an \"object\" in its manifest");
         return;
     }
     self->file = sluice_value_ref(request->file);

@@ -5,6 +5,7 @@
 
 #include "core/base/text.h"
 #include "gateway/http__.h"
+#include "protocol/lambda_name.h"
 #include "protocol/map.h"
 
 /* --- Pools ----------------------------------------------------------------------------------------------------------
@@ -85,6 +86,8 @@ struct upload {
     struct collect file, manifest;
     bool has_file, has_manifest;
     char *name;
+    char *implied_name; /* from the file's name or the object's key; NULL: there is neither */
+    bool from_object;
 };
 
 static void release_upload(struct request *request)
@@ -95,6 +98,7 @@ static void release_upload(struct request *request)
     collect__free(&self->file);
     collect__free(&self->manifest);
     free(self->name);
+    free(self->implied_name);
     free(self);
 }
 
@@ -114,7 +118,6 @@ static enum MHD_Result on_part(void *arg, enum MHD_ValueKind kind, const char *k
                                size_t size)
 {
     (void)kind;
-    (void)filename;
     (void)content_type;
     struct upload *self = arg;
     bool is_file = key != NULL && strcmp(key, "file") == 0;
@@ -136,6 +139,9 @@ static enum MHD_Result on_part(void *arg, enum MHD_ValueKind kind, const char *k
         reply__problem(self->request, SLUICE_INVALID, "the part %s is given twice", is_file ? "file" : "manifest");
         return MHD_NO;
     }
+    /* curl calls its standard input "-". */
+    if (is_file && !*seen && filename != NULL && strcmp(filename, "-") != 0)
+        self->implied_name = lambda_name_from_path(filename);
     *seen = true;
     if (size > 0 && !collect__append(into, data, size, limit)) {
         if (into->size + size > limit)
@@ -152,9 +158,10 @@ bool lambda__check_upload(struct request *request)
     bool form = parse_media_type_is(type, "multipart/form-data");
     if (!lambda__check(request))
         return false;
-    if (!form && name == NULL) {
+    if (!form && name == NULL && !parse_media_type_is(type, "application/json")) {
         reply__problem(request, SLUICE_UNSUPPORTED_MEDIA,
-                       "send multipart/form-data with the parts file and manifest, or the file alone with ?name=NAME");
+                       "send multipart/form-data with the parts file and manifest, the file alone with ?name=NAME, or "
+                       "a manifest with an \"object\" as application/json");
         return false;
     }
     if (name != NULL && map_lambda_name_error(name) != NULL) {
@@ -189,7 +196,32 @@ bool lambda__upload_data(struct request *request, const char *data, size_t size)
     return false;
 }
 
-/* The name is the query's or the manifest's; where both are given they agree. */
+/* A JSON object is never a lambda's code, so such a body is the manifest. */
+static void body_as_manifest(const struct request *request, struct upload *self)
+{
+    if (!parse_media_type_is(request->headers.content_type, "application/json") || self->file.size > MANIFEST_BYTES_MAX)
+        return;
+    const char *body = collect__data(&self->file);
+    size_t at = 0;
+    while (at < self->file.size && strchr(" \t\r\n", body[at]) != NULL)
+        at++;
+    if (request__parameter(request, "name", NULL) != NULL && (at == self->file.size || body[at] != '{'))
+        return;
+    const struct collect empty = self->manifest;
+    self->manifest = self->file;
+    self->file = empty;
+    self->has_manifest = true;
+}
+
+static void note_object(struct upload *self, const json_t *object)
+{
+    const char *key = json_string_value(json_is_object(object) ? json_object_get(object, "key") : object);
+    self->from_object = object != NULL;
+    if (key != NULL && self->implied_name == NULL)
+        self->implied_name = lambda_name_from_path(key);
+}
+
+/* The name is the query's or the manifest's; where both are given they agree. Without either, it is implied. */
 static bool read_manifest(struct request *request, struct upload *self, char **out)
 {
     json_error_t where;
@@ -208,18 +240,33 @@ static bool read_manifest(struct request *request, struct upload *self, char **o
             self->name = strdup(given);
         else if (given != NULL)
             reply__problem(request, SLUICE_INVALID, "the manifest's name and ?name= differ");
+        else if (json_object_get(json, "name") != NULL && name == NULL)
+            reply__problem(request, SLUICE_INVALID, "the manifest's name is a string");
+        note_object(self, json_object_get(json, "object"));
         *out = json_dumps(json, JSON_COMPACT);
         json_decref(json);
     }
     if (request->replied)
         return false;
+    if (self->file.size == 0 && !self->from_object) {
+        reply__problem(request, SLUICE_INVALID,
+                       "the part file is missing or empty, and the manifest names no \"object\" instead");
+        return false;
+    }
+    bool implied = self->name == NULL && name == NULL;
+    if (implied)
+        name = self->implied_name;
     if (self->name == NULL && name != NULL)
         self->name = strdup(name);
-    if (map_lambda_name_error(self->name) == NULL)
-        return true;
-    reply__problem(request, SLUICE_INVALID, self->name == NULL ? "the manifest has no name: %s" : "%s",
-                   map_lambda_name_error(self->name));
-    return false;
+    const char *why = map_lambda_name_error(self->name);
+    if (why != NULL)
+        reply__problem(request, SLUICE_INVALID, "%s%s",
+                       !implied ? ""
+                       : name == NULL
+                           ? "the upload has no name: give ?name= or \"name\" in the manifest; "
+                           : "the file's name cannot be the lambda's: give ?name= or \"name\" in the manifest; ",
+                       why);
+    return why == NULL;
 }
 
 void lambda__upload(struct request *request)
@@ -233,10 +280,10 @@ void lambda__upload(struct request *request)
             reply__problem(request, SLUICE_INVALID, "the form is malformed: it ends before its last boundary");
             return;
         }
+    } else {
+        body_as_manifest(request, self);
     }
-    if (self->file.size == 0)
-        reply__problem(request, SLUICE_INVALID, "the part file is missing or empty: it is the shared object");
-    else if (read_manifest(request, self, &manifest)) {
+    if (read_manifest(request, self, &manifest)) {
         struct sluice_lambda_upload upload = {.call = request->call,
                                               .name = self->name,
                                               .manifest_json = manifest,

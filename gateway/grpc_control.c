@@ -207,16 +207,16 @@ static struct sluice_value *upload_file(struct upload *self)
 static void upload_start(struct rpc *rpc)
 {
     struct upload *self = rpc->state;
-    if (self == NULL || self->size == 0) {
+    if (self == NULL || (self->size == 0 && self->manifest == NULL)) {
         rpc_fail(rpc, SLUICE_INVALID, "an upload is a name and a file in at least one message");
         return;
     }
     struct sluice_lambda_upload request = {.call = rpc_call(rpc),
                                            .name = self->name,
                                            .manifest_json = self->manifest,
-                                           .file = upload_file(self),
+                                           .file = self->size == 0 ? NULL : upload_file(self),
                                            .file_size = self->size};
-    if (request.file == NULL) {
+    if (request.file == NULL && self->size != 0) {
         rpc_fail(rpc, SLUICE_MEMORY, "no memory for the file");
         return;
     }
