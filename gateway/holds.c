@@ -52,7 +52,8 @@ void hold__post(struct request *request)
     if (json == NULL)
         return;
     if (!json_is_string(name) || !request__is_name(json_string_value(name), json_string_length(name)))
-        reply__problem(request, SLUICE_INVALID, "\"name\" is 1 to 255 bytes of UTF-8 without a slash");
+        reply__problem(request, SLUICE_INVALID,
+                       "\"name\" must be 1 to 64 of the characters a-z A-Z 0-9 _ - . : and not start with a dot");
     else if (request__json_time(request, "at", json_object_get(json, "at"), &at))
         sluice_hold_put(request->gateway->client, &request->call, json_string_value(name), at, reply__created, request);
     json_decref(json);
