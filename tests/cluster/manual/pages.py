@@ -9,12 +9,10 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 FENCE = re.compile(r"(?ms)^ *```(\w*)\n(.*?)^ *```$")
 
 
-def all_pages():
-    """Every Markdown file, relative to the root. Outside a git checkout, every one that is not build output."""
-    listed = subprocess.run(["git", "ls-files", "-co", "--exclude-standard", "*.md"], cwd=ROOT, capture_output=True,
-                            text=True, check=False).stdout.splitlines()
-    found = listed or [str(path.relative_to(ROOT)) for path in ROOT.rglob("*.md")]
-    return sorted(page for page in set(found) if (ROOT / page).exists() and not page.startswith(("build", ".")))
+def source_files(pattern):
+    """The repository's files whose paths match a regular expression, relative to the root."""
+    listed = subprocess.run([ROOT / "scripts" / "files", pattern], capture_output=True, text=True, check=True)
+    return sorted(path for path in listed.stdout.splitlines() if not path.startswith("."))
 
 
 def read(page):

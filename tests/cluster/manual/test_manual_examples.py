@@ -5,6 +5,7 @@ The only change to the text is the port, so that the test can run beside a store
 
 import contextlib
 import os
+import re
 import signal
 import subprocess
 
@@ -66,3 +67,17 @@ def test_examples_run(page, tmp_path):
         status, output = run_shell("".join(examples), tmp_path, address)
     assert status == 0, output[-3000:]
     assert output.count(f"== {page}:") == len(examples), output[-3000:]
+
+
+def test_the_monitoring_page_lists_exactly_the_metrics(tmp_path):
+    script = f"""sluice lambda put {BUILD.resolve()}/lambdas/hello.so
+                 until curl -fsS http://127.0.0.1:8080/metrics >metrics && grep -q sluice_lambda_runs metrics; do
+                     sleep 0.1
+                 done"""
+    (tmp_path / "build").symlink_to(BUILD.resolve())
+    with store(tmp_path) as address:
+        status, output = run_shell(script, tmp_path, address)
+    assert status == 0, output
+    served = set(re.findall(r"(?m)^# TYPE (\w+)", (tmp_path / "metrics").read_text()))
+    only_with_graphs = {"sluice_graph_seconds"}
+    assert set(re.findall(r"`(sluice_[a-z_]+)`", read("docs/monitoring.md"))) == served | only_with_graphs
