@@ -6,7 +6,7 @@ const struct release sluice_release = {
     .level_min = 1,
     .level = 5,
     .peer_min = 2,
-    .peer = 4,
+    .peer = 5,
     .fabric_min = 1,
     .fabric = 2,
     .formats = {{.level = 1, .node = 1, .log = 1, .store = 1},
@@ -20,7 +20,7 @@ const struct release sluice_release = {
     .level_min = 1,
     .level = 4,
     .peer_min = 2,
-    .peer = 3,
+    .peer = 4,
     .fabric_min = 1,
     .fabric = 1,
     /* 2: content types may be followed by trace contexts. The store's 3: long values lie in pieces. */

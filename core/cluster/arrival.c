@@ -198,7 +198,8 @@ void arrival__offer_leads(struct participant *self, const struct map *map, uint6
 {
     struct leading leading = {.participant = self, .map = map, .disk = self->disk, .now = now};
     self->lead_at_ns = now + LEAD_EVERY_NS;
-    if (self->disk != PARTICIPANT_SOUND)
+    /* Leaders of an older release know nothing of clocks, but they offer no leadership to a full node. */
+    if (self->disk != PARTICIPANT_SOUND || host_steady(self->host)->state == STEADY_SKEWED)
         exchange__tell_full(self);
     host_each_group(self->host, offer_lead, &leading);
     for (uint16_t node = 1; node < PARTICIPANT_NODES; node++) {

@@ -248,6 +248,18 @@ static void find_leftover(void *arg, const struct host_group_status *status)
         leftovers->groups[leftovers->count++] = status->group;
 }
 
+/* A node that was added and has never started must not keep the others from a majority of clocks. */
+static uint64_t nodes_with_clocks(const struct map *map)
+{
+    uint64_t nodes = 0;
+    for (size_t i = 0; i < map->node_count; i++) {
+        const struct map_node *node = &map->nodes[i];
+        if (node->id < PARTICIPANT_NODES && (node->state == MAP_NODE_UP || node->state == MAP_NODE_DRAINING))
+            nodes |= UINT64_C(1) << node->id;
+    }
+    return nodes;
+}
+
 void participant_follow(struct participant *self)
 {
     const struct map *map = participant_map(self);
@@ -275,6 +287,7 @@ void participant_follow(struct participant *self)
         self->young_from = map->next_shard;
     host_set_map_epoch(self->host, map->epoch);
     host_set_level(self->host, map->level);
+    host_clock_members(self->host, nodes_with_clocks(map));
     struct leftovers *leftovers = calloc(1, sizeof(*leftovers));
     if (leftovers == NULL) {
         participant__fail(self, SLUICE_MEMORY, "no memory to follow the cluster map");

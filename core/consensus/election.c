@@ -157,12 +157,32 @@ static void ask_all(struct step *step)
     }
 }
 
+/* A node whose clock is in doubt leaves the election to the others. If a quorum would still follow it after several
+ * election time-outs, no other replica can win, and a leader with a wrong clock is better than none: its timestamps do
+ * not come from that clock. A transfer is never declined, since the former leader has already stepped down. */
+#define ABSTAIN_ELECTIONS 8U
+
+static bool abstains(struct paxos *self, uint64_t now)
+{
+    uint64_t patience = ABSTAIN_ELECTIONS * self->options.election_ns;
+    if (!self->pairs->abstains || (self->released != 0 && self->released == self->promised))
+        return false;
+    if (self->abstained_last_ns == 0 || now - self->abstained_last_ns > patience)
+        self->abstained_first_ns = now;
+    self->abstained_last_ns = now;
+    return now - self->abstained_first_ns < patience;
+}
+
 /* Phase 1a, once a quorum would follow. */
 void election__stand(struct step *step)
 {
     struct paxos *self = step->self;
     /* A beat of the present leader may have come since the pre-vote began, and with it a grant. */
     if (self->standing <= self->promised || protected_from(self, self->options.node, step->now)) {
+        self->role = PAXOS_FOLLOWER;
+        return;
+    }
+    if (abstains(self, step->now)) {
         self->role = PAXOS_FOLLOWER;
         return;
     }

@@ -14,7 +14,8 @@ static uint16_t successor(const struct paxos *self, uint64_t now)
                     pairs_alive(self->pairs, node, follower->incarnation, now);
         if (!fits || (self->wanted != 0 && (self->wanted & paxos_mask(node)) == 0))
             continue;
-        if (best == 0 || follower->match > self->followers[best].match)
+        bool skewed = self->pairs->peers[node].skewed, best_skewed = self->pairs->peers[best].skewed;
+        if (best == 0 || (skewed == best_skewed ? follower->match > self->followers[best].match : best_skewed))
             best = node;
     }
     return best;
@@ -44,7 +45,7 @@ enum sluice_status handover__begin(struct step *step)
         return SLUICE_OK;
     if (node == 0)
         node = successor(self, step->now);
-    if (node == 0 || !members__votes(self, node))
+    if (node == 0 || !members__votes(self, node) || self->pairs->peers[node].skewed)
         return SLUICE_AGAIN;
     self->transfer_to = node;
     self->transfer_until_ns = step->now + self->options.election_ns;

@@ -76,6 +76,7 @@ struct pairs_peer {
     uint64_t direct_out; /* this process has one to the peer, in this session */
     /* Large entries may go to it by way of others, and to others by way of it: the caller says so. See relay.c. */
     bool relays;
+    bool skewed;            /* it reports a wrong clock, so it is a last choice as leader: the caller says so */
     uint64_t round_trip_ns; /* the shortest of late; 0: not known */
 };
 
@@ -89,6 +90,7 @@ struct pairs {
     uint64_t ceiling_own_sequence;
     uint64_t sequence;        /* of records handed to the disk */
     uint64_t ceiling_highest; /* of anyone's, durable or pending here: what a promise reports */
+    bool abstains;            /* this node's clock is wrong or unconfirmed: the caller says so. See election.c */
     struct pairs_peer peers[PAIRS_NODES_MAX];
 };
 

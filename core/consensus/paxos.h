@@ -329,8 +329,9 @@ struct paxos {
     uint64_t closed_index;
     uint64_t closed_ballot;
     uint64_t election_at_ns;
-    uint64_t heard_now_ns;   /* when the last step was */
-    uint64_t quorum_lost_ns; /* leader: since when no quorum was heard; 0 heard */
+    uint64_t abstained_first_ns, abstained_last_ns; /* a run of pre-votes that it won and did not use */
+    uint64_t heard_now_ns;                          /* when the last step was */
+    uint64_t quorum_lost_ns;                        /* leader: since when no quorum was heard; 0 heard */
     uint64_t random;
     uint64_t highest_seen;                            /* ballot */
     struct paxos_follower followers[PAXOS_NODES_MAX]; /* by node */

@@ -20,13 +20,14 @@ uint64_t host__turn(const struct host *self)
 
 uint64_t host__turn_wall(const struct host *self)
 {
-    return self->turn_wall != 0 ? self->turn_wall : self->env.realtime_ns(self->env.arg);
+    bool current = self->turn_wall != 0 && self->clock.last <= self->turn_wall + STEADY_TOLERANCE_NS;
+    return current ? self->turn_wall : clock__read((struct host *)(uintptr_t)self);
 }
 
 void host_begin(struct host *self)
 {
     self->turn_ns = host__now(self);
-    self->turn_wall = self->env.realtime_ns(self->env.arg);
+    clock__begin(self);
 }
 
 struct replica *host__replica(const struct host *self, uint32_t group)
@@ -86,7 +87,7 @@ bool host__write_room(struct replica *self, uint64_t bytes)
 
 uint64_t host_time(struct host *self)
 {
-    return hlc_now(&self->clock, self->env.realtime_ns(self->env.arg));
+    return hlc_now(&self->clock, clock__read(self));
 }
 
 struct hlc *host_clock(struct host *self)
@@ -324,6 +325,7 @@ void host__beats_sent(struct host *self)
 
 void host_tick(struct host *self)
 {
+    clock__tick(self);
     if (host__turn(self) < self->next_tick_ns)
         return;
     uint64_t now = host__now(self), next = UINT64_MAX;

@@ -7,6 +7,7 @@
 #define SHARD_HOST_H
 
 #include "core/base/pattern.h"
+#include "core/clock/steady.h"
 #include "core/consensus/paxos.h"
 #include "core/shard/machine.h"
 #include "core/versions/versions.h"
@@ -314,6 +315,12 @@ void host_each_group(const struct host *self, void (*each)(void *arg, const stru
 /* HLC: a fresh time, and what peers showed. */
 uint64_t host_time(struct host *self);
 struct hlc *host_clock(struct host *self);
+/* The source of that clock's time, with its verdict on this node's wall clock and its timeline. */
+const struct steady *host_steady(const struct host *self);
+/* Before host_start: the timeline that a former process of this node had. */
+void host_restore_timeline(struct host *self, const struct timeline_span *spans, uint32_t count);
+/* The nodes whose clocks make up a majority, as a mask. Until it is called: all peers that were added. */
+void host_clock_members(struct host *self, uint64_t nodes);
 
 /* Builds and sends one reply; for env.control too. `text` becomes the body where no body is given. */
 void host_reply(struct host *self, void *link, const struct wire_header *request, enum sluice_status status,

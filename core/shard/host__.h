@@ -160,6 +160,8 @@ struct replica {
     uint64_t lateness;                  /* of the pool, as that map says it */
     uint64_t budget_bytes;              /* its part of host.budget.own.bytes */
     uint64_t dedup_asked_ns;            /* when it last queued a WIRE_COMMAND_DEDUP; 0: never */
+    uint64_t clock_said_ns;             /* leader: its log accounts for the timeline's gaps up to this time */
+    bool ahead_seen, ahead_said;        /* leader: a write has a future object time; its log tracks those per key */
     uint64_t lateness_said;             /* where this replica leads: what its log says at its end */
 };
 
@@ -213,11 +215,27 @@ struct host__budget {
     uint64_t heard_ns[PAIRS_NODES_MAX];
 };
 
+/* See clock.c. */
+struct host__clock_peer {
+    uint64_t incarnation; /* of the process that reported `state` */
+    enum steady_state state;
+    uint64_t timeline_due_ns;
+};
+struct host__clocks {
+    struct steady steady;
+    struct host__clock_peer peers[PAIRS_NODES_MAX];
+    bool members_known;
+    bool logged_skew, logged_lead;
+    uint64_t look_ns, transfer_ns; /* monotonic: when each is due */
+    uint64_t gap_end;              /* of the timeline, as the peers were told */
+};
+
 struct host {
     struct host_env env;
     struct host_options options;
     struct pairs pairs;
     struct hlc clock;
+    struct host__clocks clocks;
     struct random random;
     struct replica *replicas;
     uint32_t volatile_count; /* of them */
@@ -278,7 +296,7 @@ void host__submit(struct host *self);
 void host__pace(struct host *self, uint64_t began_ns, uint64_t bytes, uint64_t entries);
 uint64_t host__now(const struct host *self);
 /* The same as of the round's beginning: good for everything but leases, which must not look fresher than they are, and
- * for durations within a round. And the wall clock in the same way. */
+ * for durations within a round. And the cluster time (clock__read) in the same way. */
 uint64_t host__turn(const struct host *self);
 uint64_t host__turn_wall(const struct host *self);
 /* Bytes that a group holds in memory on behalf of requests. Whoever holds more says so before; nothing new is taken
@@ -289,6 +307,31 @@ void host__load_drop(struct replica *self, uint64_t bytes);
 void host__drained(struct replica *self, uint64_t bytes);
 bool host__load_room(const struct replica *self, uint64_t bytes);
 bool host__write_room(struct replica *self, uint64_t bytes);
+
+/* clock.c */
+/* The cluster time, which takes the place of the wall clock everywhere in this folder. */
+uint64_t clock__read(struct host *self);
+void clock__begin(struct host *self);
+void clock__tick(struct host *self);
+/* The time of `age_ns` ago, not counting clock steps and downtime; 0 if there is none. */
+uint64_t clock__before(struct host *self, uint64_t age_ns);
+bool clock__skewed(const struct host *self);
+/* May the cluster time be later than this node knows? */
+bool clock__in_doubt(const struct host *self);
+/* May a client's request move the hybrid logical clock to `time`? */
+bool clock__may_reach(struct host *self, uint64_t time);
+void clock__peer_added(struct host *self, uint16_t node);
+/* Fills in what follows a heartbeat to `node`, and returns its size: 0 for an older release. */
+size_t clock__write(struct host *self, uint16_t node, struct peer_clock *out);
+/* After pairs_receive. `clock`: NULL from an older release. */
+void clock__hear(struct host *self, uint16_t from, const struct pairs_message *message, const struct peer_clock *clock);
+
+/* clock_log.c */
+void clock__leads(struct replica *self);
+/* Notes whether a write that the leader accepts has an object time in the future. */
+void clock__note_write(struct replica *self, const struct wire_command *command);
+/* Inserts a WIRE_COMMAND_CLOCK at position `first` of the queue where the log needs one before the next entry. */
+void clock__before_proposing(struct replica *self, uint32_t first);
 
 /* groups.c */
 void group__recovered_clear(struct host__recovered *recovered);

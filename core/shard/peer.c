@@ -75,6 +75,16 @@ enum sluice_status peer_pairs_read(const void *data, size_t size, uint64_t time,
     return SLUICE_OK;
 }
 
+enum sluice_status peer_clock_read(const void *data, size_t size, struct peer_clock *out)
+{
+    if (size < peer_clock_size(0) || size > sizeof(*out))
+        return SLUICE_INVALID;
+    memcpy(out, data, size);
+    bool valid = size == peer_clock_size(out->span_count) && out->state <= STEADY_SKEWED && out->time <= INT64_MAX &&
+                 timeline_spans_valid(out->spans, out->span_count);
+    return valid ? SLUICE_OK : SLUICE_INVALID;
+}
+
 /* What a promise tells as `ceiling`; in the same place an ACCEPTED has `direct`, and an ACCEPT `peer_instance`. */
 static uint64_t shared_field(const struct paxos_message *message)
 {

@@ -3,6 +3,7 @@
 #ifndef SHARD_PEER_H
 #define SHARD_PEER_H
 
+#include "core/clock/steady.h"
 #include "core/consensus/paxos.h"
 #include "core/versions/entry.h"
 #include "protocol/release.h"
@@ -17,6 +18,8 @@
 
 /* From this version on PEER_RELAY is understood. */
 #define PEER_VERSION_RELAY 3
+/* From this version on a struct peer_clock follows each struct peer_pairs. */
+#define PEER_VERSION_CLOCK 4
 
 /* Kinds from PEER_KIND_NODE on are between nodes, not of a shard. */
 enum peer_kind {
@@ -51,6 +54,21 @@ struct peer_pairs {
     uint16_t reserved;
 };
 _Static_assert(sizeof(struct peer_pairs) == 56, "frozen layout");
+
+/* The sender's clocks. Only `span_count` spans are sent. */
+struct peer_clock {
+    uint64_t wall;  /* as its operating system has it */
+    uint64_t time;  /* its cluster time */
+    uint32_t state; /* enum steady_state */
+    uint32_t span_count;
+    struct timeline_span spans[TIMELINE_SPANS_MAX]; /* its timeline, now and then */
+};
+_Static_assert(offsetof(struct peer_clock, spans) == 24, "frozen layout");
+
+static inline size_t peer_clock_size(uint32_t span_count)
+{
+    return offsetof(struct peer_clock, spans) + span_count * sizeof(struct timeline_span);
+}
 
 /* Followed by entry_count × (struct entry_header, body, padding to 8). */
 struct peer_paxos {
@@ -162,6 +180,9 @@ void peer_pairs_write(const struct pairs_message *message, struct peer_pairs *ou
 /* INVALID for what is not a beat. */
 enum sluice_status peer_pairs_read(const void *data, size_t size, uint64_t time,
                                    struct pairs_message *out) SLUICE_MUST_CHECK;
+
+/* Reads what follows the struct peer_pairs. INVALID. */
+enum sluice_status peer_clock_read(const void *data, size_t size, struct peer_clock *out) SLUICE_MUST_CHECK;
 
 void peer_paxos_write(const struct paxos_message *message, struct peer_paxos *out);
 /* Which versions of the protocol the sender of a beat understands, when its header says `version`. */

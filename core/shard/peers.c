@@ -24,10 +24,14 @@ void peers__carry_out(struct host *self)
         }
         struct peer_header header = {
             .magic = PEER_MAGIC, .version = PEER_VERSION_MIN, .kind = PEER_PAIRS, .time = self->clock.last};
-        struct peer_pairs body;
-        peer_pairs_write(&effect->message, &body);
-        peer_header_seal(&header, &body, sizeof(body));
-        const struct slice parts[2] = {{&header, sizeof(header)}, {&body, sizeof(body)}};
+        struct {
+            struct peer_pairs pairs;
+            struct peer_clock clock;
+        } body;
+        peer_pairs_write(&effect->message, &body.pairs);
+        size_t size = sizeof(body.pairs) + clock__write(self, effect->node, &body.clock);
+        peer_header_seal(&header, &body, size);
+        const struct slice parts[2] = {{&header, sizeof(header)}, {&body, size}};
         self->env.send_peer(self->env.arg, effect->node, parts, 2);
     }
     self->pairs_effects.count = 0;
@@ -39,6 +43,7 @@ void host_peer_add(struct host *self, uint16_t node)
     if (node != self->options.pairs.node && !self->peer_added[node]) {
         self->peer_added[node] = true;
         pairs_set_member(&self->pairs, node, true);
+        clock__peer_added(self, node);
     }
 }
 
@@ -52,6 +57,7 @@ void host_peer_up(struct host *self, uint16_t node, bool elsewhere)
 {
     self->peer_elsewhere[node] = elsewhere;
     look_at_relays(self, node);
+    self->pairs.peers[node].next_beat_ns = 0; /* the clocks are compared before the first election */
     self->next_tick_ns = 0;
 }
 
@@ -161,7 +167,11 @@ static void receive_pairs(struct host *self, uint16_t from, const struct peer_he
     agree_on_version(self, from, header, body, size);
     if (self->peer_version[from] == PEER_SPEECHLESS)
         return;
-    enum sluice_status status = peer_pairs_read(body, size, header->time, &message);
+    struct peer_clock clock;
+    size_t clock_size = size > sizeof(struct peer_pairs) ? size - sizeof(struct peer_pairs) : 0;
+    enum sluice_status status = peer_pairs_read(body, size - clock_size, header->time, &message);
+    if (status == SLUICE_OK && clock_size > 0)
+        status = peer_clock_read(body + sizeof(struct peer_pairs), clock_size, &clock);
     uint64_t incarnation = self->pairs.peers[from].incarnation;
     if (status == SLUICE_OK)
         status = pairs_receive(&self->pairs, from, &message, host__now(self), host_time(self), &self->pairs_effects);
@@ -169,6 +179,7 @@ static void receive_pairs(struct host *self, uint16_t from, const struct peer_he
         LOG_WARN("shard", "node %u sent a beat that was dropped: %s", from, sluice_status_text(status));
         return;
     }
+    clock__hear(self, from, &message, clock_size > 0 ? &clock : NULL);
     peers__carry_out(self);
     host__beats_sent(self);
     if (self->pairs.peers[from].incarnation != incarnation)
@@ -235,13 +246,6 @@ static void receive(struct host *self, uint16_t from, const void *data, size_t s
         if (direct)
             damaged(self, from);
         return;
-    }
-    if (header.time > host__turn_wall(self) + HLC_AHEAD_MAX_NS && header.time > self->clock.last + HLC_AHEAD_MAX_NS) {
-        /* This process may have been halted since the round began. */
-        uint64_t wall = self->env.realtime_ns(self->env.arg);
-        if (header.time > wall + HLC_AHEAD_MAX_NS)
-            LOG_WARN("shard", "the clock of node %u leads this one's by %llu ms; check the time service", from,
-                     (unsigned long long)((header.time - wall) / NS_PER_MS));
     }
     hlc_merge(&self->clock, header.time);
     if (direct && header.kind != PEER_PAXOS)

@@ -463,7 +463,7 @@ static void serve_read_now(struct replica *self, void *link, const struct wire_h
             serve_history(self, link, header, query, tries);
         break;
     default:
-        hlc_now(&self->host->clock, self->host->env.realtime_ns(self->host->env.arg));
+        (void)host_time(self->host);
         host_reply(self->host, link, header, SLUICE_OK, 0, NULL, 0);
         break;
     }

@@ -526,7 +526,7 @@ void replica__propose_members(struct replica *self)
     if (body == NULL)
         return;
     hlc_merge(&host->clock, paxos_time_floor(&self->paxos));
-    uint64_t time = hlc_now(&host->clock, host->env.realtime_ns(host->env.arg));
+    uint64_t time = host_time(host);
     struct entry entry = {.index = self->paxos.last + 1,
                           .ballot = self->paxos.ballot,
                           .time = time,
@@ -623,7 +623,7 @@ bool replica__closed(struct replica *self, uint64_t time)
     if (!self->leading)
         return false;
     struct host *host = self->host;
-    uint64_t wall = host->env.realtime_ns(host->env.arg), now = hlc_now(&host->clock, wall);
+    uint64_t wall = clock__read(host), now = hlc_now(&host->clock, wall);
     /* Queued values have no time yet; theirs will be above what is closed now. */
     (void)paxos_close_time(&self->paxos, now);
     tell_closed(self);

@@ -155,8 +155,7 @@ static void pump_progress(struct host__reader *reader, uint64_t now)
     if (reader->announced && replica->leading) {
         /* Asks for a ceiling where none is held; then this progress says what is closed by now and the next one says
          * more. */
-        uint64_t wall = hlc_now(&host->clock, host->env.realtime_ns(host->env.arg));
-        (void)replica__closed(replica, wall);
+        (void)replica__closed(replica, host_time(host));
     }
     uint64_t closed = replica__closed_time(replica);
     /* The watch has seen more of the log elsewhere than this replica holds: until that has come, what is closed here

@@ -16,7 +16,7 @@ from mixed import LEVEL, NODE_FORMAT, Mixed
 OLD, NEXT = BUILD / "sluiced", BUILD / "next" / "sluiced"
 OLD_LEVEL, NEXT_LEVEL = LEVEL, LEVEL + 1
 OLD_FORMAT, NEXT_FORMAT = NODE_FORMAT, NODE_FORMAT + 1
-OLD_PROTOCOL, NEXT_PROTOCOL = 3, 4
+OLD_PROTOCOL, NEXT_PROTOCOL = 4, 5
 
 
 def rolled_out(cluster, writers, nodes):
