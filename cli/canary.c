@@ -112,8 +112,8 @@ int cli_lambda_canary(int argc, char **argv)
         .parser = parse_canary,
         .children = cli_common_child,
         .args_doc = "NAME [SHARE|promote|drop]",
-        .doc = "Shows how a lambda's next version fares on trial, beside the one in service; gives it another share of "
-               "the keys, all of them, or none. Keys that it has it keeps when its share is raised.\v"
+        .doc = "Compares a lambda's canary with its current version, changes the canary's share of the keys, promotes "
+               "it or drops it. When its share rises, the canary keeps the keys that it already has.\v"
                "Examples:\n"
                "  sluice lambda put shapes.so --canary 0.05\n"
                "  sluice lambda canary shapes\n"

@@ -29,18 +29,19 @@ enum cli_exit {
 #define CLI_PATIENCE_MS 60000u
 
 #define CLI_EXIT_DOC                                                                                                   \
-    "\nExit status: 0 done; 1 error; 2 wrong usage; 3 no such object or version; 4 the condition does not hold; "      \
-    "5 the store cannot be reached, has no quorum or is too busy.\n"                                                   \
-    "Environment: SLUICE_URL (default http://127.0.0.1:8080), SLUICE_TOKEN (a bearer token), SLUICE_CA (a file of "    \
+    "\n"                                                                                                               \
+    "Exit status: 0 success; 1 error; 2 invalid usage; 3 no such object or version; 4 condition failed; 5 the store "  \
+    "is unreachable, has no quorum or is overloaded.\n"                                                                \
+    "Environment: SLUICE_URL (default http://127.0.0.1:8080), SLUICE_TOKEN (a bearer token), SLUICE_CA (a file of CA " \
     "certificates to trust)."
 #define CLI_TIME_DOC                                                                                                   \
     "TIME is RFC 3339 (2026-11-23T02:40:00.5Z), nanoseconds since 1970, \"now\", or an age: -90s, -5m, -2h, -1d.\n"
 
 /* What --clock says of itself, for those who read by the sensors' own time. */
 #define CLI_CLOCK_DOC                                                                                                  \
-    "With --clock object TIME is the sensors' own: each object is shown at its version with the highest object time "  \
-    "up to then. A camera whose frames arrive 300 ms late needs a pool that knows it (sluice pool put cams "           \
-    "--lateness 0.3): what it saw a second ago is final then, and what may still change says so.\n"
+    "With --clock object, TIME is an event time (object time): each object is read at the version with the highest "   \
+    "event time up to TIME. The result is final once the pool's lateness has passed; see sluice pool put "             \
+    "--lateness.\n"
 
 /* Options that every command takes. Place it in the command's own structure and hand it to cli_common_child through
  * state->child_inputs. */

@@ -182,18 +182,15 @@ static int cluster_show(int argc, char **argv)
         .parser = parse,
         .children = cli_common_child,
         .args_doc = "\nadd|remove|replace|transfer …",
-        .doc = "Shows the cluster: its nodes, and for each shard who leads it, up to which revision it is stable, who "
-               "keeps "
-               "it and how far each replica is behind. Or changes it: see sluice cluster add --help and so on.\v"
-               "A replica is wanted by the cluster map and a member by the shard's log; while a shard moves, one of "
-               "them is "
-               "ahead of the other, and a learner is being fed.\n"
+        .doc = "Shows the nodes, and each shard's leader, committed revision (STABLE), replicas and lag. The "
+               "subcommands change the cluster; each has its own --help.\v"
+               "The cluster map lists a shard's desired replicas, and the shard's log lists its current voters. They "
+               "differ during a move, while the new replica catches up as a learner.\n"
                "Examples:\n"
                "  sluice cluster\n"
                "  sluice cluster add\n"
                "  sluice cluster replace 3\n"
-               "  sluice cluster --json | jq '.shards[] | select(.leader == 0)'   (shards that nobody "
-               "leads)\n" CLI_EXIT_DOC};
+               "  sluice cluster --json | jq '.shards[] | select(.leader == 0)'\n" CLI_EXIT_DOC};
     struct cli_common self = {0};
     json_t *json = NULL;
     cli_parse(&argp, argc, argv, &self);
@@ -313,7 +310,7 @@ static void say_start(const json_t *json)
 static int cluster_add(int argc, char **argv)
 {
     static const struct argp_option options[] = {
-        {"address", OPTION_ADDRESS, "ADDR", 0, "Where the other nodes reach it; it says so itself when it joins", 0},
+        {"address", OPTION_ADDRESS, "ADDR", 0, "Address of the node (default: the one it reports when it joins)", 0},
         {0},
     };
     static const struct argp argp = {
@@ -321,9 +318,9 @@ static int cluster_add(int argc, char **argv)
         .parser = parse_members,
         .children = cli_common_child,
         .args_doc = "[NODE]",
-        .doc = "Declares a node: number NODE, or the next free one. Once its process has joined, shards move to it.\v"
-               "A process that is started with --join declares itself; this is for choosing the number first.\n"
-               "A node that is being removed stays after all when it is added again.\n"
+        .doc = "Adds a node with the ID NODE, or the next free ID. Replicas move to it once its process has joined.\v"
+               "A process started with --join adds itself. Use this command to reserve an ID first.\n"
+               "Adding a node that is being removed cancels the removal.\n"
                "Examples:\n"
                "  sluice cluster add\n"
                "  sluice cluster add 7 --address tcp:10.0.0.7:7000\n" CLI_EXIT_DOC};
@@ -345,19 +342,18 @@ static int cluster_add(int argc, char **argv)
 static int cluster_remove(int argc, char **argv)
 {
     static const struct argp_option options[] = {
-        {"force", OPTION_FORCE, NULL, 0, "Even where that leaves fewer replicas than pools want", 0},
+        {"force", OPTION_FORCE, NULL, 0, "Remove it even if pools end up with fewer replicas than they require", 0},
         {0},
     };
-    static const struct argp argp = {
-        .options = options,
-        .parser = parse_members,
-        .children = cli_common_child,
-        .args_doc = "NODE",
-        .doc = "Takes a node out of the cluster: what it holds moves to the others; once it shows as gone, its process "
-               "can be stopped.\v"
-               "Examples:\n"
-               "  sluice cluster remove 2\n"
-               "  sluice cluster remove 2 --force\n" CLI_EXIT_DOC};
+    static const struct argp argp = {.options = options,
+                                     .parser = parse_members,
+                                     .children = cli_common_child,
+                                     .args_doc = "NODE",
+                                     .doc = "Removes a node and moves its replicas to the other nodes. Stop its "
+                                            "process once sluice cluster shows it as gone.\v"
+                                            "Examples:\n"
+                                            "  sluice cluster remove 2\n"
+                                            "  sluice cluster remove 2 --force\n" CLI_EXIT_DOC};
     struct members self = {.needs_node = true, .body = cli_must(json_object())};
     char path[64], what[32];
     json_t *json = NULL;
@@ -378,8 +374,8 @@ static int cluster_remove(int argc, char **argv)
 static int cluster_replace(int argc, char **argv)
 {
     static const struct argp_option options[] = {
-        {"with", OPTION_WITH, "NODE", 0, "The node that takes its place (default: a new one, the next free number)", 0},
-        {"address", OPTION_ADDRESS, "ADDR", 0, "Where the other nodes reach the new one", 0},
+        {"with", OPTION_WITH, "NODE", 0, "The replacement (default: a new node with the next free ID)", 0},
+        {"address", OPTION_ADDRESS, "ADDR", 0, "Address of the replacement", 0},
         {0},
     };
     static const struct argp argp = {
@@ -387,10 +383,10 @@ static int cluster_replace(int argc, char **argv)
         .parser = parse_members,
         .children = cli_common_child,
         .args_doc = "NODE",
-        .doc = "Lets another node take every place of NODE, which may be dead for good.\v"
+        .doc = "Moves all replicas of NODE to another node. NODE does not have to be running.\v"
                "Examples:\n"
-               "  sluice cluster replace 3              (then start the node that the answer names, with --join)\n"
-               "  sluice cluster replace 3 --with 6     (node 6 is there already, or is to come)\n" CLI_EXIT_DOC};
+               "  sluice cluster replace 3              (then start the new node with --join)\n"
+               "  sluice cluster replace 3 --with 6     (node 6 may join later)\n" CLI_EXIT_DOC};
     struct members self = {.needs_node = true, .body = cli_must(json_object())};
     char path[64], what[32];
     json_t *json = NULL;
@@ -412,19 +408,19 @@ static int cluster_replace(int argc, char **argv)
 static int cluster_transfer(int argc, char **argv)
 {
     static const struct argp_option options[] = {
-        {"shard", OPTION_SHARD, "N", 0, "Of this shard; 0 is the cluster map (default: of all)", 0},
-        {"from", OPTION_FROM, "NODE", 0, "Where this node leads", 0},
-        {"to", OPTION_TO, "NODE", 0, "To this node (default: to whichever member holds most)", 0},
+        {"shard", OPTION_SHARD, "N", 0, "Only this shard; 0 is the cluster map (default: all shards)", 0},
+        {"from", OPTION_FROM, "NODE", 0, "Only shards that this node leads", 0},
+        {"to", OPTION_TO, "NODE", 0, "The new leader (default: the most up-to-date member)", 0},
         {0},
     };
     static const struct argp argp = {
         .options = options,
         .parser = parse_members,
         .children = cli_common_child,
-        .doc = "Moves the lead of shards to other members, without an election.\v"
-               "After some seconds the lead goes back to the node that the cluster map prefers, while that is up.\n"
+        .doc = "Transfers leadership of shards to other members, without waiting for an election timeout.\v"
+               "After a few seconds, leadership returns to each shard's preferred node if that node is up.\n"
                "Examples:\n"
-               "  sluice cluster transfer --from 2              (before work on that machine)\n"
+               "  sluice cluster transfer --from 2              (before maintenance)\n"
                "  sluice cluster transfer --shard 5 --to 1\n" CLI_EXIT_DOC};
     struct members self = {.body = cli_must(json_object())};
     size_t i;

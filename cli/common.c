@@ -95,10 +95,10 @@ static error_t parse_common(int key, char *arg, struct argp_state *state)
 }
 
 static const struct argp_option common_options[] = {
-    {NULL, 0, NULL, 0, "Of every command:", 100},
-    {"json", OPTION_JSON, NULL, 0, "Answer in JSON: one document a line", 100},
-    {"url", OPTION_URL, "URL", 0, "Where the store is (instead of SLUICE_URL)", 100},
-    {"timeout", OPTION_TIMEOUT, "SECONDS", 0, "How long to try, at most 60 (default: 5)", 100},
+    {NULL, 0, NULL, 0, "Common options:", 100},
+    {"json", OPTION_JSON, NULL, 0, "Print JSON, one document per line", 100},
+    {"url", OPTION_URL, "URL", 0, "Gateway URL (overrides SLUICE_URL)", 100},
+    {"timeout", OPTION_TIMEOUT, "SECONDS", 0, "How long to keep trying, at most 60 (default: 5)", 100},
     {0},
 };
 static const struct argp common_argp = {.options = common_options, .parser = parse_common};

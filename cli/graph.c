@@ -328,8 +328,8 @@ static int show(const struct command *self, const json_t *now, const json_t *bef
 /* --- show, ls ---------------------------------------------------------------------------------------------------- */
 
 static const struct argp_option show_options[] = {
-    {"dot", OPTION_DOT, NULL, 0, "Draw it for Graphviz instead", 0},
-    {"seconds", OPTION_SECONDS, "N", 0, "Measure rates for so long (default: 1; 0: only what was counted so far)", 0},
+    {"dot", OPTION_DOT, NULL, 0, "Print the graph in Graphviz format", 0},
+    {"seconds", OPTION_SECONDS, "N", 0, "Measure rates over this period (default: 1; 0 shows only the totals)", 0},
     {0},
 };
 
@@ -341,12 +341,11 @@ static int graph_show(int argc, char **argv)
         .children = cli_common_child,
         .args_doc = "NAME",
         .doc =
-            "Draws a graph with how its stages fare: how long half of the events, and 99 of 100, took at most to get "
-            "there from the first put (p50, p99), events a second, how long a run takes, and for how long the "
-            "oldest event has been waiting (lag). Then what goes over each edge: objects a second, how long it took "
-            "from an event at its beginning to what was written at its end because of it, and the lag of who reads "
-            "there.\vWith --json it is the document as it was applied, with the "
-            "counters of its stages; it can be applied again.\nExamples:\n"
+            "Draws a graph. For each stage, it shows the latency from the first write (p50, p99), events per second, "
+            "run time, and the age of the oldest unfinished event (lag). For each edge, it shows objects per second, "
+            "the latency of that step, and the lag of its reader.\v"
+            "With --json, it prints the applied document with each stage's counters. You can apply that output again.\n"
+            "Examples:\n"
             "  sluice graph show dairy\n"
             "  sluice graph show dairy --dot | dot -Tsvg > dairy.svg\n"
             "  sluice graph show dairy --json > dairy.json\n" CLI_EXIT_DOC};
@@ -411,7 +410,7 @@ static int graph_ls(int argc, char **argv)
 /* --- apply, rm --------------------------------------------------------------------------------------------------- */
 
 static const struct argp_option apply_options[] = {
-    {"name", OPTION_NAME, "NAME", 0, "What the graph is called (default: the file's name without .json)", 0},
+    {"name", OPTION_NAME, "NAME", 0, "Name of the graph (default: the file name without .json)", 0},
     {0},
 };
 
@@ -450,21 +449,20 @@ static int graph_apply(int argc, char **argv)
         .parser = parse_one,
         .children = cli_common_child,
         .args_doc = "FILE",
-        .doc =
-            "Puts a pipeline of lambdas to work, or replaces the one of that name. All of it takes effect at once, or "
-            "nothing does; stages that the new document leaves as they were run on undisturbed.\v"
-            "The document has vertices (a name, the prefix of the keys there, the lambda that runs when they change, "
-            "its config) and edges (from the vertex that writes to the one that it writes to):\n\n"
-            "  {\"vertices\": [\n"
-            "     {\"name\": \"small\", \"prefix\": \"farm/\", \"lambda\": \"thumbnail\",\n"
-            "      \"config\": {\"watch\": \"farm/**\", \"into\": \"small\"}},\n"
-            "     {\"name\": \"shown\", \"prefix\": \"small/\"}],\n"
-            "   \"edges\": [{\"from\": \"small\", \"to\": \"shown\"}]}\n\n"
-            "Its lambdas are uploaded before (sluice lambda put thumbnail.so --for-graphs), and one of them may run at "
-            "many vertices. A newer upload comes in when the graph is applied again. An edge that closes a circle "
-            "needs \"loop\": true.\n\nExamples:\n"
-            "  sluice graph apply dairy.json\n"
-            "  sluice graph apply - --name dairy < document\n" CLI_EXIT_DOC};
+        .doc = "Creates or replaces a pipeline of lambdas atomically. Unchanged stages keep running.\v"
+               "The document has vertices (a name, a key prefix, and optionally a lambda and its config) and edges "
+               "(from the vertex that writes to the vertex that receives):\n\n"
+               "  {\"vertices\": [\n"
+               "     {\"name\": \"small\", \"prefix\": \"farm/\", \"lambda\": \"thumbnail\",\n"
+               "      \"config\": {\"watch\": \"farm/**\", \"into\": \"small\"}},\n"
+               "     {\"name\": \"shown\", \"prefix\": \"small/\"}],\n"
+               "   \"edges\": [{\"from\": \"small\", \"to\": \"shown\"}]}\n\n"
+               "Upload the lambdas first (sluice lambda put thumbnail.so --for-graphs). One lambda can run at several "
+               "vertices. To use a newer upload, apply the graph again. An edge that closes a cycle needs \"loop\": "
+               "true.\n\n"
+               "Examples:\n"
+               "  sluice graph apply dairy.json\n"
+               "  sluice graph apply - --name dairy < document\n" CLI_EXIT_DOC};
     struct command self = {.expected = "FILE"};
     struct bytes document = {0};
     struct http_answer answer = {0};
@@ -497,12 +495,14 @@ static int graph_apply(int argc, char **argv)
 
 static int graph_rm(int argc, char **argv)
 {
-    static const struct argp argp = {.parser = parse_one,
-                                     .children = cli_common_child,
-                                     .args_doc = "NAME",
-                                     .doc = "Removes a graph and stops its stages. The lambdas that they were made of, "
-                                            "and what they have written, stay.\vExample:\n"
-                                            "  sluice graph rm dairy\n" CLI_EXIT_DOC};
+    static const struct argp argp = {
+        .parser = parse_one,
+        .children = cli_common_child,
+        .args_doc = "NAME",
+        .doc =
+            "Removes a graph and stops its stages. The uploaded lambdas and the objects that the stages wrote remain.\v"
+            "Example:\n"
+            "  sluice graph rm dairy\n" CLI_EXIT_DOC};
     struct command self = {.expected = "NAME"};
     struct bytes path = {0};
     cli_parse(&argp, argc, argv, &self);
@@ -517,10 +517,10 @@ static int graph_rm(int argc, char **argv)
 int cli_graph(int argc, char **argv)
 {
     static const struct cli_command commands[] = {
-        {"apply", "put a pipeline to work, or replace it", graph_apply},
-        {"show", "draw one, with rates, run times and lag", graph_show},
-        {"ls", "list them", graph_ls},
-        {"rm", "remove one and stop its stages", graph_rm},
+        {"apply", "create or replace a graph", graph_apply},
+        {"show", "draw a graph with rates, run times and lag", graph_show},
+        {"ls", "list the graphs", graph_ls},
+        {"rm", "remove a graph and stop its stages", graph_rm},
         {0},
     };
     return cli_dispatch("sluice graph", "A graph is a pipeline of lambdas, described in one document.\n", commands,

@@ -14,7 +14,7 @@ struct hold {
 };
 
 static const struct argp_option put_options[] = {
-    {"at", OPTION_AT, "TIME", 0, "The instant to keep; now if it is not given", 0},
+    {"at", OPTION_AT, "TIME", 0, "The timestamp to keep (default: now)", 0},
     {0},
 };
 
@@ -54,8 +54,9 @@ static int hold_ls(int argc, char **argv)
 {
     static const struct argp argp = {.parser = parse,
                                      .children = cli_common_child,
-                                     .doc = "Lists the holds: instants that are kept whatever the pools' retention "
-                                            "says.\vExample:\n  sluice hold ls\n" CLI_EXIT_DOC};
+                                     .doc = "Lists the holds: timestamps that stay readable regardless of retention.\v"
+                                            "Example:\n"
+                                            "  sluice hold ls\n" CLI_EXIT_DOC};
     struct hold self = {0};
     json_t *json = NULL;
     size_t i;
@@ -102,8 +103,10 @@ static int hold_put(int argc, char **argv)
         .parser = parse,
         .children = cli_common_child,
         .args_doc = "NAME",
-        .doc = "Keeps an instant: every object can be read as it was then until the hold is removed.\vA time of which "
-               "something has gone already is refused.\nExamples:\n  sluice hold put before-milking\n"
+        .doc = "Creates a hold. Every object stays readable as of its timestamp until the hold is removed.\v"
+               "The hold is refused if retention may already have removed data for that time.\n"
+               "Examples:\n"
+               "  sluice hold put before-milking\n"
                "  sluice hold put audit --at 2026-11-23T02:40:00Z\n" CLI_EXIT_DOC};
     struct hold self = {.wants_name = true};
     char body[CLI_TIME_BYTES + 16] = "{}";
@@ -115,11 +118,13 @@ static int hold_put(int argc, char **argv)
 
 static int hold_rm(int argc, char **argv)
 {
-    static const struct argp argp = {.parser = parse,
-                                     .children = cli_common_child,
-                                     .args_doc = "NAME",
-                                     .doc = "Removes a hold: what it alone kept goes.\vExample:\n"
-                                            "  sluice hold rm audit\n" CLI_EXIT_DOC};
+    static const struct argp argp = {
+        .parser = parse,
+        .children = cli_common_child,
+        .args_doc = "NAME",
+        .doc = "Removes a hold. Retention then deletes the versions that only this hold kept.\v"
+               "Example:\n"
+               "  sluice hold rm audit\n" CLI_EXIT_DOC};
     struct hold self = {.wants_name = true};
     cli_parse(&argp, argc, argv, &self);
     return change(&self, "DELETE", NULL, "removed");
@@ -129,10 +134,10 @@ int cli_hold(int argc, char **argv)
 {
     static const struct cli_command commands[] = {
         {"ls", "list the holds", hold_ls},
-        {"put", "keep an instant", hold_put},
-        {"rm", "give one up", hold_rm},
+        {"put", "create a hold", hold_put},
+        {"rm", "remove a hold", hold_rm},
         {0},
     };
-    return cli_dispatch("sluice hold", "A hold is an instant that stays readable whatever retention drops.\n", commands,
+    return cli_dispatch("sluice hold", "A hold is a timestamp that stays readable regardless of retention.\n", commands,
                         argc, argv);
 }

@@ -82,8 +82,9 @@ static int key_ls(int argc, char **argv)
 {
     static const struct argp argp = {.parser = parse,
                                      .children = cli_common_child,
-                                     .doc = "Lists who may sign lambdas. Without any key they need no signature.\v"
-                                            "Example:\n  sluice lambda key ls\n" CLI_EXIT_DOC};
+                                     .doc = "Lists the signing keys. Without any key, lambdas need no signature.\v"
+                                            "Example:\n"
+                                            "  sluice lambda key ls\n" CLI_EXIT_DOC};
     struct key self = {0};
     struct cli_table table = {.columns = 2};
     char scratch[CLI_NUMBER_BYTES];
@@ -127,15 +128,16 @@ static int change(struct key *self, const char *method, const char *body, const 
 
 static int key_add(int argc, char **argv)
 {
-    static const struct argp argp = {
-        .parser = parse,
-        .children = cli_common_child,
-        .args_doc = "NAME FILE",
-        .doc = "Lets a key sign lambdas. From the first one on the cluster takes signed lambdas alone. FILE holds the "
-               "public key.\vLambdas that are there have to be signed with the first key already.\nExamples:\n"
-               "  openssl genpkey -algorithm ed25519 -out release.key\n"
-               "  openssl pkey -in release.key -pubout -out release.pub\n"
-               "  sluice lambda key add release release.pub\n" CLI_EXIT_DOC};
+    static const struct argp argp = {.parser = parse,
+                                     .children = cli_common_child,
+                                     .args_doc = "NAME FILE",
+                                     .doc = "Adds the public key in FILE as a signing key. Once it has a key, the "
+                                            "cluster accepts only signed lambdas.\v"
+                                            "Existing lambdas must already be signed with the first key that you add.\n"
+                                            "Examples:\n"
+                                            "  openssl genpkey -algorithm ed25519 -out release.key\n"
+                                            "  openssl pkey -in release.key -pubout -out release.pub\n"
+                                            "  sluice lambda key add release release.pub\n" CLI_EXIT_DOC};
     struct key self = {.expected = 2};
     struct bytes file = {0};
     cli_parse(&argp, argc, argv, &self);
@@ -163,12 +165,13 @@ static int key_add(int argc, char **argv)
 
 static int key_rm(int argc, char **argv)
 {
-    static const struct argp argp = {
-        .parser = parse,
-        .children = cli_common_child,
-        .args_doc = "NAME",
-        .doc = "Lets a key sign no more. Lambdas that it signed have to be signed with another one first. Without the "
-               "last key, lambdas need no signature.\vExample:\n  sluice lambda key rm release\n" CLI_EXIT_DOC};
+    static const struct argp argp = {.parser = parse,
+                                     .children = cli_common_child,
+                                     .args_doc = "NAME",
+                                     .doc = "Removes a signing key. First sign its lambdas with another key. Removing "
+                                            "the last key turns signature checks off.\v"
+                                            "Example:\n"
+                                            "  sluice lambda key rm release\n" CLI_EXIT_DOC};
     struct key self = {.expected = 1};
     cli_parse(&argp, argc, argv, &self);
     return change(&self, "DELETE", NULL, "removed");
@@ -178,9 +181,10 @@ int cli_lambda_key(int argc, char **argv)
 {
     static const struct cli_command commands[] = {
         {"ls", "list the keys", key_ls},
-        {"add", "let one sign lambdas", key_add},
-        {"rm", "let one sign no more", key_rm},
+        {"add", "add a key", key_add},
+        {"rm", "remove a key", key_rm},
         {0},
     };
-    return cli_dispatch("sluice lambda key", "Keys say whose lambdas the store runs.\n", commands, argc, argv);
+    return cli_dispatch("sluice lambda key", "Signing keys determine which lambdas the store accepts.\n", commands,
+                        argc, argv);
 }

@@ -84,11 +84,12 @@ struct ls {
 };
 
 static const struct argp_option ls_options[] = {
-    {"delimiter", OPTION_DELIMITER, "C", 0, "Show what is between the prefix and the next C once, like a folder", 0},
-    {"limit", OPTION_LIMIT, "N", 0, "At most N lines", 0},
-    {"at", OPTION_AT, "TIME", 0, "What was there at that time", 0},
-    {"clock", OPTION_CLOCK, "CLOCK", 0, "What --at means: platform (the store's, default) or object (the sensor's)", 0},
-    {"long", 'l', NULL, 0, "Version, size, type and time too", 0},
+    {"delimiter", OPTION_DELIMITER, "C", 0, "Group keys by their text up to the next C, like folders", 0},
+    {"limit", OPTION_LIMIT, "N", 0, "Print at most N lines", 0},
+    {"at", OPTION_AT, "TIME", 0, "List the objects as of this time", 0},
+    {"clock", OPTION_CLOCK, "CLOCK", 0,
+     "Clock of --at: platform (commit timestamp, the default) or object (event time)", 0},
+    {"long", 'l', NULL, 0, "Also show version, size, content type and timestamp", 0},
     {0},
 };
 
@@ -178,11 +179,11 @@ int cli_ls(int argc, char **argv)
         .parser = parse_ls,
         .children = cli_common_child,
         .args_doc = "[PREFIX]",
-        .doc = "Lists the objects whose keys begin with PREFIX, in the order of their keys, all as of one instant.\v"
-               "PREFIX is plain text: farm finds farmland/x too, farm/ does not.\n"
+        .doc = "Lists the objects whose keys start with PREFIX, in key order and as of one instant.\v"
+               "PREFIX is plain text: farm matches farmland/x, but farm/ does not.\n"
                "Examples:\n"
                "  sluice ls farm/ -l\n"
-               "  sluice ls farm/ --delimiter /        (like a folder: farm/cow2716/ once)\n"
+               "  sluice ls farm/ --delimiter /        (like folders)\n"
                "  sluice ls farm/ --at -1d --json | jq .key\n"
                "  sluice ls cams/ --at -1s --clock object -l\n" CLI_CLOCK_DOC CLI_TIME_DOC CLI_EXIT_DOC};
     struct ls self = {0};
@@ -210,12 +211,12 @@ struct history {
 };
 
 static const struct argp_option history_options[] = {
-    {"from", OPTION_FROM, "TIME", 0, "Not before that time", 0},
-    {"to", OPTION_TO, "TIME", 0, "Not after that time", 0},
-    {"clock", OPTION_CLOCK, "CLOCK", 0, "What the times mean: platform (the store's, default) or object (the sensor's)",
-     0},
-    {"limit", OPTION_LIMIT, "N", 0, "At most N versions", 0},
-    {"desc", OPTION_DESC, NULL, 0, "The newest first", 0},
+    {"from", OPTION_FROM, "TIME", 0, "Start at this time", 0},
+    {"to", OPTION_TO, "TIME", 0, "End at this time", 0},
+    {"clock", OPTION_CLOCK, "CLOCK", 0,
+     "Clock of --from and --to: platform (commit timestamp, the default) or object (event time)", 0},
+    {"limit", OPTION_LIMIT, "N", 0, "Print at most N versions", 0},
+    {"desc", OPTION_DESC, NULL, 0, "List the newest version first", 0},
     {0},
 };
 
@@ -295,12 +296,12 @@ int cli_history(int argc, char **argv)
         .parser = parse_history,
         .children = cli_common_child,
         .args_doc = "KEY",
-        .doc = "Lists the versions of an object, the oldest first; a deletion is a version too.\v"
-               "Examples:\n"
-               "  sluice history farm/cow2716/photo\n"
-               "  sluice history farm/cow2716/photo --from -1h --desc --limit 10\n"
-               "  sluice history cams/gate --from -10s --to -1s --clock object     (as the camera took "
-               "them)\n" CLI_CLOCK_DOC CLI_TIME_DOC CLI_EXIT_DOC};
+        .doc =
+            "Lists the versions of an object, oldest first, including deletes.\v"
+            "Examples:\n"
+            "  sluice history farm/cow2716/photo\n"
+            "  sluice history farm/cow2716/photo --from -1h --desc --limit 10\n"
+            "  sluice history cams/gate --from -10s --to -1s --clock object\n" CLI_CLOCK_DOC CLI_TIME_DOC CLI_EXIT_DOC};
     struct history self = {0};
     cli_parse(&argp, argc, argv, &self);
 
@@ -324,9 +325,10 @@ struct snapshot {
 };
 
 static const struct argp_option snapshot_options[] = {
-    {"prefix", OPTION_PREFIX, "P", 0, "All objects whose keys begin with P; may be repeated", 0},
-    {"at", OPTION_AT, "TIME", 0, "The instant (default: now)", 0},
-    {"clock", OPTION_CLOCK, "CLOCK", 0, "What --at means: platform (the store's, default) or object (the sensor's)", 0},
+    {"prefix", OPTION_PREFIX, "P", 0, "Include all objects whose keys start with P; may be repeated", 0},
+    {"at", OPTION_AT, "TIME", 0, "Read as of this time (default: now)", 0},
+    {"clock", OPTION_CLOCK, "CLOCK", 0,
+     "Clock of --at: platform (commit timestamp, the default) or object (event time)", 0},
     {0},
 };
 
@@ -404,15 +406,13 @@ int cli_snapshot(int argc, char **argv)
         .parser = parse_snapshot,
         .children = cli_common_child,
         .args_doc = "[KEY...]",
-        .doc =
-            "Reads many objects as of one instant, a consistent cut over all shards. With --json the values come too, "
-            "in base64.\v"
-            "Examples:\n"
-            "  sluice snapshot farm/gate farm/cow2716/position\n"
-            "  sluice snapshot --prefix farm/ --at -10m\n"
-            "  sluice snapshot farm/gate --json | jq -r '.objects[0].data' | base64 -d\n"
-            "  sluice snapshot --prefix cams/ --at -1s --clock object     (what all cameras saw at one "
-            "instant)\n" CLI_CLOCK_DOC CLI_TIME_DOC CLI_EXIT_DOC};
+        .doc = "Reads many objects as of one instant, consistently across shards. With --json, the output includes the "
+               "values in base64.\v"
+               "Examples:\n"
+               "  sluice snapshot farm/gate farm/cow2716/position\n"
+               "  sluice snapshot --prefix farm/ --at -10m\n"
+               "  sluice snapshot farm/gate --json | jq -r '.objects[0].data' | base64 -d\n"
+               "  sluice snapshot --prefix cams/ --at -1s --clock object\n" CLI_CLOCK_DOC CLI_TIME_DOC CLI_EXIT_DOC};
     struct snapshot self = {.body = cli_must(json_pack("{s:[],s:[]}", "keys", "prefixes"))};
     cli_parse(&argp, argc, argv, &self);
 

@@ -16,24 +16,24 @@ static int version(int argc, char **argv)
 }
 
 static const struct cli_command commands[] = {
-    {"up", "start a store on this machine: one node, or several", cli_up},
+    {"up", "start a store on this machine", cli_up},
     {"put", "write an object", cli_put},
-    {"patch", "change a part of an object", cli_patch},
-    {"get", "read an object, now or as it was", cli_get},
+    {"patch", "change part of an object", cli_patch},
+    {"get", "read an object, now or in the past", cli_get},
     {"rm", "delete an object; its versions stay", cli_rm},
     {"ls", "list objects", cli_ls},
     {"history", "list an object's versions", cli_history},
     {"watch", "follow changes as they happen", cli_watch},
     {"snapshot", "read many objects at one instant", cli_snapshot},
-    {"replay", "play what happened again, shown or put elsewhere", cli_replay},
+    {"replay", "replay history, or copy it elsewhere", cli_replay},
     {"backup", "write all objects, or their history, to a file", cli_backup},
-    {"restore", "bring backups back into an empty store", cli_restore},
-    {"pool", "pools and their policies", cli_pool},
-    {"hold", "instants that retention keeps", cli_hold},
-    {"lambda", "code that the store runs when objects change", cli_lambda},
-    {"graph", "pipelines of lambdas", cli_graph},
-    {"cluster", "nodes, shards, leaders, lag", cli_cluster},
-    {"version", "this program's version", version},
+    {"restore", "restore backups into an empty store", cli_restore},
+    {"pool", "manage pools and their policies", cli_pool},
+    {"hold", "keep timestamps readable despite retention", cli_hold},
+    {"lambda", "manage code that runs when objects change", cli_lambda},
+    {"graph", "manage pipelines of lambdas", cli_graph},
+    {"cluster", "show and change nodes, shards and leaders", cli_cluster},
+    {"version", "print this program's version", version},
     {0},
 };
 
@@ -80,10 +80,10 @@ int main(int argc, char **argv)
         return helper;
     if (argc == 2 && strcmp(argv[1], "--version") == 0)
         argv[1] = (char *)(uintptr_t) "version";
-    int code = cli_dispatch("sluice",
-                            "Sluice keeps every version of your objects, tells you when they change, and runs your "
-                            "code on them.\n",
-                            commands, argc, argv);
+    int code = cli_dispatch(
+        "sluice",
+        "Sluice keeps every version of your objects, notifies you when they change, and runs your code on them.\n",
+        commands, argc, argv);
     /* A full disk or a closed pipe behind standard output is a failure too. */
     if ((fflush(stdout) != 0 || ferror(stdout)) && code == CLI_OK) {
         fprintf(stderr, "sluice: standard output cannot be written\n");

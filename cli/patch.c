@@ -14,14 +14,13 @@ struct patch {
 };
 
 static const struct argp_option options[] = {
-    {"append", OPTION_APPEND, NULL, 0, "FILE is what to append", 0},
-    {"delta", OPTION_DELTA, NULL, 0, "FILE is a patch in the format of the pool's own lambda", 0},
-    {"from", OPTION_FROM, "OLD", 0,
-     "FILE is the whole new value and OLD what the object is now: their difference is sent", 0},
-    {"zstd", OPTION_ZSTD, NULL, 0, "FILE is such a difference: zstd --patch-from=OLD NEW", 0},
-    {"if-match", OPTION_IF_MATCH, "V", 0, "Only where the latest version is V", 0},
-    {"idempotency-key", OPTION_IDEMPOTENCY, "K", 0, "The same K again changes nothing and answers as the first time",
-     0},
+    {"append", OPTION_APPEND, NULL, 0, "Append FILE to the value", 0},
+    {"delta", OPTION_DELTA, NULL, 0, "FILE is a patch for the pool's delta codec", 0},
+    {"from", OPTION_FROM, "OLD", 0, "Send the difference between OLD (the current value) and FILE (the new value)", 0},
+    {"zstd", OPTION_ZSTD, NULL, 0, "FILE is the output of zstd --patch-from=OLD NEW", 0},
+    {"if-match", OPTION_IF_MATCH, "V", 0, "Only if the latest version is V", 0},
+    {"idempotency-key", OPTION_IDEMPOTENCY, "K", 0,
+     "A retry with the same K is applied once and gets the first response", 0},
     {0},
 };
 
@@ -106,15 +105,14 @@ int cli_patch(int argc, char **argv)
         .parser = parse,
         .children = cli_common_child,
         .args_doc = "KEY [FILE|-]",
-        .doc =
-            "Changes a part of an object: a new version, of which only the change is sent and logged.\v"
-            "Without an option FILE, or standard input, is a JSON merge patch: members to set, and null for those to "
-            "remove.\n"
-            "Examples:\n"
-            "  echo '{\"collar\":{\"battery\":71},\"ill\":null}' | sluice patch farm/cow2716\n"
-            "  echo 'gate opened' | sluice patch farm/log --append\n"
-            "  sluice patch maps/farm new.tif --from old.tif --if-match 3\n"
-            "  echo +3 | sluice patch visits/trough --delta   (where the pool's lambda adds numbers)\n" CLI_EXIT_DOC};
+        .doc = "Changes part of an object. This creates a new version, but sends only the change.\v"
+               "By default, FILE or standard input is a JSON merge patch: the members to set, with null for those to "
+               "remove.\n"
+               "Examples:\n"
+               "  echo '{\"collar\":{\"battery\":71},\"ill\":null}' | sluice patch farm/cow2716\n"
+               "  echo 'gate opened' | sluice patch farm/log --append\n"
+               "  sluice patch maps/farm new.tif --from old.tif --if-match 3\n"
+               "  echo +3 | sluice patch visits/trough --delta   (a codec that adds)\n" CLI_EXIT_DOC};
     struct patch self = {.file = "-"};
     cli_parse(&argp, argc, argv, &self);
 

@@ -144,10 +144,11 @@ static int show_answer(const struct pool *self, const char *path)
 
 static int pool_ls(int argc, char **argv)
 {
-    static const struct argp argp = {
-        .parser = parse_none,
-        .children = cli_common_child,
-        .doc = "Lists the pools: which keys, how they are kept.\vExample:\n  sluice pool ls\n" CLI_EXIT_DOC};
+    static const struct argp argp = {.parser = parse_none,
+                                     .children = cli_common_child,
+                                     .doc = "Lists the pools and their policies.\v"
+                                            "Example:\n"
+                                            "  sluice pool ls\n" CLI_EXIT_DOC};
     struct pool self = {0};
     cli_parse(&argp, argc, argv, &self);
     return show_answer(&self, "/v1/pools");
@@ -172,12 +173,13 @@ static int pool_get(int argc, char **argv)
 /* --- put --------------------------------------------------------------------------------------------------------- */
 
 static const struct argp_option put_options[] = {
-    {"kind", OPTION_KIND, "KIND", 0, "persistent (default), volatile (memory of a quorum) or trigger (events only)", 0},
-    {"shards", OPTION_SHARDS, "N", 0, "Independent logs; keys are spread over them", 0},
-    {"replicas", OPTION_REPLICAS, "N", 0, "Nodes that keep each shard", 0},
-    {"affinity", OPTION_AFFINITY, "REGEX", 0, "Keys whose first group is equal live in one shard", 0},
-    {"lateness", OPTION_LATENESS, "SECONDS", 0, "How late a sensor's time may be", 0},
-    {"policy", OPTION_POLICY, "JSON", 0, "The policy as the REST interface takes it; other options are added to it", 0},
+    {"kind", OPTION_KIND, "KIND", 0,
+     "persistent (default), volatile (in memory) or trigger (events that are not stored)", 0},
+    {"shards", OPTION_SHARDS, "N", 0, "Number of independent logs over which keys are spread (default: 8)", 0},
+    {"replicas", OPTION_REPLICAS, "N", 0, "Copies of each shard (default: 3)", 0},
+    {"affinity", OPTION_AFFINITY, "REGEX", 0, "Place keys with the same first capture group in the same shard", 0},
+    {"lateness", OPTION_LATENESS, "SECONDS", 0, "How far an event time may lag before the version is marked late", 0},
+    {"policy", OPTION_POLICY, "JSON", 0, "The policy as in the REST API; other options are added to it", 0},
     {0},
 };
 
@@ -235,13 +237,14 @@ static int pool_put(int argc, char **argv)
         .parser = parse_put,
         .children = cli_common_child,
         .args_doc = "PREFIX",
-        .doc = "Makes a pool: all keys below PREFIX follow its policy. Making it again, equal, does nothing.\v"
-               "A pool's kind, shards and affinity stay as they are for ever. Nothing may live below PREFIX yet.\n"
-               "Examples:\n"
-               "  sluice pool put farm/frames --kind volatile --shards 4\n"
-               "  sluice pool put bell --kind trigger --shards 1       (what is put there is told, and not kept)\n"
-               "  sluice pool put farm/herd --affinity 'farm/herd/(cow[0-9]+)/.*'   (a cow's keys share a "
-               "shard)\n" CLI_EXIT_DOC};
+        .doc =
+            "Creates a pool for the keys under PREFIX, or replaces an existing pool's retention, lateness and deltas.\v"
+            "A pool's kind, shards, replicas and affinity cannot change. A new pool needs a PREFIX that has no "
+            "versions yet.\n"
+            "Examples:\n"
+            "  sluice pool put farm/frames --kind volatile --shards 4\n"
+            "  sluice pool put bell --kind trigger --shards 1\n"
+            "  sluice pool put farm/herd --affinity 'farm/herd/(cow[0-9]+)/.*'\n" CLI_EXIT_DOC};
     struct pool self = {.policy = cli_must(json_object())};
     struct bytes path = {0};
     struct http_answer answer = {0};
@@ -271,7 +274,7 @@ static int pool_put(int argc, char **argv)
 /* --- rm ---------------------------------------------------------------------------------------------------------- */
 
 static const struct argp_option rm_options[] = {
-    {"force", OPTION_FORCE, NULL, 0, "Delete what is in it too, with all versions, for ever", 0},
+    {"force", OPTION_FORCE, NULL, 0, "Also delete all of its objects and versions permanently", 0},
     {0},
 };
 
@@ -309,11 +312,10 @@ int cli_pool(int argc, char **argv)
 {
     static const struct cli_command commands[] = {
         {"ls", "list the pools", pool_ls},
-        {"get", "show one", pool_get},
-        {"put", "make one", pool_put},
-        {"rm", "remove one", pool_rm},
+        {"get", "show a pool", pool_get},
+        {"put", "create a pool or change its policy", pool_put},
+        {"rm", "remove a pool", pool_rm},
         {0},
     };
-    return cli_dispatch("sluice pool", "A pool is a path prefix with a policy: where its keys live and how.\n",
-                        commands, argc, argv);
+    return cli_dispatch("sluice pool", "A pool is a key prefix with a storage policy.\n", commands, argc, argv);
 }

@@ -23,19 +23,21 @@ enum {
 };
 
 static const struct argp_option options[] = {
-    {"data", 'd', "DIR", 0, "Where everything is kept (default: ./sluice-data)", 0},
-    {"nodes", 'n', "N", 0, "So many core nodes, each a process of its own (default: 1, in this process)", 0},
-    {"http", OPTION_HTTP, "ADDR:PORT", 0, "Where the gateway answers HTTP (default: 127.0.0.1:8080)", 0},
-    {"grpc", OPTION_GRPC, "ADDR:PORT", 0, "Where the gateway answers gRPC (default: 127.0.0.1:8081)", 0},
-    {"fabric", OPTION_FABRIC, "shm|tcp", 0, "How the processes talk: shared memory (default) or TCP on loopback", 0},
-    {"restart-after", OPTION_RESTART, "SECONDS", 0, "Start a process that died again after that (default: 5; 0: never)",
-     0},
-    {"log-level", OPTION_LOG, "LEVEL", 0, "debug, info, warn, error or none (default: one node warn, several info)", 0},
-    {"tokens", OPTION_TOKENS, "FILE", 0, "Bearer tokens and what they may do, as sluice-gateway takes them", 0},
+    {"data", 'd', "DIR", 0, "Data directory (default: ./sluice-data)", 0},
+    {"nodes", 'n', "N", 0, "Number of nodes, each in its own process (default: 1, in this process)", 0},
+    {"http", OPTION_HTTP, "ADDR:PORT", 0, "HTTP address of the gateway (default: 127.0.0.1:8080)", 0},
+    {"grpc", OPTION_GRPC, "ADDR:PORT", 0, "gRPC address of the gateway (default: 127.0.0.1:8081)", 0},
+    {"fabric", OPTION_FABRIC, "shm|tcp", 0,
+     "Transport between the processes: shared memory (default) or TCP on loopback", 0},
+    {"restart-after", OPTION_RESTART, "SECONDS", 0,
+     "Restart a process that died after this delay (default: 5; 0: never)", 0},
+    {"log-level", OPTION_LOG, "LEVEL", 0,
+     "debug, info, warn, error or none (default: warn with one node, info with several)", 0},
+    {"tokens", OPTION_TOKENS, "FILE", 0, "Token file, as for sluice-gateway", 0},
     {"tls-certificate", OPTION_CERTIFICATE, "FILE", 0, "Serve HTTPS with this certificate (PEM)", 0},
-    {"tls-key", OPTION_KEY, "FILE", 0, "... and this key (PEM)", 0},
-    {"insecure", OPTION_INSECURE, NULL, 0, "Listen beyond this host without tokens or TLS", 0},
-    {"verbose", 'v', NULL, 0, "Show the processes' logs here too", 0},
+    {"tls-key", OPTION_KEY, "FILE", 0, "Private key of the certificate (PEM)", 0},
+    {"insecure", OPTION_INSECURE, NULL, 0, "Allow a non-loopback address without tokens or without TLS", 0},
+    {"verbose", 'v', NULL, 0, "Also print the logs of the processes", 0},
     {0},
 };
 
@@ -147,15 +149,14 @@ int cli_up(int argc, char **argv)
     static const struct argp argp = {
         .options = options,
         .parser = parse,
-        .doc =
-            "Starts a store on this machine and serves until it is interrupted: one core node and the gateway in this "
-            "process, or with --nodes several nodes as processes of their own.\v"
-            "What was written is found again at the next start with the same --data.\n"
-            "Examples:\n"
-            "  sluice up\n"
-            "  sluice up --nodes 3                (kill one and see nothing happen)\n"
-            "  sluice up --data /srv/sluice --http 127.0.0.1:9000 --grpc 127.0.0.1:9001\n\n"
-            "Exit status: 0 stopped on request; 1 could not start, or had to stop; 2 wrong usage."};
+        .doc = "Runs a store on this machine until interrupted: one node and the gateway in this process, or several "
+               "node processes with --nodes.\v"
+               "Start it again with the same --data to keep your objects.\n"
+               "Examples:\n"
+               "  sluice up\n"
+               "  sluice up --nodes 3                (tolerates one failed node)\n"
+               "  sluice up --data /srv/sluice --http 127.0.0.1:9000 --grpc 127.0.0.1:9001\n\n"
+               "Exit status: 0 stopped on request; 1 failed to start or run; 2 invalid usage."};
     struct up self = {.data = "sluice-data",
                       .http = "127.0.0.1:8080",
                       .grpc = "127.0.0.1:8081",

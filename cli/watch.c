@@ -33,19 +33,18 @@ struct watch {
 
 static const struct argp_option watch_options[] = {
     {"key", OPTION_KEY, NULL, 0, "PATTERN is one key", 0},
-    {"prefix", OPTION_PREFIX, NULL, 0, "PATTERN is how keys begin", 0},
+    {"prefix", OPTION_PREFIX, NULL, 0, "PATTERN is a key prefix", 0},
     {"glob", OPTION_GLOB, NULL, 0, "PATTERN is a glob: * within a segment, ** across", 0},
     {"regex", OPTION_REGEX, NULL, 0, "PATTERN is a regular expression (RE2) for the whole key", 0},
-    {"from", OPTION_FROM, "CURSOR|TIME", 0,
-     "Go on after that event, or begin with what came after that time (default: from now on)", 0},
-    {"data", OPTION_DATA, NULL, 0, "The values too", 0},
-    {"puts", OPTION_PUTS, NULL, 0, "No deletes", 0},
-    {"deletes", OPTION_DELETES, NULL, 0, "No puts", 0},
-    {"min-size", OPTION_MIN_SIZE, "BYTES", 0, "No puts of smaller values", 0},
-    {"max-size", OPTION_MAX_SIZE, "BYTES", 0, "No puts of larger values", 0},
-    {"type", OPTION_TYPE, "TYPE", 0, "No puts of another content type: image/jpeg, or image/* for all images", 0},
-    {"progress", OPTION_PROGRESS, NULL, 0, "Also show up to which time everything has been seen", 0},
-    {"count", 'n', "N", 0, "End after N changes", 0},
+    {"from", OPTION_FROM, "CURSOR|TIME", 0, "Start after this cursor or time (default: now)", 0},
+    {"data", OPTION_DATA, NULL, 0, "Include the values", 0},
+    {"puts", OPTION_PUTS, NULL, 0, "Show only puts", 0},
+    {"deletes", OPTION_DELETES, NULL, 0, "Show only deletes", 0},
+    {"min-size", OPTION_MIN_SIZE, "BYTES", 0, "Skip puts of smaller values", 0},
+    {"max-size", OPTION_MAX_SIZE, "BYTES", 0, "Skip puts of larger values", 0},
+    {"type", OPTION_TYPE, "TYPE", 0, "Skip puts of other content types; TYPE is like image/jpeg or image/*", 0},
+    {"progress", OPTION_PROGRESS, NULL, 0, "Also print the time up to which all changes have been delivered", 0},
+    {"count", 'n', "N", 0, "Exit after N changes", 0},
     {0},
 };
 
@@ -217,16 +216,16 @@ int cli_watch(int argc, char **argv)
         .parser = parse_watch,
         .children = cli_common_child,
         .args_doc = "PATTERN",
-        .doc = "Shows changes of the objects that match PATTERN as they happen, until it is interrupted. When the "
-               "connection is lost it goes on where it stopped: nothing is missed and nothing comes twice.\v"
-               "Without --key, --prefix, --glob or --regex, a PATTERN that ends with / is a prefix, one with any of "
-               "* ? [ is a glob, any other is a key. With --json each event carries the cursor to go on from.\n"
+        .doc = "Prints the changes of the objects that match PATTERN until interrupted. After a lost connection, it "
+               "resumes without gaps or duplicates.\v"
+               "By default, a PATTERN that ends with / is a prefix, one that contains * ? or [ is a glob, and any "
+               "other is a key. With --json, each event includes a cursor for --from.\n"
                "Examples:\n"
                "  sluice watch farm/\n"
                "  sluice watch 'farm/*/temperature' --data\n"
                "  sluice watch --regex 'farm/cow[0-9]+/photo' --json | jq -r .key\n"
                "  sluice watch farm/ --puts --type 'image/*'\n"
-               "  sluice watch farm/ --from -5m   (what came in the last five minutes, and what comes)\n"
+               "  sluice watch farm/ --from -5m   (starts five minutes ago)\n"
                "  sluice watch farm/gate -n 1     (waits for the next change)\n" CLI_EXIT_DOC};
     struct watch self = {0};
     cli_parse(&argp, argc, argv, &self);

@@ -30,48 +30,46 @@ struct settings {
 enum { KEY_SPIN = 256, KEY_JSON, KEY_SELF, KEY_TLS_CA, KEY_TLS_CERT, KEY_TLS_KEY };
 
 static const struct argp_option options[] = {
-    {NULL, 0, NULL, 0, "Which side", 1},
-    {"serve", 's', NULL, 0, "Listen at ADDRESS and do as clients ask, until stopped", 1},
-    {"self", KEY_SELF, NULL, 0,
-     "Start both sides on this machine, at ADDRESS (default: shm:, shared memory): what its processors give", 1},
+    {NULL, 0, NULL, 0, "Role", 1},
+    {"serve", 's', NULL, 0, "Serve measurements at ADDRESS until stopped", 1},
+    {"self", KEY_SELF, NULL, 0, "Run both sides on this machine, at ADDRESS (default: shm:, shared memory)", 1},
     {NULL, 0, NULL, 0, "What to measure", 2},
     {"test", 't', "TEST", 0, "latency, bandwidth or all (default: all)", 2},
     {"sizes", 'z', "SIZE,…", 0,
-     "Bytes of a message, up to 64M, with K or M; at most 16 of them (default: 64,1K,16K,256K for latency, 1K,16K,1M "
-     "for bandwidth)",
+     "Up to 16 message sizes of at most 64M, with K or M (default: 64,1K,16K,256K for latency; 1K,16K,1M for "
+     "bandwidth)",
      2},
-    {"direction", 'd', "WHERE", 0, "Of the bandwidth: there (to the server), back or both at once (default: there)", 2},
-    {"seconds", 'n', "SECONDS", 0, "For each size of each test (default: 1)", 2},
+    {"direction", 'd', "WHERE", 0,
+     "Direction of the bandwidth test: there (to the server), back or both (default: there)", 2},
+    {"seconds", 'n', "SECONDS", 0, "Duration of each test and size (default: 1)", 2},
     {"spin", KEY_SPIN, "MICROSECONDS", 0,
-     "How long a side polls before it sleeps (default: as nodes do, about as long as a wake-up takes)", 2},
-    {NULL, 0, NULL, 0, "With TLS, on both sides, as the nodes will have it", 3},
-    {"tls-ca", KEY_TLS_CA, "FILE", 0, "Whose certificates are accepted (PEM)", 3},
-    {"tls-cert", KEY_TLS_CERT, "FILE", 0, "This side's certificate, of a node, with its chain (PEM)", 3},
-    {"tls-key", KEY_TLS_KEY, "FILE", 0, "Its key (PEM, without a password)", 3},
+     "How long to poll before sleeping (default: as in nodes, about the duration of a wake-up)", 2},
+    {NULL, 0, NULL, 0, "TLS (on both sides)", 3},
+    {"tls-ca", KEY_TLS_CA, "FILE", 0, "CA certificates to trust (PEM)", 3},
+    {"tls-cert", KEY_TLS_CERT, "FILE", 0, "A node certificate with its chain (PEM)", 3},
+    {"tls-key", KEY_TLS_KEY, "FILE", 0, "Private key of the certificate (PEM, without a password)", 3},
     {NULL, 0, NULL, 0, "Output", 4},
-    {"json", KEY_JSON, NULL, 0, "One JSON document instead of tables", 4},
+    {"json", KEY_JSON, NULL, 0, "Print one JSON document instead of tables", 4},
     {0},
 };
 
 static const char doc[] =
-    "Measures what a network gives a Sluice cluster: the latency and the bandwidth of the links that its nodes would "
-    "have, and says whether that is enough.\v"
-    "ADDRESS is as nodes have it: tcp:HOST:PORT, verbs:HOST:PORT with an address of an RDMA device, or shm:NAME "
-    "between processes of one machine.\n\n"
-    "Between two machines, the first being 10.0.0.1:\n"
-    "  fabric-perf --serve tcp:0.0.0.0:7900          (there)\n"
-    "  fabric-perf tcp:10.0.0.1:7900                 (here)\n"
+    "Measures the latency and bandwidth of a link between Sluice nodes, and reports whether it is fast enough for a "
+    "cluster.\v"
+    "ADDRESS is tcp:HOST:PORT, verbs:HOST:PORT (an address of an RDMA device) or shm:NAME (within one machine).\n\n"
+    "Between 10.0.0.1 and another machine:\n"
+    "  fabric-perf --serve tcp:0.0.0.0:7900          (on 10.0.0.1)\n"
+    "  fabric-perf tcp:10.0.0.1:7900                 (on the other machine)\n"
     "  fabric-perf -d both -z 1M -n 10 -t bandwidth tcp:10.0.0.1:7900\n"
-    "This machine alone:\n"
+    "On one machine:\n"
     "  fabric-perf --self\n"
     "  fabric-perf --self tcp:127.0.0.1:0\n\n"
-    "How to read it. Latency is one way, half a round trip: a put is acknowledged after one round trip to the fastest "
-    "followers and one write to their disks. Nodes renew leases of 60 ms every 20 ms and elect a new leader after "
-    "150 ms of silence, so it is the rare slow round trips that decide; measure for minutes (-n 300) before you trust "
-    "a network. The last columns of the bandwidth say how late a renewal would be behind such a load.\n\n"
-    "Measure each pair of machines, in both directions, while whatever else uses the network does so.\n\n"
-    "Exit status: 0 fit (or tight, which it says), 1 could not measure, 2 not fit for a cluster with the default "
-    "times, 64 wrong options.";
+    "Latency is one way, half a round trip. A put needs one round trip to the fastest followers and one disk write. "
+    "Nodes renew 60 ms leases every 20 ms and start an election after 150 ms of silence, so the slowest round trips "
+    "matter most: measure for several minutes (-n 300). The last bandwidth columns show how long such a load delays a "
+    "heartbeat.\n\n"
+    "Measure each pair of machines in both directions, under normal network load.\n\n"
+    "Exit status: 0 fit or tight; 1 could not measure; 2 not fit for a cluster; 64 invalid options.";
 
 static uint32_t parse_size(struct argp_state *state, const char *text)
 {
