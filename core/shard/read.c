@@ -314,6 +314,7 @@ static void serve_list(struct replica *self, void *link, const struct wire_heade
         .values = page.with_values,
         .by_object_time = (query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0,
         .known = query->to,
+        .provisional = object_time__reply_flags(self, header, query) == 0,
     };
     versions_read_as(self->versions, &versions_patient);
     enum sluice_status status =

@@ -244,7 +244,7 @@ static uint64_t time_of_feeds(const struct replica *self, uint64_t now)
         least = 0;
     if (self->memory_only)
         most = lower(most, options->volatile_bytes_max / 4);
-    return higher(least, higher(now - options->retain_lambda_ns, time_of_bytes(self, most)));
+    return higher(least, higher(clock__before(self->host, options->retain_lambda_ns), time_of_bytes(self, most)));
 }
 
 static bool passes(const struct versions_retention *state, uint64_t time, uint64_t keep)
@@ -260,9 +260,10 @@ static uint32_t choose_rules(struct replica *self, const struct versions_retenti
 {
     const struct host__retain *retain = self->retain;
     uint64_t now = host_time(self->host), kept = self->host->options.retain_kept_ns;
-    uint64_t age = retain->age_ns == 0 || retain->age_ns >= now ? 0 : now - retain->age_ns;
+    uint64_t age = retain->age_ns == 0 || clock__skewed(self->host) ? 0 : clock__before(self->host, retain->age_ns);
     uint64_t bytes = retain->bytes == 0 ? 0 : time_of_bytes(self, retain->bytes);
-    uint64_t limit = now - kept, memory = lower(time_of_memory(self), now - kept / VOLATILE_SHARE);
+    uint64_t limit = clock__before(self->host, kept);
+    uint64_t memory = lower(time_of_memory(self), clock__before(self->host, kept / VOLATILE_SHARE));
     uint64_t all = higher(lower(higher(age, bytes), limit), memory);
     uint64_t last = retain->sample_count == 0 ? 0 : retain->samples[retain->sample_count - 1].time;
     uint32_t count = 0;

@@ -40,7 +40,8 @@ struct hot_version {
     uint32_t value_offset, value_size;
     uint32_t key_offset;
     uint32_t type_offset;
-    uint16_t operation;
+    uint16_t operation : 10;
+    uint16_t ahead : 6; /* the VERSION_AHEAD bits, for which `flags` has no room */
     uint8_t type_size;
     uint8_t flags;
     uint32_t charge; /* bytes accounted for this version's part of the body */
@@ -48,6 +49,13 @@ struct hot_version {
     int32_t earlier, later;
 };
 _Static_assert(sizeof(struct hot_version) == 64, "a binary search by time touches one cache line a step");
+#define HOT_OPERATION_MAX 1023u
+
+/* Its VERSION_… flags. */
+static inline uint32_t hot_flags(const struct hot_version *version)
+{
+    return (version->flags & ~HOT_FLAGS) | (uint32_t)version->ahead << VERSION_AHEAD_SHIFT;
+}
 
 /* An old version that a hold keeps, apart from those that follow each other. */
 struct hot_aside {

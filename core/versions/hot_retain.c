@@ -77,7 +77,7 @@ static enum sluice_status newest_at(void *arg, uint64_t time, struct retention__
     if (count == 0)
         return SLUICE_NOT_FOUND;
     const struct hot_version *version = &object->versions[object->start + count - 1];
-    *out = (struct retention__newest){object->first + count - 1, version->time, version->flags};
+    *out = (struct retention__newest){object->first + count - 1, version->time, hot_flags(version)};
     return SLUICE_OK;
 }
 

@@ -65,7 +65,8 @@ static void know(struct versions *self, struct slice key, const struct cold_foun
         .object_time = record->object_time,
         .value_offset = record->value_offset,
         .value_size = record->value_size,
-        .operation = (uint16_t)record->operation,
+        .operation = record->operation & HOT_OPERATION_MAX,
+        .ahead = version_ahead_class(record->flags) & (VERSIONS_AHEAD_CLASSES - 1),
         .type_size = (uint8_t)record->type_size,
         .flags = (uint8_t)record->flags,
     };

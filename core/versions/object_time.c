@@ -128,7 +128,7 @@ static void cold_stand(struct walk *self)
 }
 
 static enum sluice_status walk_open(struct walk *self, struct versions *versions, struct slice key,
-                                    const struct hot_instant *from, uint64_t known, bool forward)
+                                    const struct hot_instant *from, uint64_t until, uint64_t known, bool forward)
 {
     struct version last;
     *self = (struct walk){.versions = versions, .key = key, .forward = forward, .first = 1};
@@ -137,7 +137,7 @@ static enum sluice_status walk_open(struct walk *self, struct versions *versions
     if (status != SLUICE_OK)
         return status;
     self->last = last.version;
-    status = versions__kept_from(versions, key, &self->first, &self->gone_until);
+    status = versions__kept_from(versions, key, until, &self->first, &self->gone_until);
     if (status == SLUICE_OK && self->last < self->first)
         status = SLUICE_GONE;
     if (status == SLUICE_OK)
@@ -206,7 +206,7 @@ enum sluice_status versions_by_object_time(struct versions *self, struct slice k
 {
     const struct hot_instant from = {time, UINT64_MAX};
     struct walk walk;
-    enum sluice_status status = walk_open(&walk, self, key, &from, known, false);
+    enum sluice_status status = walk_open(&walk, self, key, &from, time, known, false);
     const struct run *current = walk_current(&walk);
     struct version version;
     if (status == SLUICE_NOT_FOUND && time < versions__purged_until(self))
@@ -233,7 +233,7 @@ enum sluice_status versions_object_history(struct versions *self, struct slice k
     struct hot_instant from = {forward ? span->from : span->to, forward ? 0 : UINT64_MAX};
     if (span->behind != 0)
         from.number = forward ? span->behind + 1 : span->behind - 1;
-    enum sluice_status status = walk_open(&walk, self, key, &from, UINT64_MAX, forward);
+    enum sluice_status status = walk_open(&walk, self, key, &from, span->to, UINT64_MAX, forward);
     const struct run *current;
     /* Whoever names where to begin, or goes on behind a version, hears it where something from there on has gone. */
     bool begins = span->from > 0 && (span->behind == 0 || span->descending);

@@ -22,7 +22,7 @@ static enum sluice_status fetch(struct versions *self, const struct hot_object *
     if (places.key_offset == 0 || bare->value_size >= COLD_LONG_BYTES) /* only the index knows whether it has pieces */
         return cold_by_version(self->cold, self->group, key, number, true, out);
     const struct cold_record record = {
-        .flags = (uint16_t)(bare->flags & ~HOT_FLAGS),
+        .flags = (uint16_t)hot_flags(bare),
         .revision = bare->revision,
         .time = bare->time,
         .object_time = bare->object_time,
@@ -274,6 +274,19 @@ static enum sluice_status merge_end(struct merge *self, enum sluice_status statu
     return status;
 }
 
+/* One sensor whose clock runs ahead must not fail the listing of all others. */
+static enum sluice_status pick_by_object_time(struct versions *self, struct slice key,
+                                              const struct versions_range *range, struct version *out)
+{
+    struct version latest;
+    enum sluice_status status = versions_by_object_time(self, key, range->at, range->known, range->values, out);
+    if (status != SLUICE_GONE || !range->provisional || versions_latest(self, key, false, &latest) != SLUICE_OK)
+        return status;
+    bool ahead = version_ahead_class(latest.flags) != 0;
+    version_release(&latest);
+    return ahead ? SLUICE_NOT_FOUND : SLUICE_GONE;
+}
+
 /* The version of the current key at the range's time. `owned` tells whether `out` must be released. */
 static enum sluice_status list_pick(struct merge *merge, const struct versions_range *range, bool in_hot, bool in_cold,
                                     struct version *out, bool *owned)
@@ -281,8 +294,7 @@ static enum sluice_status list_pick(struct merge *merge, const struct versions_r
     struct versions *self = merge->versions;
     *owned = range->by_object_time;
     if (range->by_object_time)
-        return versions_by_object_time(self, in_hot ? object_key(merge->hot) : merge->cold_key, range->at, range->known,
-                                       range->values, out);
+        return pick_by_object_time(self, in_hot ? object_key(merge->hot) : merge->cold_key, range, out);
     uint32_t until = in_hot ? hot_count_until(merge->hot, range->at) : 0;
     uint64_t number = in_hot ? merge->hot->first + until - 1 : 0;
     if (until > 0 && !(range->values && hot_is_bare(merge->hot, number))) {

@@ -23,6 +23,11 @@ void versions_retain(struct versions *self, const struct versions_retention *ret
     self->hot.jumps = self->hot.jumps || retention->purged_time > 0;
 }
 
+void versions_set_ahead(struct versions *self, const struct versions_ahead *ahead)
+{
+    self->ahead = *ahead;
+}
+
 uint64_t versions_retained(const struct versions *self)
 {
     return self->retained;
@@ -64,7 +69,7 @@ uint64_t versions_whole_after(const struct versions *self)
 
 bool versions__purged(const struct versions *self, const struct version *version)
 {
-    return (version->flags & VERSION_TOMBSTONE) && retention__purges(&self->retention, version->time);
+    return (version->flags & VERSION_TOMBSTONE) && retention__purges(&self->retention, version->time, version->flags);
 }
 
 enum sluice_status versions_latest(struct versions *self, struct slice key, bool with_value, struct version *out)
@@ -90,8 +95,8 @@ enum sluice_status retention__first_kept(const struct versions_retention *self, 
             continue;
         if (status != SLUICE_OK)
             return status;
-        bool counts =
-            purge ? (newest.flags & VERSION_TOMBSTONE) && retention__purges(self, newest.time) : newest.number >= keep;
+        bool counts = purge ? (newest.flags & VERSION_TOMBSTONE) && retention__purges(self, newest.time, newest.flags)
+                            : newest.number >= keep;
         if (counts && newest.number - keep + 1 > *first)
             *first = newest.number - keep + 1;
     }
@@ -157,7 +162,22 @@ static enum sluice_status first_there(struct versions *self, struct slice key, u
     return status;
 }
 
-enum sluice_status versions__kept_from(struct versions *self, struct slice key, uint64_t *first, uint64_t *gone_until)
+/* The latest object time that a version before this one can have had, ignoring those that lie beyond `until`. */
+static uint64_t dropped_until(const struct versions *self, const struct version *version, uint64_t until)
+{
+    uint64_t bound = later(version->time, self->retention.ahead);
+    for (uint32_t class = version_ahead_class(version->flags); class > 0; class --) {
+        uint64_t last = self->ahead.classes[class].last, own = later(version->time, retention__ahead_max(class));
+        if (own < last)
+            last = own;
+        if (self->ahead.classes[class].first <= until && last > bound)
+            bound = last;
+    }
+    return bound;
+}
+
+enum sluice_status versions__kept_from(struct versions *self, struct slice key, uint64_t until, uint64_t *first,
+                                       uint64_t *gone_until)
 {
     struct version version;
     *first = 1;
@@ -173,7 +193,7 @@ enum sluice_status versions__kept_from(struct versions *self, struct slice key, 
         return status;
     /* Whatever went before it came no later. */
     if (*first > 1)
-        *gone_until = later(version.time, self->retention.ahead);
+        *gone_until = dropped_until(self, &version, until);
     version_release(&version);
     return SLUICE_OK;
 }

@@ -22,10 +22,20 @@ static inline bool retention__holds_between(const struct versions_retention *sel
     return false;
 }
 
-/* Has a tombstone of that time gone, if nothing came after it for as long? What is held from before it needs it. */
-static inline bool retention__purges(const struct versions_retention *self, uint64_t time)
+/* The most by which an object time of that class leads its platform time. */
+static inline uint64_t retention__ahead_max(uint32_t class)
 {
-    return self->purged_time != 0 && time <= self->purged_time && (self->hold_count == 0 || self->holds[0] >= time);
+    return class == 0 ? 0 : (UINT64_C(2) << class) - 1;
+}
+
+/* Has a tombstone of that time gone, if nothing came after it for as long? What is held from before it needs it. So
+ * does a key that has had future object times, until those have passed: the tombstone carries their class. A restore
+ * must be able to repeat what its source purged, so restored tombstones do not wait. */
+static inline bool retention__purges(const struct versions_retention *self, uint64_t time, uint32_t flags)
+{
+    uint64_t ahead = (flags & VERSION_RESTORED) != 0 ? 0 : retention__ahead_max(version_ahead_class(flags));
+    return self->purged_time != 0 && time <= self->purged_time && ahead <= self->purged_time - time &&
+           (self->hold_count == 0 || self->holds[0] >= time);
 }
 
 /* What was an object's newest version at a time, wherever that is looked up. NOT_FOUND: there was none. */

@@ -123,7 +123,7 @@ static enum sluice_status check_apply(const struct versions *self, const struct 
 {
     ASSERT(entry->index == self->applied + 1);
     for (uint32_t i = 0; i < made_count; i++) {
-        ASSERT(made[i].revision == entry->index && made[i].operation <= UINT16_MAX);
+        ASSERT(made[i].revision == entry->index && made[i].operation <= HOT_OPERATION_MAX);
         ASSERT(version_time_fits(made[i].flags, made[i].time, entry->time));
         ASSERT(made[i].version > 0 && made[i].content_type_size <= UINT8_MAX);
         ASSERT((made[i].flags & ~VERSION_FLAGS) == 0);

@@ -24,9 +24,18 @@ struct store;
  * object time through an index of their own. Those before are in order by themselves, and cost nothing. */
 #define VERSION_OBJECT_TIME 16u
 #define VERSION_RESTORED    32u /* from a backup: `time` is its own, earlier than that of the entry that brought it */
-#define VERSION_FLAGS       (VERSION_TOMBSTONE | VERSION_DELTA | VERSION_LATE | VERSION_OBJECT_TIME | VERSION_RESTORED)
+/* From cluster level 4: the highest class (see struct versions_ahead) of this version and the key's earlier ones. */
+#define VERSION_AHEAD_SHIFT 9
+#define VERSION_AHEAD       (63u << VERSION_AHEAD_SHIFT)
+#define VERSION_FLAGS                                                                                                  \
+    (VERSION_TOMBSTONE | VERSION_DELTA | VERSION_LATE | VERSION_OBJECT_TIME | VERSION_RESTORED | VERSION_AHEAD)
 
 #define VERSION_PART 256u /* what was read is a part of the value: see versions_read_as */
+
+static inline uint32_t version_ahead_class(uint32_t flags)
+{
+    return (flags & VERSION_AHEAD) >> VERSION_AHEAD_SHIFT;
+}
 
 /* Is a version with these flags in the index by object time? */
 static inline bool version_is_clocked(uint32_t flags)
@@ -160,8 +169,19 @@ struct versions_retention {
     uint64_t holds[VERSIONS_HOLDS_MAX]; /* rising times: what was each object's newest version then stays, too */
     /* A tombstone up to this time has gone where nothing follows it; none of those had a number above that one. */
     uint64_t purged_time, purged_version;
-    uint64_t ahead; /* no version had an object time that was later than its platform time by more */
+    uint64_t ahead; /* no version without a class had an object time later than its platform time by more */
 };
+/* A read by object time is GONE where a dropped version of the key may have been the answer, so it needs a bound on the
+ * object times that were dropped. A version whose object time leads its platform time by less than 2^(c + 1) ns, and
+ * by at least 2^c, is of class c >= 1. A key's flags give its highest class, and this table gives the range of object
+ * times that each class has had in the shard. Stored as a fact: the layout is frozen. */
+#define VERSIONS_AHEAD_CLASSES 64u
+struct versions_ahead {
+    struct {
+        uint64_t first, last; /* last 0: the class has had no version */
+    } classes[VERSIONS_AHEAD_CLASSES];
+};
+void versions_set_ahead(struct versions *self, const struct versions_ahead *ahead);
 /* Adds a rule; those that it makes needless go. */
 void versions_retention_rule(struct versions_retention *self, uint64_t time, uint64_t keep);
 /* What once was dropped stays so: a rule goes only where another one drops all that it did, and holds are of times at
@@ -192,6 +212,8 @@ struct versions_range {
     bool values;
     bool by_object_time; /* `at` is an object time; see versions_by_object_time, for `known` too */
     uint64_t known;
+    bool
+        provisional; /* by object time, and not final: a key that is GONE and has had future object times is left out */
 };
 /* In key order (bytewise). */
 enum sluice_status versions_list(struct versions *self, const struct versions_range *range, versions_visit visit,

@@ -51,6 +51,7 @@ struct versions {
     uint64_t built_bytes;
     uint64_t damaged; /* see versions_damaged */
     struct versions_retention retention;
+    struct versions_ahead ahead;
     uint64_t retained;      /* how often it was said */
     uint64_t whole_from;    /* from this revision on nothing has gone */
     struct hot_place swept; /* without a store: where the sweep stands */
@@ -96,7 +97,7 @@ enum sluice_status versions__list_check(const struct versions *self,
                                         const struct versions_range *range) SLUICE_MUST_CHECK;
 /* The lowest number that the rules keep of the key, and the latest object time that any before it can have had. 1 and
  * 0: nothing has gone. */
-enum sluice_status versions__kept_from(struct versions *self, struct slice key, uint64_t *first,
+enum sluice_status versions__kept_from(struct versions *self, struct slice key, uint64_t until, uint64_t *first,
                                        uint64_t *gone_until) SLUICE_MUST_CHECK;
 /* An object time up to which objects may have been there of which nothing is left. */
 uint64_t versions__purged_until(const struct versions *self);
