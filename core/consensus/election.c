@@ -38,7 +38,7 @@ static bool votes_suffice(const struct paxos *self)
                                        : may_vote(&members, node, voter->instance, voter->whole_from))
             votes |= paxos_mask(node);
     }
-    return (self->votes & paxos_mask(self->options.node)) != 0 && members__quorum(members.voters, votes);
+    return (self->votes & paxos_mask(self->options.node)) != 0 && members__quorum(self, &members, votes);
 }
 
 static void become_follower(struct step *step, uint16_t leader, uint64_t incarnation)
@@ -115,7 +115,7 @@ static void ask_whether(struct step *step)
     self->votes = own;
     for (uint64_t rest = members.voters & ~own; rest != 0; rest &= rest - 1)
         (void)paxos__send(step, (uint16_t)__builtin_ctzll(rest), PAXOS_PREVOTE, self->standing);
-    if (members__quorum(members.voters, self->votes))
+    if (members__quorum(self, &members, self->votes))
         election__stand(step);
 }
 
@@ -124,6 +124,7 @@ void election__start(struct step *step)
     struct paxos *self = step->self;
     election__timer(self, step->now, self->options.election_ns);
     if (self->options.amnesiac || !members__votes(self, self->options.node) ||
+        (members__lost(self, &self->members) & paxos_mask(self->options.node)) != 0 ||
         protected_from(self, self->options.node, step->now)) {
         election__timer(self, step->now, self->options.election_ns / 8);
         if (!members__votes(self, self->options.node) && self->role != PAXOS_LEADER)
@@ -312,7 +313,7 @@ void election__prevote_reply(struct step *step, const struct paxos_message *mess
     if (!may_vote(&members, message->from, message->instance, message->whole_from))
         return;
     self->votes |= paxos_mask(message->from);
-    if (members__quorum(members.voters, self->votes))
+    if (members__quorum(self, &members, self->votes))
         election__stand(step);
 }
 

@@ -119,6 +119,7 @@ void follower__accept(struct step *step, const struct paxos_message *message)
     }
     follow(step, message);
     (void)paxos__advance_durable(self);
+    self->leader_stable = message->stable;
     if (message->read > self->read_heard)
         self->read_heard = message->read;
     if (message->lost && message->peer_incarnation == self->pairs->options.incarnation && !self->options.amnesiac) {

@@ -88,7 +88,7 @@ void handover__resign(struct step *step)
     uint64_t voters = self->members.voters & ~self->free;
     if (self->role != PAXOS_FOLLOWER || self->leader != 0 || voters == 0 ||
         paxos_ballot_node(self->promised) != self->options.node || members__votes(self, self->options.node) ||
-        members__quorum(self->members.voters, self->free))
+        members__quorum(self, &self->members, self->free))
         return;
     for (uint64_t skip = step->now / self->options.election_ns % paxos_mask_count(voters); skip > 0; skip--)
         voters &= voters - 1;

@@ -81,7 +81,7 @@ static bool removal_known(const struct paxos *self)
         if (self->followers[node].stable >= self->members.index)
             known |= paxos_mask(node);
     }
-    return members__quorum(self->members.voters, known);
+    return members__quorum(self, &self->members, known);
 }
 
 void leader__commit(struct step *step)
@@ -315,7 +315,7 @@ static bool quorum_heard(const struct paxos *self, uint64_t now)
         if (pairs_alive(self->pairs, node, 0, now) && now < self->pairs->peers[node].lease_until_ns)
             heard |= paxos_mask(node);
     }
-    return members__quorum(self->members.voters, heard);
+    return members__quorum(self, &self->members, heard);
 }
 
 void leader__tick(struct step *step)

@@ -104,18 +104,40 @@ void members__stable(struct step *step, uint64_t index)
     effects->items[effects->count - 1].first = index;
 }
 
+void paxos_set_lost(struct paxos *self, uint64_t nodes, uint64_t below)
+{
+    self->lost_nodes = nodes;
+    self->lost_below = below;
+}
+
+uint64_t members__lost(const struct paxos *self, const struct paxos_members *members)
+{
+    uint64_t lost = 0;
+    for (uint64_t rest = members->voters & self->lost_nodes; rest != 0; rest &= rest - 1)
+        if (paxos_members_instance(members, (uint16_t)__builtin_ctzll(rest)) < self->lost_below)
+            lost |= rest & -rest;
+    return lost;
+}
+
 uint64_t members__reached(const struct paxos *self, const uint64_t by_node[PAXOS_NODES_MAX])
 {
     uint64_t values[PAXOS_REPLICAS_MAX] = {0};
+    uint64_t lost = members__lost(self, &self->members), left = self->members.voters & ~lost;
     uint32_t count = 0;
-    for (uint64_t rest = self->members.voters; rest != 0; rest &= rest - 1)
+    for (uint64_t rest = left; rest != 0; rest &= rest - 1)
         values[count++] = by_node[__builtin_ctzll(rest)];
-    return count == 0 ? 0 : quorum_reached(values, count);
+    if (count == 0)
+        return 0;
+    /* Lost voters stand at 0. With count - 1 of them a majority is all that are left. */
+    uint32_t zeros = paxos_mask_count(lost);
+    return quorum_reached(values, count + (zeros < count ? zeros : count - 1));
 }
 
-bool members__quorum(uint64_t voters, uint64_t nodes)
+bool members__quorum(const struct paxos *self, const struct paxos_members *members, uint64_t nodes)
 {
-    return voters != 0 && paxos_mask_count(voters & nodes) >= quorum_size(paxos_mask_count(voters));
+    uint64_t left = members->voters & ~members__lost(self, members);
+    return left != 0 &&
+           ((left & ~nodes) == 0 || paxos_mask_count(left & nodes) >= quorum_size(paxos_mask_count(members->voters)));
 }
 
 /* ---- Where the group should be ---- */
@@ -146,7 +168,8 @@ bool paxos_set_wanted(struct paxos *self, uint64_t wanted, const uint64_t since[
 
 bool paxos_settled(const struct paxos *self)
 {
-    return members__pending(self) == 0 && (self->members.index == 0 || self->stable > self->members.index);
+    return members__pending(self) == 0 && members__lost(self, &self->members) == 0 &&
+           (self->members.index == 0 || self->stable > self->members.index);
 }
 
 uint64_t paxos_learners(const struct paxos *self)
@@ -190,7 +213,9 @@ static bool can_go_on(const struct paxos *self, uint64_t voters)
         if (leader__counts(self, node) && keeps_up(self, node))
             sound |= paxos_mask(node);
     }
-    return members__quorum(voters, sound & voters);
+    struct paxos_members staying = self->members;
+    paxos_members_apply(&staying, voters, 0, 0);
+    return members__quorum(self, &staying, sound);
 }
 
 bool paxos_next_members(const struct paxos *self, uint64_t *voters, uint64_t *instance)
@@ -201,6 +226,11 @@ bool paxos_next_members(const struct paxos *self, uint64_t *voters, uint64_t *in
     if (self->role != PAXOS_LEADER || !self->leading || self->wanted == 0 || self->transfer_to != 0 ||
         members__pending(self) != 0 || !members__votes(self, self->options.node))
         return false;
+    uint64_t lost = members__lost(self, &self->members);
+    if (lost != 0) {
+        *voters = now & ~(lost & -lost);
+        return true;
+    }
     for (uint64_t rest = now & ~paxos_mask(self->options.node); rest != 0 && !self->options.memory_only;
          rest &= rest - 1) {
         uint16_t node = (uint16_t)__builtin_ctzll(rest);

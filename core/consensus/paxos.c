@@ -345,7 +345,7 @@ bool paxos_lease_valid(const struct paxos *self, uint64_t now_ns)
         if (counts(self, node) && now_ns < self->pairs->peers[node].lease_until_ns)
             held |= paxos_mask(node);
     }
-    return members__quorum(self->members.voters, held);
+    return members__quorum(self, &self->members, held);
 }
 
 uint64_t paxos_time_floor(const struct paxos *self)

@@ -341,6 +341,8 @@ struct paxos {
     uint64_t relayed;                  /* leader: to whom something may be on its way by way of another */
     uint64_t wanted;                   /* where the cluster map wants the group; 0: leave it */
     uint64_t since[PAXOS_NODES_MAX];   /* of those: their placements */
+    uint64_t lost_nodes, lost_below;   /* see paxos_set_lost */
+    uint64_t leader_stable;            /* follower: the leader's stable index, as it said last */
     uint64_t standing;                 /* ballot asked for in a pre-vote */
     uint64_t released;                 /* the ballot whose leader asked us to stand */
     uint64_t free;                     /* nodes that are known to have promised a ballot above ours */
@@ -402,6 +404,11 @@ uint64_t paxos_next_tick_ns(const struct paxos *self);
  * replica of another placement on the same node says counts for nothing, for its data may be gone. False: it is what
  * was wanted before. */
 bool paxos_set_wanted(struct paxos *self, uint64_t wanted, const uint64_t since[PAXOS_NODES_MAX]);
+/* After a forced recovery: the voters among `nodes` that were added with an instance below `below` are lost for good.
+ * They do not count, and a leader removes them before it changes anything else. Until then a quorum is a majority of
+ * all voters or, where the others are too few for that, every one of the others. Entries that only lost voters held
+ * disappear, so the caller must make sure that those never speak to this replica again. */
+void paxos_set_lost(struct paxos *self, uint64_t nodes, uint64_t below);
 /* Leader: the one step that is right to propose now on the way to what is wanted. A voter that has lost its memory is
  * removed, a learner that holds what is stable, but for a quarter of a window, is added, a voter that is not wanted is
  * removed once all that are wanted vote; the leader itself hands over first. False: none. */

@@ -50,8 +50,10 @@ uint64_t members__pending(const struct paxos *self);
 void members__stable(struct step *step, uint64_t index);
 /* The highest value that a quorum of the voters reaches. */
 uint64_t members__reached(const struct paxos *self, const uint64_t by_node[PAXOS_NODES_MAX]);
-/* Is a quorum of `voters` among the nodes? */
-bool members__quorum(uint64_t voters, uint64_t nodes);
+/* Is a quorum of `members` among the nodes? */
+bool members__quorum(const struct paxos *self, const struct paxos_members *members, uint64_t nodes);
+/* Those of `members` that paxos_set_lost speaks of. */
+uint64_t members__lost(const struct paxos *self, const struct paxos_members *members);
 /* All others that a leader feeds. */
 uint64_t members__audience(const struct paxos *self);
 
