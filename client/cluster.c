@@ -129,7 +129,8 @@ static bool linked(const struct cluster_job *self, uint16_t node)
 
 static json_t *node_json(const struct map_node *node, const struct cluster_job *self)
 {
-    static const char *const kept[] = {"uptime_ms", "storage", "peers", "figures", "log"};
+    static const char *const kept[] = {"uptime_ms", "storage",    "peers",      "figures",
+                                       "log",       "generation", "rebuilding", "not_ready"};
     json_t *addresses = json_array();
     const struct witness *witness = node->id < NODES_MAX ? self->by_node[node->id] : NULL;
     const json_t *told = witness == NULL ? NULL : witness->told->json;
@@ -248,6 +249,7 @@ static void told(struct gather *gather)
         json_pack("{s:s, s:I, s:i, s:i, s:o, s:o, s:o}", "cluster", cluster, "map_epoch", (json_int_t)map->epoch,
                   "level", (int)map->level, "map_leader", (int)leader_of(self, MAP_GROUP, &entry), "map_group",
                   shard_json(map, &map->group, self), "nodes", nodes, "shards", shards);
+    json_object_set_new(document, "generation", json_integer((json_int_t)map->recovery.generation));
     job__answer_document(&self->job, document);
 }
 

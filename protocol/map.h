@@ -152,6 +152,13 @@ struct map_hold {
     bool live;      /* every shard has said that all of that time is there */
 };
 
+/* The latest forced recovery; all 0 where there was none. See generation.h. */
+struct map_recovery {
+    uint64_t generation;
+    uint64_t survivors; /* a mask of nodes */
+    uint32_t shard;     /* shards with lower numbers are older than the recovery */
+};
+
 struct map {
     uint64_t epoch; /* one more with each change */
     uint8_t cluster[16];
@@ -173,6 +180,7 @@ struct map {
     struct map_key *keys;
     size_t key_count;
     struct map_history history;
+    struct map_recovery recovery;
 };
 
 /* Parses a document. INVALID with a sentence in `error` (256 bytes); VERSION where the format is newer. map_destroy

@@ -268,6 +268,10 @@ char *map_format(const struct map *self)
         good = set(document, "graphs", format_graphs(self));
     if (good && self->key_count > 0)
         good = set(document, "lambda_keys", format_keys(self));
+    if (good && self->recovery.generation != 0)
+        good = set(document, "recovery",
+                   json_pack("{s:I, s:o, s:I}", "generation", (json_int_t)self->recovery.generation, "survivors",
+                             number_text(self->recovery.survivors), "shard", (json_int_t)self->recovery.shard));
     good = good && map__write_history(self, document);
     char *text = good ? json_dumps(document, JSON_COMPACT) : NULL;
     json_decref(document);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/generation.h"
 #include "protocol/hex.h"
 #include "protocol/map__.h"
 #include "protocol/wire.h"
@@ -478,6 +479,22 @@ static enum sluice_status read_holds(const struct map__reading *reading, const j
     return status;
 }
 
+static enum sluice_status read_recovery(const struct map__reading *reading, const json_t *item)
+{
+    struct map_recovery *recovery = &reading->map->recovery;
+    uint64_t shard = 0;
+    if (item == NULL)
+        return SLUICE_OK;
+    enum sluice_status status =
+        map__number_of(reading, item, "the recovery", "generation", 1, GENERATION_MAX, &recovery->generation);
+    if (status == SLUICE_OK)
+        status = map__number_of(reading, item, "the recovery", "survivors", 2, UINT64_MAX, &recovery->survivors);
+    if (status == SLUICE_OK)
+        status = map__number_of(reading, item, "the recovery", "shard", 1, UINT32_MAX, &shard);
+    recovery->shard = (uint32_t)shard;
+    return status;
+}
+
 static enum sluice_status read_document(const struct map__reading *reading, const json_t *document)
 {
     uint64_t format = 0, next_shard = 0;
@@ -519,6 +536,8 @@ static enum sluice_status read_document(const struct map__reading *reading, cons
         status = map__read_keys(reading, document);
     if (status == SLUICE_OK)
         status = map__read_history(reading, document);
+    if (status == SLUICE_OK)
+        status = read_recovery(reading, json_object_get(document, "recovery"));
     return status;
 }
 

@@ -56,6 +56,8 @@ enum wire_type {
     WIRE_DIFFERENCE = 16, /* body: wire_query of a get, `from`: the version that the client has. Any node. Reply: OK and
                              a wire_record whose value is a patch of that version, with the flag PATCH, or without a
                              value where that is still the version; anything else: get it whole */
+    WIRE_RECOVER = 24,    /* body: JSON {"keep": [nodes], "generation"}; to one of those nodes, which starts a forced
+                             recovery. Reply: JSON {"generation"} */
     /* node → client */
     WIRE_REPLY = 64,
     WIRE_EVENT = 65, /* of a watch: wire_records; none: progress, header.time is the shard's closed time */

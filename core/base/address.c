@@ -21,3 +21,8 @@ bool address_known(const char *text)
 {
     return address_is_shm(text) || begins(text, "tcp:") || address_is_verbs(text);
 }
+
+bool address_is_wildcard(const char *text)
+{
+    return strstr(text, ":0.0.0.0:") != NULL || strstr(text, ":[::]:") != NULL;
+}

@@ -12,5 +12,7 @@
 bool address_known(const char *text);
 bool address_is_shm(const char *text);
 bool address_is_verbs(const char *text);
+/* Does it stand for every interface of a host? */
+bool address_is_wildcard(const char *text);
 
 #endif

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "core/cluster/participant__.h"
+#include "protocol/generation.h"
 
 #define REGISTER_EVERY_NS (200 * NS_PER_MS)
 #define SETTLE_EVERY_NS   (50 * NS_PER_MS)
@@ -26,6 +27,15 @@ static void bootstrap(struct participant *self)
     free(change);
 }
 
+static void recover(struct participant *self)
+{
+    char text[128];
+    int size =
+        snprintf(text, sizeof(text), "{\"change\":\"cluster_recover\",\"generation\":%u,\"survivors\":\"%llu\"}",
+                 (unsigned)generation_of(self->options.incarnation), (unsigned long long)self->options.survivors);
+    participant_change(self, text, (size_t)size);
+}
+
 /* Tells the map which process speaks for this node by now, until the map says so itself. */
 void arrival__register(struct participant *self, uint64_t now)
 {
@@ -34,6 +44,10 @@ void arrival__register(struct participant *self, uint64_t now)
     if (map == NULL) {
         if (self->options.joined == 0 && self->options.founders != 0)
             bootstrap(self);
+        return;
+    }
+    if (self->options.survivors != 0 && map->recovery.generation < generation_of(self->options.incarnation)) {
+        recover(self);
         return;
     }
     const struct map_node *node = map_node_find(map, self->options.node);

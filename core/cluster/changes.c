@@ -687,6 +687,8 @@ static enum sluice_status dispatch(struct edit *edit)
         return membership__remove(edit);
     if (strcmp(name, "node_replace") == 0)
         return membership__replace(edit);
+    if (strcmp(name, "cluster_recover") == 0)
+        return change__recover(edit);
     if (strcmp(name, "shards_settled") == 0)
         return membership__settled(edit);
     if (strcmp(name, "shard_admit") == 0)

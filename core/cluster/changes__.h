@@ -56,6 +56,9 @@ void change__lambda_remove(struct map *map, struct map_lambda *lambda);
 enum sluice_status change__graph_put(struct edit *edit) SLUICE_MUST_CHECK;
 enum sluice_status change__graph_delete(struct edit *edit) SLUICE_MUST_CHECK;
 
+/* recovery.c: a forced recovery from a minority. */
+enum sluice_status change__recover(struct edit *edit) SLUICE_MUST_CHECK;
+
 /* members.c: nodes come and go, and with them the wanted placement. */
 enum sluice_status membership__register(struct edit *edit) SLUICE_MUST_CHECK;
 enum sluice_status membership__add(struct edit *edit) SLUICE_MUST_CHECK;
@@ -63,6 +66,8 @@ enum sluice_status membership__remove(struct edit *edit) SLUICE_MUST_CHECK;
 enum sluice_status membership__replace(struct edit *edit) SLUICE_MUST_CHECK;
 enum sluice_status membership__settled(struct edit *edit) SLUICE_MUST_CHECK;
 enum sluice_status membership__admit(struct edit *edit) SLUICE_MUST_CHECK;
+/* Places all replicas anew, moving as few as possible. */
+enum sluice_status membership__replan(struct edit *edit) SLUICE_MUST_CHECK;
 /* Replicas for shards that are new, from `first` on: the others stay where they are. */
 enum sluice_status membership__place_new(struct map *map, size_t first) SLUICE_MUST_CHECK;
 

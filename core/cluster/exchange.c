@@ -24,7 +24,7 @@ struct exchange_greeting {
 };
 _Static_assert(sizeof(struct exchange_greeting) == 24, "frozen layout");
 
-static void send_to(struct participant *self, uint16_t node, uint8_t kind, const void *head, size_t size)
+void participant_send(struct participant *self, uint16_t node, uint8_t kind, const void *head, size_t size)
 {
     struct peer_header header = {
         .magic = PEER_MAGIC, .version = PEER_VERSION_MIN, .kind = kind, .time = host_time(self->host)};
@@ -46,7 +46,7 @@ static void greet(struct participant *self, uint16_t node)
         .level = map == NULL ? 0 : map->level,
     };
     if (self->peers[node].up)
-        send_to(self, node, EXCHANGE_GREETING, &greeting, sizeof(greeting));
+        participant_send(self, node, EXCHANGE_GREETING, &greeting, sizeof(greeting));
 }
 
 void exchange__greet_all(struct participant *self)
@@ -59,7 +59,7 @@ void exchange__tell_full(struct participant *self)
 {
     for (uint16_t node = 1; node < PARTICIPANT_NODES; node++)
         if (self->peers[node].up)
-            send_to(self, node, EXCHANGE_FULL, "", 0);
+            participant_send(self, node, EXCHANGE_FULL, "", 0);
 }
 
 void participant_link_up(struct participant *self, uint16_t node)
@@ -67,21 +67,32 @@ void participant_link_up(struct participant *self, uint16_t node)
     ASSERT(node < PARTICIPANT_NODES);
     struct participant__peer *peer = &self->peers[node];
     peer->up = true;
+    peer->standing = PARTICIPANT_UNASKED;
     peer->greeted = false;
     peer->up_at_ns = self->env.monotonic_ns(self->env.arg);
     greet(self, node);
+}
+
+void participant_link_up_checked(struct participant *self, uint16_t node)
+{
+    ASSERT(node < PARTICIPANT_NODES);
+    directory__report(self, node);
+    participant_link_up(self, node);
+    self->peers[node].standing = PARTICIPANT_UNCHECKED;
 }
 
 void participant_link_down(struct participant *self, uint16_t node)
 {
     ASSERT(node < PARTICIPANT_NODES);
     self->peers[node].up = false;
+    self->peers[node].standing = PARTICIPANT_UNASKED;
 }
 
 bool participant_refuses(const struct participant *self, uint16_t node)
 {
     const struct map *map = participant_map(self);
-    return self->peers[node].greeted && map != NULL && self->peers[node].level_max < map->level;
+    const struct participant__peer *peer = &self->peers[node];
+    return peer->standing >= PARTICIPANT_UNCHECKED || (peer->greeted && map != NULL && peer->level_max < map->level);
 }
 
 static void tell(struct participant *self, uint16_t node)
@@ -92,7 +103,7 @@ static void tell(struct participant *self, uint16_t node)
         return;
     const char *text = participant_map_text(self);
     peer->map_epoch = map->epoch;
-    send_to(self, node, EXCHANGE_MAP, text, strlen(text));
+    participant_send(self, node, EXCHANGE_MAP, text, strlen(text));
 }
 
 /* Does the map group's log feed this node, as far as it is known here? Not each one does that keeps a replica: it may
@@ -185,7 +196,11 @@ bool participant_message(struct participant *self, uint16_t from, const void *da
         LOG_WARN("cluster", "node %u sent a damaged message; it was dropped", from);
         return true;
     }
-    if (header.kind == EXCHANGE_GREETING)
+    if (header.kind == EXCHANGE_DIRECTORY)
+        directory__message(self, from, body, size);
+    else if (self->peers[from].standing >= PARTICIPANT_UNCHECKED)
+        return true;
+    else if (header.kind == EXCHANGE_GREETING)
         on_greeting(self, from, body, size);
     else if (header.kind == EXCHANGE_MAP)
         on_map(self, from, body, size);
@@ -208,7 +223,7 @@ void participant_change(struct participant *self, const char *json, size_t size)
         if (!peer->up || !peer->greeted || !peer->holds_map)
             continue;
         self->change_turn = node;
-        send_to(self, node, PEER_MAP_CHANGE, json, size);
+        participant_send(self, node, PEER_MAP_CHANGE, json, size);
         return;
     }
 }

@@ -116,6 +116,11 @@ static enum sluice_status replan(struct edit *edit, uint16_t old, uint16_t new)
     return SLUICE_OK;
 }
 
+enum sluice_status membership__replan(struct edit *edit)
+{
+    return replan(edit, 0, 0);
+}
+
 enum sluice_status membership__place_new(struct map *map, size_t first)
 {
     struct placement_shard *placements = calloc(map->shard_count + 1, sizeof(*placements));

@@ -7,6 +7,7 @@
 #include "core/cluster/participant__.h"
 
 #define DOUBT_EVERY_NS NS_PER_S
+#define READY_LAG_MAX  1024u /* entries */
 
 enum sluice_status participant_create(const struct participant_options *options, const struct participant_env *env,
                                       struct participant **out)
@@ -131,6 +132,7 @@ void participant_tick(struct participant *self, bool leads, enum participant_dis
         return;
     if (now >= self->register_at_ns)
         arrival__register(self, now);
+    directory__tick(self, now);
     const struct map *map = participant_map(self);
     if (map == NULL)
         return;
@@ -165,23 +167,61 @@ uint64_t participant_next_ns(const struct participant *self)
 /* ---- What it is asked for ---- */
 
 struct readiness {
-    uint32_t led, count;
+    const struct map *map;
+    uint16_t node;
+    uint64_t lag_max;
+    size_t open; /* of the replicas that the map wants here */
+    bool leaderless, voteless, lagging, rebuilding;
 };
 
-static void count_known(void *arg, const struct host_group_status *status)
+static void look_at_replica(void *arg, const struct host_group_status *status)
 {
-    struct readiness *readiness = arg;
-    readiness->count++;
-    readiness->led += status->leader != 0;
+    struct readiness *self = arg;
+    const struct map *map = self->map;
+    const struct map_shard *shard = status->group == MAP_GROUP ? &map->group : map_shard_find(map, status->group);
+    if (shard == NULL || (map_wanted(shard) >> self->node & 1) == 0)
+        return;
+    bool persistent = status->group == MAP_GROUP || map->pools[shard->pool].kind != MAP_POOL_VOLATILE;
+    self->open++;
+    self->leaderless |= !status->led;
+    self->voteless |= !status->votes || (status->members >> self->node & 1) == 0;
+    self->lagging |= status->installing != 0 || status->lag > self->lag_max;
+    self->rebuilding |= persistent && !status->votes;
 }
 
-bool participant_ready(const struct participant *self)
+static struct readiness look_at_replicas(const struct participant *self, const struct map *map, uint64_t lag_max)
 {
-    struct readiness readiness = {0};
-    if (participant_map(self) == NULL)
-        return false;
-    host_each_group(self->host, count_known, &readiness);
-    return readiness.led == readiness.count;
+    struct readiness readiness = {.map = map, .node = self->options.node, .lag_max = lag_max};
+    host_each_group(self->host, look_at_replica, &readiness);
+    return readiness;
+}
+
+bool participant_rebuilding(const struct participant *self)
+{
+    const struct map *map = participant_map(self);
+    return map == NULL || look_at_replicas(self, map, 0).rebuilding;
+}
+
+const char *participant_unready(const struct participant *self, bool was_ready)
+{
+    const struct map *map = participant_map(self);
+    if (map == NULL)
+        return "the cluster map is missing";
+    const struct readiness found = look_at_replicas(self, map, was_ready ? READY_LAG_MAX : 0);
+    const struct map_node *own = map_node_find(map, self->options.node);
+    size_t wanted = map_wanted(&map->group) >> self->options.node & 1;
+    for (size_t i = 0; i < map->shard_count; i++)
+        wanted += map_wanted(&map->shards[i]) >> self->options.node & 1;
+    if (found.leaderless)
+        return "a shard has no leader";
+    if (found.voteless || found.open < wanted)
+        return "a replica is being rebuilt and does not vote yet";
+    if (found.lagging)
+        return "a replica has not caught up yet";
+    /* A node that was removed has nothing to wait for. */
+    if (own != NULL && own->state != MAP_NODE_GONE && own->incarnation != self->options.incarnation)
+        return "the cluster map does not name this process yet";
+    return NULL;
 }
 
 struct led {

@@ -11,6 +11,18 @@
 
 struct participant;
 
+/* Why the process has to restart with a changed identity. */
+struct participant_restart {
+    enum {
+        PARTICIPANT_STALE, /* its data directory is an older copy: all replicas are to start as if the log were damaged
+                            */
+        PARTICIPANT_SURVIVES, /* it is one of the survivors of a forced recovery */
+        PARTICIPANT_LEFT_OUT, /* it is none of them, and was being rebuilt: it is to join again, empty */
+    } why;
+    uint64_t above;     /* STALE: its next incarnation must be higher */
+    uint64_t survivors; /* SURVIVES: a mask of nodes */
+};
+
 struct participant_env {
     void *arg;
     uint64_t (*monotonic_ns)(void *arg);
@@ -29,6 +41,8 @@ struct participant_env {
     /* There is a later map: before the groups follow it (false: this node can't go on), and after. */
     bool (*map_comes)(void *arg, const struct map *map);
     void (*map_came)(void *arg, const struct map *map);
+    /* The participant does nothing more after this. */
+    void (*restart)(void *arg, const struct participant_restart *how);
     /* The node can't go on; nothing more is done then. */
     void (*fatal)(void *arg, enum sluice_status status, const char *what);
 };
@@ -39,9 +53,11 @@ struct participant_options {
     uint8_t cluster[16];
     uint64_t
         founders; /* mask of the nodes that the cluster began with; 0: not known yet, which only who joined may say */
-    uint64_t joined;   /* epoch of the map that took this node in, empty; 0: it was there from the beginning. Earlier
-                          maps are not heard: what they say of a node of this number, another one held */
-    struct host *host; /* outlives the participant */
+    uint64_t joined;    /* epoch of the map that took this node in, empty; 0: it was there from the beginning. Earlier
+                           maps are not heard: what they say of a node of this number, another one held */
+    uint64_t life;      /* see struct host_mark */
+    uint64_t survivors; /* of the forced recovery that began this generation, if this node is one of them; else 0 */
+    struct host *host;  /* outlives the participant */
 };
 
 enum sluice_status participant_create(const struct participant_options *options, const struct participant_env *env,
@@ -53,10 +69,17 @@ enum sluice_status participant_open(struct participant *self, char *error, size_
 
 /* A link to another node is there, or is not any more. */
 void participant_link_up(struct participant *self, uint16_t node);
+/* The same for a peer that reports the state of its data directory first. It is ignored until that is accepted. */
+void participant_link_up_checked(struct participant *self, uint16_t node);
+/* The incarnation of the connected peer whose directory was accepted; 0: there is none. */
+uint64_t participant_checked(const struct participant *self, uint16_t node);
 void participant_link_down(struct participant *self, uint16_t node);
 /* A message between nodes that is not the shards' business. False: it is. */
 bool participant_message(struct participant *self, uint16_t from, const void *data, size_t size);
-/* Does that node not understand the level at which the cluster works? Then nothing that it says to shards counts. */
+/* Sends a message of a kind from PEER_KIND_NODE on. */
+void participant_send(struct participant *self, uint16_t node, uint8_t kind, const void *body, size_t size);
+/* Does that node not understand the level at which the cluster works, or was its data directory not accepted? Then
+ * nothing that it says to shards counts. */
 bool participant_refuses(const struct participant *self, uint16_t node);
 
 /* What this node's disk is worth. Where it is not sound others are to lead. */
@@ -78,8 +101,11 @@ const struct map *participant_map(const struct participant *self);
 const char *participant_map_text(const struct participant *self);
 /* A change of the map, from wherever this node stands. No answer: the map itself is the answer. */
 void participant_change(struct participant *self, const char *json, size_t size);
-/* Are all groups that this node holds led by somebody, by a map that is known? */
-bool participant_ready(const struct participant *self);
+/* NULL where the map names this process, and every replica that it wants here has a leader, votes and has caught up;
+ * else the reason, a constant. A node that `was_ready` may lag a little. */
+const char *participant_unready(const struct participant *self, bool was_ready);
+/* Has this node no map yet, or a persistent replica that has lost its vote? */
+bool participant_rebuilding(const struct participant *self);
 /* Does this node lead nothing that another one, to which there is a link, could lead? */
 bool participant_led_nothing(const struct participant *self);
 

@@ -6,12 +6,23 @@
 #include "core/base/log.h"
 #include "core/base/panic.h"
 #include "core/cluster/participant.h"
+#include "core/shard/peer.h"
 
 #define PARTICIPANT_NODES PAIRS_NODES_MAX
+
+#define EXCHANGE_DIRECTORY (PEER_KIND_NODE + 16) /* directory.c */
 
 /* Another node, as this one knows it. */
 struct participant__peer {
     bool up; /* there is a link */
+    enum {
+        PARTICIPANT_UNASKED, /* no link, or a release that does not report its data directory */
+        PARTICIPANT_CHECKED,
+        PARTICIPANT_UNCHECKED,
+        PARTICIPANT_REFUSED,
+    } standing;
+    uint64_t incarnation;      /* CHECKED: of its process */
+    struct host_mark reported; /* this node's mark, as it was last sent */
     /* What it said of itself on this link. */
     bool greeted, holds_map;
     uint32_t level_max;
@@ -43,6 +54,8 @@ struct participant {
     uint32_t young_from;  /* shards from this one on were made when this process was there: nothing of them was lost
                              before; 0: not known */
     uint16_t change_turn; /* whom a change of the map was sent to last, where this node does not hold it */
+    uint64_t marks_unreported; /* mask of the peers for which this node's mark is on its way to the disk */
+    uint64_t mark_at_ns, applied_at_mark;
     enum participant_disk disk;
     bool failed;
 };
@@ -53,6 +66,11 @@ void participant__fail(struct participant *self, enum sluice_status status, cons
 void exchange__greet_all(struct participant *self);
 void exchange__tell(struct participant *self);
 void exchange__tell_full(struct participant *self);
+
+/* directory.c: whether peers run on the data directories that they had. */
+void directory__report(struct participant *self, uint16_t node);
+void directory__message(struct participant *self, uint16_t from, const void *data, size_t size);
+void directory__tick(struct participant *self, uint64_t now);
 
 /* residence.c: the groups of this node. */
 enum sluice_status residence__open_map(struct participant *self, uint64_t founders, bool host) SLUICE_MUST_CHECK;

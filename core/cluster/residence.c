@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/cluster/participant__.h"
+#include "protocol/generation.h"
 
 #define ERASE_EVERY_NS    (50 * NS_PER_MS) /* a shard at a time, which may wait for the disk */
 #define MEMBERS_MAP_LEVEL 3u               /* from it on members entries say which map they follow */
@@ -35,6 +36,29 @@ static enum sluice_status erase_before(struct participant *self, uint32_t group)
     return host_erase_left(self->host, group);
 }
 
+/* Was the shard made when this process was there already? Then the log cannot have lost anything of it. */
+static bool is_young(const struct participant *self, uint32_t group)
+{
+    const struct map *map = participant_map(self);
+    bool first_since_recovery = map != NULL && map->recovery.generation != 0 &&
+                                self->options.incarnation == generation_floor(map->recovery.generation) + 1;
+    return (self->young_from != 0 && group >= self->young_from) ||
+           (first_since_recovery && group >= map->recovery.shard);
+}
+
+/* Tells a replica which voters a forced recovery has given up. Until the map says so, only a survivor knows it, and
+ * only the map group needs to. */
+static void tell_lost(struct participant *self, const struct map *map, uint32_t group)
+{
+    uint64_t generation = generation_of(self->options.incarnation), survivors = 0;
+    if (map != NULL && map->recovery.generation == generation)
+        survivors = group < map->recovery.shard ? map->recovery.survivors : 0;
+    else if (group == MAP_GROUP)
+        survivors = self->options.survivors;
+    if (survivors != 0)
+        host_group_lost(self->host, group, ~survivors, generation_floor(generation));
+}
+
 /* After damage the group is told that it has lost something, which its own records then say, in the same batch that
  * ends the log's saying so. (A volatile one's do only when it is admitted.) */
 static enum sluice_status add_group(struct participant *self, struct host_group *group)
@@ -43,9 +67,10 @@ static enum sluice_status add_group(struct participant *self, struct host_group 
     if (status == SLUICE_OK && group->versions == NULL)
         status = self->env.versions(self->env.arg, group, &group->versions);
     bool lost = self->env.lost(self->env.arg, group->group);
-    group->lost = lost && (self->young_from == 0 || group->group < self->young_from);
+    group->lost = lost && !is_young(self, group->group);
     if (status == SLUICE_OK)
         status = host_group_add(self->host, group);
+    tell_lost(self, participant_map(self), group->group);
     if (status == SLUICE_OK && lost && !(group->lost && group->memory_only && group->amnesiac))
         status = self->env.mend(self->env.arg, group->group, group->epoch);
     return status;
@@ -141,6 +166,7 @@ static void want(struct participant *self, const struct map *map, const struct m
         nodes[i] = (struct host_wanted){.node = shard->replicas[i].node, .since = shard->replicas[i].since};
     host_group_want(self->host, shard->id, nodes, (uint32_t)shard->replica_count, told ? map->epoch : 0,
                     told ? shard->moving : 0);
+    tell_lost(self, map, shard->id);
 }
 
 /* The promise that makes good what the log had lost is written before the log says no more that it had. */

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/node/node__.h"
+#include "protocol/generation.h"
 
 static void send_map(struct node *self, struct node__subscriber *subscriber)
 {
@@ -158,6 +159,9 @@ static void reply_status(struct node *self, struct fabric_link *link, const stru
         "whole", whole(self), "figures", figures_json(self), "log", "bytes_written", number_text(log.bytes_written),
         "bytes_payload", number_text(log.bytes_payload), "batches", (json_int_t)log.batches, "records",
         (json_int_t)log.records, "shards", groups);
+    json_object_set_new(document, "generation", json_integer((json_int_t)generation_of(self->identity.incarnation)));
+    json_object_set_new(document, "rebuilding", json_boolean(participant_rebuilding(self->participant)));
+    json_object_set_new(document, "not_ready", json_string(atomic_load(&self->unready)));
     char *text = document == NULL ? NULL : json_dumps(document, JSON_COMPACT);
     if (text != NULL)
         host_reply(self->host, link, header, SLUICE_OK, 0, text, strlen(text));
@@ -239,6 +243,9 @@ void control__request(void *arg, void *link, const struct wire_header *header, c
         break;
     case WIRE_TRANSFER:
         transfer(self, link, header, body);
+        break;
+    case WIRE_RECOVER:
+        rebuild__recover(self, link, header, body);
         break;
     case WIRE_CANCEL:
         lambdas__cancel(self, link, header->request_id);

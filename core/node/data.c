@@ -2,7 +2,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <jansson.h>
-#include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +14,7 @@
 #include "protocol/hex.h"
 
 #define CHECKSUM "crc32c"
+#define ASIDE    "set-aside-"
 
 char *data__path(const struct node *self, const char *name)
 {
@@ -69,34 +69,6 @@ static enum sluice_status lock_directory(struct node *self, char *error, size_t 
     return SLUICE_OK;
 }
 
-/* A name alone would let two clusters of the same name meet; so the members' addresses, or for one node a random
- * number, go in too. */
-static enum sluice_status name_cluster(struct node *self)
-{
-    unsigned char digest[EVP_MAX_MD_SIZE];
-    unsigned int size = 0;
-    EVP_MD_CTX *context = EVP_MD_CTX_new();
-    const char *name = self->options.cluster_name == NULL ? "sluice" : self->options.cluster_name;
-    if (context == NULL)
-        return SLUICE_MEMORY;
-    int good = EVP_DigestInit_ex(context, EVP_sha256(), NULL) && EVP_DigestUpdate(context, name, strlen(name) + 1);
-    for (size_t i = 0; good && i < self->member_count; i++) {
-        good = EVP_DigestUpdate(context, &self->members[i].id, sizeof(self->members[i].id));
-        for (size_t k = 0; good && k < self->members[i].address_count; k++)
-            good = EVP_DigestUpdate(context, self->members[i].addresses[k], strlen(self->members[i].addresses[k]) + 1);
-    }
-    if (good && self->member_count == 1) {
-        uint64_t salt = random_os();
-        good = EVP_DigestUpdate(context, &salt, sizeof(salt));
-    }
-    good = good && EVP_DigestFinal_ex(context, digest, &size);
-    EVP_MD_CTX_free(context);
-    if (!good)
-        return SLUICE_INTERNAL;
-    memcpy(self->identity.cluster, digest, sizeof(self->identity.cluster));
-    return SLUICE_OK;
-}
-
 static bool read_cluster(const char *text, uint8_t cluster[16])
 {
     return text != NULL && strlen(text) == 32 && hex_read(text, cluster, 16);
@@ -128,6 +100,8 @@ static bool checksum_fits(const json_t *document)
 /* Written beside the old one, made durable, then renamed over it. */
 static enum sluice_status write_identity(struct node *self, const char *path, char *error, size_t error_size)
 {
+    if (self->identity.final)
+        return SLUICE_OK;
     char hex[33];
     char *temporary = data__path(self, "node.json.new");
     json_t *members = json_array(), *document = NULL;
@@ -144,6 +118,14 @@ static enum sluice_status write_identity(struct node *self, const char *path, ch
     if (document != NULL && self->identity.joined != 0)
         json_object_set_new(document, "joined", json_integer((json_int_t)self->identity.joined));
     json_decref(peers);
+    if (document != NULL && self->identity.life != 0)
+        json_object_set_new(document, "life", json_integer((json_int_t)self->identity.life));
+    if (document != NULL && self->identity.survivors != 0) /* no node is 0, and JSON has 63 bits */
+        json_object_set_new(document, "survivors", json_integer((json_int_t)(self->identity.survivors >> 1)));
+    if (document != NULL && self->identity.rebuild)
+        json_object_set_new(document, "rebuild", json_true());
+    if (document != NULL && self->identity.abandoned)
+        json_object_set_new(document, "abandoned", json_true());
     if (document != NULL && json_object_set_new(document, CHECKSUM, checksum(document)) == 0)
         text = json_dumps(document, JSON_INDENT(2) | JSON_SORT_KEYS);
     if (temporary == NULL || text == NULL)
@@ -210,6 +192,13 @@ static enum sluice_status read_members(struct node *self, const json_t *members,
     return SLUICE_OK;
 }
 
+/* A directory of another node is that node's only copy, unless that node runs without it. */
+static bool is_clone(struct node *self, const json_t *document, json_int_t owner)
+{
+    return read_cluster(json_string_value(json_object_get(document, "cluster")), self->identity.cluster) &&
+           join__owner_runs(self, (uint16_t)owner);
+}
+
 static enum sluice_status read_identity(struct node *self, const char *path, char *error, size_t error_size)
 {
     json_error_t where;
@@ -232,6 +221,13 @@ static enum sluice_status read_identity(struct node *self, const char *path, cha
                  "%s is damaged: its " CHECKSUM " does not fit what it says; restore it, or take that line out if the "
                  "file was changed on purpose",
                  path);
+    } else if (json_is_true(json_object_get(document, "abandoned"))) {
+        self->identity.abandoned = true;
+        status = SLUICE_OK;
+    } else if (id != self->options.id && is_clone(self, document, id)) {
+        LOG_WARN("node", "the data directory is a clone of node %lld's, which is running", (long long)id);
+        self->identity.abandoned = true;
+        status = SLUICE_OK;
     } else if (id != self->options.id) {
         snprintf(error, error_size,
                  "the data directory %s belongs to node %lld, this is node %u; name this node's own with --data",
@@ -245,15 +241,53 @@ static enum sluice_status read_identity(struct node *self, const char *path, cha
         self->identity.format = (uint32_t)format;
         self->identity.incarnation = (uint64_t)json_integer_value(json_object_get(document, "starts"));
         self->identity.joined = (uint64_t)json_integer_value(json_object_get(document, "joined"));
+        self->identity.life = (uint64_t)json_integer_value(json_object_get(document, "life"));
+        self->identity.survivors = (uint64_t)json_integer_value(json_object_get(document, "survivors")) << 1;
+        self->identity.rebuild = json_is_true(json_object_get(document, "rebuild"));
         status = SLUICE_OK;
     }
     json_decref(document);
     return status;
 }
 
-/* The first start of a cluster: its members are those that the options name. */
-static enum sluice_status found(struct node *self, char *error, size_t error_size)
+/* Moves the node's files to a folder beside them. node.json goes first: a log without it is refused, while a node.json
+ * without its log would pass for a node that has never accepted anything. */
+static enum sluice_status set_aside(struct node *self, char *error, size_t error_size)
 {
+    static const char *const names[] = {"node.json", "store", "lambdas", "log"};
+    char *folder = data__path(self, ASIDE "XXXXXX");
+    if (folder == NULL)
+        return SLUICE_MEMORY;
+    int from = open(self->options.data_path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int to = from < 0 || mkdtemp(folder) == NULL ? -1 : open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    bool good = to >= 0;
+    for (size_t i = 0; good && i < sizeof(names) / sizeof(names[0]); i++)
+        good = (renameat(from, names[i], to, names[i]) == 0 || errno == ENOENT) && fsync(to) == 0 && fsync(from) == 0;
+    if (good)
+        LOG_WARN("node", "the former data are in %s, which can be deleted; this node starts empty", folder);
+    else
+        snprintf(error, error_size, "the former data cannot be moved to %s: %s", folder, strerror(errno));
+    if (from >= 0)
+        close(from);
+    if (to >= 0)
+        close(to);
+    free(folder);
+    return good ? SLUICE_OK : SLUICE_IO;
+}
+
+static bool founding_allowed(const struct node *self)
+{
+    const char *marker = self->options.bootstrap_marker;
+    /* A marker that cannot be looked at may be there. */
+    bool marked = marker != NULL && (access(marker, F_OK) == 0 || errno != ENOENT);
+    return self->options.bootstrap != NODE_BOOTSTRAP_NEVER && !marked && !self->identity.abandoned;
+}
+
+/* An empty directory of an initial member: it founds the cluster with the others, unless they have one. */
+static enum sluice_status found_or_join(struct node *self, char *error, size_t error_size)
+{
+    bool allowed = founding_allowed(self), founded = true;
+    enum sluice_status status = SLUICE_OK;
     if (self->member_count > NODE_FOUNDERS_MAX) {
         snprintf(error, error_size,
                  "a cluster begins with at most %d nodes; %zu were given as peers. Start it with fewer, and let the "
@@ -261,10 +295,48 @@ static enum sluice_status found(struct node *self, char *error, size_t error_siz
                  NODE_FOUNDERS_MAX, self->member_count);
         return SLUICE_INVALID;
     }
+    if (self->member_count == 1 && !allowed) {
+        snprintf(
+            error, error_size,
+            "the data directory %s is empty, and founding a cluster is forbidden (--bootstrap, --bootstrap-marker); "
+            "mount the node's volume, or name a running member with --join",
+            self->options.data_path);
+        return SLUICE_CONFLICT;
+    }
+    if (allowed && (self->member_count == 1 || self->options.bootstrap == NODE_BOOTSTRAP_AT_ONCE))
+        discover__found_alone(self);
+    else
+        status = discover__cluster(self, allowed, &founded, error, error_size);
+    if (status != SLUICE_OK)
+        return status;
+    if (!founded)
+        return join__ask(self, error, error_size);
     for (size_t i = 0; i < self->member_count; i++)
         self->identity.founders[i] = self->members[i].id;
     self->identity.founder_count = self->member_count;
-    return name_cluster(self);
+    return SLUICE_OK;
+}
+
+static enum sluice_status begin_empty(struct node *self, char *error, size_t error_size)
+{
+    char *log = data__path(self, "log");
+    if (log == NULL)
+        return SLUICE_MEMORY;
+    bool has_log = access(log, F_OK) == 0;
+    free(log);
+    if (has_log) {
+        snprintf(error, error_size, "%s holds a log but no node.json that says whose; restore that file",
+                 self->options.data_path);
+        return SLUICE_CORRUPT;
+    }
+    enum sluice_status status =
+        self->options.join_count > 0 ? join__ask(self, error, error_size) : found_or_join(self, error, error_size);
+    self->identity.abandoned = false;
+    if (status != SLUICE_OK || self->identity.founder_count > 0)
+        return status;
+    self->identity.life = self->identity.incarnation + 1;
+    data__keep_peers(self);
+    return SLUICE_OK;
 }
 
 enum sluice_status data__open(struct node *self, char *error, size_t error_size)
@@ -280,29 +352,65 @@ enum sluice_status data__open(struct node *self, char *error, size_t error_size)
     char *path = data__path(self, "node.json");
     if (path == NULL)
         return SLUICE_MEMORY;
-    if (access(path, F_OK) == 0) {
+    bool empty = access(path, F_OK) != 0;
+    if (!empty)
         status = read_identity(self, path, error, error_size);
-    } else {
-        char *log = data__path(self, "log");
-        if (log == NULL) {
-            free(path);
-            return SLUICE_MEMORY;
-        }
-        if (access(log, F_OK) == 0) {
-            snprintf(error, error_size, "%s holds a log but no node.json that says whose; restore that file",
-                     self->options.data_path);
-            status = SLUICE_CORRUPT;
-        }
-        free(log);
-        if (status == SLUICE_OK)
-            status = self->options.join_count > 0 ? join__ask(self, error, error_size) : found(self, error, error_size);
-    }
+    if (status == SLUICE_OK && self->identity.abandoned)
+        status = set_aside(self, error, error_size);
+    if (status == SLUICE_OK && (empty || self->identity.abandoned))
+        status = begin_empty(self, error, error_size);
     if (status == SLUICE_OK) {
         self->identity.incarnation++;
+        if (self->identity.rebuild)
+            self->identity.life = self->identity.incarnation;
         status = write_identity(self, path, error, error_size);
     }
     free(path);
     return status;
+}
+
+static enum sluice_status rewrite_identity(struct node *self, char *error, size_t error_size)
+{
+    char *path = data__path(self, "node.json");
+    enum sluice_status status = path == NULL ? SLUICE_MEMORY : write_identity(self, path, error, error_size);
+    free(path);
+    return status;
+}
+
+enum sluice_status data__rebuild_begun(struct node *self, char *error, size_t error_size)
+{
+    if (!self->identity.rebuild)
+        return SLUICE_OK;
+    self->identity.rebuild = false;
+    return rewrite_identity(self, error, error_size);
+}
+
+enum sluice_status data__write_last(struct node *self, const struct node__identity *next)
+{
+    char error[256] = "out of memory";
+    const struct node__identity running = self->identity;
+    self->identity = *next;
+    enum sluice_status status = rewrite_identity(self, error, sizeof(error));
+    self->identity = running;
+    self->identity.final = true;
+    if (status != SLUICE_OK)
+        LOG_ERROR("node", "%s", error);
+    return status;
+}
+
+void data__mark_founded(struct node *self)
+{
+    const char *marker = self->options.bootstrap_marker;
+    if (marker == NULL || self->marker_made)
+        return;
+    self->marker_made = true;
+    if (access(marker, F_OK) == 0)
+        return;
+    int fd = open(marker, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+    if (fd < 0 || fsync(fd) != 0)
+        LOG_WARN("node", "the bootstrap marker %s cannot be created: %s", marker, strerror(errno));
+    if (fd >= 0)
+        close(fd);
 }
 
 static json_t *peers_document(const struct node *self)
@@ -354,10 +462,7 @@ enum sluice_status data__keep_founders(struct node *self, uint64_t founders)
     for (uint16_t node = 1; node < PAIRS_NODES_MAX && self->identity.founder_count < NODE_FOUNDERS_MAX; node++)
         if ((founders >> node & 1) != 0)
             self->identity.founders[self->identity.founder_count++] = node;
-    char *path = data__path(self, "node.json");
-    enum sluice_status status = path == NULL ? SLUICE_MEMORY : write_identity(self, path, error, sizeof(error));
-    free(path);
-    return status;
+    return rewrite_identity(self, error, sizeof(error));
 }
 
 enum sluice_status data__use_format(struct node *self, uint32_t format)

@@ -32,14 +32,9 @@ static enum sluice_status env_mend(void *arg, uint32_t group, uint64_t epoch)
     return wal_mend(self->wal, group, epoch);
 }
 
-/* As the options name them, or else as it listens. */
 static const char *env_address(void *arg, unsigned index)
 {
-    struct node *self = arg;
-    const struct node__member *own = members__find(self, self->options.id);
-    if (own == NULL || own->address_count == 0)
-        return node_address(self, index);
-    return index < own->address_count ? own->addresses[index] : NULL;
+    return members__own_address(arg, index);
 }
 
 static char *env_bootstrap(void *arg)
@@ -56,6 +51,7 @@ static bool env_map_comes(void *arg, const struct map *map)
         members__follow_map(self, map);
     if (data__keep_founders(self, map->group.founders) != SLUICE_OK)
         node__fail(self, SLUICE_IO, "node.json cannot be written");
+    data__mark_founded(self);
     return !self->failed;
 }
 
@@ -72,6 +68,8 @@ enum sluice_status groups__open(struct node *self, char *error, size_t error_siz
     struct participant_options options = {.node = self->options.id,
                                           .incarnation = self->identity.incarnation,
                                           .joined = self->identity.joined,
+                                          .life = self->identity.life,
+                                          .survivors = self->identity.survivors,
                                           .host = self->host};
     const struct participant_env env = {
         .arg = self,
@@ -84,6 +82,7 @@ enum sluice_status groups__open(struct node *self, char *error, size_t error_siz
         .bootstrap = env_bootstrap,
         .map_comes = env_map_comes,
         .map_came = env_map_came,
+        .restart = rebuild__restart,
         .fatal = node__fail,
     };
     memcpy(options.cluster, self->identity.cluster, sizeof(options.cluster));

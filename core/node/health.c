@@ -13,6 +13,7 @@ static enum MHD_Result answer(void *arg, struct MHD_Connection *connection, cons
 {
     struct node *self = arg;
     const char *text = "not found: this port answers /healthz and /readyz\n";
+    char unready[160];
     unsigned status = MHD_HTTP_NOT_FOUND;
     (void)version;
     (void)upload;
@@ -25,12 +26,14 @@ static enum MHD_Result answer(void *arg, struct MHD_Connection *connection, cons
         text = "ok\n";
         status = MHD_HTTP_OK;
     } else if (strcmp(url, "/readyz") == 0) {
-        bool ready = node_ready(self);
-        text = ready ? "ready\n" : "not ready: the cluster map or a leader is missing\n";
-        status = ready ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
+        const char *why = atomic_load(&self->unready);
+        if (why != NULL)
+            snprintf(unready, sizeof(unready), "not ready: %s\n", why);
+        text = why == NULL ? "ready\n" : unready;
+        status = why == NULL ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
     }
     struct MHD_Response *response =
-        MHD_create_response_from_buffer(strlen(text), (void *)(uintptr_t)text, MHD_RESPMEM_PERSISTENT);
+        MHD_create_response_from_buffer(strlen(text), (void *)(uintptr_t)text, MHD_RESPMEM_MUST_COPY);
     if (response == NULL)
         return MHD_NO;
     MHD_add_response_header(response, "Content-Type", "text/plain");

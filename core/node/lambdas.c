@@ -33,8 +33,7 @@ static const char *listen_within(struct node *self)
         count++;
     if (address != NULL)
         return address;
-    snprintf(made, sizeof(made), "shm:sluice-%016llx-%u", (unsigned long long)self->identity.incarnation,
-             self->options.id);
+    snprintf(made, sizeof(made), "shm:sluice-%016llx-%u", (unsigned long long)random_os(), self->options.id);
     if (fabric_listen(self->fabric, made, error, sizeof(error)) == SLUICE_OK)
         return fabric_listen_address(self->fabric, count);
     LOG_WARN("node", "what lambdas read and write goes through a socket: %s", error);

@@ -1,25 +1,77 @@
-/* Links to peers and clients. Of two nodes, the one with the higher number dials the other. */
+/* Links to peers and clients. Of two nodes, the one with the higher number dials the other. The lower one dials too
+ * after a while, since it may have moved to an address that the other does not know. */
 #include <stdio.h>
 #include <string.h>
 
 #include "core/node/node__.h"
+#include "protocol/generation.h"
 
 #define DIAL_BACKOFF_MIN_NS (10 * NS_PER_MS)
 #define DIAL_BACKOFF_MAX_NS (500 * NS_PER_MS)
+#define DIAL_LATE_NS        NS_PER_S
+#define ALIVE_NS            (400 * NS_PER_MS) /* several idle heartbeats */
+
+enum sluice_status links__open_fabric(const struct node *self, const struct fabric_identity *identity,
+                                      struct fabric **out, char *error, size_t error_size)
+{
+    const struct node_options *given = &self->options;
+    struct fabric_options options = {
+        .size = sizeof(options),
+        .identity = *identity,
+        .spin_ns = UINT32_MAX,
+        .trust_verbs_network = given->trust_verbs_network,
+        .nodes_expected = (uint32_t)self->member_count,
+    };
+    enum sluice_status status =
+        fabric_tls_create(given->tls_ca, given->tls_certificate, given->tls_key, &options.tls, error, error_size);
+    if (status != SLUICE_OK)
+        return status;
+    status = fabric_create(&options, out);
+    fabric_tls_destroy(options.tls);
+    if (status != SLUICE_OK)
+        snprintf(error, error_size, "the fabric cannot be opened: %s", sluice_status_text(status));
+    for (size_t i = 0; status == SLUICE_OK && identity->role == FABRIC_ROLE_NODE && i < given->listen_count; i++)
+        status = fabric_listen(*out, given->listen[i], error, error_size);
+    return status;
+}
+
+bool links__alone(const struct node *self)
+{
+    for (size_t i = 0; i < self->member_count; i++)
+        if (self->members[i].link != NULL)
+            return false;
+    return true;
+}
 
 static bool dials(const struct node *self, const struct node__member *member)
 {
-    return member->known && member->id < self->options.id && member->address_count > 0 && member->link == NULL &&
+    return member->link == NULL && member->known && member->id != self->options.id && member->address_count > 0 &&
            member->dialing == NULL;
+}
+
+static uint64_t dial_at(const struct node *self, const struct node__member *member)
+{
+    if (member->id < self->options.id)
+        return member->dial_at_ns;
+    return (member->dial_at_ns > self->started_ns ? member->dial_at_ns : self->started_ns) + DIAL_LATE_NS;
+}
+
+/* A node that reaches nobody also tries the addresses of --join, whoever answers there: all may have moved. */
+static const char *next_address(const struct node *self, struct node__member *member)
+{
+    const char *candidates[NODE_CANDIDATES_MAX];
+    size_t count = members__candidates(self, member, candidates);
+    size_t turn = member->next_address++ % (count + (links__alone(self) ? self->options.join_count : 0));
+    return turn < count ? candidates[turn] : self->options.join[turn - count];
 }
 
 void links__dial(struct node *self, uint64_t now)
 {
     for (size_t i = 0; i < self->member_count; i++) {
         struct node__member *member = &self->members[i];
-        if (!dials(self, member) || now < member->dial_at_ns)
+        if (!dials(self, member) || now < dial_at(self, member))
             continue;
-        const char *address = member->addresses[member->next_address++ % member->address_count];
+        const char *address = next_address(self, member);
         enum sluice_status status = fabric_connect(self->fabric, address, member, &member->dialing);
         if (status != SLUICE_OK) {
             LOG_WARN("node", "cannot dial node %u at %s: %s", member->id, address, sluice_status_text(status));
@@ -37,8 +89,8 @@ uint64_t links__next_ns(const struct node *self)
     uint64_t next = UINT64_MAX;
     for (size_t i = 0; i < self->member_count; i++) {
         const struct node__member *member = &self->members[i];
-        if (dials(self, member) && member->dial_at_ns < next)
-            next = member->dial_at_ns;
+        if (dials(self, member) && dial_at(self, member) < next)
+            next = dial_at(self, member);
     }
     return next;
 }
@@ -72,29 +124,54 @@ void links__close_marked(struct node *self)
     }
 }
 
-static void peer_up(struct node *self, struct fabric_link *link)
+/* Said once, not with every try. */
+static void complain(struct node__member *member, const char *what, const char *why)
 {
-    const struct fabric_identity *peer = fabric_link_peer(link);
-    struct node__member *member = members__find(self, peer->node);
+    if (strncmp(member->last_words, why, sizeof(member->last_words) - 1) != 0)
+        LOG_WARN("node", "node %u %s: %s", member->id, what, why);
+    snprintf(member->last_words, sizeof(member->last_words), "%s", why);
+}
+
+static bool admits(const struct node *self, struct node__member *member, const struct fabric_identity *peer)
+{
     if (member == NULL || peer->node == self->options.id) {
         LOG_WARN("node", "node %u is no member of this cluster as far as is known here; its link was refused",
                  peer->node);
-        if (member != NULL && member->dialing == link)
-            member->dialing = NULL;
+        return false;
+    }
+    if ((peer->features & NODE_FEATURE_DIRECTORY) == 0 && generation_of(self->identity.incarnation) != 0) {
+        complain(member, "is refused", "it runs an older release, and the cluster was recovered without it");
+        return false;
+    }
+    if (member->link == NULL || member->heard_ns == 0 || self->round_ns > member->heard_ns + ALIVE_NS)
+        return true;
+    if (fabric_link_peer(member->link)->incarnation != peer->incarnation)
+        complain(member, "is connected already", "a second process with its number was refused; is that a clone?");
+    return false;
+}
+
+static void peer_up(struct node *self, struct fabric_link *link)
+{
+    const struct fabric_identity *peer = fabric_link_peer(link);
+    struct node__member *member = members__find(self, peer->node), *dialed = fabric_link_context(link);
+    if (dialed != NULL)
+        dialed->dialing = NULL;
+    if (!admits(self, member, peer)) {
         fabric_link_close(link);
         return;
     }
-    struct node__member *dialed = fabric_link_context(link);
-    if (dialed != NULL)
-        dialed->dialing = NULL;
-    if (member->link != NULL && member->link != link)
+    if (member->link != NULL)
         fabric_link_close(member->link); /* the newer one is of the living process */
     member->link = link;
-    member->dial_backoff_ns = 0;
-    member->last_words[0] = '\0';
+    member->heard_ns = 0;
+    member->reach_heard = member->reach_told = false;
+    self->ready_at_ns = 0;
     fabric_link_set_context(link, member);
     LOG_INFO("node", "node %u is connected (start %llu)", member->id, (unsigned long long)peer->incarnation);
-    participant_link_up(self->participant, member->id);
+    if ((peer->features & NODE_FEATURE_DIRECTORY) != 0)
+        participant_link_up_checked(self->participant, member->id);
+    else
+        participant_link_up(self->participant, member->id);
     host_peer_up(self->host, member->id, !fabric_link_within_host(link));
     lambdas__peers_changed(self);
 }
@@ -108,14 +185,19 @@ static void link_down(struct node *self, const struct fabric_event *event)
     }
     if (member->dialing == event->link) {
         member->dialing = NULL;
-        /* Said once, not with every try. */
-        if (strncmp(member->last_words, event->text, sizeof(member->last_words) - 1) != 0)
-            LOG_WARN("node", "node %u cannot be reached: %s", member->id, event->text);
-        snprintf(member->last_words, sizeof(member->last_words), "%s", event->text);
+        complain(member, "cannot be reached", event->text);
         return;
     }
     if (member->link == event->link) {
         member->link = NULL;
+        /* A peer that closes the link without a message has refused this process, and is not dialled again at once. */
+        if (member->heard_ns != 0) {
+            member->dial_backoff_ns = 0;
+            member->dial_at_ns = self->round_ns;
+            member->last_words[0] = '\0';
+        } else {
+            complain(member, "closed the link at once", "is another process running with this node's number?");
+        }
         participant_link_down(self->participant, member->id);
         lambdas__peers_changed(self);
         LOG_INFO("node", "node %u is gone: %s", member->id, event->text == NULL ? "" : event->text);
@@ -139,7 +221,10 @@ void links__event(void *arg, const struct fabric_event *event)
         break;
     case FABRIC_MESSAGE: {
         struct node__member *member = fabric_link_context(event->link);
-        if (member != NULL && (participant_message(self->participant, member->id, event->data, event->size) ||
+        if (member != NULL)
+            member->heard_ns = self->round_ns;
+        if (member != NULL && (ready__message(member, event->data, event->size) ||
+                               participant_message(self->participant, member->id, event->data, event->size) ||
                                self->failed || participant_refuses(self->participant, member->id)))
             break;
         if (member != NULL && event->payload != NULL)

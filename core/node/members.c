@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/address.h"
 #include "core/node/node__.h"
 
 struct node__member *members__find(struct node *self, uint32_t id)
@@ -46,6 +47,56 @@ void members__free(struct node *self)
     self->member_count = 0;
 }
 
+/* ---- Addresses ---- */
+
+static size_t add_candidate(const char *out[NODE_CANDIDATES_MAX], size_t count, const char *address)
+{
+    for (size_t i = 0; i < count; i++)
+        if (strcmp(out[i], address) == 0)
+            return count;
+    if (count < NODE_CANDIDATES_MAX)
+        out[count++] = address;
+    return count;
+}
+
+/* The map may be older than the options: a node that moved can only tell the map once it has reached its peers. */
+static size_t configured(const struct node *self, uint16_t id, const char *out[NODE_CANDIDATES_MAX])
+{
+    size_t count = 0;
+    for (size_t i = 0; i < self->options.peer_count; i++) {
+        char *end = NULL;
+        if (strtoul(self->options.peers[i], &end, 10) == id)
+            count = add_candidate(out, count, end + 1);
+    }
+    return count;
+}
+
+size_t members__candidates(const struct node *self, const struct node__member *member,
+                           const char *out[NODE_CANDIDATES_MAX])
+{
+    size_t count = configured(self, member->id, out);
+    for (size_t i = 0; i < member->address_count; i++)
+        count = add_candidate(out, count, member->addresses[i]);
+    return count;
+}
+
+const char *members__own_address(struct node *self, unsigned index)
+{
+    const char *addresses[NODE_CANDIDATES_MAX];
+    size_t count = configured(self, self->options.id, addresses);
+    if (self->options.advertise != NULL)
+        count = add_candidate(addresses, count, self->options.advertise);
+    bool anywhere = false;
+    for (size_t i = 0; i < self->options.listen_count; i++)
+        anywhere = anywhere || address_is_wildcard(self->options.listen[i]);
+    /* Such an address tells others nothing, so the one that the map has stays. */
+    if (count == 0 && anywhere)
+        count = members__candidates(self, members__find(self, self->options.id), addresses);
+    if (count == 0)
+        return node_address(self, index);
+    return index < count ? addresses[index] : NULL;
+}
+
 /* ---- Following the map ---- */
 
 static bool same_addresses(const struct node__member *member, const struct map_node *node)
@@ -86,7 +137,6 @@ void members__follow_map(struct node *self, const struct map *map)
         for (size_t k = 0; k < node->address_count; k++)
             if (members__add_address(member, node->addresses[k]) != SLUICE_OK)
                 LOG_WARN("node", "no memory to keep an address of node %u", node->id);
-        member->dial_at_ns = 0;
     }
     if (changed)
         data__keep_peers(self);

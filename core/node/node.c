@@ -1,6 +1,7 @@
 #include "core/node/node.h"
 
 #include <errno.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,12 +11,11 @@
 
 #include "core/base/address.h"
 #include "core/node/node__.h"
+#include "protocol/generation.h"
 
 #define POLL_BUDGET    512u
 #define TASKS_MAX      4096u
 #define SPACE_EVERY_NS NS_PER_S
-#define READY_EVERY_NS (500 * NS_PER_MS)
-#define READY_SOON_NS  (10 * NS_PER_MS)
 #define WAIT_LOOK_NS   100000
 /* A clean stop waits so long for others to take the lead, and looks so often whether they have. */
 #define HAND_OVER_NS        (NS_PER_S / 2)
@@ -56,6 +56,7 @@ static void free_options(struct node_options *options)
     free((char *)(uintptr_t)options->cluster_name);
     free((char *)(uintptr_t)options->health_address);
     free((char *)(uintptr_t)options->advertise);
+    free((char *)(uintptr_t)options->bootstrap_marker);
     free((char *)(uintptr_t)options->tls_ca);
     free((char *)(uintptr_t)options->tls_certificate);
     free((char *)(uintptr_t)options->tls_key);
@@ -71,6 +72,7 @@ static enum sluice_status copy_options(struct node *self, const struct node_opti
     self->options.cluster_name = copy_text(given.cluster_name);
     self->options.health_address = copy_text(given.health_address);
     self->options.advertise = copy_text(given.advertise);
+    self->options.bootstrap_marker = copy_text(given.bootstrap_marker);
     self->options.tls_ca = copy_text(given.tls_ca);
     self->options.tls_certificate = copy_text(given.tls_certificate);
     self->options.tls_key = copy_text(given.tls_key);
@@ -273,6 +275,13 @@ void node__fail(void *arg, enum sluice_status status, const char *what)
     atomic_store(&self->stopping, true);
 }
 
+bool node__cancelled(unsigned pause_ms)
+{
+    sigset_t pending;
+    usleep(pause_ms * 1000);
+    return sigpending(&pending) == 0 && (sigismember(&pending, SIGINT) == 1 || sigismember(&pending, SIGTERM) == 1);
+}
+
 bool node__post(struct node *self, void (*run)(struct node *node, void *arg), void *arg)
 {
     struct node__task *task = malloc(sizeof(*task));
@@ -322,6 +331,9 @@ static enum sluice_status open_host(struct node *self)
                   .ceiling_ahead_ns = 250 * NS_PER_MS},
         .seed = random_os(),
         .store = self->store,
+        .forgiven_below = self->identity.survivors == UINT64_C(1) << self->options.id
+                              ? generation_floor(generation_of(self->identity.incarnation))
+                              : 0,
         .cache_bytes = self->options.cache_bytes,
         .volatile_bytes_max = self->options.volatile_bytes / 4,
         .catch_up_rate = self->options.catch_up_rate,
@@ -373,8 +385,10 @@ static enum sluice_status open_disk(struct node *self, char *error, size_t error
     status = store_open(&store, &self->store, error, error_size);
     if (status != SLUICE_OK)
         goto out;
-    struct wal_options log = {
-        .thread = true, .damaged = alone ? NULL : damaged, .known = !store_empty(self->store), .lost = set_aside};
+    struct wal_options log = {.thread = true,
+                              .damaged = alone ? NULL : damaged,
+                              .known = !store_empty(self->store),
+                              .lost = set_aside || self->identity.rebuild};
     status = wal_device_open_directory(log_path, self->options.segment_bytes, &log.device, error, error_size);
     if (status != SLUICE_OK)
         goto out;
@@ -391,6 +405,8 @@ static enum sluice_status open_disk(struct node *self, char *error, size_t error
     }
     if (status == SLUICE_OK)
         status = store_settle(self->store);
+    if (status == SLUICE_OK)
+        status = data__rebuild_begun(self, error, error_size);
 out:
     free(log_path);
     free(store_path);
@@ -399,33 +415,14 @@ out:
 
 static enum sluice_status open_fabric(struct node *self, char *error, size_t error_size)
 {
-    struct fabric_options options = {
-        .size = sizeof(options),
-        .identity = {.role = FABRIC_ROLE_NODE,
-                     .node = self->options.id,
-                     .incarnation = self->identity.incarnation,
-                     .features = NODE_FEATURE_LANES},
-        .spin_ns = UINT32_MAX,
-    };
-    memcpy(options.identity.cluster, self->identity.cluster, sizeof(options.identity.cluster));
-    const struct node_options *given = &self->options;
-    options.trust_verbs_network = given->trust_verbs_network;
-    options.nodes_expected = (uint32_t)self->member_count;
-    enum sluice_status status =
-        fabric_tls_create(given->tls_ca, given->tls_certificate, given->tls_key, &options.tls, error, error_size);
+    struct fabric_identity identity = {.role = FABRIC_ROLE_NODE,
+                                       .node = self->options.id,
+                                       .incarnation = self->identity.incarnation,
+                                       .features = NODE_FEATURE_LANES | NODE_FEATURE_DIRECTORY};
+    memcpy(identity.cluster, self->identity.cluster, sizeof(identity.cluster));
+    enum sluice_status status = links__open_fabric(self, &identity, &self->fabric, error, error_size);
     if (status != SLUICE_OK)
         return status;
-    status = fabric_create(&options, &self->fabric);
-    fabric_tls_destroy(options.tls);
-    if (status != SLUICE_OK) {
-        snprintf(error, error_size, "the fabric cannot be opened: %s", sluice_status_text(status));
-        return status;
-    }
-    for (size_t i = 0; i < self->options.listen_count; i++) {
-        status = fabric_listen(self->fabric, self->options.listen[i], error, error_size);
-        if (status != SLUICE_OK)
-            return status;
-    }
     const int watched[] = {wal_fd(self->wal), store_fd(self->store), queue_fd(self->tasks)};
     for (size_t i = 0; i < sizeof(watched) / sizeof(watched[0]) && status == SLUICE_OK; i++)
         status = fabric_watch(self->fabric, watched[i]);
@@ -462,10 +459,13 @@ enum sluice_status node_create(const struct node_options *options, struct node *
         return SLUICE_MEMORY;
     self->failed_fd = -1;
     self->identity.lock_fd = -1;
+    self->unready = "the node is opening its data directory, or waiting for its peers' cluster";
     self->started_ns = clock_monotonic_ns();
     enum sluice_status status = copy_options(self, options);
     if (status == SLUICE_OK)
         status = check_options(self, error, error_size);
+    if (status == SLUICE_OK)
+        status = health__start(self, error, error_size);
     if (status == SLUICE_OK)
         status = data__open(self, error, error_size);
     if (status == SLUICE_OK)
@@ -485,8 +485,6 @@ enum sluice_status node_create(const struct node_options *options, struct node *
             host_peer_add(self->host, self->members[i].id);
         status = groups__open(self, error, error_size);
     }
-    if (status == SLUICE_OK)
-        status = health__start(self, error, error_size);
     if (status != SLUICE_OK) {
         if (mend__unusable(self, status))
             status = SLUICE_AGAIN;
@@ -541,7 +539,7 @@ static void run_tasks(struct node *self)
 
 void node__round(struct node *self)
 {
-    uint64_t now = clock_monotonic_ns();
+    uint64_t now = self->round_ns = clock_monotonic_ns();
     host_begin(self->host);
     fabric_poll(self->fabric, POLL_BUDGET, links__event, self);
     look_at_disk(self);
@@ -569,14 +567,6 @@ void node__round(struct node *self)
     fabric_flush(self->fabric);
 }
 
-static bool alone(const struct node *self)
-{
-    for (size_t i = 0; i < self->member_count; i++)
-        if (self->members[i].link != NULL)
-            return false;
-    return true;
-}
-
 /* A clean stop: others take the lead first, so that nobody waits for an election. */
 static void hand_over(struct node *self)
 {
@@ -590,7 +580,7 @@ static void hand_over(struct node *self)
     /* The last words have to go out, and clients are told who leads now instead of losing their link. */
     if (!self->handed_over && participant_led_nothing(self->participant)) {
         self->handed_over = true;
-        self->hand_over_until_ns = now + (alone(self) ? 0 : HAND_OVER_LINGER_NS);
+        self->hand_over_until_ns = now + (links__alone(self) ? 0 : HAND_OVER_LINGER_NS);
     }
     if (now >= self->hand_over_until_ns)
         atomic_store(&self->stopping, true);
@@ -609,17 +599,6 @@ void node__leave(struct node *self)
     (void)node__post(self, nothing, NULL);
     while (!atomic_load(&self->gone) && clock_monotonic_ns() < until)
         usleep(HAND_OVER_LOOK_NS / 1000);
-}
-
-/* Looks at every group, so not in each round; while it is not ready it is looked at more often. */
-static void look_whether_ready(struct node *self)
-{
-    uint64_t now = clock_monotonic_ns();
-    if (now < self->ready_at_ns)
-        return;
-    bool ready = participant_ready(self->participant);
-    atomic_store(&self->ready, ready);
-    self->ready_at_ns = now + (ready ? READY_EVERY_NS : READY_SOON_NS);
 }
 
 static uint64_t sleep_ns(const struct node *self)
@@ -654,7 +633,7 @@ static void *reactor(void *arg)
     while (!atomic_load(&self->stopping)) {
         node__round(self);
         hand_over(self);
-        look_whether_ready(self);
+        ready__look(self);
         uint64_t timeout = sleep_ns(self);
         if (timeout > 0 && queue_prepare_sleep(self->tasks))
             doze(self, timeout);
@@ -750,9 +729,4 @@ const char *node_error(const struct node *self)
 const char *node_address(const struct node *self, unsigned index)
 {
     return index < self->options.listen_count ? fabric_listen_address(self->fabric, index) : NULL;
-}
-
-bool node_ready(const struct node *self)
-{
-    return atomic_load(&self->ready);
 }

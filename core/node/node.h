@@ -11,6 +11,14 @@
 
 struct node;
 
+/* What a node with an empty data directory does, unless it is told to join. */
+enum node_bootstrap {
+    NODE_BOOTSTRAP_AT_ONCE, /* founds a cluster without asking its peers; for programs that create all nodes themselves
+                             */
+    NODE_BOOTSTRAP_AUTO,    /* joins its peers' cluster if they have one, else founds one with them */
+    NODE_BOOTSTRAP_NEVER,   /* waits for its peers' cluster */
+};
+
 struct node_options {
     size_t size;               /* sizeof(struct node_options) of the caller */
     uint16_t id;               /* 1 … 63 */
@@ -41,6 +49,8 @@ struct node_options {
     bool trust_verbs_network; /* verbs carries everything in the clear, TLS or not; without this word its addresses are
                                  refused */
     const char *advertise;    /* where the others reach this node, unless a peer says so; NULL: where it listens */
+    enum node_bootstrap bootstrap;
+    const char *bootstrap_marker; /* a file that is created once the cluster exists, and then means NEVER; or NULL */
     bool relays_off; /* large values go from their leader to every follower; else to every second, which passes them on
                       */
 };
@@ -50,7 +60,8 @@ struct node_options {
 int node_helper_main(int argc, char **argv);
 
 /* Checks the options, opens and recovers the data, listens. On failure `error` says what was expected, what came and
- * what to do. AGAIN: other nodes have to be there first; try it again in some seconds. */
+ * what to do. AGAIN: other nodes have to be there first; try it again in some seconds. With an empty data directory it
+ * may wait for peers, until SIGINT or SIGTERM is pending: then CLOSED. */
 enum sluice_status node_create(const struct node_options *options, struct node **out, char *error,
                                size_t error_size) SLUICE_MUST_CHECK;
 /* Starts the threads. */
@@ -68,7 +79,7 @@ const char *node_error(const struct node *self);
 bool node_begins_anew(const struct node *self);
 /* The address listened on, with the port that was picked; NULL beyond the last. */
 const char *node_address(const struct node *self, unsigned index);
-/* Any thread: does the node see a quorum, and are all its shards led by somebody? */
+/* Any thread: have its replicas caught up with their leaders, and have peers and gateways reached it? */
 bool node_ready(const struct node *self);
 
 #endif

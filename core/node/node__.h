@@ -23,6 +23,14 @@
 #define NODE_FOUNDERS_MAX  7  /* of them, those that the first start may name: they begin the map group */
 #define NODE_ADDRESSES_MAX 4
 
+/* Whom a node is connected to; sent to its peers. Frozen layout, little-endian. */
+struct node__reach {
+    uint64_t nodes; /* a mask */
+    uint32_t clients;
+    uint32_t rebuilding; /* 1: see participant_rebuilding */
+};
+_Static_assert(sizeof(struct node__reach) == 16, "frozen layout");
+
 /* A node of the cluster, this one among them: first as the options name it, then as the map does. */
 struct node__member {
     uint16_t id;
@@ -34,7 +42,10 @@ struct node__member {
     size_t next_address;
     uint64_t dial_at_ns;
     uint64_t dial_backoff_ns;
-    char last_words[160]; /* why it could not be reached last */
+    uint64_t heard_ns; /* of the round in which `link` last brought a message; 0: it has brought none */
+    struct node__reach reach;
+    bool reach_heard, reach_told; /* on this link */
+    char last_words[160];         /* why it could not be reached last */
     /* lanes.c */
     struct fabric_link *lane_in, *lane_out; /* up, or NULL */
     struct fabric_link *lane_dialing;
@@ -44,7 +55,8 @@ struct node__member {
 };
 
 /* What a node says of itself in the fabric's handshake. */
-#define NODE_FEATURE_LANES UINT64_C(1) /* it accepts lanes, and seals them before a group leaves their sender */
+#define NODE_FEATURE_LANES     UINT64_C(1) /* it accepts lanes, and seals them before a group leaves their sender */
+#define NODE_FEATURE_DIRECTORY UINT64_C(2) /* its first message reports the state of its data directory */
 
 /* A client that wants to hear of each change of the map. */
 struct node__subscriber {
@@ -69,6 +81,10 @@ struct node__identity {
     size_t founder_count;
     uint64_t joined; /* see participant_options */
     char *peers;     /* JSON: where the others are, as last known; for a node that does not hold the map itself */
+    uint64_t life, survivors; /* see participant_options */
+    bool rebuild;             /* the log is to be opened as if it had lost records of every group */
+    bool abandoned;           /* the next start moves everything aside */
+    bool final;               /* node.json is meant for the next process, and is not written again */
     int lock_fd;
 };
 
@@ -95,6 +111,10 @@ struct node {
     uint32_t level_seen; /* the level that the map had when it was followed last; 0: never */
     uint64_t space_at_ns;
     uint64_t ready_at_ns;
+    uint64_t round_ns;
+    struct node__reach reach; /* as the peers were told */
+    bool reached;             /* by all who reach the peers, once */
+    bool marker_made;
     uint64_t submitted, ticket; /* to the log, and of it what is on the disk */
     uint64_t free_bytes, total_bytes;
     bool storage_full;
@@ -112,15 +132,36 @@ struct node {
     atomic_bool handing_over; /* a clean stop: first the others take the lead */
     uint64_t hand_over_until_ns;
     bool handed_over;
-    atomic_bool ready;
-    atomic_bool gone; /* the reactor has ended; what it did not run of the tasks is dropped */
+    _Atomic(const char *) unready; /* why, a constant; NULL: it is ready */
+    atomic_bool gone;              /* the reactor has ended; what it did not run of the tasks is dropped */
 };
 
 /* The newest map known here, borrowed until the next round; NULL before there is one. */
 const struct map *node__map(const struct node *self);
 
-/* join.c: a node that is added to a running cluster asks its members whom they are and to be taken in. Blocks. */
+/* discover.c: an initial member with an empty data directory. Blocks until it has `founded` a cluster with the others,
+ * whose ID is then in the identity, or has seen that they have one. */
+enum sluice_status discover__cluster(struct node *node, bool may_found, bool *founded, char *error,
+                                     size_t error_size) SLUICE_MUST_CHECK;
+/* Chooses the cluster's ID without asking anybody. */
+void discover__found_alone(struct node *self);
+
+/* join.c: a node with an empty data directory learns the running cluster from its members. A new node asks to be taken
+ * in; a member is to be rebuilt. Blocks. */
 enum sluice_status join__ask(struct node *self, char *error, size_t error_size) SLUICE_MUST_CHECK;
+/* Is node `owner` of the cluster in the identity running elsewhere, and answering? Blocks. */
+bool join__owner_runs(const struct node *self, uint16_t owner);
+
+/* rebuild.c */
+uint64_t rebuild__incarnation_above(uint64_t known);
+/* As in participant_env. */
+void rebuild__restart(void *arg, const struct participant_restart *how);
+/* WIRE_RECOVER. */
+void rebuild__recover(struct node *self, struct fabric_link *link, const struct wire_header *header, const void *body);
+
+/* ready.c: once a round; and a peer's message, false where it is of another kind. */
+void ready__look(struct node *self);
+bool ready__message(struct node__member *member, const void *data, size_t size);
 
 /* And what a client sees of the cluster that has nodes at these addresses: sluice_cluster's answer, to be released.
  * `why`: why there is none. Any thread; blocks. */
@@ -146,6 +187,12 @@ struct node__member *members__find(struct node *self, uint32_t id);
 /* NULL: there is no room for another, or no memory. */
 struct node__member *members__make(struct node *self, uint16_t id);
 enum sluice_status members__add_address(struct node__member *member, const char *address) SLUICE_MUST_CHECK;
+/* Where a member may be: what the options say of it, then what the map does. Borrowed; returns how many. */
+#define NODE_CANDIDATES_MAX (2 * NODE_ADDRESSES_MAX)
+size_t members__candidates(const struct node *self, const struct node__member *member,
+                           const char *out[NODE_CANDIDATES_MAX]);
+/* Where others are to reach this node; NULL beyond the last. */
+const char *members__own_address(struct node *self, unsigned index);
 void members__free(struct node *self);
 void members__follow_map(struct node *self, const struct map *map);
 
@@ -161,11 +208,22 @@ void data__keep_peers(struct node *self);
 enum sluice_status data__keep_founders(struct node *self, uint64_t founders) SLUICE_MUST_CHECK;
 /* node.json says from now on that it has this format, if that is later than the one until now. */
 enum sluice_status data__use_format(struct node *self, uint32_t format) SLUICE_MUST_CHECK;
+/* The log has noted that it lost records, so the next start need not be told. */
+enum sluice_status data__rebuild_begun(struct node *self, char *error, size_t error_size) SLUICE_MUST_CHECK;
+/* Writes the identity of the next process; this one writes none after it. */
+enum sluice_status data__write_last(struct node *self, const struct node__identity *next) SLUICE_MUST_CHECK;
+/* The cluster exists: creates the bootstrap marker, if one is configured. */
+void data__mark_founded(struct node *self);
 /* Path below the data directory; heap. */
 char *data__path(const struct node *self, const char *name);
 
 /* links.c: the fabric's side. */
+/* A fabric with this node's TLS settings; one of a node listens on its addresses. *out may be set on failure too. */
+enum sluice_status links__open_fabric(const struct node *self, const struct fabric_identity *identity,
+                                      struct fabric **out, char *error, size_t error_size) SLUICE_MUST_CHECK;
 void links__event(void *arg, const struct fabric_event *event);
+/* Is no peer connected? */
+bool links__alone(const struct node *self);
 void links__dial(struct node *self, uint64_t now);
 uint64_t links__next_ns(const struct node *self);
 void links__close_marked(struct node *self);
@@ -235,6 +293,8 @@ void node__leave(struct node *self);
 /* One round of the reactor: what came, what is due, what goes out. For programs that drive nodes step by step instead
  * of starting them. */
 void node__round(struct node *self);
+/* Before the threads start: pauses, then tells whether the process is asked to stop. */
+bool node__cancelled(unsigned pause_ms);
 /* The node can't go on. */
 void node__fail(void *arg, enum sluice_status status, const char *what);
 

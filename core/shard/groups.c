@@ -80,6 +80,8 @@ enum sluice_status host_recover(struct host *self, const struct wal_record *reco
             self->ceilings_max = record->ballot;
         return SLUICE_OK;
     }
+    if (marks__recover(self, record))
+        return SLUICE_OK;
     struct host__recovered *recovered = recovered_of(self, record->group & ~LOST_GROUP, true);
     if (recovered == NULL)
         return SLUICE_MEMORY;
@@ -403,6 +405,8 @@ enum sluice_status host_group_add(struct host *self, const struct host_group *gi
         goto fail;
     struct host__recovered *recovered = recovered_of(self, group->group, false);
     uint64_t lost = recovered == NULL ? 0 : recovered->lost; /* of whatever epoch */
+    if (lost >> PAXOS_INSTANCE_BITS < self->options.forgiven_below)
+        lost = 0;
     uint64_t lost_since = recovered == NULL || group->memory_only ? 0 : recovered->lost_since;
     /* The disk may know of a later placement than a map of an earlier time does. */
     if (lost_since > known.since)
@@ -669,6 +673,13 @@ void host_group_want(struct host *self, uint32_t group, const struct host_wanted
         return;
     replica->due_ns = 0;
     host__due(self, 0);
+}
+
+void host_group_lost(struct host *self, uint32_t group, uint64_t nodes, uint64_t incarnation)
+{
+    struct replica *replica = host__replica(self, group);
+    if (replica != NULL)
+        paxos_set_lost(&replica->paxos, nodes, incarnation << PAXOS_INSTANCE_BITS);
 }
 
 void host_group_transfer(struct host *self, uint32_t group, uint16_t node)

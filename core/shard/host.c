@@ -276,6 +276,8 @@ void host_persisted(struct host *self, uint64_t ticket)
         self->ceiling_ticket_first = (self->ceiling_ticket_first + 1) % 64;
         self->ceiling_ticket_count--;
     }
+    if (self->marks.ticket != 0 && self->marks.ticket <= ticket)
+        marks__persisted(self);
     if (sequence != 0) {
         pairs_persisted(&self->pairs, sequence);
         self->next_tick_ns = 0; /* the acknowledgement of a ceiling is a beat's business */
@@ -378,6 +380,8 @@ void host__submit(struct host *self)
         return;
     self->noted = false;
     uint64_t ticket = self->env.persist_submit(self->env.arg);
+    if (self->marks.ticket == HOST_MARKS_UNSUBMITTED)
+        self->marks.ticket = ticket;
     for (struct replica *replica = self->busy; replica != NULL; replica = replica->busy_next)
         if (replica->dirty)
             replica__submitted(replica, ticket);
@@ -474,6 +478,11 @@ void host_each_group(const struct host *self, void (*each)(void *arg, const stru
         status.members = replica->paxos.members.voters;
         status.settled = paxos_settled(&replica->paxos) && replica->members_map >= replica->moving;
         status.votes = !replica->paxos.options.amnesiac;
+        const struct paxos *paxos = &replica->paxos;
+        bool follows = paxos->role == PAXOS_FOLLOWER &&
+                       pairs_alive(&self->pairs, paxos->leader, paxos->leader_incarnation, host__now(self));
+        status.led = follows || replica->leading;
+        status.lag = follows && paxos->leader_stable > paxos->stable ? paxos->leader_stable - paxos->stable : 0;
         status.learners = replica->paxos.role == PAXOS_LEADER ? paxos_learners(&replica->paxos) : 0;
         status.snapshot_to = snapshot__receivers(replica);
         status.applied = versions_applied(replica->versions, &status.time);

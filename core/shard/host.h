@@ -121,6 +121,8 @@ struct host_options {
     uint64_t volatile_bytes_max;  /* of all volatile groups together; 0: 256 MiB */
     uint32_t dedup_from;          /* idempotency keys at which a shard starts its deduplication table; 0: 256 */
     uint32_t scan_keys_max;       /* keys that a listing skips in one round, whatever the time; 0: 16,384 */
+    uint64_t forgiven_below;      /* an incarnation: losses that earlier processes noted cost no replica its vote. For
+                                     the only survivor of a forced recovery, which has nobody to learn from */
     bool relays_off;              /* every follower is sent large values by the leader itself */
     bool leases_off;              /* clocks are not to be trusted: a linearizable read asks a quorum each time */
     uint32_t behind_max;          /* entries; who lacks more gets a snapshot; 0: 65,536 */
@@ -195,6 +197,8 @@ struct host_wanted {
  * members are settled once the log says that they follow this map or a later one. Both 0 below level 3. */
 void host_group_want(struct host *self, uint32_t group, const struct host_wanted *nodes, uint32_t count,
                      uint64_t map_epoch, uint64_t moving);
+/* After a forced recovery: voters among `nodes` that were added before `incarnation` are gone. See paxos_set_lost. */
+void host_group_lost(struct host *self, uint32_t group, uint64_t nodes, uint64_t incarnation);
 /* What the group's pool says of late object times; 0: nothing. Told with every map; the leader puts it into the log. */
 void host_group_lateness(struct host *self, uint32_t group, uint64_t lateness_ns);
 /* What its pool keeps of history, and the holds of the map of `map_epoch`, by rising time. */
@@ -223,8 +227,26 @@ void host_peer_payload(struct host *self, uint16_t from, const void *data, size_
 void host_peer_up(struct host *self, uint16_t node, bool elsewhere);
 /* The version of the peer protocol that is spoken with it; 0: none yet, or none that both understand. */
 uint8_t host_peer_version(const struct host *self, uint16_t node);
+/* The highest that was heard of it; 0: none. */
+uint64_t host_peer_incarnation(const struct host *self, uint16_t node);
 /* The process of that incarnation: its connection closed, or (`proof`) the operating system says that it has ended. */
 void host_peer_down(struct host *self, uint16_t node, uint64_t incarnation, bool proof);
+
+/* How far a data directory has come, as two nodes count it between them. Marks only rise, and are kept in the log. */
+struct host_mark {
+    uint64_t life; /* the incarnation with which the directory was last rebuilt or joined; 0: it was there at first */
+    uint64_t count;
+};
+enum host_mark_kind {
+    HOST_MARK_OWN,  /* of this node, for that peer */
+    HOST_MARK_PEER, /* of that peer, as it reported it */
+    HOST_MARK_KINDS
+};
+bool host_mark_before(struct host_mark a, struct host_mark b);
+struct host_mark host_mark_latest(const struct host *self, enum host_mark_kind kind, uint16_t node);
+struct host_mark host_mark_durable(const struct host *self, enum host_mark_kind kind, uint16_t node);
+/* Written with the next group commit, unless the mark is there already. */
+void host_mark_raise(struct host *self, enum host_mark_kind kind, uint16_t node, struct host_mark mark);
 
 /* The direct path, by which a leader of volatile groups places entries in their followers' memory and counts them as
  * accepted when they lie there. One in each direction between two nodes; sessions are the placing process's numbers.
@@ -304,6 +326,8 @@ struct host_group_status {
     uint64_t watches;
     bool settled;         /* see paxos_settled and host_group_want */
     bool votes;           /* it has forgotten nothing, or has been taken in again since */
+    bool led;             /* it leads, or hears its leader */
+    uint64_t lag;         /* committed entries that it lacks, by its leader's latest message */
     uint64_t members;     /* masks of nodes: who votes, by the stable log */
     uint64_t learners;    /* whom this leader feeds beside them */
     uint64_t snapshot_to; /* to whom it sends a snapshot */

@@ -256,6 +256,10 @@ struct host {
                                cost a round nothing */
     struct replica **table; /* by number */
     uint32_t table_size;
+    struct {
+        struct host_mark latest[HOST_MARK_KINDS][PAIRS_NODES_MAX], durable[HOST_MARK_KINDS][PAIRS_NODES_MAX];
+        uint64_t ticket; /* of the group commit after which all are durable; 0: they are */
+    } marks;
     bool ceilings_dirty;
     bool noted; /* records of groups that are not here wait to be handed over */
     uint64_t ceiling_sequence;
@@ -574,5 +578,11 @@ void sleepers__rest(struct host__reader *reader);
 uint64_t sleepers__next_ns(const struct replica *replica);
 /* All readers were removed. */
 void sleepers__destroy(struct replica *replica);
+
+/* marks.c */
+#define HOST_MARKS_UNSUBMITTED UINT64_MAX
+/* False: the record is no mark. */
+bool marks__recover(struct host *self, const struct wal_record *record);
+void marks__persisted(struct host *self);
 
 #endif

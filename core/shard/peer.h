@@ -33,6 +33,7 @@ enum peer_kind {
     PEER_RELAY = 8,        /* struct peer_relay, then what is to be passed on */
     PEER_MEMORY = 9,       /* struct peer_memory; from cluster level 4 */
     PEER_KIND_NODE = 64,
+    PEER_KIND_REACH = 96, /* core/node/ready.c; the kinds below it are core/cluster's */
 };
 
 struct peer_header {

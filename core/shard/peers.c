@@ -114,6 +114,11 @@ uint8_t host_peer_version(const struct host *self, uint16_t node)
     return node >= PAIRS_NODES_MAX || self->peer_version[node] == PEER_SPEECHLESS ? 0 : self->peer_version[node];
 }
 
+uint64_t host_peer_incarnation(const struct host *self, uint16_t node)
+{
+    return self->pairs.peers[node].incarnation;
+}
+
 /* A beat says what its sender understands. */
 static void agree_on_version(struct host *self, uint16_t from, const struct peer_header *header, const uint8_t *body,
                              size_t size)

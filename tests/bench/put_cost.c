@@ -237,7 +237,7 @@ int main(int argc, char **argv)
     }
     log_set_level(LOG_LEVEL_ERROR);
     start(argv[1], argv[2]);
-    for (unsigned i = 0; !sluice_ready(client) || !participant_ready(nodes[0]->participant); i++) {
+    for (unsigned i = 0; !sluice_ready(client) || participant_unready(nodes[0]->participant, false) != NULL; i++) {
         if (i == STEPS_MAX)
             PANIC("the cluster does not begin");
         step();

@@ -47,6 +47,8 @@ enum {
     OPTION_NAME,
     OPTION_JOIN,
     OPTION_ADVERTISE,
+    OPTION_BOOTSTRAP,
+    OPTION_BOOTSTRAP_MARKER,
     OPTION_CATCH_UP,
     OPTION_RELAY,
     OPTION_TLS_CA,
@@ -76,6 +78,13 @@ static const struct argp_option options[] = {
      0},
     {"advertise", OPTION_ADVERTISE, "ADDR", 0,
      "Where the other nodes and clients reach this one, if it is none of the peers (default: where it listens)", 0},
+    {"bootstrap", OPTION_BOOTSTRAP, "auto|never", 0,
+     "What a node with an empty data directory does if no peer has a cluster: auto founds one with the peers, never "
+     "waits (default: auto)",
+     0},
+    {"bootstrap-marker", OPTION_BOOTSTRAP_MARKER, "FILE", 0,
+     "Create FILE once the cluster exists; if FILE exists, act as with --bootstrap never. Keep it off the data volume",
+     0},
     {"cluster-name", OPTION_NAME, "NAME", 0, "Names the cluster when it is founded (default: sluice)", 0},
     {"tls-ca", OPTION_TLS_CA, "FILE", 0,
      "Mutual TLS 1.3 on every tcp address, with nodes and clients whose certificates are signed by these (PEM). Give "
@@ -121,7 +130,7 @@ static const char doc[] =
     "Runs one core node of a Sluice cluster.\v"
     "Each option can also be given in the environment, which wins: SLUICE_ID, SLUICE_DATA, "
     "SLUICE_LISTEN, SLUICE_PEERS and SLUICE_JOIN (comma separated), SLUICE_ADVERTISE, "
-    "SLUICE_CLUSTER_NAME, SLUICE_TLS_CA, SLUICE_TLS_CERT, SLUICE_TLS_KEY, "
+    "SLUICE_BOOTSTRAP, SLUICE_BOOTSTRAP_MARKER, SLUICE_CLUSTER_NAME, SLUICE_TLS_CA, SLUICE_TLS_CERT, SLUICE_TLS_KEY, "
     "SLUICE_TRUST_VERBS_NETWORK, SLUICE_HEALTH, "
     "SLUICE_CACHE_BYTES, SLUICE_VOLATILE_BYTES, SLUICE_HISTORY_MS_MIN, "
     "SLUICE_SEGMENT_BYTES, SLUICE_FREE_PERCENT, SLUICE_LAMBDA_WORKERS, "
@@ -237,6 +246,12 @@ static bool set(struct settings *settings, const char *name, const char *value)
         return append(settings, name, settings->join, &node->join_count, value);
     } else if (strcmp(name, "advertise") == 0) {
         return (node->advertise = keep(settings, name, value)) != NULL;
+    } else if (strcmp(name, "bootstrap") == 0) {
+        node->bootstrap = strcmp(value, "auto") == 0 ? NODE_BOOTSTRAP_AUTO : NODE_BOOTSTRAP_NEVER;
+        return strcmp(value, "auto") == 0 || strcmp(value, "never") == 0 ||
+               fail(settings, name, "auto or never", value);
+    } else if (strcmp(name, "bootstrap-marker") == 0) {
+        return (node->bootstrap_marker = keep(settings, name, value)) != NULL;
     } else if (strcmp(name, "cluster-name") == 0) {
         return (node->cluster_name = keep(settings, name, value)) != NULL;
     } else if (strcmp(name, "health") == 0) {
@@ -318,6 +333,8 @@ static bool from_environment(struct settings *settings)
                  {"SLUICE_DATA", "data"},
                  {"SLUICE_CLUSTER_NAME", "cluster-name"},
                  {"SLUICE_ADVERTISE", "advertise"},
+                 {"SLUICE_BOOTSTRAP", "bootstrap"},
+                 {"SLUICE_BOOTSTRAP_MARKER", "bootstrap-marker"},
                  {"SLUICE_TLS_CA", "tls-ca"},
                  {"SLUICE_TLS_CERT", "tls-cert"},
                  {"SLUICE_TLS_KEY", "tls-key"},
@@ -412,6 +429,8 @@ static int run(struct settings *settings)
     enum sluice_status status;
     while ((status = node_create(&settings->node, &node, error, sizeof(error))) != SLUICE_OK) {
         const struct timespec pause = {.tv_sec = AGAIN_S};
+        if (status == SLUICE_CLOSED)
+            return 0;
         fprintf(stderr, "sluiced: %s\n", error);
         if (status != SLUICE_AGAIN)
             return 1;
@@ -434,7 +453,8 @@ int main(int argc, char **argv)
     if (helper >= 0)
         return helper;
     static const struct argp argp = {.options = options, .parser = parse, .doc = doc};
-    static struct settings settings = {.node = {.size = sizeof(settings.node), .data_path = "sluice-data"}};
+    static struct settings settings = {
+        .node = {.size = sizeof(settings.node), .data_path = "sluice-data", .bootstrap = NODE_BOOTSTRAP_AUTO}};
     settings.node.listen = settings.listen;
     settings.node.peers = settings.peers;
     settings.node.join = settings.join;

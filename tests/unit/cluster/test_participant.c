@@ -247,7 +247,7 @@ Test(participant, founds_the_cluster_registers_and_leads_what_there_is)
     cr_assert_eq(node->state, MAP_NODE_UP);
     cr_assert_eq(node->incarnation, 1);
     cr_assert_eq(map->level, MAP_LEVEL);
-    cr_assert(participant_ready(participant));
+    cr_assert_null(participant_unready(participant, false));
     cr_assert_eq(host_leads(host), CLUSTER_ROOT_SHARDS + 1);
 }
 
