@@ -79,7 +79,10 @@ struct sluice_object {
     uint64_t size;    /* of the whole value */
     uint64_t version; /* 0: an event of a trigger pool, which is stored nowhere */
     uint64_t revision;
-    uint64_t epoch; /* of the shard; above 1 it is part of the ETag */
+    /* Epoch and version together stand for one value of the key. The epoch changes whenever version numbers start
+     * again: after a restore, a pool removal, or a volatile pool's loss of memory. Compare it for equality only. Above
+     * 1 it is part of the ETag. */
+    uint64_t epoch;
     uint64_t time_ns;
     uint64_t object_time_ns;
     uint32_t shard;
@@ -106,7 +109,7 @@ struct sluice_answer {
     const char *json;         /* control calls: the answer as the REST contract spells it */
     uint32_t retry_after_ms;  /* BUSY, UNAVAILABLE */
     bool replayed;            /* an Idempotency-Key's first answer again */
-    bool durable;             /* writes: persisted on a quorum (volatile pools: delivered to one, as promised there) */
+    bool durable;             /* writes: on the disks of a quorum; never in a volatile or trigger pool */
     bool fixed;               /* reads by_object_time: nothing that is still to come can change this answer */
     uint64_t known_ns;        /* lists and snapshots by_object_time: of what had come by this platform time */
 };
@@ -138,7 +141,7 @@ struct sluice_operation {
     struct sluice_value *value; /* … or a value (referenced), of which the first data_size bytes count; for a write of
                                    one operation it is never copied */
     uint64_t if_version;        /* with if_match */
-    uint64_t if_epoch;          /* 0 any */
+    uint64_t if_epoch;          /* the epoch that came with if_version; 0: that number in any history */
     bool if_match;
     bool if_absent;  /* If-None-Match: * */
     bool if_present; /* If-Match: * */
@@ -243,7 +246,12 @@ struct sluice_range {
     uint32_t pool; /* as in a list */
 };
 void sluice_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done, void *arg);
-/* The cursor of a range up to `to_ns` that has come as far as this object, as text. */
+/* The cursor of a range up to `to_ns` that has come as far as this object, as text. Call it in the callback that
+ * delivers the object. Like all cursors, it is refused with GONE once the history that it covers has changed. */
+#define SLUICE_RANGE_POSITION_BYTES 80
+void sluice_range_position(const struct sluice_client *client, const struct sluice_object *object, uint64_t to_ns,
+                           char out[SLUICE_RANGE_POSITION_BYTES]);
+/* The same, but this cursor does not notice a restore or a pool removal. */
 #define SLUICE_RANGE_CURSOR_BYTES 64
 void sluice_range_cursor(const struct sluice_object *object, uint64_t to_ns, char out[SLUICE_RANGE_CURSOR_BYTES]);
 
@@ -315,7 +323,9 @@ struct sluice_watch_event {
     const char *detail;
 };
 typedef void (*sluice_watch_handler)(void *arg, const struct sluice_watch_event *event);
-/* INVALID: bad pattern or cursor; `error` (256 bytes) says where. Shards are in order each, and merged as they come. */
+/* INVALID: bad pattern or cursor; `error` (256 bytes) says where. GONE, here or as the END event: the store was
+ * restored, or a pool that the pattern covers was removed, since the cursor was made or while the watch ran. Shards are
+ * in order each, and merged as they come. */
 enum sluice_status sluice_watch_start(struct sluice_client *client, const struct sluice_watch_options *options,
                                       sluice_watch_handler handler, void *arg, struct sluice_watch **out,
                                       char *error) SLUICE_MUST_CHECK;
@@ -417,8 +427,13 @@ void sluice_node_change(struct sluice_client *client, const struct sluice_call *
 void sluice_transfer(struct sluice_client *client, const struct sluice_call *call, const char *json, sluice_done done,
                      void *arg);
 
-/* Is a majority of the nodes connected and the map known? For readiness. */
+/* Starts to send each node a heartbeat every second, until the client is closed. MEMORY is the only error. */
+enum sluice_status sluice_monitor(struct sluice_client *client) SLUICE_MUST_CHECK;
+/* Is the map known, and a majority of the nodes connected? After sluice_monitor, that majority must also have
+ * responded, and the cluster must have shown a quorum, within the last 3 s. */
 bool sluice_ready(const struct sluice_client *client);
+/* Is at least one node connected and, after sluice_monitor, responding? */
+bool sluice_reachable(const struct sluice_client *client);
 /* The client's HLC: at or above everything that it has seen. */
 uint64_t sluice_time_ns(const struct sluice_client *client);
 struct sluice_figures {

@@ -126,6 +126,7 @@ void sluice_close(struct sluice_client *client)
     ASSERT(!client->processing);
     /* Callbacks may start further calls; those are refused, and answered here too. */
     client->closing = true;
+    liveness__stop(client);
     watch__close_all(client);
     while (!list__empty(&client->jobs)) {
         struct job *job = LIST__OF(client->jobs.next, struct job, link);
@@ -198,14 +199,6 @@ bool sluice_wait(struct sluice_client *client, const volatile bool *done, uint32
         uint64_t pause = sluice_timeout_ns(client);
         fabric_wait(client->fabric, pause < end - now ? pause : end - now);
     }
-}
-
-bool sluice_ready(const struct sluice_client *client)
-{
-    size_t members = 0;
-    for (size_t i = 0; client->map != NULL && i < client->map->node_count; i++)
-        members += client->map->nodes[i].state == MAP_NODE_UP || client->map->nodes[i].state == MAP_NODE_DRAINING;
-    return client->map != NULL && client->peers_up >= members / 2 + 1;
 }
 
 uint64_t sluice_time_ns(const struct sluice_client *client)

@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "api/sluice.h"
+#include "client/history__.h"
 #include "core/base/buf.h"
 #include "core/base/clock.h"
 #include "core/base/drain.h"
@@ -145,6 +146,7 @@ struct sluice_client {
     size_t seed_count;
     struct list peers;
     size_t peers_up;
+    struct liveness *liveness; /* NULL: no heartbeats */
 
     struct map *map; /* NULL: not known yet */
     uint32_t map_crc;
@@ -182,6 +184,8 @@ struct map_waiter {
 /* What the cluster's clock says by now, as well as we can tell; for deadlines. */
 uint64_t client__cluster_time(const struct sluice_client *self);
 void client__saw_time(struct sluice_client *self, uint64_t time);
+/* Stops the heartbeats (liveness.c). */
+void liveness__stop(struct sluice_client *client);
 
 /* Do all nodes understand trace contexts? */
 static inline bool client__traces(const struct sluice_client *self)
@@ -625,7 +629,7 @@ const char *lambda__worse_state(const char *a, const char *b);
  */
 
 /* The cursor of a watch that has seen everything up to `time`. Heap; NULL without memory. */
-char *watch__cursor_at(uint64_t time);
+char *watch__cursor_at(uint64_t time, struct history_stamp history);
 void watch__map_changed(struct sluice_client *self);
 void watch__close_all(struct sluice_client *self);
 

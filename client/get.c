@@ -1,4 +1,5 @@
 /* Reads of one key: one version, or its history. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -145,8 +146,8 @@ void sluice_get(struct sluice_client *client, const struct sluice_get *request, 
 struct history_token {
     uint64_t bound; /* ascending: the first version of it; descending: the last. By object time: the last one seen */
     uint64_t object_time; /* of that one; 0: not by object time */
-    uint8_t descending;
-    uint8_t unused[7];
+    uint64_t descending : 8;
+    uint64_t epoch : 56; /* of the key; 0: an earlier release made the cursor */
 };
 _Static_assert(sizeof(struct history_token) == 24, "users keep it");
 
@@ -156,6 +157,8 @@ struct history_job {
     struct wire_query *query;
     uint32_t limit;
     bool values, descending, by_object_time, fixed;
+    bool resumes;
+    uint64_t epoch; /* of the cursor that it resumes from */
     struct pages pages;
 };
 
@@ -193,6 +196,9 @@ static void history_answer(struct history_job *self, bool more)
         const struct wire_query *query = self->query;
         struct history_token token = {.bound = self->descending ? query->to : query->from,
                                       .descending = self->descending};
+        struct sluice_object *last = &self->pages.objects[self->pages.object_count - 1];
+        history__label(self->job.client->map, last, false);
+        token.epoch = last->epoch & ((UINT64_C(1) << 56) - 1);
         if (self->by_object_time) {
             token.bound = query->object_version;
             token.object_time = self->descending ? query->time_to : query->time_from;
@@ -217,10 +223,30 @@ static void history_answer(struct history_job *self, bool more)
     free(cursor);
 }
 
+/* A cursor counts versions, so it is valid only within one epoch. False: the job has failed. */
+static bool check_cursor(struct history_job *self)
+{
+    const struct map *map = self->job.client->map;
+    const char *key = self->ask.key;
+    size_t size = self->ask.key_size;
+    if (!self->resumes || map == NULL)
+        return true;
+    if (self->epoch != 0 ? self->epoch == history__current_epoch(self->job.client, key, size)
+                         : map_history_of_key(map, key, size) == 0)
+        return true;
+    char detail[CLIENT_DETAIL_BYTES];
+    snprintf(detail, sizeof(detail), "the cursor belongs to another history of the key: %s; begin again without one",
+             history__epoch_cause(map, key, size));
+    job__fail(&self->job, SLUICE_GONE, detail);
+    return false;
+}
+
 static void history_came(struct ask *ask, const struct reply *reply)
 {
     struct history_job *self = ask->owner;
     struct pages *pages = &self->pages;
+    if (!check_cursor(self))
+        return;
     if (reply->status != SLUICE_OK) {
         /* The first page answers whether there is such a key; later ones only go on. */
         if (pages->object_count > 0 && (reply->status == SLUICE_NOT_FOUND || reply->status == SLUICE_DELETED))
@@ -266,6 +292,8 @@ static const char *history_query(struct history_job *self, const struct sluice_h
     if (!token__read(TOKEN_HISTORY, request->cursor, &token, sizeof(token), &size) || size != sizeof(token) ||
         (token.descending != 0) != request->descending || (token.object_time != 0) != request->by_object_time)
         return "the cursor is not one of this history; begin again without one";
+    self->resumes = true;
+    self->epoch = token.epoch;
     if (request->by_object_time) {
         *(request->descending ? &query->time_to : &query->time_from) = token.object_time;
         query->object_version = token.bound;

@@ -9,7 +9,7 @@
 #define BYTES_MAX     (8u << 20) /* of one answer; the rest is another page */
 #define GROUPED_LIMIT 128u       /* with a delimiter most of a page may fall into one group */
 
-/* Where the next page begins: `after_size` bytes of the key follow. */
+/* Where the next page begins: `after_size` bytes of the key follow, then a history_stamp unless it is zero. */
 struct list_token {
     uint64_t at;
     uint64_t known; /* by the object clock: as of which platform time; 0: not by it */
@@ -30,6 +30,8 @@ struct list_job {
     uint64_t at;
     uint64_t known; /* the cut: by platform time the same as `at` */
     bool by_object_time;
+    bool resumes;
+    struct history_stamp history; /* first the cursor's, then the current one */
     uint32_t limit, pool;
     char delimiter;
     char **prefixes;
@@ -55,26 +57,33 @@ static void list_deinit(struct job *job)
 
 static char *next_page(const struct list_job *self)
 {
-    uint8_t bytes[sizeof(struct list_token) + sizeof(self->after)];
+    uint8_t bytes[sizeof(struct list_token) + sizeof(self->after) + sizeof(self->history)];
     const struct list_token token = {
         .at = self->at, .known = self->by_object_time ? self->known : 0, .after_size = (uint16_t)self->after_size};
     memcpy(bytes, &token, sizeof(token));
     memcpy(bytes + sizeof(token), self->after, self->after_size);
-    return token__write(TOKEN_LIST, bytes, sizeof(token) + self->after_size);
+    size_t size = sizeof(token) + self->after_size;
+    memcpy(bytes + size, &self->history, sizeof(self->history));
+    return token__write(TOKEN_LIST, bytes, size + (self->history.changed != 0 ? sizeof(self->history) : 0));
 }
 
 static bool read_cursor(struct list_job *self, const char *text)
 {
-    uint8_t bytes[sizeof(struct list_token) + sizeof(self->after)];
+    uint8_t bytes[sizeof(struct list_token) + sizeof(self->after) + sizeof(self->history)];
     struct list_token token;
     size_t size;
     if (!token__read(TOKEN_LIST, text, bytes, sizeof(bytes), &size) || size < sizeof(token))
         return false;
     memcpy(&token, bytes, sizeof(token));
+    if (size == sizeof(token) + token.after_size + sizeof(self->history)) {
+        size -= sizeof(self->history);
+        memcpy(&self->history, bytes + size, sizeof(self->history));
+    }
     if (size != sizeof(token) + token.after_size || token.after_size > WIRE_KEY_BYTES_MAX || token.at == 0 ||
         (token.known != 0) != self->by_object_time || token.after_size < self->prefix_size ||
         (self->prefix_size > 0 && memcmp(bytes + sizeof(token), self->prefix, self->prefix_size) != 0))
         return false;
+    self->resumes = true;
     self->at = token.at;
     self->known = token.known;
     self->after_size = token.after_size;
@@ -85,7 +94,7 @@ static bool read_cursor(struct list_job *self, const char *text)
 static void answer(struct list_job *self, bool more)
 {
     char *cursor = more ? next_page(self) : NULL;
-    char *watch_cursor = watch__cursor_at(self->known);
+    char *watch_cursor = watch__cursor_at(self->known, self->history);
     if ((more && cursor == NULL) || watch_cursor == NULL) {
         job__fail(&self->job, SLUICE_MEMORY, "no memory for the answer");
     } else {
@@ -231,6 +240,14 @@ static void cut_known(struct cut *cut, const struct reply *failed)
 static void go(struct job *job)
 {
     struct list_job *self = (struct list_job *)job;
+    char detail[HISTORY_DETAIL_BYTES];
+    const struct history_scope scope = {.text = self->pool == 0 ? self->prefix : NULL, .size = self->prefix_size};
+    uint64_t made = self->by_object_time ? self->known : self->at;
+    if (self->resumes && !history__continues(job->client->map, self->history, made, scope, detail)) {
+        job__refuse(job, SLUICE_GONE, "%s", detail);
+        return;
+    }
+    self->history = history__stamp(job->client->map);
     if (!route__shards_of_pool(job->client, self->pool, self->prefix, self->prefix_size, &self->shards,
                                &self->shard_count))
         job__refuse(job, SLUICE_MEMORY, "no memory for the request");

@@ -1,5 +1,6 @@
 /* Cursors of watches as text: a time, then for each listed shard its number, epoch, revision and operation, all as
- * LEB128, which keeps 32 shards well within what users and browsers carry. */
+ * LEB128, which keeps 32 shards well within what users and browsers carry. A history stamp, unless it is zero,
+ * follows the time, marked by a zero byte, which is no shard's number. */
 #include <string.h>
 
 #include "client/watch__.h"
@@ -36,6 +37,11 @@ bool position__write(const struct watch_cursor *cursor, char *out)
     uint8_t *at = bytes;
     memcpy(at, &cursor->time, sizeof(cursor->time));
     at += sizeof(cursor->time);
+    if (cursor->history.changed != 0) {
+        *at++ = 0;
+        at = put_number(at, cursor->history.id);
+        at = put_number(at, cursor->history.changed - cursor->history.id);
+    }
     for (size_t i = 0; i < cursor->count; i++) {
         const struct watch_position *position = &cursor->positions[i];
         at = put_number(at, position->shard);
@@ -58,6 +64,13 @@ bool position__read(const char *text, struct watch_cursor *out)
         return false;
     const uint8_t *at = bytes + sizeof(out->time), *end = bytes + size;
     memcpy(&out->time, bytes, sizeof(out->time));
+    if (at < end && *at == 0) {
+        at = get_number(at + 1, end, UINT64_MAX, &out->history.id);
+        at = get_number(at, end, UINT64_MAX - out->history.id, &out->history.changed);
+        out->history.changed += out->history.id;
+        if (at == NULL || out->history.changed == 0)
+            return false;
+    }
     while (at != NULL && at < end) {
         uint64_t shard, epoch, revision, operation;
         if (out->count == WATCH_LISTED_MAX)

@@ -20,6 +20,13 @@ struct range_token {
 };
 _Static_assert(sizeof(struct range_token) == 32, "users keep it");
 _Static_assert(TOKEN_TEXT_BYTES(sizeof(struct range_token)) <= SLUICE_RANGE_CURSOR_BYTES, "a cursor has room");
+#define UNCHECKED 2u /* in a cursor's `restored`: its maker could not know the history */
+
+struct range_cursor {
+    struct range_token place;
+    struct history_stamp history; /* left out where it is zero */
+};
+_Static_assert(TOKEN_TEXT_BYTES(sizeof(struct range_cursor)) <= SLUICE_RANGE_POSITION_BYTES, "a cursor has room");
 
 struct range_job;
 struct run {
@@ -47,6 +54,8 @@ struct range_job {
     struct range_token last; /* what was given before; time 0: nothing */
     uint32_t limit, pool;
     bool open, values;
+    bool checked;                 /* it resumes from a cursor whose history must still hold */
+    struct history_stamp history; /* of that cursor */
 };
 
 static void runs_free(struct range_job *self)
@@ -96,15 +105,43 @@ static int compare(const struct range_token *a, const struct range_token *b)
     return (a->operation > b->operation) - (a->operation < b->operation);
 }
 
+static struct range_token place_of(const struct sluice_object *object, uint64_t to)
+{
+    return (struct range_token){.to = to,
+                                .time = object->time_ns,
+                                .revision = object->revision,
+                                .shard = object->shard,
+                                .operation = (uint16_t)object->operation,
+                                .restored = object->restored};
+}
+
+void sluice_range_position(const struct sluice_client *client, const struct sluice_object *object, uint64_t to_ns,
+                           char out[SLUICE_RANGE_POSITION_BYTES])
+{
+    const struct range_cursor cursor = {place_of(object, to_ns), history__stamp(client->map)};
+    token__encode(TOKEN_RANGE, &cursor, cursor.history.changed != 0 ? sizeof(cursor) : sizeof(cursor.place), out);
+}
+
 void sluice_range_cursor(const struct sluice_object *object, uint64_t to_ns, char out[SLUICE_RANGE_CURSOR_BYTES])
 {
-    const struct range_token token = {.to = to_ns,
-                                      .time = object->time_ns,
-                                      .revision = object->revision,
-                                      .shard = object->shard,
-                                      .operation = (uint16_t)object->operation,
-                                      .restored = object->restored};
+    struct range_token token = place_of(object, to_ns);
+    token.restored |= UNCHECKED;
     token__encode(TOKEN_RANGE, &token, sizeof(token), out);
+}
+
+static bool read_cursor(struct range_job *self, const char *text)
+{
+    struct range_cursor cursor = {0};
+    size_t size;
+    if (!token__read(TOKEN_RANGE, text, &cursor, sizeof(cursor), &size) ||
+        (size != sizeof(cursor) && size != sizeof(cursor.place)))
+        return false;
+    self->checked = (cursor.place.restored & UNCHECKED) == 0;
+    self->history = cursor.history;
+    self->last = cursor.place;
+    self->last.restored &= 1;
+    self->to = self->last.to;
+    return self->last.time != 0 && self->last.to >= self->last.time;
 }
 
 /* --- Runs --- */
@@ -206,9 +243,9 @@ static struct run *first_run(struct range_job *self)
 
 static void answer(struct range_job *self, bool more)
 {
-    char cursor[SLUICE_RANGE_CURSOR_BYTES];
+    char cursor[SLUICE_RANGE_POSITION_BYTES];
     if (more)
-        sluice_range_cursor(&self->pages.objects[self->pages.object_count - 1], self->to, cursor);
+        sluice_range_position(self->job.client, &self->pages.objects[self->pages.object_count - 1], self->to, cursor);
     const struct sluice_answer answer = {
         .status = SLUICE_OK,
         .detail = sluice_status_text(SLUICE_OK),
@@ -300,8 +337,12 @@ static void cut_known(struct cut *cut, const struct reply *failed)
 static void go(struct job *job)
 {
     struct range_job *self = (struct range_job *)job;
-    if (!route__shards_of_pool(job->client, self->pool, self->prefix, self->prefix_size, &self->shards,
-                               &self->shard_count))
+    char detail[HISTORY_DETAIL_BYTES];
+    const struct history_scope scope = {.text = self->pool == 0 ? self->prefix : NULL, .size = self->prefix_size};
+    if (self->checked && !history__continues(job->client->map, self->history, self->to, scope, detail))
+        job__refuse(job, SLUICE_GONE, "%s", detail);
+    else if (!route__shards_of_pool(job->client, self->pool, self->prefix, self->prefix_size, &self->shards,
+                                    &self->shard_count))
         job__refuse(job, SLUICE_MEMORY, "no memory for the request");
     else if (self->shard_count == 0)
         job__refuse(job, SLUICE_UNAVAILABLE, "no live pool can hold such keys; try again");
@@ -315,7 +356,6 @@ static void go(struct job *job)
 void sluice_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done, void *arg)
 {
     struct range_job *self = job__create(client, sizeof(*self), &request->call, done, arg, range_deinit);
-    size_t size;
     if (self == NULL)
         return;
     const char *why = query__prefix_error(request->prefix, request->prefix_size);
@@ -336,13 +376,9 @@ void sluice_range(struct sluice_client *client, const struct sluice_range *reque
     self->pool = request->pool;
     self->limit = request->limit == 0 ? LIMIT_DEFAULT : request->limit > LIMIT_MAX ? LIMIT_MAX : request->limit;
     self->step_ns = job__left_ns(&self->job);
-    if (request->cursor != NULL) {
-        if (!token__read(TOKEN_RANGE, request->cursor, &self->last, sizeof(self->last), &size) ||
-            size != sizeof(self->last) || self->last.time == 0 || self->last.to < self->last.time) {
-            job__refuse(&self->job, SLUICE_INVALID, "the cursor is not one of a range; begin again without one");
-            return;
-        }
-        self->to = self->last.to;
+    if (request->cursor != NULL && !read_cursor(self, request->cursor)) {
+        job__refuse(&self->job, SLUICE_INVALID, "the cursor is not one of a range; begin again without one");
+        return;
     }
     job__when_mapped(&self->job, NULL, go);
 }

@@ -17,6 +17,7 @@ struct snapshot_key {
 
 struct snapshot_job {
     struct job job;
+    struct history_stamp history;
     struct cut cut;
     struct scan scan;
     struct pages pages; /* the values of keys, and all that the prefixes hold */
@@ -91,7 +92,7 @@ static void answer(struct snapshot_job *self)
     size_t listed = unique(self, self->pages.objects, self->pages.object_count);
     struct sluice_object *objects =
         listed == SIZE_MAX ? NULL : malloc((self->key_count + listed + 1) * sizeof(*objects));
-    char *watch_cursor = watch__cursor_at(self->by_object_time ? self->known : self->at);
+    char *watch_cursor = watch__cursor_at(self->by_object_time ? self->known : self->at, self->history);
     if (objects == NULL || watch_cursor == NULL) {
         free(objects);
         free(watch_cursor);
@@ -302,6 +303,7 @@ static bool gather_shards(struct snapshot_job *self)
 static void go(struct job *job)
 {
     struct snapshot_job *self = (struct snapshot_job *)job;
+    self->history = history__stamp(job->client->map);
     if (!gather_shards(self))
         job__refuse(job, SLUICE_MEMORY, "no memory for the request");
     else if (self->at != 0 && !self->by_object_time)

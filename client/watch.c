@@ -34,6 +34,8 @@ static void watch_free(struct sluice_watch *self)
 bool watch__say(struct sluice_watch *self, const struct sluice_watch_event *event)
 {
     self->busy++;
+    if (event->object != NULL && !self->log)
+        history__label(self->client->map, (struct sluice_object *)(uintptr_t)event->object, false);
     self->handler(self->arg, event);
     self->busy--;
     if (!self->stopped)
@@ -66,7 +68,7 @@ void watch__closed_moved(struct sluice_watch *self)
 
 static bool list_positions(const struct sluice_watch *self, struct watch_cursor *out)
 {
-    *out = (struct watch_cursor){.time = self->closed};
+    *out = (struct watch_cursor){.time = self->closed, .history = self->history};
     for (size_t i = 0; i < self->feed_count; i++) {
         const struct feed *feed = self->feeds[i];
         if (feed->time <= self->closed)
@@ -99,9 +101,9 @@ const char *watch__cursor(struct sluice_watch *self)
     return fits ? self->cursor : NULL;
 }
 
-char *watch__cursor_at(uint64_t time)
+char *watch__cursor_at(uint64_t time, struct history_stamp history)
 {
-    const struct watch_cursor cursor = {.time = time};
+    const struct watch_cursor cursor = {.time = time, .history = history};
     char *text = malloc(WATCH_CURSOR_BYTES + 1);
     if (text != NULL && !position__write(&cursor, text))
         PANIC("a cursor without positions does not fit");
@@ -193,6 +195,22 @@ static void subscribe_logs(struct sluice_watch *self)
     timer__set(&self->client->timers, &self->again, clock_monotonic_ns());
 }
 
+/* Does the history that the watch follows still hold in the current map? If not, `detail` says why. */
+static bool history_holds(struct sluice_watch *self, char detail[HISTORY_DETAIL_BYTES])
+{
+    const struct map *map = self->client->map;
+    const struct history_scope scope = {.text = self->prefix.size > 0 ? (const char *)self->prefix.data : "",
+                                        .size = self->prefix.size,
+                                        .exact = self->kind == WIRE_PATTERN_KEY};
+    /* A watch without a stamp that has run up to now has seen none of the changes that the map records. */
+    uint64_t time = !self->begun ? self->from.time : map->history.cause == MAP_HISTORY_FOUNDED ? map->history.id : 0;
+    if (self->in_history && !history__continues(map, self->history, time, scope, detail))
+        return false;
+    self->history = history__stamp(map);
+    self->in_history = self->from.time != 0;
+    return true;
+}
+
 static void begin(struct sluice_watch *self);
 
 static void cut_known(struct cut *cut, const struct reply *failed)
@@ -217,6 +235,11 @@ static void begin(struct sluice_watch *self)
         return;
     if (self->log) {
         subscribe_logs(self);
+        return;
+    }
+    char detail[HISTORY_DETAIL_BYTES];
+    if (!history_holds(self, detail)) {
+        watch__end(self, SLUICE_GONE, detail);
         return;
     }
     if (!shards_of(self, &shards, &count) || count == 0) {
@@ -312,6 +335,11 @@ void watch__follow(struct sluice_watch *self)
 {
     uint32_t *shards = NULL;
     size_t count = 0;
+    char detail[HISTORY_DETAIL_BYTES];
+    if (!history_holds(self, detail)) {
+        watch__end(self, SLUICE_GONE, detail);
+        return;
+    }
     if (!drop_lost(self))
         return;
     if (shards_of(self, &shards, &count))
@@ -372,9 +400,10 @@ static bool take_filter(struct sluice_watch *self, const struct sluice_filter *f
 }
 
 /* Where an event stood, or a time, with which all cursors begin. One to come would hide what comes until then. */
-static bool read_from(const char *text, struct watch_cursor *out)
+static bool read_from(const char *text, struct watch_cursor *out, bool *is_cursor)
 {
-    if (position__read(text, out))
+    *is_cursor = position__read(text, out);
+    if (*is_cursor)
         return true;
     *out = (struct watch_cursor){0};
     return clock_parse(text, strlen(text), &out->time) && out->time != 0 &&
@@ -385,12 +414,13 @@ enum sluice_status sluice_watch_start(struct sluice_client *client, const struct
                                       sluice_watch_handler handler, void *arg, struct sluice_watch **out, char *error)
 {
     struct watch_cursor from = {0};
+    bool is_cursor = false;
     struct pattern *compiled = NULL;
     if (client->closing) {
         snprintf(error, 256, "the client is being closed");
         return SLUICE_UNAVAILABLE;
     }
-    if (options->cursor != NULL && !read_from(options->cursor, &from)) {
+    if (options->cursor != NULL && !read_from(options->cursor, &from, &is_cursor)) {
         snprintf(error, 256, "neither a watch's cursor nor a time that has come; watch without one, from now on");
         return SLUICE_INVALID;
     }
@@ -417,6 +447,15 @@ enum sluice_status sluice_watch_start(struct sluice_client *client, const struct
     self->values = options->values;
     self->admin = options->admin;
     self->from = from;
+    self->history = from.history;
+    self->in_history = is_cursor;
+    /* The handler must not run before the caller has the watch, so a refusal that is known now is returned. */
+    char detail[HISTORY_DETAIL_BYTES];
+    if (client->map != NULL && !history_holds(self, detail)) {
+        snprintf(error, 256, "%s", detail);
+        watch_free(self);
+        return SLUICE_GONE;
+    }
     if (options->progress_ms != 0)
         self->progress_ms = options->progress_ms < WIRE_PROGRESS_MS_MIN ? WIRE_PROGRESS_MS_MIN
                             : options->progress_ms > PROGRESS_MS_MAX    ? PROGRESS_MS_MAX

@@ -19,6 +19,7 @@ struct watch_position {
 /* Everything up to `time`, and of the shards that are listed everything up to their position. */
 struct watch_cursor {
     uint64_t time;
+    struct history_stamp history;
     size_t count;
     struct watch_position positions[WATCH_LISTED_MAX];
 };
@@ -72,7 +73,9 @@ struct sluice_watch {
     struct sluice_filter filter; /* its content type is the watch's own */
     uint32_t progress_ms;
     uint64_t buffer_bytes_max;
-    struct watch_cursor from; /* where it begins; time 0: not known yet */
+    struct watch_cursor from;     /* where it begins; time 0: not known yet */
+    struct history_stamp history; /* as of the last map that it was checked against */
+    bool in_history;              /* it has a cursor, or has seen a map, so a change of the history ends it */
     struct cut cut;
     bool cutting, begun, ready, paused;
     bool stopped;  /* by the user, within the handler: freed when that returns */

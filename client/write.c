@@ -25,8 +25,8 @@ struct write_job {
     bool patches; /* there is one among its operations */
     bool traced;  /* with a trace context, which not all nodes may understand */
     enum sluice_write_into into;
-    uint64_t if_epoch;
-    struct sluice_object objects[]; /* one per operation; room for the answer */
+    bool epochs;                    /* a condition names one */
+    struct sluice_object objects[]; /* one per operation; room for the answer, until then the epoch of its condition */
 };
 
 static void write_deinit(struct job *job)
@@ -84,6 +84,12 @@ static bool written_objects(struct write_job *self, const struct reply *reply)
     return count == self->count && offset == reply->body_size;
 }
 
+static bool is_volatile(const struct map *map, uint32_t shard_id)
+{
+    const struct map_shard *shard = map == NULL ? NULL : map_shard_find(map, shard_id);
+    return shard != NULL && map->pools[shard->pool].kind == MAP_POOL_VOLATILE;
+}
+
 static void written(struct ask *ask, const struct reply *reply)
 {
     struct write_job *self = ask->owner;
@@ -102,6 +108,7 @@ static void written(struct ask *ask, const struct reply *reply)
                       "the write was applied, but the node's answer cannot be read; read the object to see it");
             return;
         }
+        answer.durable = answer.durable && !is_volatile(self->job.client->map, self->objects[0].shard);
     } else if (reply->status == SLUICE_STALE_MAP) {
         job__fail_reply(&self->job, reply);
         return;
@@ -409,21 +416,37 @@ static bool pool_takes(struct write_job *self)
     return false;
 }
 
+/* Finds the first operation whose condition names another epoch than its key has now. */
+static bool find_stale_condition(const struct write_job *self, struct wire_operation_view *view, uint64_t *epoch)
+{
+    size_t offset = 0;
+    for (size_t i = 0; self->epochs && wire_operation_next(self->command, &offset, view); i++) {
+        *epoch = history__current_epoch(self->job.client, view->key, view->operation->key_size);
+        if (self->objects[i].epoch != 0 && *epoch != 0 && *epoch != self->objects[i].epoch)
+            return true;
+    }
+    return false;
+}
+
 static void go(struct job *job)
 {
     struct write_job *self = (struct write_job *)job;
     const struct sluice_client *client = job->client;
     if (!follow_pools(self) || !pool_takes(self))
         return;
-    const struct route *route = route__of_key(client, self->ask.key, self->ask.key_size);
     if (!one_shard(self)) {
         answer_shards(self);
         return;
     }
-    const struct map_shard *shard = route == NULL ? NULL : map_shard_find(client->map, route->id);
-    if (self->if_epoch != 0 && shard != NULL && shard->epoch != self->if_epoch) {
-        job__fail(job, SLUICE_CONDITION_FAILED,
-                  "If-Match names a version of an earlier epoch, whose memory was lost; read the object again");
+    struct wire_operation_view view;
+    uint64_t epoch;
+    if (find_stale_condition(self, &view, &epoch)) {
+        char detail[CLIENT_DETAIL_BYTES];
+        snprintf(detail, sizeof(detail),
+                 "If-Match names a version of another epoch of the key: %s, and its epoch is now %llu; read the object "
+                 "again, and use its ETag",
+                 history__epoch_cause(client->map, view.key, view.operation->key_size), (unsigned long long)epoch);
+        job__fail(job, SLUICE_CONDITION_FAILED, detail);
         return;
     }
     ask__start(&self->ask);
@@ -452,8 +475,8 @@ static struct write_job *write_create(struct sluice_client *client, const struct
             return NULL;
         }
         self->patches = self->patches || request->operations[i].kind == SLUICE_PATCH;
-        if (request->operations[i].if_match && request->operations[i].if_epoch != 0)
-            self->if_epoch = request->operations[i].if_epoch;
+        self->objects[i].epoch = request->operations[i].if_match ? request->operations[i].if_epoch : 0;
+        self->epochs = self->epochs || self->objects[i].epoch != 0;
     }
     return build(self, request) ? self : NULL;
 }
@@ -489,11 +512,19 @@ static void seal(struct ask *ask)
 {
     struct write_job *self = ask->owner;
     uint64_t now = clock_monotonic_ns();
-    if (self->command->deadline != 0)
+    struct wire_operation_view view;
+    uint64_t epoch;
+    /* Shards compare only version numbers. If the history changed while the write waited, it must match none. */
+    if (find_stale_condition(self, &view, &epoch))
+        ((struct wire_operation *)(uintptr_t)view.operation)->if_version = UINT64_MAX;
+    else if (self->command->deadline != 0)
         return;
-    if (self->traced && !client__traces(ask->client))
-        leave_traces_out(self);
-    self->command->deadline = client__cluster_time(ask->client) + (ask->deadline_ns > now ? ask->deadline_ns - now : 0);
+    if (self->command->deadline == 0) {
+        if (self->traced && !client__traces(ask->client))
+            leave_traces_out(self);
+        self->command->deadline =
+            client__cluster_time(ask->client) + (ask->deadline_ns > now ? ask->deadline_ns - now : 0);
+    }
     ask->body_crc = crc32c(self->command, self->command_size);
     if (self->value != NULL)
         ask->body_crc = crc32c_extend(ask->body_crc, self->value->data, ask->payload_size);
@@ -526,7 +557,7 @@ static void write_start(struct write_job *self, const struct sluice_write *reque
         self->ask.payload_size = (uint32_t)wire_pad(view.operation->value_size);
     }
     /* A single plain write finds its way itself, map or not. */
-    if (self->count == 1 && self->if_epoch == 0 && !self->patches && self->into == SLUICE_INTO_ANY)
+    if (self->count == 1 && !self->epochs && !self->patches && self->into == SLUICE_INTO_ANY)
         ask__start(&self->ask);
     else
         job__later(&self->job, go);

@@ -573,7 +573,7 @@ Test(watch, a_listing_leads_to_a_watch_without_a_hole)
     struct watcher watcher;
     open_logs(&bed, 1);
     append(&bed, 1, 1);
-    char *cursor = watch__cursor_at(bed.time);
+    char *cursor = watch__cursor_at(bed.time, (struct history_stamp){0});
     append(&bed, 1, 1);
     append(&bed, 2, 1);
     watch_from(&bed, &watcher, cursor);
