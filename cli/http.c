@@ -9,12 +9,14 @@
 
 #include "core/base/clock.h"
 
-#define PAUSE_MS_FIRST   50u
-#define PAUSE_MS_MAX     2000u
-#define ERROR_BYTES_MAX  (1u << 20)
-#define ANSWER_BYTES_MAX (UINT32_C(1) << 30)
-#define SILENCE_SECONDS  15L /* without a byte, beyond the time that the request may take */
-#define REQUEST_ID_BYTES 16
+#define PAUSE_MS_FIRST     50u
+#define PAUSE_MS_MAX       2000u
+#define ERROR_BYTES_MAX    (1u << 20)
+#define ANSWER_BYTES_MAX   (UINT32_C(1) << 30)
+#define SILENCE_SECONDS    15L   /* without a byte, beyond the time that the request may take */
+#define UPLOAD_RATE_MIN    2048u /* bytes a second */
+#define UPLOAD_SECONDS_MAX 300L
+#define REQUEST_ID_BYTES   16
 
 static CURL *handle;
 static char curl_words[CURL_ERROR_SIZE];
@@ -238,12 +240,15 @@ static int complain_transfer(const struct cli_common *common, CURLcode code)
     return code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_URL_MALFORMAT ? CLI_ERROR : CLI_UNAVAILABLE;
 }
 
-static struct curl_slist *with_timeout(const struct curl_slist *headers, uint64_t left_ms)
+static struct curl_slist *with_timeout(const struct http_request *request, uint64_t left_ms)
 {
-    char line[48];
+    char line[64];
     struct curl_slist *all = NULL;
-    for (; headers != NULL; headers = headers->next)
-        all = cli_must(curl_slist_append(all, headers->data));
+    for (const struct curl_slist *header = request->headers; header != NULL; header = header->next)
+        all = cli_must(curl_slist_append(all, header->data));
+    /* The timeout is for the store's work, not for the upload. A gateway that knows this header prefers it. */
+    snprintf(line, sizeof(line), "Sluice-Processing-Timeout: %llums", (unsigned long long)left_ms);
+    all = cli_must(curl_slist_append(all, line));
     snprintf(line, sizeof(line), "Sluice-Timeout: %llums", (unsigned long long)left_ms);
     return cli_must(curl_slist_append(all, line));
 }
@@ -266,13 +271,21 @@ static bool again(const struct http_request *request, const struct http_answer *
                                    code == CURLE_PARTIAL_FILE);
 }
 
+/* libcurl sees no progress while the end of a body drains from socket and proxy buffers over a slow link. */
+static long buffered_upload_s(const struct http_request *request)
+{
+    size_t seconds = request->body_size / UPLOAD_RATE_MIN;
+    return request->mime != NULL || seconds > UPLOAD_SECONDS_MAX ? UPLOAD_SECONDS_MAX : (long)seconds;
+}
+
 /* Sends until there is an answer that stands, or the time has passed. */
 static CURLcode send_until(const struct cli_common *common, struct http_request *request, struct http_answer *answer)
 {
     uint64_t deadline = clock_monotonic_ns() + common->timeout_ms * NS_PER_MS, pause = PAUSE_MS_FIRST;
     long silence_s = request->silence_s != 0 ? request->silence_s : (long)(common->timeout_ms / 1000) + SILENCE_SECONDS;
+    silence_s += buffered_upload_s(request);
     for (uint64_t left_ms = common->timeout_ms;;) {
-        struct curl_slist *headers = with_timeout(request->headers, left_ms);
+        struct curl_slist *headers = with_timeout(request, left_ms);
         CURLcode code = perform(common, request, headers, silence_s, answer);
         curl_slist_free_all(headers);
         const char *asked = http_header(answer, "Retry-After");

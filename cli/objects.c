@@ -51,11 +51,9 @@ int http_show_written(const struct cli_common *common, struct http_answer *answe
         struct bytes line = {0};
         cli_member_size(json, "size", size);
         bool sized = json_object_get(json, "size") != NULL && strcmp(verb, "deleted") != 0;
-        bool volatile_now = json_is_false(json_object_get(json, "durable"));
-        cli_must_status(bytes_printf(&line, "%s: version %s %s at %s%s%s, shard %s%s\n", cli_member(json, "key", shard),
+        cli_must_status(bytes_printf(&line, "%s: version %s %s at %s%s%s, shard %s\n", cli_member(json, "key", shard),
                                      cli_member(json, "version", version), verb, cli_member(json, "time", shard),
-                                     sized ? ", " : "", sized ? size : "", cli_member(json, "shard", shard),
-                                     volatile_now ? ", not on disk yet" : ""));
+                                     sized ? ", " : "", sized ? size : "", cli_member(json, "shard", shard)));
         cli_print_text(stdout, cli_text(&line), line.size);
         bytes_free(&line);
     }
@@ -67,7 +65,7 @@ int http_show_written(const struct cli_common *common, struct http_answer *answe
 
 struct put {
     struct cli_common common;
-    const char *key, *file, *content_type, *if_match, *idempotency, *ack, *traceparent;
+    const char *key, *file, *content_type, *content_encoding, *if_match, *idempotency, *ack, *traceparent;
     bool absent, timed, once;
     char object_time[CLI_TIME_BYTES];
 };
@@ -80,6 +78,7 @@ enum {
     OPTION_ACK,
     OPTION_AT,
     OPTION_ONCE,
+    OPTION_ENCODING,
     OPTION_TRACEPARENT,
     OPTION_SINCE,
     OPTION_FROM
@@ -87,7 +86,12 @@ enum {
 
 static const struct argp_option put_options[] = {
     {"content-type", 't', "TYPE", 0, "What the bytes are (default: by the file's extension)", 0},
-    {"if-match", OPTION_IF_MATCH, "V", 0, "Only where the latest version is V; \"*\": where there is one", 0},
+    {"content-encoding", OPTION_ENCODING, "CODING", 0, "How FILE is already encoded, such as gzip; readers are told",
+     0},
+    {"if-match", OPTION_IF_MATCH, "V", 0,
+     "Only where the latest version has the ETag V (3, or EPOCH.3 after a restore or a pool removal); \"*\": where "
+     "there is one",
+     0},
     {"if-none-match", OPTION_ABSENT, NULL, 0, "Only where nothing is", 0},
     {"object-time", OPTION_OBJECT_TIME, "TIME", 0, "When the sensor took it", 0},
     {"idempotency-key", OPTION_IDEMPOTENCY, "K", 0,
@@ -95,7 +99,9 @@ static const struct argp_option put_options[] = {
      "can "
      "be asked for again)",
      0},
-    {"ack", OPTION_ACK, "WHEN", 0, "persisted: once it is on a quorum's disks (default); delivered: in their memory",
+    {"ack", OPTION_ACK, "WHEN", 0,
+     "persisted or delivered. Both wait for a quorum's disks, except in a volatile pool, where persisted prints a "
+     "warning",
      0},
     {"traceparent", OPTION_TRACEPARENT, "CONTEXT", 0,
      "The W3C trace context that it belongs to: kept with it, and shown to who watches", 0},
@@ -108,6 +114,9 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
 {
     struct put *self = state->input;
     switch (key) {
+    case OPTION_ENCODING:
+        self->content_encoding = arg;
+        return 0;
     case OPTION_ONCE:
         self->once = true;
         return 0;
@@ -158,6 +167,14 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
     }
 }
 
+static void warn_if_volatile(const struct put *self, struct http_answer *answer)
+{
+    json_t *json = http_json(&self->common, answer);
+    if (json_is_false(json_object_get(json, "durable")))
+        cli_complain(&self->common, "%s: its pool is volatile, so the version is in memory only", self->key);
+    json_decref(json);
+}
+
 int cli_put(int argc, char **argv)
 {
     static const struct argp argp = {
@@ -187,6 +204,7 @@ int cli_put(int argc, char **argv)
         request.body_size = value.size;
         http_add(&self.common, &request, "Content-Type",
                  self.content_type != NULL ? self.content_type : cli_content_type(self.file));
+        http_add(&self.common, &request, "Content-Encoding", self.content_encoding);
         http_add_if_match(&self.common, &request, self.if_match);
         http_add(&self.common, &request, "If-None-Match", self.absent ? "*" : NULL);
         http_add(&self.common, &request, "Sluice-Object-Time", self.timed ? self.object_time : NULL);
@@ -196,6 +214,8 @@ int cli_put(int argc, char **argv)
         code = http_call(&self.common, &request, &answer);
         if (code == CLI_OK)
             code = http_show_written(&self.common, &answer, "written");
+        if (code == CLI_OK && self.ack != NULL && strcmp(self.ack, "persisted") == 0)
+            warn_if_volatile(&self, &answer);
     }
     http_answer_free(&answer);
     bytes_free(&path);
@@ -275,7 +295,7 @@ struct get {
     struct cli_common common;
     const char *key, *file, *clock, *consistency, *range, *from;
     bool timed;
-    char version[CLI_NUMBER_BYTES], since[CLI_NUMBER_BYTES], at[CLI_TIME_BYTES];
+    char version[CLI_NUMBER_BYTES], since[2 * CLI_NUMBER_BYTES], at[CLI_TIME_BYTES];
 };
 
 static const struct argp_option get_options[] = {
@@ -288,10 +308,26 @@ static const struct argp_option get_options[] = {
      0},
     {"range", 'r', "A-B", 0, "Bytes A to B, counted from 0; A- to the end; -N the last N", 0},
     {"since", OPTION_SINCE, "N", 0,
-     "Only what has changed since version N is sent: the patch is written, or with --from the new value", 0},
+     "Only what has changed since version N (or EPOCH.N, as in its ETag) is sent: the patch is written, or with --from "
+     "the new value",
+     0},
     {"from", OPTION_FROM, "OLD", 0, "The file that has version N", 0},
     {0},
 };
+
+/* A version as its ETag has it: 7, or EPOCH.7. */
+static void parse_since(struct argp_state *state, char *arg, struct get *self)
+{
+    char *dot = strchr(arg, '.');
+    int used = 0;
+    if (dot != NULL) {
+        *dot = '\0';
+        used = snprintf(self->since, CLI_NUMBER_BYTES, "%llu.",
+                        (unsigned long long)cli_number(state, "the epoch in --since", arg, 2, VERSION_MAX));
+    }
+    snprintf(self->since + used, CLI_NUMBER_BYTES, "%llu",
+             (unsigned long long)cli_number(state, "--since", dot != NULL ? dot + 1 : arg, 1, VERSION_MAX));
+}
 
 static error_t parse_get(int key, char *arg, struct argp_state *state)
 {
@@ -308,8 +344,7 @@ static error_t parse_get(int key, char *arg, struct argp_state *state)
                  (unsigned long long)cli_number(state, "--version", arg, 1, VERSION_MAX));
         return 0;
     case OPTION_SINCE:
-        snprintf(self->since, sizeof(self->since), "%llu",
-                 (unsigned long long)cli_number(state, "--since", arg, 1, VERSION_MAX));
+        parse_since(state, arg, self);
         return 0;
     case OPTION_FROM:
         self->from = arg;
@@ -411,9 +446,15 @@ static void show_facts(const struct get *self, struct http_answer *answer)
 {
     static const struct {
         const char *header, *name;
-    } known[] = {{"Sluice-Version", "version"},    {"Sluice-Revision", "revision"},       {"Sluice-Since", "since"},
-                 {"Sluice-Time", "time"},          {"Sluice-Object-Time", "object_time"}, {"ETag", "etag"},
-                 {"Content-Type", "content_type"}, {"Content-Range", "content_range"}};
+    } known[] = {{"Sluice-Version", "version"},
+                 {"Sluice-Revision", "revision"},
+                 {"Sluice-Since", "since"},
+                 {"Sluice-Time", "time"},
+                 {"Sluice-Object-Time", "object_time"},
+                 {"ETag", "etag"},
+                 {"Content-Type", "content_type"},
+                 {"Content-Range", "content_range"},
+                 {"Content-Encoding", "content_encoding"}};
     const char *closed = http_header(answer, "Sluice-Closed");
     const char *key = self->key[0] == '/' ? self->key + 1 : self->key;
     bool patched = http_header(answer, "Sluice-Since") != NULL;

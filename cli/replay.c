@@ -176,6 +176,8 @@ static int put(const struct replay *self, const json_t *event, bool deleted)
         request.body = value.data;
         request.body_size = value.size;
         http_add(&self->common, &request, "Content-Type", type);
+        http_add(&self->common, &request, "Content-Encoding",
+                 json_string_value(json_object_get(event, "content_encoding")));
         http_add(&self->common, &request, "Sluice-Object-Time",
                  json_string_value(json_object_get(event, "object_time_ns")));
     }

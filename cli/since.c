@@ -27,7 +27,8 @@ static int append(const struct cli_common *common, const struct http_since *sinc
     struct bytes path = {0}, value = {0};
     struct http_answer answer = {0};
     cli_key_path(&path, "/v1/objects/", since->key);
-    cli_query(&path, "version", since->version);
+    const char *dot = strchr(since->version, '.');
+    cli_query(&path, "version", dot != NULL ? dot + 1 : since->version);
     struct http_request request = {.method = "HEAD", .path = cli_text(&path), .what = since->key};
     int code = http_call(common, &request, &answer);
     if (code == CLI_OK && !same_length(&answer, old))
