@@ -3,6 +3,7 @@
 #include "core/base/panic.h"
 #include "core/base/text.h"
 #include "gateway/convert.h"
+#include "gateway/media.h"
 #include "gateway/protowire.h"
 
 #define CONTENT_TYPE_BYTES_MAX 255
@@ -80,6 +81,8 @@ static const char *put_of(const Sluice__V1__PutRequest *in, struct sluice_operat
         error = time_of(in->object_time_ns, &out->object_time_ns);
     if (error == NULL && out->content_type_size > CONTENT_TYPE_BYTES_MAX)
         error = "a content type is at most 255 bytes long";
+    if (error == NULL && !media_is_printable(out->content_type, out->content_type_size))
+        error = "a content type is printable ASCII, without line breaks or other control characters";
     if (error == NULL && out->if_match + out->if_absent + out->if_present > 1)
         error = "at most one of if_version, if_absent and if_present can hold";
     if (error == NULL && in->if_epoch != 0 && !out->if_match)
@@ -329,6 +332,7 @@ void rpc_message_free(struct rpc_message *self)
 struct names {
     char key[KEY_BYTES_MAX + 1];
     char content_type[CONTENT_TYPE_BYTES_MAX + 1];
+    char content_encoding[CONTENT_TYPE_BYTES_MAX + 1];
     char trace[SLUICE_TRACE_TEXT_BYTES];
 };
 
@@ -354,8 +358,9 @@ static Sluice__V1__Object facts_of(const struct sluice_object *object, struct na
 {
     Sluice__V1__Object out = SLUICE__V1__OBJECT__INIT;
     out.key = copy(names->key, KEY_BYTES_MAX, object->key, object->key_size);
-    out.content_type =
-        copy(names->content_type, CONTENT_TYPE_BYTES_MAX, object->content_type, object->content_type_size);
+    const struct media media = media_of(object);
+    out.content_type = copy(names->content_type, CONTENT_TYPE_BYTES_MAX, media.type, media.type_size);
+    out.content_encoding = copy(names->content_encoding, CONTENT_TYPE_BYTES_MAX, media.encoding, media.encoding_size);
     out.version = object->version;
     out.revision = object->revision;
     out.shard = object->shard;
@@ -407,13 +412,11 @@ enum sluice_status convert_object(const struct sluice_object *object, bool fixed
     return pack_object(object, &facts, out);
 }
 
-enum sluice_status convert_ranged(const struct sluice_object *object, uint64_t to_ns, struct rpc_message *out)
+enum sluice_status convert_ranged(const struct sluice_object *object, const char *cursor, struct rpc_message *out)
 {
     struct names names;
-    char cursor[SLUICE_RANGE_CURSOR_BYTES];
     Sluice__V1__Object facts = facts_of(object, &names);
-    sluice_range_cursor(object, to_ns, cursor);
-    facts.cursor = cursor;
+    facts.cursor = (char *)(uintptr_t)cursor;
     return pack_object(object, &facts, out);
 }
 

@@ -39,8 +39,8 @@ enum sluice_status convert_batch_answer(const struct sluice_answer *answer, cons
                                         struct bytes *out) SLUICE_MUST_CHECK;
 enum sluice_status convert_object(const struct sluice_object *object, bool fixed,
                                   struct rpc_message *out) SLUICE_MUST_CHECK;
-/* Of a range up to `to_ns`, with the cursor behind it. */
-enum sluice_status convert_ranged(const struct sluice_object *object, uint64_t to_ns,
+/* Of a range, with the cursor behind it. */
+enum sluice_status convert_ranged(const struct sluice_object *object, const char *cursor,
                                   struct rpc_message *out) SLUICE_MUST_CHECK;
 enum sluice_status convert_list_answer(const struct sluice_answer *answer, struct bytes *out) SLUICE_MUST_CHECK;
 enum sluice_status convert_snapshot_answer(const struct sluice_answer *answer, struct bytes *out) SLUICE_MUST_CHECK;

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/base/clock.h"
+#include "gateway/media.h"
 
 _Static_assert(EMIT_TIME_BYTES == CLOCK_TEXT_BYTES, "the same text");
 
@@ -195,8 +196,13 @@ void emit_object(struct emit *self, const struct sluice_object *object, unsigned
     emit_text(self, ",\"size\":");
     emit_u64(self, object->size);
     if ((what & EMIT_CONTENT_TYPE) != 0 && !object->deleted) {
+        const struct media media = media_of(object);
         emit_text(self, ",\"content_type\":");
-        emit_string(self, object->content_type, object->content_type_size);
+        emit_string(self, media.type, media.type_size);
+        if (media.encoding_size > 0) {
+            emit_text(self, ",\"content_encoding\":");
+            emit_string(self, media.encoding, media.encoding_size);
+        }
     }
     emit_char(self, ',');
     emit_times(self, "time", object->time_ns);

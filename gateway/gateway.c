@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "core/base/files.h"
@@ -17,12 +18,14 @@
 #include "core/base/queue.h"
 #include "gateway/grpc.h"
 #include "gateway/http__.h"
+#include "gateway/linger.h"
 #include "gateway/stream.h"
 
 #define JOBS_MAX            65536u
 #define CONNECTIONS_DEFAULT 20000u
 #define MEMORY_DEFAULT      (UINT64_C(1) << 30)
-#define STOP_NS             (5 * NS_PER_S) /* for requests under way to finish */
+#define DRAIN_MS_DEFAULT    5000u
+#define DRAIN_TICK_NS       (10 * NS_PER_MS)
 
 /* --- Options ------------------------------------------------------------------------------------------------------ */
 
@@ -49,11 +52,15 @@ static void free_list(const char *const *list)
     free((void *)(uintptr_t)list);
 }
 
-static uint32_t connections_max(const struct gateway_options *options)
+/* HTTP and gRPC share the descriptors. Where there are too few for both, gRPC gets a quarter and what HTTP leaves. */
+static void limit_connections(struct gateway_options *options)
 {
-    uint32_t wanted = options->connections_max > 0 ? options->connections_max : CONNECTIONS_DEFAULT;
     uint32_t room = files_for_connections(options->embedded);
-    return wanted < room ? wanted : room;
+    uint32_t http = options->connections_max > 0 ? options->connections_max : CONNECTIONS_DEFAULT;
+    uint32_t grpc = options->grpc_connections_max > 0 ? options->grpc_connections_max : CONNECTIONS_DEFAULT;
+    uint32_t grpc_room = MAX(room / 4, room - MIN(http, room));
+    options->grpc_connections_max = options->grpc_listen != NULL ? MIN(grpc, grpc_room) : 0;
+    options->connections_max = MIN(http, room - options->grpc_connections_max);
 }
 
 static enum sluice_status take_options(struct gateway *self, const struct gateway_options *from, char *error,
@@ -77,7 +84,9 @@ static enum sluice_status take_options(struct gateway *self, const struct gatewa
         options->value_bytes_max = HTTP_VALUE_BYTES_MAX;
     if (options->memory_max == 0)
         options->memory_max = MEMORY_DEFAULT;
-    options->connections_max = connections_max(from);
+    if (options->drain_ms == 0)
+        options->drain_ms = DRAIN_MS_DEFAULT;
+    limit_connections(options);
     if (failed) {
         snprintf(error, error_size, "no memory");
         return SLUICE_MEMORY;
@@ -108,7 +117,9 @@ static enum sluice_status start_loop(struct gateway *self, char *error, size_t e
     self->stop_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     const union MHD_DaemonInfo *info = MHD_get_daemon_info(self->daemon, MHD_DAEMON_INFO_EPOLL_FD);
     enum sluice_status status = queue_create(JOBS_MAX, &self->jobs);
-    if (status != SLUICE_OK || self->epoll_fd < 0 || self->stop_fd < 0 || info == NULL ||
+    self->linger = linger_create(self);
+    if (status != SLUICE_OK || self->epoll_fd < 0 || self->stop_fd < 0 || info == NULL || self->linger == NULL ||
+        add_fd(self, linger_fd(self->linger), self->linger) != SLUICE_OK ||
         add_fd(self, info->epoll_fd, self->daemon) != SLUICE_OK ||
         add_fd(self, sluice_fd(self->client), self->client) != SLUICE_OK ||
         add_fd(self, queue_fd(self->jobs), self->jobs) != SLUICE_OK || add_fd(self, self->stop_fd, self) != SLUICE_OK) {
@@ -147,6 +158,11 @@ static enum sluice_status start(struct gateway *self, char *error, size_t error_
     status = sluice_open(&client, &self->client);
     if (status != SLUICE_OK) {
         snprintf(error, error_size, "cannot open the store's client: %s", why);
+        return status;
+    }
+    status = sluice_monitor(self->client);
+    if (status != SLUICE_OK) {
+        snprintf(error, error_size, "no memory");
         return status;
     }
     status = server__start(self, error, error_size);
@@ -323,6 +339,8 @@ static bool wait_for_events(struct gateway *self, int timeout_ms)
         void *mark = events[i].data.ptr;
         if (mark == self->daemon)
             http = true;
+        else if (mark == self->linger)
+            linger_process(self->linger);
         else if (mark != self->client && mark != self->jobs && mark != self)
             stream__on_socket(mark);
     }
@@ -344,30 +362,61 @@ static bool doze(struct gateway *self)
     return http || http_timeout_ns(self) == 0;
 }
 
-void gateway_run(struct gateway *self)
+static void stay_awake(struct gateway_timer *timer)
 {
-    bool http = true;
-    while (!atomic_load_explicit(&self->stopping, memory_order_acquire)) {
-        turn(self, http);
-        http = doze(self);
-    }
+    (void)timer;
+}
+
+static unsigned grpc_calls(const struct gateway *self)
+{
+    return self->grpc != NULL ? gateway_grpc_calls(self->grpc) : 0;
+}
+
+static void drain(struct gateway *self)
+{
+    self->draining = true;
+    (void)epoll_ctl(self->epoll_fd, EPOLL_CTL_DEL, self->stop_fd, NULL);
     server__quiesce(self);
     if (self->grpc != NULL)
         gateway_grpc_drain(self->grpc);
-    stream__end_all(self);
-    uint64_t until = clock_monotonic_ns() + STOP_NS;
-    while ((self->requests > 0 || (self->grpc != NULL && !gateway_grpc_idle(self->grpc))) &&
-           clock_monotonic_ns() < until) {
+    LOG_INFO("gateway", "shutting down: draining %llu HTTP requests and %u gRPC calls for up to %u ms",
+             (unsigned long long)self->requests, grpc_calls(self), self->options.drain_ms);
+    uint64_t until = clock_monotonic_ns() + self->options.drain_ms * NS_PER_MS;
+    /* gRPC's thread ends calls without waking the loop, so a timer bounds each sleep. */
+    struct gateway_timer tick = {.run = stay_awake};
+    for (;;) {
+        stream__end_events(self); /* also those that have opened meanwhile */
         turn(self, true);
-        if (!self->resumed && self->wakes == NULL && http_timeout_ns(self) != 0)
-            (void)wait_for_events(self, 10);
+        if (self->requests == 0 && grpc_calls(self) == 0)
+            break;
+        if (self->now_ns >= until || atomic_load(&self->stops) > 1) {
+            LOG_WARN("gateway", "the drain is over: cutting off %llu HTTP requests and %u gRPC calls",
+                     (unsigned long long)self->requests, grpc_calls(self));
+            server__log_cut(self);
+            if (self->grpc != NULL)
+                gateway_grpc_log_cut(self->grpc);
+            break;
+        }
+        gateway__timer_set(self, &tick, self->now_ns + DRAIN_TICK_NS);
+        (void)doze(self);
     }
+    gateway__timer_clear(self, &tick);
+}
+
+void gateway_run(struct gateway *self)
+{
+    bool http = true;
+    while (atomic_load_explicit(&self->stops, memory_order_acquire) == 0) {
+        turn(self, http);
+        http = doze(self);
+    }
+    drain(self);
 }
 
 void gateway_stop(struct gateway *self)
 {
     int saved = errno;
-    atomic_store_explicit(&self->stopping, true, memory_order_release);
+    atomic_fetch_add_explicit(&self->stops, 1, memory_order_release);
     uint64_t one = 1;
     ssize_t written = write(self->stop_fd, &one, sizeof(one));
     (void)written; /* fails only where the counter is full, and then it wakes as well */
@@ -380,9 +429,9 @@ void gateway_destroy(struct gateway *self)
         return;
     self->now_ns = clock_monotonic_ns();
     if (self->grpc != NULL)
-        gateway_grpc_drain(self->grpc);
+        gateway_grpc_cut(self->grpc);
     if (self->daemon != NULL)
-        stream__end_all(self);
+        stream__cut_all(self);
     if (self->jobs != NULL)
         run_jobs(self);
     self->closing = true;
@@ -396,6 +445,7 @@ void gateway_destroy(struct gateway *self)
     for (int i = 0; i < 8 && self->daemon != NULL; i++)
         (void)MHD_run(self->daemon);
     server__stop(self);
+    linger_destroy(self->linger);
     ASSERT(self->requests == 0);
     if (self->jobs != NULL) {
         run_jobs(self);

@@ -24,6 +24,8 @@ struct gateway_options {
     uint64_t value_bytes_max;                                      /* 0: 64 MiB, which is also the most */
     uint64_t memory_max; /* of bodies and answers under way, all requests together; beyond it they get 429; 0: 1 GiB */
     uint32_t connections_max;                        /* 0: 20,000, or what the limit of open files allows */
+    uint32_t grpc_connections_max;                   /* the same for gRPC */
+    uint32_t drain_ms;                               /* how long transfers may go on after gateway_stop; 0: 5 s */
     bool embedded;                                   /* a node runs in this process, and needs open files too */
     const char *tokens_path;                         /* JSON (see README.md); NULL: no tokens, everything is allowed */
     const char *tls_certificate_path, *tls_key_path; /* PEM; both or neither */
@@ -38,10 +40,10 @@ struct gateway_options {
  * was expected, what came and what to do. */
 enum sluice_status gateway_create(const struct gateway_options *options, struct gateway **out, char *error,
                                   size_t error_size) SLUICE_MUST_CHECK;
-/* Serves until gateway_stop: ends event streams, lets requests under way finish for a while, then returns. One thread.
- */
+/* Serves until gateway_stop. Then it ends watches, lets other requests finish for up to drain_ms, logs those that it
+ * cuts off, and returns. One thread. */
 void gateway_run(struct gateway *self);
-/* Any thread, also a signal handler. */
+/* Any thread, also a signal handler. A second call ends the drain at once. */
 void gateway_stop(struct gateway *self);
 /* After gateway_run has returned, or where it was never called. NULL is ignored. */
 void gateway_destroy(struct gateway *self);

@@ -8,9 +8,13 @@
 #include "core/base/panic.h"
 #include "gateway/grpc.h"
 #include "gateway/grpc__core.h"
+#include "gateway/grpc_accept.h"
 
 #define STREAMS_MAX        4096               /* of one connection */
 #define RECEIVE_BYTES_MAX  ((int)(65u << 20)) /* a value, and some room for a clear refusal of a larger one */
+#define IDLE_MS            (5 * 60 * 1000)    /* without a call; clients reconnect by themselves */
+#define KEEPALIVE_MS       (5 * 60 * 1000)
+#define HANDSHAKE_MS       (20 * 1000)
 #define METADATA_BYTES_MAX (16 << 10)
 #define MEMORY_BYTES_MIN   ((size_t)16 << 20) /* for what connections themselves need */
 
@@ -99,6 +103,10 @@ static grpc_server *server_create(size_t memory_max)
         integer(GRPC_ARG_MAX_SEND_MESSAGE_LENGTH, -1),
         integer(GRPC_ARG_MAX_CONCURRENT_STREAMS, STREAMS_MAX),
         integer(GRPC_ARG_MAX_METADATA_SIZE, METADATA_BYTES_MAX),
+        /* Connections that are idle or dead give their place back. */
+        integer(GRPC_ARG_MAX_CONNECTION_IDLE_MS, IDLE_MS),
+        integer(GRPC_ARG_KEEPALIVE_TIME_MS, KEEPALIVE_MS),
+        integer(GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS, HANDSHAKE_MS),
         /* A second gateway on the same port is a mistake to report, not to share calls with. */
         integer(GRPC_ARG_ALLOW_REUSEPORT, 0),
         /* Nothing bounds what a small compressed message grows to, so none is taken. */
@@ -171,6 +179,7 @@ static void core_free(struct gateway_grpc *self)
     grpc_completion_queue_destroy(self->queue);
     /* Blocking, so that nothing of gRPC's runs while the process ends. */
     grpc_shutdown_blocking();
+    accept_limit_destroy(self->limit);
     rpc__shared_unref(&self->shared);
 }
 
@@ -187,20 +196,36 @@ void gateway_grpc_drain(struct gateway_grpc *self)
     rpc__gone_all(&self->shared);
 }
 
+void gateway_grpc_cut(struct gateway_grpc *self)
+{
+    self->shared.cutting = true;
+    gateway_grpc_drain(self);
+}
+
+void gateway_grpc_log_cut(const struct gateway_grpc *self)
+{
+    for (const struct rpc *rpc = self->shared.started; rpc != NULL; rpc = rpc->next)
+        LOG_WARN("gateway", "shutdown cuts off the gRPC call %s", rpc->method->path);
+}
+
 void gateway_grpc_metrics(const struct gateway_grpc *self, struct emit *out)
 {
     rpc__metrics(&self->shared, atomic_load(&self->calls), out);
+    emit_text(out, "# HELP sluice_grpc_connections_refused_total gRPC connections closed at the connection limit.\n"
+                   "# TYPE sluice_grpc_connections_refused_total counter\nsluice_grpc_connections_refused_total ");
+    emit_u64(out, accept_limit_refused(self->limit));
+    emit_char(out, '\n');
 }
 
-bool gateway_grpc_idle(const struct gateway_grpc *self)
+unsigned gateway_grpc_calls(const struct gateway_grpc *self)
 {
-    return atomic_load(&self->calls) == 0;
+    return atomic_load(&self->calls);
 }
 
 /* Also of one that could not start. */
 void gateway_grpc_stop(struct gateway_grpc *self)
 {
-    gateway_grpc_drain(self);
+    gateway_grpc_cut(self);
     grpc_server_cancel_all_calls(self->server);
     if (self->has_thread)
         pthread_join(self->thread, NULL);
@@ -247,10 +272,15 @@ enum sluice_status gateway_grpc_start(struct gateway *gateway, const char *addre
     grpc_server_register_completion_queue(self->server, self->queue, NULL);
     methods_create(self);
     self->port = listen_on(self, &how);
+    self->limit = self->port > 0 ? accept_limit_create((uint16_t)self->port, how.connections_max) : NULL;
     grpc_server_start(self->server);
     if (self->port <= 0) {
         snprintf(error, error_size, "gRPC cannot listen on %s: %s", address,
                  how.key != NULL ? "is the port taken, or the certificate not the key's?" : "is the port taken?");
+        goto fail;
+    }
+    if (self->limit == NULL) {
+        snprintf(error, error_size, "no memory for gRPC");
         goto fail;
     }
     int failure = pthread_create(&self->thread, NULL, completions, self);

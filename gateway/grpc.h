@@ -22,10 +22,14 @@ uint16_t gateway_grpc_port(const struct gateway_grpc *self);
 struct emit;
 void gateway_grpc_metrics(const struct gateway_grpc *self, struct emit *out);
 
-/* The loop's thread: takes no further calls and ends the streams; other calls go on. */
+/* The loop's thread: takes no further calls and ends the watches; other calls go on. */
 void gateway_grpc_drain(struct gateway_grpc *self);
-/* Is no call under way? */
-bool gateway_grpc_idle(const struct gateway_grpc *self);
+/* The loop's thread: also ends the streams that transfer data. */
+void gateway_grpc_cut(struct gateway_grpc *self);
+/* The loop's thread: logs the calls that have started and not finished as cut off. */
+void gateway_grpc_log_cut(const struct gateway_grpc *self);
+/* How many calls are in flight. */
+unsigned gateway_grpc_calls(const struct gateway_grpc *self);
 /* The loop's thread: drains, cuts off what is left, and ends gRPC's thread. Best after the store's client was closed,
  * which answers every call: then nothing is left to cut off. Run the jobs that are posted by then. */
 void gateway_grpc_stop(struct gateway_grpc *self);

@@ -48,6 +48,7 @@ struct rpc_method {
     const char *path;
     bool takes_stream;   /* any number of request messages */
     bool by_turns;       /* then: each of them is the loop's, see `start` */
+    bool endless;        /* a watch: a drain does not wait for it */
     bool public;         /* needs no token */
     enum auth_role role; /* for everything, asked before a message is taken; 0: by key, in start */
     const ProtobufCMessageDescriptor *request; /* of each request message */
@@ -88,7 +89,8 @@ struct rpc_shared {
     struct gateway *gateway;
     const struct auth *auth;
     size_t value_bytes_max;
-    bool stopping;
+    bool stopping; /* no new calls, no watches */
+    bool cutting;  /* the drain is over */
     size_t memory_max;
     atomic_size_t held_bytes; /* of requests that were received and not answered: at most memory_max */
 
@@ -170,7 +172,7 @@ struct sluice_call rpc_call(const struct rpc *self);
 enum rpc_attention { RPC_ATTEND_START = 1, RPC_ATTEND_READY = 2, RPC_ATTEND_GONE = 4 };
 /* Has the loop call the handler for it. Any thread; START first. */
 void rpc__attend(struct rpc *self, enum rpc_attention attention);
-/* Loop's thread: tells every started call that has such a handler that it is gone. */
+/* Loop's thread: tells every started call that must end now, and has such a handler, that it is gone. */
 void rpc__gone_all(struct rpc_shared *shared);
 /* It is not the loop's, for good or until the next message. */
 void rpc__unlink(struct rpc *self);
@@ -206,6 +208,7 @@ void rpc__metrics(const struct rpc_shared *shared, unsigned calls, struct emit *
 struct rpc_listen {
     char address[64]; /* of digits alone */
     size_t memory_max;
+    uint32_t connections_max;
     const char *certificate, *key;
 };
 enum sluice_status rpc__listen(const struct gateway *gateway, const char *address, struct rpc_listen *out, char *error,

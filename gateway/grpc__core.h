@@ -44,6 +44,7 @@ struct gateway_grpc {
     bool has_thread;
     struct tag stopped;
     int port;
+    struct accept_limit *limit;
     atomic_uint refs; /* the gateway's, each call's, the posted job's */
     atomic_uint calls;
     struct slot slots[SLOTS_MAX];

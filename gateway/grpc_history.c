@@ -59,7 +59,10 @@ static void history_page(void *arg, const struct sluice_answer *answer)
     bool room = true;
     for (size_t i = 0; i < answer->object_count && self->left > 0; i++) {
         struct rpc_message message = {0};
-        enum sluice_status status = self->many ? convert_ranged(&answer->objects[i], answer->at_ns, &message)
+        char cursor[SLUICE_RANGE_POSITION_BYTES];
+        if (self->many)
+            sluice_range_position(gateway__client(rpc->shared->gateway), &answer->objects[i], answer->at_ns, cursor);
+        enum sluice_status status = self->many ? convert_ranged(&answer->objects[i], cursor, &message)
                                                : convert_object(&answer->objects[i], answer->fixed, &message);
         if (status != SLUICE_OK) {
             rpc_message_free(&message);

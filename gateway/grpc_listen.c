@@ -32,6 +32,7 @@ enum sluice_status rpc__listen(const struct gateway *gateway, const char *addres
     bool loopback;
     *out = (struct rpc_listen){.certificate = gateway->tls_certificate,
                                .key = gateway->tls_key,
+                               .connections_max = gateway->options.grpc_connections_max,
                                .memory_max = (size_t)gateway->options.memory_max};
     if (!address_of(address, out, &loopback)) {
         snprintf(error, error_size,

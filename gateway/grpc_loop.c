@@ -32,6 +32,11 @@ void rpc__unlink(struct rpc *self)
     self->has_started = false;
 }
 
+static bool must_end(const struct rpc *self)
+{
+    return self->shared->cutting || (self->shared->stopping && self->method->endless);
+}
+
 static void attend_one(struct rpc *self, unsigned attention)
 {
     const struct rpc_method *method = self->method;
@@ -39,7 +44,7 @@ static void attend_one(struct rpc *self, unsigned attention)
     if (self->over)
         return;
     if (!self->has_started) {
-        if ((attention & RPC_ATTEND_GONE) || self->shared->stopping) {
+        if ((attention & RPC_ATTEND_GONE) || must_end(self)) {
             rpc_fail(self, SLUICE_UNAVAILABLE,
                      method->by_turns ? "the call was given up; what had come before may have been applied"
                                       : "the call was given up before it began; nothing was applied");
@@ -110,7 +115,7 @@ void rpc__gone_all(struct rpc_shared *shared)
 {
     for (struct rpc *rpc = shared->started, *next; rpc != NULL; rpc = next) {
         next = rpc->next; /* a handler finishes no call but its own */
-        if (rpc->method->gone != NULL)
+        if (rpc->method->gone != NULL && must_end(rpc))
             rpc->method->gone(rpc);
     }
 }

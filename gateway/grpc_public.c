@@ -21,7 +21,7 @@ struct health_watch {
     serving told;
 };
 
-/* What a service is worth: those that need the store serve as long as a majority of its nodes is connected. */
+/* What a service is worth: those that need the store serve as long as it is ready, as for /readyz. */
 static serving health_of(const struct rpc *rpc)
 {
     static const char *const with_store[] = {"", "sluice.v1.Store", "sluice.v1.Holds", "sluice.v1.Lambdas",
@@ -145,6 +145,7 @@ const struct rpc_method rpc_public_methods[] = {
      .public = true,
      .request = &grpc__health__v1__health_check_request__descriptor,
      .request_bytes_max = RPC_SMALL_BYTES_MAX,
+     .endless = true,
      .start = health_watch_start,
      .gone = health_watch_gone,
      .release = free},

@@ -3,6 +3,7 @@
 
 #include "gateway/convert.h"
 #include "gateway/grpc__.h"
+#include "gateway/media.h"
 #include "gateway/protowire.h"
 
 /* Ends a call that must not go on. */
@@ -89,7 +90,10 @@ static void put_start(struct rpc *self)
 {
     struct sluice_write write;
     struct sluice_operation operation;
-    if (malformed(self, convert_put((const Sluice__V1__PutRequest *)self->request, &operation, &write)))
+    char media[MEDIA_BYTES_MAX + 1];
+    const Sluice__V1__PutRequest *request = (const Sluice__V1__PutRequest *)self->request;
+    if (malformed(self, convert_put(request, &operation, &write)) ||
+        malformed(self, media_add_encoding(&operation, request->content_encoding, media)))
         return;
     operation.value = self->value;
     operation.data_size = self->value_size;
@@ -134,17 +138,23 @@ static void batch_start(struct rpc *self)
         rpc_fail(self, SLUICE_TOO_LARGE, "a batch holds at most 1,024 operations");
         return;
     }
-    struct sluice_operation *operations = malloc((request->n_operations + 1) * sizeof(*operations));
+    struct sluice_operation *operations =
+        malloc((request->n_operations + 1) * (sizeof(*operations) + MEDIA_BYTES_MAX + 1));
     if (operations == NULL) {
         rpc_fail(self, SLUICE_MEMORY, NULL);
         return;
     }
+    char(*media)[MEDIA_BYTES_MAX + 1] = (void *)(operations + request->n_operations);
     struct sluice_write write;
     if (malformed(self, convert_batch(request, operations, &write)))
         goto done;
     write.call = rpc_call(self);
     for (size_t i = 0; i < write.operation_count; i++) {
         if (key_refused(self, AUTH_WRITE, operations[i].key, operations[i].key_size))
+            goto done;
+        if (operations[i].kind == SLUICE_PUT &&
+            malformed(self,
+                      media_add_encoding(&operations[i], request->operations[i]->put->content_encoding, media[i])))
             goto done;
         if (operations[i].data_size > self->shared->value_bytes_max) {
             rpc_fail(self, SLUICE_TOO_LARGE, "a value of the batch is larger than the limit");

@@ -351,6 +351,7 @@ const struct rpc_method rpc_watch_methods[] = {
     {.path = "/sluice.v1.Store/Watch",
      .request = &sluice__v1__watch_request__descriptor,
      .request_bytes_max = RPC_SMALL_BYTES_MAX,
+     .endless = true,
      .start = watch_start,
      .ready = watch_ready,
      .gone = watch_gone,

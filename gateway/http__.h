@@ -81,7 +81,7 @@ struct headers {
     const char *host, *origin, *authorization, *content_type, *content_length, *transfer_encoding, *expect;
     const char *accept, *range, *if_range, *if_match, *if_none_match, *if_modified_since, *if_unmodified_since;
     const char *accept_datetime, *last_event_id, *idempotency_key, *object_time, *timeout, *after;
-    const char *traceparent;
+    const char *traceparent, *content_encoding, *content_range, *processing_timeout;
     const char *request_method; /* Access-Control-Request-Method */
 };
 
@@ -98,7 +98,9 @@ struct request {
     bool suspended;
     bool replied;
     bool http_1_0;
-    bool broken; /* no memory for an answer: the connection is closed */
+    bool unframed;                   /* where its body ends is in doubt, so nothing more is read from the connection */
+    bool broken;                     /* no memory for an answer: the connection is closed */
+    struct request *previous, *next; /* of gateway.in_flight */
     uint64_t started_ns;
     unsigned status;
 
@@ -133,6 +135,7 @@ struct peer {
     struct peer **list; /* the list that it is in */
     struct peer *previous, *next;
     struct request *request; /* while its body comes */
+    bool unread;             /* it closes while the client may still be sending */
 };
 
 struct gateway {
@@ -142,11 +145,14 @@ struct gateway {
     struct MHD_Daemon *daemon;
     struct gateway_grpc *grpc;
     struct queue *jobs;
+    struct linger_set *linger;
+    struct request *in_flight;
     int epoll_fd, stop_fd, listen_fd;
     uint16_t port;
     bool loopback;     /* what it listens on */
     bool check_origin; /* no tokens: Host and Origin are the only shield */
-    atomic_bool stopping;
+    atomic_uint stops; /* calls of gateway_stop */
+    bool draining;
     bool resumed;                        /* connections wait for libmicrohttpd's next turn */
     bool closing;                        /* the client is being closed: nothing may be started any more */
     uint64_t now_ns;                     /* of this turn of the loop */
@@ -169,6 +175,8 @@ enum sluice_status server__start(struct gateway *self, char *error, size_t error
 /* No new connections. */
 void server__quiesce(struct gateway *self);
 void server__stop(struct gateway *self);
+/* Logs every request that is still in flight as cut off. */
+void server__log_cut(const struct gateway *self);
 /* Takes `bytes` of the memory that all requests share; false where there is none left. Given back with the request. */
 bool request__charge(struct request *request, uint64_t bytes);
 
@@ -212,6 +220,8 @@ bool origin__allowed(const struct gateway *gateway, const char *origin);
 void reply__closed(struct request *request, const struct sluice_answer *answer);
 /* A member of a JSON answer that says the same. */
 void reply__emit_closed(const struct request *request, struct emit *out);
+/* For every response that carries stored bytes: a browser runs no script in them, and gives them no origin. */
+void reply__sandbox(struct MHD_Response *response);
 /* Takes the response. */
 void reply__response(struct request *request, unsigned status, struct MHD_Response *response);
 void reply__header(struct MHD_Response *response, const char *name, const char *value);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/base/random.h"
+#include "gateway/media.h"
 #include "gateway/stream.h"
 
 #define PAGE_RECORDS_MAX 10000u
@@ -286,10 +287,12 @@ static void emit_part(struct emit *out, const struct sluice_object *object, cons
     emit_text(out, "--");
     emit_text(out, boundary);
     emit_text(out, "\r\nContent-Type: ");
-    if (object->content_type_size > 0)
-        emit_bytes(out, object->content_type, object->content_type_size);
-    else
-        emit_text(out, "application/octet-stream");
+    const struct media media = media_for_headers(object);
+    emit_bytes(out, media.type, media.type_size);
+    if (media.encoding_size > 0) {
+        emit_text(out, "\r\nContent-Encoding: ");
+        emit_bytes(out, media.encoding, media.encoding_size);
+    }
     if (cursor != NULL) {
         emit_text(out, "\r\nContent-Location: /v1/objects/");
         emit_path(out, object->key, object->key_size);
@@ -326,9 +329,9 @@ static void emit_part(struct emit *out, const struct sluice_object *object, cons
 static void emit_version(struct emit *out, const struct sluice_object *object, const struct history_state *self,
                          uint64_t to_ns)
 {
-    char cursor[SLUICE_RANGE_CURSOR_BYTES];
+    char cursor[SLUICE_RANGE_POSITION_BYTES];
     if (self->many)
-        sluice_range_cursor(object, to_ns, cursor);
+        sluice_range_position(self->request->gateway->client, object, to_ns, cursor);
     if (self->format == FORMAT_MULTIPART) {
         emit_part(out, object, self->boundary, self->many ? cursor : NULL);
         return;
@@ -365,7 +368,7 @@ static void open_history(struct history_state *self)
         snprintf(type, sizeof(type), "multipart/mixed; boundary=%s", self->boundary);
     if (response != NULL) {
         reply__header(response, "Content-Type", type);
-        reply__header(response, "X-Content-Type-Options", "nosniff");
+        reply__sandbox(response);
     }
     reply__response(self->request, 200, response);
 }

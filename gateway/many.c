@@ -6,6 +6,7 @@
 
 #include "core/base/text.h"
 #include "gateway/http__.h"
+#include "gateway/media.h"
 
 #define NAMES_MAX      10000u
 #define OPERATIONS_MAX 1024u
@@ -257,6 +258,7 @@ static void on_batch(void *arg, const struct sluice_answer *answer)
 struct batch {
     struct sluice_operation operations[OPERATIONS_MAX];
     struct sluice_value *values[OPERATIONS_MAX];
+    char *media[OPERATIONS_MAX]; /* content types that have an encoding added */
     size_t count;
 };
 
@@ -348,10 +350,29 @@ static bool read_data(struct request *request, size_t i, const json_t *json, str
     return true;
 }
 
+static bool read_encoding(struct request *request, size_t i, const json_t *json, struct batch *out)
+{
+    const json_t *encoding = json_object_get(json, "content_encoding");
+    if (encoding == NULL)
+        return true;
+    const char *error = "content_encoding is a string, and only a put has one";
+    if (json_is_string(encoding) && out->operations[i].kind == SLUICE_PUT) {
+        out->media[i] = malloc(MEDIA_BYTES_MAX + 1);
+        if (out->media[i] == NULL) {
+            reply__problem(request, SLUICE_MEMORY, "there is no memory for this request now; try again");
+            return false;
+        }
+        error = media_add_encoding(&out->operations[i], json_string_value(encoding), out->media[i]);
+    }
+    if (error != NULL)
+        reply__problem(request, SLUICE_INVALID, "operations[%zu]: %s", i, error);
+    return error == NULL;
+}
+
 static bool read_operation(struct request *request, size_t i, const json_t *json, struct batch *out)
 {
-    static const char *const known[] = {"op",       "key",           "data",        "content_type",
-                                        "if_match", "if_none_match", "object_time", NULL};
+    static const char *const known[] = {
+        "op", "key", "data", "content_type", "if_match", "if_none_match", "object_time", "content_encoding", NULL};
     struct sluice_operation *operation = &out->operations[i];
     if (!json_is_object(json)) {
         reply__problem(request, SLUICE_INVALID, "operations[%zu] is no object", i);
@@ -381,7 +402,8 @@ static bool read_operation(struct request *request, size_t i, const json_t *json
     const json_t *time = json_object_get(json, "object_time");
     operation->has_object_time = time != NULL && !json_is_null(time);
     return request__json_time(request, "object_time", time, &operation->object_time_ns) &&
-           read_condition(request, i, json, operation) && read_data(request, i, json, out);
+           read_condition(request, i, json, operation) && read_data(request, i, json, out) &&
+           read_encoding(request, i, json, out);
 }
 
 static bool read_batch(struct request *request, const json_t *json, struct batch *out)
@@ -454,6 +476,7 @@ void batch__run(struct request *request)
     for (size_t i = 0; batch != NULL && i < batch->count; i++) {
         if (batch->values[i] != NULL)
             sluice_value_unref(batch->values[i]);
+        free(batch->media[i]);
     }
     free(batch);
     json_decref(json);

@@ -123,7 +123,7 @@ void metrics_emit(const struct metrics *self, const struct sluice_figures *figur
     emit_one(out, "sluice_client_retries_total", "counter", "Calls repeated by the client library.", figures->retries);
     emit_one(out, "sluice_client_reconnects_total", "counter", "Connections to nodes made anew.", figures->reconnects);
     emit_one(out, "sluice_client_in_flight", "gauge", "Calls that wait for the store.", figures->in_flight);
-    emit_one(out, "sluice_ready", "gauge", "1 while a majority of the nodes is connected.", ready);
+    emit_one(out, "sluice_ready", "gauge", "1 while a majority of the nodes responds and has a quorum.", ready);
 }
 
 static void emit_node_figure(struct emit *out, const json_t *nodes, const char *figure, const char *help)

@@ -6,6 +6,7 @@
 
 #include "core/base/panic.h"
 #include "gateway/http__.h"
+#include "gateway/media.h"
 
 #define IDEMPOTENCY_KEY_BYTES_MAX 255u
 #define CONDITION_ATTEMPTS_MAX    4
@@ -95,6 +96,15 @@ static bool check_write(struct request *request)
     return true;
 }
 
+/* The content type and encoding of a put. Returns NULL, or an error message. */
+static const char *set_media(const struct headers *headers, struct sluice_operation *operation,
+                             char storage[MEDIA_BYTES_MAX + 1])
+{
+    operation->content_type = headers->content_type != NULL ? headers->content_type : MEDIA_DEFAULT_TYPE;
+    operation->content_type_size = strlen(operation->content_type);
+    return media_add_encoding(operation, headers->content_encoding, storage);
+}
+
 bool object__check_put(struct request *request)
 {
     const char *type = request->headers.content_type;
@@ -102,6 +112,12 @@ bool object__check_put(struct request *request)
         type = request->headers.content_type = NULL;
     if (type != NULL && !parse_content_type_valid(type, strlen(type))) {
         reply__problem(request, SLUICE_INVALID, "Content-Type is a media type, printable ASCII of at most 255 bytes");
+        return false;
+    }
+    char storage[MEDIA_BYTES_MAX + 1];
+    const char *error = set_media(&request->headers, &(struct sluice_operation){0}, storage);
+    if (error != NULL) {
+        reply__problem(request, SLUICE_INVALID, "%s", error);
         return false;
     }
     return check_write(request);
@@ -191,10 +207,9 @@ static void send_write(struct request *request, enum plan plan, uint64_t version
         .if_absent = plan == PLAN_ABSENT,
         .if_present = plan == PLAN_PRESENT,
     };
-    if (put) {
-        operation.content_type = headers->content_type != NULL ? headers->content_type : "application/octet-stream";
-        operation.content_type_size = strlen(operation.content_type);
-    }
+    char media[MEDIA_BYTES_MAX + 1];
+    if (put)
+        (void)set_media(headers, &operation, media); /* checked before the body was read */
     if (patch)
         operation.codec = parse_patch_type(headers->content_type);
     if (put || patch) {
@@ -366,8 +381,7 @@ bool object__check_get(struct request *request)
     const char *tag = request__parameter(request, "since", &size);
     if (tag != NULL && !parse_tag(tag, size, &epoch, &since)) {
         reply__problem(request, SLUICE_INVALID,
-                       "since is the version that you have, as its ETag says it: 7, or 2.7 once the shard has lost its "
-                       "memory");
+                       "since is the version that you have, as its ETag says it: 7, or 2.7 where it has an epoch");
         return false;
     }
     const char *at = request__parameter(request, "at", &size);
@@ -426,13 +440,6 @@ static void unref_value(void *arg)
     sluice_value_unref(arg);
 }
 
-/* Script in a stored page must not speak for whoever looks at it: such types are shown in a sandbox of no origin. */
-static bool may_hold_script(const char *type, size_t size)
-{
-    return memmem(type, size, "html", 4) != NULL || memmem(type, size, "xml", 3) != NULL ||
-           memmem(type, size, "HTML", 4) != NULL || memmem(type, size, "XML", 3) != NULL;
-}
-
 static void memento_headers(const struct request *request, struct MHD_Response *response,
                             const struct sluice_object *object)
 {
@@ -458,12 +465,14 @@ static void memento_headers(const struct request *request, struct MHD_Response *
 static void value_headers(const struct request *request, struct MHD_Response *response,
                           const struct sluice_object *object)
 {
-    char type[256], text[EMIT_TIME_BYTES];
-    size_t type_size = object->content_type_size < sizeof(type) ? object->content_type_size : 0;
-    if (type_size > 0)
-        memcpy(type, object->content_type, type_size);
-    type[type_size] = '\0';
-    reply__header(response, "Content-Type", type_size > 0 ? type : "application/octet-stream");
+    char text[MEDIA_BYTES_MAX + 1];
+    const struct media media = media_for_headers(object);
+    snprintf(text, sizeof(text), "%.*s", (int)media.type_size, media.type);
+    reply__header(response, "Content-Type", text);
+    if (media.encoding_size > 0) {
+        snprintf(text, sizeof(text), "%.*s", (int)media.encoding_size, media.encoding);
+        reply__header(response, "Content-Encoding", text);
+    }
     reply__object_headers(response, object);
     if (object->patch)
         reply__header(response, "Sluice-Since", request__parameter(request, "since", NULL));
@@ -475,9 +484,7 @@ static void value_headers(const struct request *request, struct MHD_Response *re
     reply__header(response, "Last-Modified", text);
     reply__header(response, "Accept-Ranges", "bytes");
     reply__header(response, "Cache-Control", "no-cache");
-    reply__header(response, "X-Content-Type-Options", "nosniff");
-    if (may_hold_script(type, type_size))
-        reply__header(response, "Content-Security-Policy", "sandbox");
+    reply__sandbox(response);
     if (request->query.count > 0 || request->headers.accept_datetime != NULL)
         memento_headers(request, response, object);
 }
@@ -606,12 +613,14 @@ static unsigned precondition(const struct request *request, const struct sluice_
     const struct headers *headers = &request->headers;
     struct parse_etags etags;
     int64_t seconds, modified = (int64_t)(object->time_ns / NS_PER_S);
+    /* A restore takes a key back to an older version, so the client's later date may be that of a lost one. */
+    bool rewound = object->restored;
     if (headers->if_match != NULL) {
         if (!parse_etags(headers->if_match, &etags) ||
             !parse_etags_match(&etags, object->epoch, object->version, false))
             return 412;
     } else if (headers->if_unmodified_since != NULL && parse_http_date(headers->if_unmodified_since, &seconds) &&
-               modified > seconds) {
+               (modified > seconds || (rewound && headers->range != NULL && modified != seconds))) {
         return 412;
     }
     if (headers->if_none_match != NULL) {
@@ -619,7 +628,7 @@ static unsigned precondition(const struct request *request, const struct sluice_
             parse_etags_match(&etags, object->epoch, object->version, true))
             return 304;
     } else if (headers->if_modified_since != NULL && parse_http_date(headers->if_modified_since, &seconds) &&
-               modified <= seconds) {
+               (rewound ? modified == seconds : modified <= seconds)) {
         return 304;
     }
     return 0;

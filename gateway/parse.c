@@ -310,6 +310,17 @@ bool parse_content_type_valid(const char *text, size_t size)
     return true;
 }
 
+bool parse_is_token(const char *text, size_t size)
+{
+    for (size_t i = 0; i < size; i++) {
+        char c = text[i];
+        bool alphanumeric = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
+        if (!alphanumeric && c != '-' && (c == '\0' || strchr("!#$%&'*+.^_`|~", c) == NULL))
+            return false;
+    }
+    return size > 0;
+}
+
 bool parse_host(const char *text, size_t size, const char **out_host, size_t *out_size, uint16_t *out_port)
 {
     const char *end = text + size, *port = NULL;

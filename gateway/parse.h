@@ -87,13 +87,15 @@ void parse_http_date_format(int64_t seconds, char out[PARSE_HTTP_DATE_BYTES]);
 bool parse_accepts(const char *accept, const char *type);
 /* The media type of a Content-Type, without its parameters. */
 bool parse_media_type_is(const char *content_type, const char *type);
-/* Printable ASCII, at most 255 bytes, with a slash in it. */
 /* The codec of a patch by its content type, whatever parameters that has; 0: it is none of PARSE_PATCH_TYPES. */
 #define PARSE_DELTA_TYPE "application/vnd.sluice.delta" /* the pool's own codec */
 #define PARSE_PATCH_TYPES                                                                                              \
     "application/merge-patch+json, application/vnd.sluice.append, application/zstd, " PARSE_DELTA_TYPE
 enum sluice_codec parse_patch_type(const char *content_type);
+/* Printable ASCII, at most 255 bytes, with a slash in it. */
 bool parse_content_type_valid(const char *text, size_t size);
+/* A token of RFC 9110, 5.6.2, such as a header name. */
+bool parse_is_token(const char *text, size_t size);
 
 /* The host of "name", "name:port", "1.2.3.4:port" or "[::1]:port", without port and brackets; false where it is none.
  */

@@ -13,6 +13,12 @@ void reply__header(struct MHD_Response *response, const char *name, const char *
     (void)!MHD_add_response_header(response, name, value);
 }
 
+void reply__sandbox(struct MHD_Response *response)
+{
+    reply__header(response, "X-Content-Type-Options", "nosniff");
+    reply__header(response, "Content-Security-Policy", "sandbox");
+}
+
 static void add_origin_headers(struct request *request, struct MHD_Response *response)
 {
     const char *origin = request->headers.origin;
@@ -21,7 +27,8 @@ static void add_origin_headers(struct request *request, struct MHD_Response *res
     reply__header(response, "Access-Control-Allow-Origin", origin);
     reply__header(response, "Access-Control-Expose-Headers",
                   "ETag, Sluice-Version, Sluice-Revision, Sluice-Time, Sluice-Object-Time, Sluice-Closed, "
-                  "Sluice-Since, Memento-Datetime, Idempotency-Replayed, Content-Range, Retry-After, traceparent");
+                  "Sluice-Since, Memento-Datetime, Idempotency-Replayed, Content-Range, Retry-After, traceparent, "
+                  "Content-Encoding");
     reply__header(response, "Vary", "Origin");
 }
 
@@ -50,6 +57,8 @@ void reply__response(struct request *request, unsigned status, struct MHD_Respon
         add_origin_headers(request, response);
     if (response != NULL && request->closed != NULL)
         reply__header(response, "Sluice-Closed", request->closed);
+    if (response != NULL && (request->unframed || request->gateway->draining))
+        reply__header(response, "Connection", "close");
     if (request->stage != STAGE_RUNNING) {
         request->held = response;
         return;

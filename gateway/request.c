@@ -7,6 +7,7 @@
 #include "core/base/panic.h"
 #include "core/base/text.h"
 #include "gateway/http__.h"
+#include "gateway/media.h"
 
 struct request *request__create(struct gateway *gateway, struct MHD_Connection *connection, const char *target)
 {
@@ -21,6 +22,10 @@ struct request *request__create(struct gateway *gateway, struct MHD_Connection *
     request->started_ns = clock_monotonic_ns();
     request->storage_size = size;
     memcpy(request->storage, target, size + 1);
+    request->next = gateway->in_flight;
+    if (request->next != NULL)
+        request->next->previous = request;
+    gateway->in_flight = request;
     gateway->requests++;
     return request;
 }
@@ -36,6 +41,9 @@ void request__destroy(struct request *request)
     ASSERT(gateway->memory >= request->memory && gateway->requests > 0);
     gateway->memory -= request->memory;
     gateway->requests--;
+    *(request->previous != NULL ? &request->previous->next : &gateway->in_flight) = request->next;
+    if (request->next != NULL)
+        request->next->previous = request->previous;
     free(request);
 }
 
@@ -54,6 +62,8 @@ static const struct known_header {
     H("Authorization", authorization),
     H("Content-Type", content_type),
     H("Content-Length", content_length),
+    H("Content-Encoding", content_encoding),
+    H("Content-Range", content_range),
     H("Transfer-Encoding", transfer_encoding),
     H("Expect", expect),
     H("Accept", accept),
@@ -68,6 +78,7 @@ static const struct known_header {
     H("Idempotency-Key", idempotency_key),
     H("Sluice-Object-Time", object_time),
     H("Sluice-Timeout", timeout),
+    H("Sluice-Processing-Timeout", processing_timeout),
     H("Sluice-After", after),
     H("traceparent", traceparent),
     H("Access-Control-Request-Method", request_method),
@@ -79,6 +90,7 @@ struct header_pass {
     size_t bytes;
     const char *twice; /* a header that may be given once */
     bool zero;         /* a value with a zero byte in it */
+    bool malformed;    /* a name that is no token, a folded line, or a bare carriage return */
 };
 
 static enum MHD_Result on_header(void *arg, enum MHD_ValueKind kind, const char *name, size_t name_size,
@@ -91,6 +103,10 @@ static enum MHD_Result on_header(void *arg, enum MHD_ValueKind kind, const char 
         return MHD_YES;
     if (strlen(value) != value_size || strlen(name) != name_size)
         pass->zero = true;
+    /* libmicrohttpd 0.9.75 appends a folded line to a copy of the name, which then lies behind its value. */
+    bool folded = MHD_VERSION < 0x01000000 && (uintptr_t)value < (uintptr_t)name;
+    if (folded || !parse_is_token(name, name_size) || memchr(value, '\r', value_size) != NULL)
+        pass->malformed = true;
     for (size_t i = 0; i < sizeof(known_headers) / sizeof(known_headers[0]); i++) {
         const struct known_header *known = &known_headers[i];
         if (known->size != name_size || strncasecmp(known->name, name, name_size) != 0)
@@ -127,6 +143,20 @@ static bool read_headers(struct request *request)
         reply__problem(request, SLUICE_INVALID, "a header has a zero byte in it");
         return false;
     }
+    if (pass.malformed) {
+        reply__problem(request, SLUICE_INVALID, "a header is malformed: expected \"Name: value\" on one line");
+        return false;
+    }
+    uint64_t size;
+    if (headers->content_length != NULL &&
+        !parse_u64(headers->content_length, strlen(headers->content_length), &size)) {
+        reply__problem(request, SLUICE_INVALID, "Content-Length is a decimal number");
+        return false;
+    }
+    if (headers->transfer_encoding != NULL && request->http_1_0) {
+        reply__problem(request, SLUICE_INVALID, "HTTP/1.0 has no Transfer-Encoding; send a Content-Length");
+        return false;
+    }
     /* Where two readers could disagree on where a body ends, a second request could hide in it (RFC 9112, 11.2). */
     if (headers->transfer_encoding != NULL &&
         (headers->content_length != NULL || strcasecmp(headers->transfer_encoding, "chunked") != 0)) {
@@ -140,10 +170,11 @@ static bool read_headers(struct request *request)
 static bool read_timing(struct request *request)
 {
     const struct headers *headers = &request->headers;
-    if (headers->timeout != NULL && !parse_timeout(headers->timeout, &request->call.timeout_ms)) {
+    const char *timeout = headers->processing_timeout != NULL ? headers->processing_timeout : headers->timeout;
+    if (timeout != NULL && !parse_timeout(timeout, &request->call.timeout_ms)) {
         reply__problem(request, SLUICE_INVALID,
-                       "Sluice-Timeout is a duration from 1ms to 60s, for example 250ms or 2s, not \"%.40s\"",
-                       headers->timeout);
+                       "%s is a duration from 1ms to 60s, for example 250ms or 2s, not \"%.40s\"",
+                       timeout == headers->timeout ? "Sluice-Timeout" : "Sluice-Processing-Timeout", timeout);
         return false;
     }
     if (headers->after == NULL)
@@ -261,7 +292,8 @@ static bool reply_preflight(struct request *request)
         reply__header(response, "Access-Control-Allow-Methods", "GET, HEAD, PUT, PATCH, POST, DELETE");
         reply__header(response, "Access-Control-Allow-Headers",
                       "Authorization, Content-Type, If-Match, If-None-Match, Idempotency-Key, Range, Last-Event-ID, "
-                      "Accept-Datetime, Sluice-Object-Time, Sluice-Timeout, Sluice-After, traceparent");
+                      "Accept-Datetime, Sluice-Object-Time, Sluice-Timeout, Sluice-After, traceparent, "
+                      "Content-Encoding, If-Range, Sluice-Processing-Timeout");
         reply__header(response, "Access-Control-Max-Age", "600");
     }
     reply__response(request, 204, response);
@@ -292,12 +324,8 @@ static bool check_length(struct request *request)
     uint64_t size;
     request->body_limit = body_limit(request);
     const char *text = request->headers.content_length;
-    if (text == NULL)
+    if (text == NULL || !parse_u64(text, strlen(text), &size))
         return true;
-    if (!parse_u64(text, strlen(text), &size)) {
-        reply__problem(request, SLUICE_INVALID, "Content-Length is a decimal number");
-        return false;
-    }
     if (size > request->body_limit) {
         reply__problem(request, SLUICE_TOO_LARGE, "the body is %llu bytes long; the limit is %llu bytes",
                        (unsigned long long)size, (unsigned long long)request->body_limit);
@@ -309,6 +337,28 @@ static bool check_length(struct request *request)
         return false;
     }
     return true;
+}
+
+/* A body that is a part of something, or encoded, must not be taken for the plain whole. */
+static bool check_representation(struct request *request)
+{
+    enum body_kind body = request->operation->body;
+    if (body == BODY_NONE)
+        return true;
+    if (request->headers.content_range != NULL) {
+        reply__problem(request, SLUICE_INVALID,
+                       "Content-Range is not supported in a request, and nothing was written; send the whole body, or "
+                       "append with PATCH and Content-Type: application/vnd.sluice.append");
+        return false;
+    }
+    bool stored_as_sent = body == BODY_VALUE && request->method != METHOD_PATCH;
+    if (stored_as_sent || media_is_identity(request->headers.content_encoding))
+        return true;
+    reply__problem(request, SLUICE_UNSUPPORTED_MEDIA,
+                   "only the value of a put can have a Content-Encoding; send this body unencoded");
+    if (request->held != NULL)
+        reply__header(request->held, "Accept-Encoding", "identity");
+    return false;
 }
 
 static bool log_in(struct request *request)
@@ -326,7 +376,8 @@ bool request__open(struct request *request)
 {
     const char *tail = NULL;
     size_t tail_size = 0;
-    if (!read_headers(request))
+    request->unframed = !read_headers(request);
+    if (request->unframed)
         return false;
     if (request->storage_size > HTTP_TARGET_BYTES_MAX) {
         reply__problem_as(request, SLUICE_INVALID, 414, "the request's target is %zu bytes long; at most %u are taken",
@@ -357,7 +408,7 @@ bool request__open(struct request *request)
         reply__problem(request, SLUICE_INVALID, "%s", error);
         return false;
     }
-    return read_tail(request, tail, tail_size) && read_timing(request) &&
+    return read_tail(request, tail, tail_size) && read_timing(request) && check_representation(request) &&
            (request->operation->check == NULL || request->operation->check(request)) && check_length(request);
 }
 

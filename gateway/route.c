@@ -18,6 +18,7 @@ static const char *const delete_pool_parameters[] = {"force", NULL};
 static const char *const delete_lambda_parameters[] = {"force", NULL};
 static const char *const remove_node_parameters[] = {"force", NULL};
 static const char *const parked_parameters[] = {"key", "version", NULL};
+static const char *const ready_parameters[] = {"require", NULL};
 static const char *const upload_parameters[] = {"name", NULL};
 
 /* The longer path first where one begins with another. */
@@ -196,7 +197,11 @@ static const struct route routes[] = {
      NULL,
      {{METHOD_GET, BODY_NONE, none, false, status__check, status__cluster}}},
     {METRICS_HEALTH, "/healthz", TAIL_NONE, NULL, {{METHOD_GET, BODY_NONE, none, false, NULL, status__health}}},
-    {METRICS_READY, "/readyz", TAIL_NONE, NULL, {{METHOD_GET, BODY_NONE, none, false, NULL, status__ready}}},
+    {METRICS_READY,
+     "/readyz",
+     TAIL_NONE,
+     NULL,
+     {{METHOD_GET, BODY_NONE, ready_parameters, false, NULL, status__ready}}},
     {METRICS_METRICS,
      "/metrics",
      TAIL_NONE,

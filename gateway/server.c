@@ -1,6 +1,7 @@
 /* libmicrohttpd, driven from outside: its epoll descriptor is one of the loop's, and a connection that waits for the
  * store is suspended. Suspending, resuming and queueing happen in the loop's thread alone, so the library's own wake-up
  * channel is not needed (in this mode it does not create one). */
+#include <dlfcn.h>
 #include <errno.h>
 #include <netdb.h>
 #include <netinet/in.h>
@@ -13,6 +14,9 @@
 #include "core/base/log.h"
 #include "core/base/panic.h"
 #include "gateway/http__.h"
+#include "gateway/linger.h"
+
+#define CUT_LINES_MAX 100u
 
 /* --- Connections ------------------------------------------------------------------------------------------------- */
 
@@ -115,7 +119,10 @@ static void on_connection(void *arg, struct MHD_Connection *connection, void **c
     }
     if (*context == NULL)
         return;
-    peer_leave(self, *context);
+    struct peer *peer = *context;
+    if (peer->unread && !self->closing)
+        linger_add(self->linger, peer->fd);
+    peer_leave(self, peer);
     self->metrics.connections--;
     /* Where the limit of connections was reached, its next turn listens again. */
     self->resumed = true;
@@ -132,8 +139,10 @@ static void *on_target(void *arg, const char *target, struct MHD_Connection *con
     if (info == NULL || info->socket_context == NULL)
         return NULL;
     struct request *request = request__create(self, connection, target != NULL ? target : "");
-    if (request != NULL)
+    if (request != NULL) {
         request->peer = info->socket_context;
+        request->peer->unread = true; /* libmicrohttpd refuses some headers by itself */
+    }
     return request;
 }
 
@@ -155,15 +164,57 @@ bool request__charge(struct request *request, uint64_t bytes)
     return true;
 }
 
+#define TOO_LARGE_FORMAT "the body is larger than the limit of %llu bytes"
+
 static void refuse_body(struct request *request, enum sluice_status status, const char *what)
 {
     request->body_refused = true;
     collect__free(&request->body);
     if (status == SLUICE_TOO_LARGE)
-        reply__problem(request, status, "the body is larger than the limit of %llu bytes",
-                       (unsigned long long)request->body_limit);
+        reply__problem(request, status, TOO_LARGE_FORMAT, (unsigned long long)request->body_limit);
     else
         reply__problem(request, status, "%s", what);
+}
+
+/* Writes past libmicrohttpd, as far as the socket has room. */
+static void send_directly(struct request *request, const struct bytes *bytes)
+{
+    if (request->gateway->tls_key == NULL) {
+        (void)send(request->peer->fd, bytes->data, bytes->size, MSG_DONTWAIT | MSG_NOSIGNAL);
+        return;
+    }
+    /* The session belongs to the GnuTLS that libmicrohttpd has loaded. */
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(request->connection, MHD_CONNECTION_INFO_GNUTLS_SESSION);
+    ssize_t (*record_send)(void *, const void *, size_t) = dlsym(RTLD_DEFAULT, "gnutls_record_send");
+    if (info != NULL && record_send != NULL)
+        (void)record_send(info->tls_session, bytes->data, bytes->size);
+}
+
+/* libmicrohttpd sends no response in the middle of a body, and a chunked body need never end. */
+static void interrupt_body(struct request *request)
+{
+    char detail[80];
+    struct emit problem = {0}, out = {0};
+    const char *origin = request->headers.origin;
+    snprintf(detail, sizeof(detail), TOO_LARGE_FORMAT, (unsigned long long)request->body_limit);
+    reply__problem_emit(&problem, SLUICE_TOO_LARGE, 413, detail, NULL);
+    emit_text(&out,
+              "HTTP/1.1 413 Content Too Large\r\nConnection: close\r\nContent-Type: application/problem+json\r\n");
+    if (origin != NULL && origin__allowed(request->gateway, origin)) {
+        emit_text(&out, "Access-Control-Allow-Origin: ");
+        emit_text(&out, origin);
+        emit_text(&out, "\r\n");
+    }
+    emit_text(&out, "Content-Length: ");
+    emit_u64(&out, problem.out.size);
+    emit_text(&out, "\r\n\r\n");
+    emit_bytes(&out, problem.out.data, problem.out.size);
+    if (!problem.failed && !out.failed)
+        send_directly(request, &out.out);
+    request->status = 413;
+    emit_free(&problem);
+    emit_free(&out);
 }
 
 /* False: the connection is to be closed. */
@@ -171,8 +222,12 @@ static bool take_body(struct request *request, const char *data, size_t size)
 {
     request->body_bytes += size;
     request->gateway->metrics.received_bytes += size;
+    if (request->body_refused && request->body_bytes > request->body_limit + HTTP_DRAIN_BYTES_MAX) {
+        interrupt_body(request);
+        return false;
+    }
     if (request->body_refused)
-        return request->body_bytes <= request->body_limit + HTTP_DRAIN_BYTES_MAX;
+        return true;
     if (request->body_bytes > request->body_limit) {
         refuse_body(request, SLUICE_TOO_LARGE, NULL);
         return true;
@@ -217,12 +272,13 @@ static bool worth_draining(const struct request *request)
            parse_u64(headers->content_length, strlen(headers->content_length), &size) && size <= HTTP_DRAIN_BYTES_MAX;
 }
 
+static const char *const method_names[METHOD_OTHER] = {"GET", "HEAD", "PUT", "POST", "DELETE", "OPTIONS", "PATCH"};
+
 static enum MHD_Result on_headers(struct request *request, const char *method, const char *version)
 {
-    static const char *const names[] = {"GET", "HEAD", "PUT", "POST", "DELETE", "OPTIONS", "PATCH"};
     request->method = METHOD_OTHER;
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-        if (strcmp(names[i], method) == 0)
+    for (size_t i = 0; i < METHOD_OTHER; i++) {
+        if (strcmp(method_names[i], method) == 0)
             request->method = (enum method)i;
     }
     request->stage = STAGE_BODY;
@@ -230,11 +286,13 @@ static enum MHD_Result on_headers(struct request *request, const char *method, c
     bool accepted = request__open(request);
     if (request->broken)
         return MHD_NO;
-    if (!has_body(request)) {
+    request->peer->unread = request->unframed || has_body(request);
+    if (!request->peer->unread) {
         peer_leave(request->gateway, request->peer);
         return MHD_YES;
     }
-    if (!accepted && !worth_draining(request)) {
+    /* A response that is queued before the body makes libmicrohttpd close the connection without reading on. */
+    if (request->unframed || (!accepted && !worth_draining(request))) {
         peer_leave(request->gateway, request->peer);
         queue_held(request);
         return request->broken ? MHD_NO : MHD_YES;
@@ -249,7 +307,7 @@ static enum MHD_Result on_headers(struct request *request, const char *method, c
 static bool in_time(struct request *request)
 {
     uint64_t waited_ms = (clock_monotonic_ns() - request->started_ns) / NS_PER_MS;
-    if (request->call.timeout_ms == 0)
+    if (request->call.timeout_ms == 0 || request->headers.processing_timeout != NULL)
         return true;
     if (waited_ms >= request->call.timeout_ms) {
         reply__problem(
@@ -266,6 +324,7 @@ static bool in_time(struct request *request)
 static enum MHD_Result on_complete(struct request *request)
 {
     request->stage = STAGE_RUNNING;
+    request->peer->unread = false;
     if (request->peer->request == request) {
         request->peer->request = NULL;
         peer_leave(request->gateway, request->peer);
@@ -483,6 +542,25 @@ void server__quiesce(struct gateway *self)
     ASSERT(fd == self->listen_fd);
     close(fd);
     self->listen_fd = -1;
+}
+
+void server__log_cut(const struct gateway *self)
+{
+    const struct request *request = self->in_flight;
+    for (unsigned lines = 0; request != NULL && lines < CUT_LINES_MAX; request = request->next, lines++) {
+        struct emit target = {0};
+        emit_string(&target, request->storage, strnlen(request->storage, 200));
+        LOG_WARN("gateway", "shutdown cuts off %s %.*s after %llu ms, %s; %llu bytes were received",
+                 request->stage == STAGE_NEW || request->method == METHOD_OTHER ? "a request for"
+                                                                                : method_names[request->method],
+                 (int)target.out.size, target.failed ? "" : (const char *)target.out.data,
+                 (unsigned long long)((clock_monotonic_ns() - request->started_ns) / NS_PER_MS),
+                 request->stage != STAGE_RUNNING ? "while receiving it"
+                 : request->replied              ? "while sending the response"
+                                                 : "while waiting for the store",
+                 (unsigned long long)request->body_bytes);
+        emit_free(&target);
+    }
 }
 
 void server__stop(struct gateway *self)

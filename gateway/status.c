@@ -40,11 +40,20 @@ void status__health(struct request *request)
 void status__ready(struct request *request)
 {
     static const char text[] = "{\"status\":\"ready\"}";
-    if (!request->gateway->closing && sluice_ready(request->gateway->client))
+    const struct sluice_client *client = request->gateway->client;
+    const char *require = request__parameter(request, "require", NULL);
+    bool one_node = require != NULL && strcmp(require, "node") == 0;
+    if (require != NULL && !one_node && strcmp(require, "quorum") != 0)
+        reply__problem(request, SLUICE_INVALID, "require is quorum or node");
+    else if (request->gateway->closing || request->gateway->draining)
+        reply__problem(request, SLUICE_UNAVAILABLE, "this gateway is shutting down");
+    else if (one_node ? sluice_reachable(client) : sluice_ready(client))
         reply__static(request, 200, "application/json", text, sizeof(text) - 1);
-    else
+    else if (sluice_reachable(client))
         reply__problem(request, SLUICE_UNAVAILABLE,
-                       "no majority of the nodes is connected; look at the nodes' logs and at --nodes");
+                       "no majority of the nodes responds, or they have no quorum; look at the nodes' logs");
+    else
+        reply__problem(request, SLUICE_UNAVAILABLE, "no node responds; look at the nodes' logs and at --nodes");
 }
 
 /* What the cluster has told is kept while it is asked for more. */

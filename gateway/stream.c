@@ -229,10 +229,19 @@ bool stream__has_room(const struct stream *self)
     return self->queued < STREAM_BYTES_MAX;
 }
 
-void stream__end_all(struct gateway *gateway)
+void stream__end_events(struct gateway *gateway)
 {
+    for (struct stream *self = gateway->streams; self != NULL; self = self->next) {
+        if (self->keep_alive)
+            stream__end(self);
+    }
+}
+
+void stream__cut_all(struct gateway *gateway)
+{
+    stream__end_events(gateway);
     for (struct stream *self = gateway->streams; self != NULL; self = self->next)
-        stream__end(self);
+        stream__push(self, NULL);
 }
 
 void stream__on_socket(void *stream)

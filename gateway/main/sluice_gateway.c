@@ -11,7 +11,9 @@
 #include "core/base/log.h"
 #include "gateway/gateway.h"
 
-#define LIST_MAX 64
+#define LIST_MAX         64
+#define DRAIN_MS_DEFAULT 25000u /* within the 30 s that Kubernetes allows by default */
+#define DRAIN_MS_MAX     3600000u
 
 struct settings {
     struct gateway_options options;
@@ -34,6 +36,8 @@ enum key {
     KEY_VALUE_LIMIT,
     KEY_MEMORY,
     KEY_CONNECTIONS,
+    KEY_GRPC_CONNECTIONS,
+    KEY_DRAIN_TIMEOUT,
     KEY_PREFER_TCP,
     KEY_TRUST_VERBS,
     KEY_LOG_LEVEL,
@@ -65,6 +69,10 @@ static const struct argp_option options[] = {
     {"value-limit", KEY_VALUE_LIMIT, "BYTES", 0, "Of one value (default and most: 64M)", 3},
     {"memory", KEY_MEMORY, "BYTES", 0, "Of all bodies and answers under way (default 1G)", 3},
     {"connections", KEY_CONNECTIONS, "COUNT", 0, "HTTP connections (default 20000)", 3},
+    {"grpc-connections", KEY_GRPC_CONNECTIONS, "COUNT", 0,
+     "gRPC connections (default 20000). The limit of open files can lower both counts", 3},
+    {"drain-timeout", KEY_DRAIN_TIMEOUT, "DURATION", 0,
+     "How long transfers may continue after SIGTERM or SIGINT, such as 500ms, 40s or 2m (default 25s)", 3},
     {NULL, 0, NULL, 0, "Other", -1},
     {"log-level", KEY_LOG_LEVEL, "LEVEL", 0, "debug, info, warn, error or none (default info)", -1},
     {0},
@@ -98,6 +106,22 @@ static uint64_t size_of(struct argp_state *state, const char *text)
         value > UINT64_MAX >> shift)
         argp_error(state, "a size was expected, for example 64M; came: %s", text);
     return value << shift;
+}
+
+static uint32_t count_of(struct argp_state *state, const char *text)
+{
+    uint64_t count = size_of(state, text);
+    return count < UINT32_MAX ? (uint32_t)count : UINT32_MAX;
+}
+
+static uint32_t drain_ms_of(struct argp_state *state, const char *text)
+{
+    char *unit;
+    unsigned long long count = strtoull(text, &unit, 10);
+    unsigned ms = strcmp(unit, "ms") == 0 ? 1 : strcmp(unit, "s") == 0 ? 1000 : strcmp(unit, "m") == 0 ? 60000 : 0;
+    if (text[0] < '0' || text[0] > '9' || ms == 0 || count > DRAIN_MS_MAX / ms)
+        argp_error(state, "--drain-timeout: a duration up to 60m was expected, such as 500ms or 25s; came: %s", text);
+    return count > 0 ? (uint32_t)(count * ms) : 1; /* 0 would mean the default */
 }
 
 static void add(struct argp_state *state, const char **list, size_t *count, const char *text)
@@ -162,7 +186,13 @@ static error_t parse_option(int key, char *text, struct argp_state *state)
         to->memory_max = size_of(state, text);
         break;
     case KEY_CONNECTIONS:
-        to->connections_max = (uint32_t)size_of(state, text);
+        to->connections_max = count_of(state, text);
+        break;
+    case KEY_GRPC_CONNECTIONS:
+        to->grpc_connections_max = count_of(state, text);
+        break;
+    case KEY_DRAIN_TIMEOUT:
+        to->drain_ms = drain_ms_of(state, text);
         break;
     case KEY_LOG_LEVEL:
         level = log_level_parse(text);
@@ -249,6 +279,7 @@ int main(int argc, char **argv)
 {
     static struct settings settings;
     settings.options.nodes = settings.nodes;
+    settings.options.drain_ms = DRAIN_MS_DEFAULT;
     settings.options.hosts = settings.hosts;
     settings.options.origins = settings.origins;
     argp_parse(&argp, argc, argv, 0, NULL, &settings);

@@ -533,6 +533,13 @@ void sluice_range_cursor(const struct sluice_object *object, uint64_t to_ns, cha
     snprintf(out, SLUICE_RANGE_CURSOR_BYTES, "r%llu.%u", (unsigned long long)object->revision, object->operation);
 }
 
+void sluice_range_position(const struct sluice_client *client, const struct sluice_object *object, uint64_t to_ns,
+                           char out[SLUICE_RANGE_POSITION_BYTES])
+{
+    (void)client;
+    sluice_range_cursor(object, to_ns, out);
+}
+
 static _Atomic uint64_t restored;
 
 uint64_t fake_restored(void)
@@ -893,6 +900,17 @@ bool sluice_ready(const struct sluice_client *client)
     bool ready = !fake.not_ready;
     unlock();
     return ready;
+}
+
+enum sluice_status sluice_monitor(struct sluice_client *client)
+{
+    (void)client;
+    return SLUICE_OK;
+}
+
+bool sluice_reachable(const struct sluice_client *client)
+{
+    return sluice_ready(client);
 }
 
 uint64_t sluice_time_ns(const struct sluice_client *client)

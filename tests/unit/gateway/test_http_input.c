@@ -372,7 +372,7 @@ Test(http_input, a_chunked_value_that_grows_too_large_is_413)
     cr_expect_eq(answer.status, 413);
     answer_free(&answer);
     close(fd);
-    /* One without an end is cut off. */
+    /* One without an end gets the response, and is cut off. */
     fd = http_connect(&server);
     http_send_text(fd, "PUT /v1/objects/k HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n");
     for (int i = 0; i < 100; i++) {
@@ -380,6 +380,9 @@ Test(http_input, a_chunked_value_that_grows_too_large_is_413)
         http_send(fd, chunk, sizeof(chunk));
         http_send_text(fd, "\r\n");
     }
+    http_read(fd, false, &answer);
+    cr_expect_eq(answer.status, 413);
+    answer_free(&answer);
     http_read(fd, false, &answer);
     cr_expect(answer.closed);
     answer_free(&answer);

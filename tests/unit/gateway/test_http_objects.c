@@ -329,7 +329,7 @@ Test(http_objects, what_is_asked_of_a_write_reaches_the_store)
     cr_expect(key[0] == '\0' && !delivered && admin);
 }
 
-Test(http_objects, a_page_that_could_hold_script_is_shown_in_a_sandbox)
+Test(http_objects, every_object_is_shown_in_a_sandbox)
 {
     EXPECT(&server, 201, "PUT", "/v1/objects/page", "Content-Type: text/html\r\n", "<script></script>");
     EXPECT(&server, 201, "PUT", "/v1/objects/image", "Content-Type: image/png\r\n", "png");
@@ -337,7 +337,7 @@ Test(http_objects, a_page_that_could_hold_script_is_shown_in_a_sandbox)
     cr_expect_str_eq(answer_header(&answer, "Content-Security-Policy"), "sandbox");
     answer_free(&answer);
     answer = call("GET", "/v1/objects/image", NULL, NULL);
-    cr_expect_null(answer_header(&answer, "Content-Security-Policy"));
+    cr_expect_str_eq(answer_header(&answer, "Content-Security-Policy"), "sandbox");
     answer_free(&answer);
 }
 
