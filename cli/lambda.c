@@ -702,6 +702,7 @@ static int lambda_log(int argc, char **argv)
 int cli_lambda(int argc, char **argv)
 {
     static const struct cli_command commands[] = {
+        {"new", "create a project in C, C++ or Python", cli_lambda_new},
         {"ls", "list the lambdas", lambda_ls},
         {"get", "show one: watches, counters, errors", lambda_get},
         {"put", "upload one, or its next version", lambda_put},
