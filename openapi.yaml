@@ -786,17 +786,19 @@ paths:
       operationId: uploadLambda
       summary: Uploads a shared object, Python that imports sluice_lambda, or C that includes sluice_lambda.h, which nodes with allow-compiler compile; the store tries it in a throw-away process, then loads it wherever it runs.
       parameters:
-        - {name: name, in: query, description: Needed where the body is the file alone., schema: {$ref: "#/components/schemas/LambdaName"}}
+        - {name: name, in: query, description: "The lambda's name. Required if the body is the file alone. Default: the manifest's name, or else the file name or the last part of the object's key, without .so, .py or .c.", schema: {$ref: "#/components/schemas/LambdaName"}}
       requestBody:
         required: true
         content:
           multipart/form-data:
             schema:
               type: object
-              required: [file, manifest]
+              anyOf: [{required: [file]}, {required: [manifest]}]
               properties:
                 file: {description: The shared object or the text., type: string, contentMediaType: application/octet-stream}
                 manifest: {$ref: "#/components/schemas/Manifest"}
+          application/json:
+            schema: {description: A manifest that names an object., required: [object], allOf: [{$ref: "#/components/schemas/Manifest"}]}
           "*/*":
             schema: {description: "The file alone, with ?name=."}
       responses:
@@ -1678,9 +1680,19 @@ components:
     LambdaName: {type: string, pattern: "^[A-Za-z0-9_-][A-Za-z0-9_.-]{0,47}$"}
     Manifest:
       type: object
-      required: [name]
       properties:
         name: {$ref: "#/components/schemas/LambdaName"}
+        object:
+          description: "Take the code from this object instead of from a file. The lambda keeps a copy, so later changes to the object do not affect it. An object that is missing or has another hash is refused with 422."
+          oneOf:
+            - {description: The key; its latest version is taken., type: string}
+            - type: object
+              required: [key]
+              additionalProperties: false
+              properties:
+                key: {type: string}
+                version: {description: "Default: the latest.", type: [integer, string], minimum: 1, pattern: "^[0-9]+$"}
+                sha256: {type: string, pattern: "^[0-9a-fA-F]{64}$"}
         config: {description: Given to the lambda's initialize.}
         placement: {description: "Which nodes run it. leader: the one that leads the shard of the object that changed. spread: one of those that hold the shard, by the object's key, so that all share the work; the leader makes the effects happen, once. all: each node that holds the shard calls it, with a cursor that does not outlive the node's process; it may read, log, count and trigger, but not put or remove.", type: string, examples: [leader, spread, all], default: leader}
         isolation: {description: "Where it runs. inprocess: in the node, for code that one trusts. process: in a process of its own that may crash, hang or leak and harms nobody else; no network, no programs, no files to write. Absent: inprocess where the nodes allow it, else process.", type: string, examples: [process, inprocess]}
@@ -1821,6 +1833,7 @@ components:
       required: [name, version, state]
       properties:
         name: {type: string}
+        object: {description: "Only in the response to an upload from an object: the version that was read.", type: object, required: [key, version], properties: {key: {type: string}, version: {type: integer}}}
         version: {type: integer}
         sha256: {type: string}
         state: {description: "active; loading; failed; disabled; behind: it is too slow for what is written, retention waits for it no longer, and of the versions in between it sees what is left (`error` says how to help it).", enum: [active, loading, failed, disabled, behind]}
