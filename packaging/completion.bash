@@ -5,18 +5,26 @@ _sluice_help() {
     ARGP_HELP_FMT=rmargin=9999 "$@" --help 2>/dev/null
 }
 
+# The commands that a help text lists: one per line in a group of commands, or as a|b|c in a usage line.
+_sluice_commands() {
+    if [[ ${1%%$'\n'*} == *' COMMAND'* ]]; then
+        sed -n 's/^  \([a-z][a-z-]*\)  *[^ ].*/\1/p' <<<"$1"
+    else
+        sed -En 's/^(Usage|  or):.*\] ([a-z]+(\|[a-z]+)+).*/\2/p' <<<"$1" | tr '|' '\n'
+    fi
+}
+
 _sluice() {
     local current=${COMP_WORDS[COMP_CWORD]} previous=${COMP_WORDS[COMP_CWORD - 1]}
     local command=("${COMP_WORDS[0]/#\~/$HOME}") help words next=1
     help=$(_sluice_help "${command[@]}")
     # Descend through the groups of commands. Only words that the help lists are passed to the program.
-    while [[ ${help%%$'\n'*} == *' COMMAND'* ]]; do
-        words=$(sed -n 's/^  \([a-z][a-z-]*\)  *[^ ].*/\1/p' <<<"$help")
-        if ((next == COMP_CWORD)); then
-            mapfile -t COMPREPLY < <(compgen -W "$words --help" -- "$current")
+    while words=$(_sluice_commands "$help") && [[ $words ]]; do
+        if ((next == COMP_CWORD)) && [[ $current != -* ]]; then
+            mapfile -t COMPREPLY < <(compgen -W "$words" -- "$current")
             return
         fi
-        grep -qxF -e "${COMP_WORDS[next]}" <<<"$words" || return 0
+        grep -qxF -e "${COMP_WORDS[next]}" <<<"$words" || break
         command+=("${COMP_WORDS[next++]}")
         help=$(_sluice_help "${command[@]}")
     done
@@ -27,9 +35,9 @@ _sluice() {
         previous=${COMP_WORDS[COMP_CWORD - 2]}
     fi
     if [[ $current == -* ]]; then
-        words=$(sed -n 's/^  \(-., \|    \)\(--[a-z0-9-]*\).*/\2/p' <<<"$help")
+        words=$(sed -n 's/^   *\(-., \)\?\(--[a-z0-9-]*\).*/\2/p' <<<"$help")
     elif [[ $previous =~ ^--[a-z0-9-]+$ ]]; then
-        words=$(sed -n "s/^  \(-., \|    \)$previous=\([a-z+-]*|[a-z+|-]*\).*/\2/p" <<<"$help" | tr '|' ' ')
+        words=$(sed -n "s/^   *\(-., \)\?$previous=\([a-z+-]*|[a-z+|-]*\).*/\2/p" <<<"$help" | tr '|' ' ')
     else
         words=
     fi

@@ -8,6 +8,9 @@ EMULATOR ?=
 
 version := $(shell sed -n 's/.*SLUICE_RELEASE "\(.*\)"/\1/p' api/sluice_version.h)
 
+# `sluice lambda new` embeds these files.
+$(out)/cli/lambda_new.c.o: $(wildcard cli/templates/*) api/sluice_lambda.h api/sluice_lambda.hpp
+
 # --- libsluice.so ----------------------------------------------------------------------------------------------------
 
 # The number rises when a program that was linked against an earlier release could break.
@@ -41,7 +44,7 @@ $(out)/man/%.1: $(out)/% packaging/manual-page
 
 # --- Installation ----------------------------------------------------------------------------------------------------
 
-.PHONY: install uninstall
+.PHONY: install uninstall deb test-install
 
 # The programs find each other in bin/ and the Python runtime in ../lib/sluice/lambdas, whatever LIBDIR is.
 to = $(call quoted,$(DESTDIR)$(1))
@@ -95,3 +98,22 @@ uninstall: ## remove what `make install` wrote; data and edited configuration fi
 	    elif [ -e "$$path" ]; then echo "kept $$path, which was edited"; fi; done
 	$(Q)rmdir $(call to,$(SYSCONFDIR)/sluice) 2>/dev/null || true
 	$(Q)$(refresh_libraries)
+
+# --- Debian packages -------------------------------------------------------------------------------------------------
+
+DEB_VERSION ?= $(version)
+deb_tree := $(out)/deb/sluice
+
+deb: ## build Debian packages in build/deb
+	@scripts/deps build package
+	@rm -rf $(out)/deb; mkdir -p $(deb_tree); cp -r packaging/debian $(deb_tree)/
+	@$(MAKE) --no-print-directory -j$(jobs) install DESTDIR=$(call quoted,$(abspath $(deb_tree))/root) PREFIX=/usr SYSCONFDIR=/etc \
+	    LIBDIR=/usr/lib/$$(dpkg-architecture -qDEB_HOST_MULTIARCH)
+	@printf 'sluice (%s) unstable; urgency=medium\n\n  * Release %s.\n\n -- %s  %s\n' '$(DEB_VERSION)' '$(version)' \
+	    "$$(sed -n 's/^Maintainer: //p' packaging/debian/control)" "$$(date -R $${SOURCE_DATE_EPOCH:+-d @$$SOURCE_DATE_EPOCH})" >$(deb_tree)/debian/changelog
+	$(call say,DEB,$(out)/deb)cd $(deb_tree) && env -u MAKEFLAGS -u MAKELEVEL dpkg-buildpackage --build=binary --no-sign >../log 2>&1 || { cat ../log; exit 1; }
+	@rm -rf $(deb_tree); ls $(out)/deb/*.deb
+
+test-install: ## install the last commit in clean Debian 12, Debian 13 and arm64 roots (PARTS= picks some; needs root)
+	@scripts/deps roots
+	@BUILD=$(out) exec tests/install/run $(PARTS)
