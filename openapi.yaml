@@ -2,34 +2,33 @@ openapi: 3.1.0
 info:
   title: Sluice
   version: "1"
-  summary: A replicated, versioned, real-time object store that runs its users' code inside itself.
-  description: |
-    Objects are bytes with a content type, named by keys: UTF-8 paths of 1 to 1,024 bytes (`farm/cow2716`). Every write makes a new version; older ones stay
-    readable by number or by time.
+  summary: A replicated, versioned, real-time object store that runs user code when objects change.
+  description: |-
+    An object is a value and a content type under a key: a UTF-8 path of 1 to 1,024 bytes, such as `farm/cow2716`. Every
+    write creates a new version. Older versions stay readable by number and by time.
 
-    **Keys** are percent-decoded once from the raw path; `%2F` is `/`. One leading slash is ignored; a trailing slash, an empty segment, `.`, `..` and control
-    characters are refused. In a query a plus is a plus. A query parameter that is not known here, or given twice, is refused.
+    **Keys** are percent-decoded once, so `%2F` is `/`. One leading slash is ignored. A trailing slash, an empty
+    segment, `.`, `..` and control characters are refused. In a query, `+` is a literal plus. Unknown and repeated query
+    parameters are refused.
 
-    **Times** are RFC 3339 with up to nine decimals and a zone, or decimal nanoseconds since 1970 (UTC). Answers give both: `time` and `time_ns`. Numbers that can
-    pass 2^53 are strings.
+    **Times** are RFC 3339 with a zone and up to nine decimals, or nanoseconds since 1970 (UTC). Responses give both, as
+    `time` and `time_ns`. Numbers that can exceed 2^53 are strings.
 
-    **Two clocks.** Each version has a platform time, given by the store, and an object time: the sensor's own, sent as `Sluice-Object-Time`, else the platform
-    time. Object times may come late and out of order. With `clock=object` an object is shown at its version with the highest object time up to the one asked
-    for, of several the highest version. How late a sensor may be is said by its pool (`lateness`): what comes later than that is marked `late` and left off the
-    object clock, and is found by version and platform time. So an answer is final once the lateness has passed since the time asked for; until then, and in a
-    pool without a lateness, it is what has come so far, with `Sluice-Closed: false`.
+    **Two clocks.** Each version has a commit timestamp (*platform time*) and an event time (*object time*). A client
+    sets the event time with `Sluice-Object-Time`; it defaults to the commit timestamp. With `clock=object`, a read
+    returns the version with the highest event time up to the requested time, or the newest of several. A version that
+    arrives later than its pool's `lateness` allows is marked `late` and is ignored by such reads. Their result is
+    therefore final (`Sluice-Closed: true`) once the lateness has passed, and never in a pool without a lateness. If you
+    cannot wait, read at the current time and read again later for the final result.
 
-    *A camera whose frames arrive 300 ms late*: create its pool with `{"lateness": "500000000"}` (some room is wise), put each frame with the time of its
-    exposure, and ask for a second ago: `GET /v1/objects/cams/gate?at=…&clock=object`. `Sluice-Closed: true` says that no frame still to come can be the one you
-    want. Who can't wait asks for now, and asks again where it matters.
+    **Errors** are `application/problem+json` (RFC 9457), with a stable `code` and a message in `detail`. After 412, 429
+    or 503, the write was not applied. After 504 or a broken connection it may have been, so retry with the same
+    `Idempotency-Key`. Any path can return 404, 405 with `Allow`, 414 (target over 6 KiB) or 431 (headers over 8 KiB).
+    HEAD works wherever GET does, except for streams. A request that is not HTTP, or whose target and headers exceed 14
+    KiB together, gets a plain-text error.
 
-    **Errors** are `application/problem+json` (RFC 9457) with a stable `code` and a `detail` that says what to do. 412, 429 and 503 mean: certainly not applied.
-    504 or a broken connection: perhaps applied; repeat with the same `Idempotency-Key`. Any path can answer 404 (there is nothing here), 405 with `Allow`,
-    414 (target over 6 KiB) and 431 (headers over 8 KiB). HEAD is answered wherever GET is, streams excepted. Requests that are no HTTP at all, or
-    whose target and headers pass 14 KiB together, are refused before this description applies, with a plain text.
-
-    **Security.** Without tokens everything is allowed, and only from pages and under names that are this gateway's own: a foreign `Host` or `Origin` gets 403.
-    With tokens each carries a role (`read`, `write`, `admin`) for a prefix.
+    **Security.** Without tokens, every request is allowed, except that a foreign `Host` or `Origin` gets 403. With
+    tokens, each token has a role (`read`, `write` or `admin`) for a prefix.
 servers:
   - url: http://127.0.0.1:8080
 security:
@@ -51,7 +50,7 @@ paths:
     get:
       tags: [objects]
       operationId: getObject
-      summary: Reads a version of an object, the latest unless asked otherwise.
+      summary: Reads an object; by default its latest version.
       parameters:
         - $ref: "#/components/parameters/Version"
         - $ref: "#/components/parameters/At"
@@ -83,9 +82,9 @@ paths:
             Cache-Control: {schema: {const: no-cache}}
           content:
             "*/*":
-              schema: {description: "The bytes as they were put, with the content type they were put with; or, with `since`, a patch in one of the types of PATCH."}
+              schema: {description: "The stored bytes with their content type, or with `since` a patch in one of the formats of PATCH."}
         "206":
-          description: The part of the value that Range asks for. A Range of several parts is answered with the whole, 200.
+          description: The requested range. A request for several ranges gets the whole value, with status 200.
           headers:
             ETag: {$ref: "#/components/headers/ETag"}
             Sluice-Version: {$ref: "#/components/headers/Version"}
@@ -103,7 +102,7 @@ paths:
             "*/*":
               schema: {description: The bytes of the range.}
         "304":
-          description: The version is the one that the client has (If-None-Match, If-Modified-Since, since).
+          description: The client already has this version (If-None-Match, If-Modified-Since or `since`).
           headers: *object_headers
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
@@ -119,7 +118,7 @@ paths:
     head:
       tags: [objects]
       operationId: headObject
-      summary: What GET would say of the version, without its value.
+      summary: Reads the metadata of a version without its value.
       parameters:
         - $ref: "#/components/parameters/Version"
         - $ref: "#/components/parameters/At"
@@ -131,8 +130,8 @@ paths:
         - $ref: "#/components/parameters/IfModifiedSince"
         - $ref: "#/components/parameters/IfUnmodifiedSince"
       responses:
-        "200": {description: The headers; Content-Length is the value's., headers: *object_headers}
-        "304": {description: The version is the one that the client has., headers: *object_headers}
+        "200": {description: The headers of a GET. Content-Length is the size of the value., headers: *object_headers}
+        "304": {description: The client already has this version., headers: *object_headers}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -147,10 +146,10 @@ paths:
       tags: [objects]
       operationId: putObject
       summary: Writes a new version. In a trigger pool, dispatches an event.
-      description: |
-        In a pool of kind `trigger` nothing is stored: the event is handed to those who watch the key at this moment, streams and lambdas, at most once, and the
-        answer is 202. It is at most 1 MiB long. Conditions are refused there (400), `ack` means nothing, and an `Idempotency-Key` is not remembered: a
-        request that is repeated is another event.
+      description: >-
+        A trigger pool stores nothing. It delivers the event at most once to the current watchers and lambdas, and the
+        response is 202. An event is at most 1 MiB. Conditions return 400, and `ack` and `Idempotency-Key` are ignored,
+        so a retry is a second event.
       parameters:
         - $ref: "#/components/parameters/Ack"
         - $ref: "#/components/parameters/IfMatch"
@@ -159,13 +158,13 @@ paths:
         - $ref: "#/components/parameters/ObjectTime"
         - $ref: "#/components/parameters/Traceparent"
       requestBody:
-        description: The value, at most 64 MiB. Its Content-Type is kept; absent, it is application/octet-stream.
+        description: The value, at most 64 MiB. Its Content-Type is stored; the default is application/octet-stream.
         content:
           "*/*":
             schema: {description: Any bytes.}
       responses:
         "200":
-          description: A further version.
+          description: A new version was written.
           headers: &written_headers
             ETag: {$ref: "#/components/headers/ETag"}
             Sluice-Version: {$ref: "#/components/headers/Version"}
@@ -187,11 +186,11 @@ paths:
                 object_time: "2026-11-23T02:39:59.500000000Z"
                 object_time_ns: "1795401599500000000"
         "201":
-          description: The first version.
+          description: The first version was written.
           headers: *written_headers
           content: *written_content
         "202": &dispatched
-          description: The key lies in a trigger pool; the event was dispatched.
+          description: The key is in a trigger pool, and the event was dispatched.
           headers: {Sluice-Time: {$ref: "#/components/headers/Time"}, traceparent: {$ref: "#/components/headers/Traceparent"}}
           content:
             application/json:
@@ -210,7 +209,7 @@ paths:
     post:
       tags: [objects]
       operationId: triggerEvent
-      summary: Dispatches an event in a trigger pool, as PUT does there, and is refused in any other.
+      summary: Dispatches an event in a trigger pool. Other pools refuse it.
       parameters:
         - $ref: "#/components/parameters/ObjectTime"
         - $ref: "#/components/parameters/Traceparent"
@@ -224,7 +223,7 @@ paths:
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {description: "The key lies in a pool that stores objects (`method_not_allowed`): put it.", headers: {Allow: {$ref: "#/components/headers/Allow"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
+        "405": {description: The key is not in a trigger pool (`method_not_allowed`). Use PUT., headers: {Allow: {$ref: "#/components/headers/Allow"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
         "413": {$ref: "#/components/responses/TooLarge"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -232,16 +231,18 @@ paths:
     patch:
       tags: [objects]
       operationId: patchObject
-      summary: Writes the version that a patch makes of the latest one.
-      description: |
-        The patch alone goes over the wire and into the log, so a small change of a large object costs little. The object keeps its content type. What
-        kinds of patches a pool takes is part of its policy (`deltas`); by default the first three:
+      summary: Applies a patch to the latest version, creating a new version.
+      description: |-
+        Only the patch is sent, so a small change to a large object is cheap. The object keeps its content type. The
+        pool's `deltas` policy lists the accepted formats; by default these are the first three:
 
-        - `application/merge-patch+json`: a JSON merge patch (RFC 7396), for documents of up to 4 MiB. Numbers and names that it does not touch stay as they
-          were written, and members keep their order.
+        - `application/merge-patch+json`: a JSON merge patch (RFC 7396), for documents of up to 4 MiB. The rest of the
+          document stays unchanged, including numbers and member order.
         - `application/vnd.sluice.append`: the body is appended to the value.
-        - `application/zstd`: a zstd frame with the latest version as its prefix, as `zstd --patch-from=OLD NEW` writes it. Send it with `If-Match`.
-        - `application/vnd.sluice.delta`: in the format of the lambda that the pool names as its delta codec. What that refuses is 422, in its own words.
+        - `application/zstd`: the output of `zstd --patch-from=OLD NEW`, where OLD is the latest version. Send it with
+          `If-Match`.
+        - `application/vnd.sluice.delta`: a patch for the pool's delta codec. If the codec rejects it, the response is
+          422 with the codec's message.
       parameters:
         - $ref: "#/components/parameters/Ack"
         - $ref: "#/components/parameters/IfMatch"
@@ -258,12 +259,12 @@ paths:
           application/vnd.sluice.append:
             schema: {description: Any bytes.}
           application/zstd:
-            schema: {description: One whole frame that says how long its content is and has a checksum.}
+            schema: {description: One complete frame with a content size and a checksum.}
           application/vnd.sluice.delta:
-            schema: {description: Whatever the lambda's `apply` understands.}
+            schema: {description: Input for the codec's `apply` function.}
       responses:
         "200":
-          description: A further version.
+          description: A new version was written.
           headers: *written_headers
           content: *written_content
         "400": {$ref: "#/components/responses/BadRequest"}
@@ -275,8 +276,8 @@ paths:
         "412": {$ref: "#/components/responses/ConditionFailed"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "415":
-          description: The pool takes no patches of this kind, or the store knows none.
-          headers: {Accept-Patch: {description: "The kinds that the store knows.", schema: {type: string}}}
+          description: The format is unknown, or the pool does not accept it.
+          headers: {Accept-Patch: {description: The known patch formats., schema: {type: string}}}
           content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}
         "422": {$ref: "#/components/responses/Unprocessable"}
         "429": {$ref: "#/components/responses/Busy"}
@@ -315,11 +316,11 @@ paths:
     get:
       tags: [objects]
       operationId: listObjects
-      summary: Keys in order over all shards; one cut for all pages.
+      summary: Lists objects in key order. All pages show one consistent cut.
       parameters:
-        - {name: prefix, in: query, description: Plain bytes that keys begin with., schema: {type: string, maxLength: 1024}}
-        - {name: delimiter, in: query, description: One printable ASCII character; keys that have it after the prefix are rolled up., schema: {type: string, minLength: 1, maxLength: 1}, example: /}
-        - {name: limit, in: query, description: Objects and prefixes together., schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
+        - {name: prefix, in: query, description: Only keys that start with these bytes., schema: {type: string, maxLength: 1024}}
+        - {name: delimiter, in: query, description: One printable ASCII character. Keys that contain it after the prefix are grouped into `prefixes`., schema: {type: string, minLength: 1, maxLength: 1}, example: /}
+        - {name: limit, in: query, description: Maximum number of objects and prefixes together., schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
         - $ref: "#/components/parameters/Cursor"
         - $ref: "#/components/parameters/At"
         - $ref: "#/components/parameters/Clock"
@@ -352,29 +353,29 @@ paths:
     get:
       tags: [objects]
       operationId: getHistory
-      summary: The versions of an object; with their values as a stream.
+      summary: Lists the versions of an object, or streams them with their values.
       parameters:
         - $ref: "#/components/parameters/Key"
-        - {name: from, in: query, description: "A time, inclusive; a number below 1,000,000,000 is a version. With clock=object times alone, and the versions come in the order of their object times, late ones left out.", schema: {type: string}}
-        - {name: to, in: query, description: Likewise., schema: {type: string}}
+        - {name: from, in: query, description: "Inclusive start: a time, or a version if it is a number below 1,000,000,000. With `clock=object` it must be a time; versions are then in event-time order, without the late ones.", schema: {type: string}}
+        - {name: to, in: query, description: "Inclusive end, in the same form as `from`.", schema: {type: string}}
         - $ref: "#/components/parameters/Clock"
-        - {name: limit, in: query, description: "Versions of a page, or of the whole stream (default there: all).", schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
+        - {name: limit, in: query, description: "Maximum number of versions in a page, or in a stream (which has no limit by default).", schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
         - {name: order, in: query, schema: {enum: [asc, desc], default: asc}}
         - $ref: "#/components/parameters/Cursor"
-        - {name: data, in: query, description: "With values; needs Accept: multipart/mixed or application/x-ndjson.", schema: {type: boolean, default: false}}
+        - {name: data, in: query, description: "Include the values. Requires `Accept: multipart/mixed` or `application/x-ndjson`.", schema: {type: boolean, default: false}}
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/After"
       responses:
         "200":
-          description: A page, or the stream. A stream that breaks off without its end (last chunk; closing boundary) is not whole.
+          description: A page or a stream. A stream without its last chunk or closing boundary is incomplete.
           headers: {Sluice-Closed: {$ref: "#/components/headers/Closed"}}
           content:
             application/json:
               schema: {$ref: "#/components/schemas/History"}
             application/x-ndjson:
-              schema: {description: One version of the history a line., type: string}
+              schema: {description: One version per line., type: string}
             multipart/mixed:
-              schema: {description: "One part a version, with Content-Type, Content-Length, ETag, Sluice-Version, Sluice-Revision, Sluice-Time, Sluice-Object-Time, and Sluice-Deleted: true for a tombstone.", type: string}
+              schema: {description: "One part per version, with Content-Type, Content-Length, ETag, Sluice-Version, Sluice-Revision, Sluice-Time and Sluice-Object-Time. A tombstone has `Sluice-Deleted: true`.", type: string}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -389,27 +390,29 @@ paths:
     get:
       tags: [objects]
       operationId: getRange
-      summary: What happened to all objects under a prefix, in the order of time over all shards.
-      description: Versions and deletes by platform time, complete up to `to` (default now). Each version of a stream carries a cursor from which another request goes on.
+      summary: Lists the changes of all objects under a prefix, in timestamp order across shards.
+      description: >-
+        The result includes deletes and is complete up to `to`. In a stream, each version has a cursor from which
+        another request can resume.
       parameters:
-        - {name: prefix, in: query, description: Plain bytes that keys begin with., schema: {type: string, maxLength: 1024}}
-        - {name: from, in: query, description: "A time, inclusive; by default from where nothing is missing, which the answer tells.", schema: {type: string}}
-        - {name: to, in: query, description: "A time, inclusive; by default now.", schema: {type: string}}
-        - {name: limit, in: query, description: "Versions of a page, or of the whole stream (default there: all).", schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
+        - {name: prefix, in: query, description: Only keys that start with these bytes., schema: {type: string, maxLength: 1024}}
+        - {name: from, in: query, description: "Inclusive start time. The default is the earliest time with a complete history, which the response reports.", schema: {type: string}}
+        - {name: to, in: query, description: Inclusive end time; the default is now., schema: {type: string}}
+        - {name: limit, in: query, description: "Maximum number of versions in a page, or in a stream (which has no limit by default).", schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
         - $ref: "#/components/parameters/Cursor"
-        - {name: data, in: query, description: "With values; needs Accept: multipart/mixed or application/x-ndjson.", schema: {type: boolean, default: false}}
+        - {name: data, in: query, description: "Include the values. Requires `Accept: multipart/mixed` or `application/x-ndjson`.", schema: {type: boolean, default: false}}
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/After"
       responses:
         "200":
-          description: A page, or the stream. A stream that breaks off without its end (last chunk; closing boundary) is not whole.
+          description: A page or a stream. A stream without its last chunk or closing boundary is incomplete.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/History"}
             application/x-ndjson:
-              schema: {description: "One version a line, with `cursor`.", type: string}
+              schema: {description: "One version per line, with `cursor`.", type: string}
             multipart/mixed:
-              schema: {description: "One part a version, as of one object's history, with Content-Location and Sluice-Cursor.", type: string}
+              schema: {description: "One part per version, as in an object's history, plus Content-Location and Sluice-Cursor.", type: string}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -422,20 +425,21 @@ paths:
     get:
       tags: [operation]
       operationId: backup
-      summary: A backup of the whole store as one stream of checked blocks, for `sluice backup`.
-      description: "`Sluice-Timeout` says for how long no shard may answer, not how long the backup may take; where it is absent, 60 s."
+      summary: Streams a backup of the whole store as checksummed blocks. Used by `sluice backup`.
+      description: >-
+        `Sluice-Timeout` limits how long the backup may make no progress, not its total duration. The default is 60 s.
       parameters:
-        - {name: at, in: query, description: As of which time (default now)., schema: {type: string}}
-        - {name: history, in: query, description: "All versions that are kept, not only the newest of each object.", schema: {type: boolean, default: false}}
-        - {name: since, in: query, description: What the end of the backup before says in `next`; only what came after it., schema: {type: string}}
-        - {name: cursor, in: query, description: A mark of a stream that broke off; it goes on behind it., schema: {type: string}}
+        - {name: at, in: query, description: Back up the store as of this time; the default is now., schema: {type: string}}
+        - {name: history, in: query, description: "Include all retained versions, not only the latest.", schema: {type: boolean, default: false}}
+        - {name: since, in: query, description: The `next` field of the previous backup's END block. Makes an incremental backup., schema: {type: string}}
+        - {name: cursor, in: query, description: "A mark from an interrupted stream, after which to resume.", schema: {type: string}}
         - $ref: "#/components/parameters/Timeout"
       responses:
         "200":
-          description: The backup; whole if its last block says END.
+          description: The backup. It is complete if its last block is END.
           content:
             application/vnd.sluice.backup:
-              schema: {description: docs/backup.md and core/base/backup.h have the format., type: string}
+              schema: {description: See docs/backup.md for the format., type: string}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -448,8 +452,9 @@ paths:
     post:
       tags: [operation]
       operationId: restore
-      summary: Brings one block of a backup back, with version numbers and times; for `sluice restore`.
-      description: Blocks come one after the other, in their order. Versions that are there already are passed over, so a block may be sent again.
+      summary: Restores one block of a backup, with its version numbers and times. Used by `sluice restore`.
+      description: >-
+        Send blocks one at a time, in order. Versions that already exist are skipped, so a block can be retried.
       parameters:
         - {name: cut, in: query, description: "`cut_ns` of the backup's first block.", schema: {type: string}}
         - $ref: "#/components/parameters/Timeout"
@@ -460,9 +465,9 @@ paths:
             schema: {type: string}
       responses:
         "200":
-          description: All versions of the block are there, durably.
+          description: All versions in the block are durable.
           headers:
-            Sluice-Time: {description: "A read that has it as `Sluice-After` sees them, through any gateway and at any replica.", schema: {$ref: "#/components/schemas/TimeText"}}
+            Sluice-Time: {description: "A read with this time as `Sluice-After` sees the restored versions, on any gateway and replica.", schema: {$ref: "#/components/schemas/TimeText"}}
           content:
             application/json:
               schema: {type: object, required: [restored], properties: {restored: {type: boolean}}}
@@ -480,7 +485,7 @@ paths:
     post:
       tags: [objects]
       operationId: snapshot
-      summary: Several objects as of one instant, over all shards.
+      summary: Reads several objects as of one instant, across shards.
       parameters:
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/After"
@@ -491,10 +496,10 @@ paths:
             schema: {$ref: "#/components/schemas/SnapshotRequest"}
             examples:
               cut:
-                summary: Some objects as the store had them at one instant.
+                summary: Objects as of one commit timestamp.
                 value: {keys: [farm/gate, farm/barn], prefixes: [farm/north/], at: "2026-11-23T02:40:00Z"}
               cameras:
-                summary: What all cameras saw at one instant, however late their frames came.
+                summary: Camera frames as of one event time.
                 value: {prefixes: [cams/], at: "2026-11-23T02:40:00Z", clock: object}
       responses:
         "200":
@@ -519,7 +524,7 @@ paths:
     post:
       tags: [objects]
       operationId: batch
-      summary: Several writes of one shard, all or none, at one revision.
+      summary: Applies several writes to one shard atomically.
       parameters:
         - $ref: "#/components/parameters/Ack"
         - $ref: "#/components/parameters/IdempotencyKey"
@@ -534,7 +539,7 @@ paths:
             example: {operations: [{op: put, key: farm/gate, data: b3Blbg==, content_type: text/plain, if_none_match: "*"}]}
       responses:
         "200":
-          description: All were applied.
+          description: All writes were applied.
           headers:
             Sluice-Time: {$ref: "#/components/headers/Time"}
             Idempotency-Replayed: {$ref: "#/components/headers/IdempotencyReplayed"}
@@ -561,26 +566,33 @@ paths:
     get:
       tags: [watches]
       operationId: watch
-      summary: Changes as they become stable, as server-sent events. Say what to watch with exactly one of key, prefix, glob and regex.
-      description: |
-        `event: put` and `event: delete` carry the JSON of the version (with `data` in base64 where asked for; a value over 1 MiB has `truncated: true` and a `url`
-        instead) and an `id`, the cursor after this event. `event: progress` comes at least once a second: `closed_ns` says up to which platform time everything was
-        sent. The stream begins once the watch stands, so what is written after the status line is seen. `event: error` with a problem ends a stream that cannot go on.
-        An event of a trigger pool is a `put` without `id`, `version` and `revision`: it can't be had again, and who has no room for it misses it
-        (`sluice_triggers_missed_total` in the metrics).
-        A client that falls behind is served from its cursor; one that reads nothing for 30 s is cut off and resumes with `Last-Event-ID`.
+      summary: Streams committed changes as server-sent events. Give exactly one of key, prefix, glob and regex.
+      description: |-
+        The response starts once the watch is established, so it includes every later write.
+
+        - `put` and `delete` events carry the version's metadata as JSON, and the cursor after the event as `id`. With
+          `data=true` they include the value in base64; a value over 1 MiB has `truncated: true` and a `url` instead.
+        - A `progress` event arrives at least once a second. Every change with a timestamp up to its `closed_ns` has
+          been sent.
+        - An `error` event carries a problem document and ends the stream.
+
+        An event from a trigger pool is a `put` without `id`, `version` or `revision`. It cannot be replayed, and a slow
+        client misses it (see `sluice_triggers_missed_total`).
+
+        A client that falls behind is served from its cursor. One that reads nothing for 30 s is disconnected and can
+        resume with `Last-Event-ID`.
       parameters:
         - {name: key, in: query, schema: {type: string}}
-        - {name: prefix, in: query, description: Plain bytes; empty for everything., schema: {type: string}}
-        - {name: glob, in: query, description: "`*` within a segment, `**` across.", schema: {type: string}}
-        - {name: regex, in: query, description: RE2; it matches the whole key., schema: {type: string}}
-        - {name: from, in: query, description: "A cursor, or a time (RFC 3339, or nanoseconds since 1970): what came after it comes first. Without one the watch begins now.", schema: {type: string, maxLength: 512}}
-        - {name: data, in: query, description: With values., schema: {type: boolean, default: false}}
-        - {name: events, in: query, description: Only puts or only deletes; without it both come., schema: {type: string, enum: [put, delete]}}
-        - {name: min_size, in: query, description: "Leaves out puts of smaller values. Like `max_size` and `content_type` it leaves deletes alone.", schema: {type: integer, format: int64, minimum: 0, maximum: 67108864}}
-        - {name: max_size, in: query, description: Leaves out puts of larger values., schema: {type: integer, format: int64, minimum: 0, maximum: 67108864}}
-        - {name: content_type, in: query, description: "Only puts of this media type, or of all of its kind (`image/*`); parameters and the case of letters don't count.", schema: {type: string, maxLength: 255}, example: image/jpeg}
-        - {name: Last-Event-ID, in: header, description: "As `from`, and stronger: what browsers send when they connect again.", schema: {type: string, maxLength: 512}}
+        - {name: prefix, in: query, description: Keys that start with these bytes; empty for all keys., schema: {type: string}}
+        - {name: glob, in: query, description: "`*` matches within a path segment, and `**` across segments.", schema: {type: string}}
+        - {name: regex, in: query, description: An RE2 expression that must match the whole key., schema: {type: string}}
+        - {name: from, in: query, description: "Start after this cursor or time (RFC 3339, or nanoseconds since 1970). The default is now.", schema: {type: string, maxLength: 512}}
+        - {name: data, in: query, description: Include the values., schema: {type: boolean, default: false}}
+        - {name: events, in: query, description: Send only puts or only deletes. The default is both., schema: {type: string, enum: [put, delete]}}
+        - {name: min_size, in: query, description: "Skip puts of smaller values. Like `max_size` and `content_type`, this does not filter deletes.", schema: {type: integer, format: int64, minimum: 0, maximum: 67108864}}
+        - {name: max_size, in: query, description: Skip puts of larger values., schema: {type: integer, format: int64, minimum: 0, maximum: 67108864}}
+        - {name: content_type, in: query, description: Only puts of this media type or wildcard (`image/*`). Parameters and case are ignored., schema: {type: string, maxLength: 255}, example: image/jpeg}
+        - {name: Last-Event-ID, in: header, description: "Like `from`, and overrides it. Browsers send it when they reconnect.", schema: {type: string, maxLength: 512}}
         - $ref: "#/components/parameters/Timeout"
       responses:
         "200":
@@ -599,7 +611,7 @@ paths:
     get:
       tags: [pools]
       operationId: listPools
-      summary: All pools and their policies.
+      summary: Lists the pools and their policies.
       parameters:
         - $ref: "#/components/parameters/Timeout"
       responses:
@@ -620,12 +632,12 @@ paths:
 
   /v1/pools/{prefix}:
     parameters:
-      - {name: prefix, in: path, required: true, description: "The prefix of its keys, without a slash at its end; slashes in it are sent as %2F or as they are. The root is %2F.", schema: {type: string}}
+      - {name: prefix, in: path, required: true, description: "The pool's key prefix, without a trailing slash. Slashes may be encoded as %2F. The root pool is %2F.", schema: {type: string}}
       - $ref: "#/components/parameters/Timeout"
     get:
       tags: [pools]
       operationId: getPool
-      summary: A pool and its policy.
+      summary: Shows a pool and its policy.
       responses:
         "200":
           description: The pool.
@@ -641,7 +653,7 @@ paths:
     put:
       tags: [pools]
       operationId: putPool
-      summary: Creates a pool, or changes what may change of it (retention, lateness, deltas).
+      summary: Creates a pool, or replaces an existing pool's retention, lateness and deltas.
       requestBody:
         required: true
         content:
@@ -650,7 +662,7 @@ paths:
             example: {kind: volatile, shards: 2, replicas: 3, retention: {count: 100}}
       responses:
         "200":
-          description: The pool as it is now.
+          description: The pool with its current policy.
           content: *pool_content
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
@@ -664,11 +676,11 @@ paths:
     delete:
       tags: [pools]
       operationId: deletePool
-      summary: Removes a pool. One with records needs force.
+      summary: Removes a pool. A pool that is not empty needs `force`.
       parameters:
         - {name: force, in: query, schema: {type: boolean, default: false}}
       responses:
-        "200": {description: It is gone., content: {application/json: {schema: {type: object}}}}
+        "200": {description: Removed., content: {application/json: {schema: {type: object}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -681,10 +693,10 @@ paths:
     get:
       tags: [pools]
       operationId: listHolds
-      summary: The instants that retention keeps.
+      summary: Lists the holds, which are timestamps that retention keeps readable.
       responses:
         "200":
-          description: The holds, by rising time.
+          description: The holds, oldest timestamp first.
           content: {application/json: {schema: {type: object, required: [holds], properties: {holds: {type: array, items: {$ref: "#/components/schemas/Hold"}}}}}}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -693,15 +705,15 @@ paths:
     post:
       tags: [pools]
       operationId: createHold
-      summary: Keeps an instant, as `PUT /v1/holds/{name}` does, with the name in the body.
+      summary: Creates a hold like `PUT /v1/holds/{name}`, with the name in the body.
       requestBody:
         required: true
         content:
           application/json:
-            schema: {type: object, required: [name], properties: {name: {type: string}, at: {description: Now where it is not given., type: [string, integer]}}}
+            schema: {type: object, required: [name], properties: {name: {type: string}, at: {description: The timestamp to keep; the default is now., type: [string, integer]}}}
             example: {name: audit, at: "2026-11-23T02:40:00Z"}
       responses:
-        "201": {description: Every shard keeps it., content: {application/json: {schema: {$ref: "#/components/schemas/Hold"}}}}
+        "201": {description: Every shard has committed the hold., content: {application/json: {schema: {$ref: "#/components/schemas/Hold"}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -717,7 +729,7 @@ paths:
     get:
       tags: [pools]
       operationId: getHold
-      summary: One hold.
+      summary: Shows a hold.
       responses:
         "200": {description: The hold., content: {application/json: {schema: {$ref: "#/components/schemas/Hold"}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
@@ -729,15 +741,16 @@ paths:
     put:
       tags: [pools]
       operationId: putHold
-      summary: Keeps an instant in all pools, whatever their retention says. A time of which something has gone already is 410.
+      summary: >-
+        Keeps a timestamp readable in all pools. Returns 410 if retention may already have removed data for it.
       requestBody:
         required: false
         content:
           application/json:
-            schema: {type: object, properties: {at: {description: Now where it is not given., type: [string, integer]}}}
+            schema: {type: object, properties: {at: {description: The timestamp to keep; the default is now., type: [string, integer]}}}
             example: {at: "2026-11-23T02:40:00Z"}
       responses:
-        "200": {description: Every shard keeps it., content: {application/json: {schema: {$ref: "#/components/schemas/Hold"}}}}
+        "200": {description: Every shard has committed the hold., content: {application/json: {schema: {$ref: "#/components/schemas/Hold"}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -750,9 +763,9 @@ paths:
     delete:
       tags: [pools]
       operationId: deleteHold
-      summary: Gives a hold up; what it alone kept goes.
+      summary: Removes a hold. Retention then deletes the versions that only this hold kept.
       responses:
-        "200": {description: It is gone., content: {application/json: {schema: {type: object}}}}
+        "200": {description: Removed., content: {application/json: {schema: {type: object}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -765,7 +778,7 @@ paths:
     get:
       tags: [lambdas]
       operationId: listLambdas
-      summary: All lambdas.
+      summary: Lists the lambdas.
       responses:
         "200":
           description: The lambdas.
@@ -784,7 +797,9 @@ paths:
     post:
       tags: [lambdas]
       operationId: uploadLambda
-      summary: Uploads a shared object, Python that imports sluice_lambda, or C that includes sluice_lambda.h, which nodes with allow-compiler compile; the store tries it in a throw-away process, then loads it wherever it runs.
+      summary: >-
+        Uploads a shared object, Python source or C source. A node validates it in a temporary process before it runs. C
+        source needs nodes with `--allow-compiler`.
       parameters:
         - {name: name, in: query, description: "The lambda's name. Required if the body is the file alone. Default: the manifest's name, or else the file name or the last part of the object's key, without .so, .py or .c.", schema: {$ref: "#/components/schemas/LambdaName"}}
       requestBody:
@@ -795,15 +810,15 @@ paths:
               type: object
               anyOf: [{required: [file]}, {required: [manifest]}]
               properties:
-                file: {description: The shared object or the text., type: string, contentMediaType: application/octet-stream}
+                file: {description: The shared object or source file., type: string, contentMediaType: application/octet-stream}
                 manifest: {$ref: "#/components/schemas/Manifest"}
           application/json:
             schema: {description: A manifest that names an object., required: [object], allOf: [{$ref: "#/components/schemas/Manifest"}]}
           "*/*":
-            schema: {description: "The file alone, with ?name=."}
+            schema: {description: "The file itself, with `?name=`."}
       responses:
         "201":
-          description: It runs.
+          description: It is running.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Lambda"}
@@ -826,7 +841,7 @@ paths:
     get:
       tags: [lambdas]
       operationId: getLambda
-      summary: State, watches, counters, errors.
+      summary: Shows a lambda's state, watches, counters and errors.
       responses:
         "200":
           description: The lambda.
@@ -842,11 +857,11 @@ paths:
     delete:
       tags: [lambdas]
       operationId: deleteLambda
-      summary: Unloads it everywhere and stops its watches. Refused with 409 while a graph runs it, unless forced.
+      summary: Removes a lambda and its watches. Returns 409 if a graph uses it, unless forced.
       parameters:
-        - {name: force, in: query, description: "Even while graphs run it. The stages that were made of it go too, the others go on, and the state of those graphs becomes `missing` until they are applied again.", schema: {type: boolean, default: false}}
+        - {name: force, in: query, description: "Also remove the graph stages that use it. Their other stages keep running, and those graphs are `missing` until they are applied again.", schema: {type: boolean, default: false}}
       responses:
-        "200": {description: It is gone., content: {application/json: {schema: {type: object}}}}
+        "200": {description: Removed., content: {application/json: {schema: {type: object}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -862,15 +877,17 @@ paths:
     put:
       tags: [lambdas]
       operationId: configureLambda
-      summary: Gives the uploaded file another configuration, as its next version. It is tried first; the version before stays in service where it is refused.
+      summary: >-
+        Creates a new version with the same file and another configuration. If validation fails, the previous version
+        keeps running.
       requestBody:
         required: true
         content:
           application/json:
-            schema: {description: Given to the lambda's initialize., type: object}
+            schema: {description: The configuration passed to the lambda., type: object}
             example: {watch: farm/*/photo}
       responses:
-        "200": {description: It runs so., content: {application/json: {schema: {$ref: "#/components/schemas/Lambda"}}}}
+        "200": {description: The lambda is running with the new configuration., content: {application/json: {schema: {$ref: "#/components/schemas/Lambda"}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -888,7 +905,7 @@ paths:
     get:
       tags: [lambdas]
       operationId: listLambdaKeys
-      summary: Who may sign lambdas. While there is a key, an upload that none of them signed is refused with 422.
+      summary: Lists the signing keys. While there is a key, an upload without a valid signature returns 422.
       responses:
         "200":
           description: The keys.
@@ -904,7 +921,7 @@ paths:
     get:
       tags: [lambdas]
       operationId: getLambdaKey
-      summary: One key.
+      summary: Shows a signing key.
       responses:
         "200": {description: The key., content: {application/json: {schema: {$ref: "#/components/schemas/LambdaKey"}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
@@ -916,15 +933,15 @@ paths:
     put:
       tags: [lambdas]
       operationId: putLambdaKey
-      summary: Lets a key sign lambdas. The first one is refused with 409 while there is a lambda that it did not sign.
+      summary: Adds a signing key. Adding the first key returns 409 if a lambda exists that it did not sign.
       requestBody:
         required: true
         content:
           application/json:
-            schema: {type: object, required: [public_key], properties: {public_key: {description: "Ed25519, in PEM; its first and last line may be left out.", type: string}}}
+            schema: {type: object, required: [public_key], properties: {public_key: {description: An Ed25519 public key in PEM. The BEGIN and END lines are optional., type: string}}}
             example: {public_key: MCowBQYDK2VwAyEAhLGKpBb45xtcW7/rnk1u6ULxJAizcMU5b7zlJ5uq3HA=}
       responses:
-        "200": {description: It may sign., content: {application/json: {schema: {$ref: "#/components/schemas/LambdaKey"}}}}
+        "200": {description: The key was added., content: {application/json: {schema: {$ref: "#/components/schemas/LambdaKey"}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -936,9 +953,9 @@ paths:
     delete:
       tags: [lambdas]
       operationId: deleteLambdaKey
-      summary: Lets a key sign no more. Refused with 409 while it is not the last one and a lambda is signed with it.
+      summary: Removes a signing key. Returns 409 if a lambda is signed with it, unless it is the last key.
       responses:
-        "200": {description: It is gone., content: {application/json: {schema: {type: object}}}}
+        "200": {description: Removed., content: {application/json: {schema: {type: object}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -953,9 +970,10 @@ paths:
     post:
       tags: [lambdas]
       operationId: enableLambda
-      summary: Lets it run again. One that is kept for graphs alone needs a configuration first, which puts it to work.
+      summary: >-
+        Enables a lambda. One that was uploaded only for graphs needs a configuration instead, which also starts it.
       responses:
-        "200": {description: Its state now., content: {application/json: {schema: {type: object}}}}
+        "200": {description: The lambda's new state., content: {application/json: {schema: {type: object}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -971,7 +989,7 @@ paths:
     post:
       tags: [lambdas]
       operationId: rollbackLambda
-      summary: Puts the version before back to work, its file with the configuration that it had, as the next version. Once more brings back the one that was left.
+      summary: Restores the previous file and configuration as a new version. A second rollback undoes the first.
       responses:
         "200": {description: The new version., content: {application/json: {schema: {type: object}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
@@ -990,7 +1008,8 @@ paths:
     post:
       tags: [lambdas]
       operationId: shareWithCanary
-      summary: Gives the version on trial another share of the keys. Those that it has it keeps when the share is raised.
+      summary: >-
+        Changes the canary's share of the keys. When its share rises, it keeps the keys that it already has.
       requestBody:
         required: true
         content:
@@ -998,7 +1017,7 @@ paths:
             schema: {type: object, required: [share], additionalProperties: false, properties: {share: {$ref: "#/components/schemas/Share"}}}
             example: {share: 0.25}
       responses:
-        "200": {description: Both versions now., content: {application/json: {schema: {$ref: "#/components/schemas/CanaryChange"}}}}
+        "200": {description: The current version and the canary., content: {application/json: {schema: {$ref: "#/components/schemas/CanaryChange"}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1010,9 +1029,9 @@ paths:
     delete:
       tags: [lambdas]
       operationId: dropCanary
-      summary: Ends the trial. The version in service has all keys again, and what the canary had not finished.
+      summary: Drops the canary. The current version takes over its keys and unfinished events.
       responses:
-        "200": {description: What is in service., content: {application/json: {schema: {$ref: "#/components/schemas/CanaryChange"}}}}
+        "200": {description: The current version., content: {application/json: {schema: {$ref: "#/components/schemas/CanaryChange"}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1027,9 +1046,9 @@ paths:
     post:
       tags: [lambdas]
       operationId: promoteCanary
-      summary: Gives the version on trial all keys. The one before can be gone back to with a rollback.
+      summary: Promotes the canary to the current version. A rollback restores the previous one.
       responses:
-        "200": {description: What is in service., content: {application/json: {schema: {$ref: "#/components/schemas/CanaryChange"}}}}
+        "200": {description: The current version., content: {application/json: {schema: {$ref: "#/components/schemas/CanaryChange"}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1046,12 +1065,13 @@ paths:
     post:
       tags: [lambdas]
       operationId: replayLambda
-      summary: Has parked events handled again, by the lambda as it is now.
+      summary: Runs the current version of the lambda on parked events (its dead-letter queue).
       description: >-
-        Answers once that is certain to happen, whoever leads then. The run sees the store as it was at the event's time, and its effects happen exactly once. What fails again is parked
-        again, with its new error. 409: it is being replayed already, or it came from a trigger pool, which stores nothing that could be handled again.
+        Responds once the request is committed. Each run reads the store as of its event, and its writes are applied
+        exactly once. An event that fails is parked again with the new error. Returns 409 if the event is already being
+        replayed or came from a trigger pool.
       responses:
-        "200": {description: So many will be handled again., content: {application/json: {schema: {$ref: "#/components/schemas/ParkedCount"}}}}
+        "200": {description: The number of events that will be replayed., content: {application/json: {schema: {$ref: "#/components/schemas/ParkedCount"}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1069,11 +1089,10 @@ paths:
     post:
       tags: [lambdas]
       operationId: skipLambda
-      summary: Takes parked events off the list, unhandled.
-      description: >-
-        409: it is being replayed.
+      summary: Discards parked events.
+      description: Returns 409 if the event is being replayed.
       responses:
-        "200": {description: So many were taken off., content: {application/json: {schema: {$ref: "#/components/schemas/ParkedCount"}}}}
+        "200": {description: The number of discarded events., content: {application/json: {schema: {$ref: "#/components/schemas/ParkedCount"}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1089,9 +1108,9 @@ paths:
     post:
       tags: [lambdas]
       operationId: disableLambda
-      summary: Stops it; its place in the log is kept.
+      summary: Disables a lambda. It keeps its cursor.
       responses:
-        "200": {description: Its state now., content: {application/json: {schema: {type: object}}}}
+        "200": {description: The lambda's new state., content: {application/json: {schema: {type: object}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1103,7 +1122,7 @@ paths:
     get:
       tags: [lambdas]
       operationId: followLambdaLog
-      summary: What it logs from now on, as server-sent events (type `log`, one line each).
+      summary: Streams new log lines as server-sent events of type `log`, one line each.
       parameters:
         - $ref: "#/components/parameters/LambdaName"
         - $ref: "#/components/parameters/Timeout"
@@ -1121,7 +1140,7 @@ paths:
     get:
       tags: [lambdas]
       operationId: listGraphs
-      summary: All pipelines of lambdas.
+      summary: Lists the graphs (pipelines of lambdas).
       responses:
         "200":
           description: The graphs, each with the state of its stages.
@@ -1139,7 +1158,7 @@ paths:
     get:
       tags: [lambdas]
       operationId: getGraph
-      summary: The document as it was put, and how its stages fare. It can be put again as it is.
+      summary: Shows a graph's document and the state of its stages. The response can be put back unchanged.
       responses:
         "200": {description: The graph., content: {application/json: {schema: {$ref: "#/components/schemas/GraphState"}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
@@ -1151,17 +1170,18 @@ paths:
     put:
       tags: [lambdas]
       operationId: putGraph
-      summary: Puts a pipeline of lambdas to work, or replaces it. All of it takes effect at once, or nothing does.
+      summary: Creates or replaces a graph atomically.
       description: >-
-        Each stage is tried with its configuration first, as an upload is. Stages that the document leaves as they were run on undisturbed;
-        one that changes goes on where it was; a new one begins with what is written from then on. A newer upload of a lambda comes in when the graph is put again.
+        Each stage is validated with its configuration first. Unchanged stages keep running, a changed stage continues
+        from its cursor, and a new stage starts with later writes. To use a newer upload of a lambda, put the graph
+        again.
       requestBody:
         required: true
         content:
           application/json:
             schema: {$ref: "#/components/schemas/Graph"}
       responses:
-        "200": {description: It runs., content: {application/json: {schema: {$ref: "#/components/schemas/GraphState"}}}}
+        "200": {description: It is running., content: {application/json: {schema: {$ref: "#/components/schemas/GraphState"}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1176,9 +1196,9 @@ paths:
     delete:
       tags: [lambdas]
       operationId: deleteGraph
-      summary: Stops and removes all its stages. The lambdas that they were made of stay.
+      summary: Removes a graph and its stages. The uploaded lambdas remain.
       responses:
-        "200": {description: It is gone., content: {application/json: {schema: {type: object}}}}
+        "200": {description: Removed., content: {application/json: {schema: {type: object}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1190,12 +1210,12 @@ paths:
     get:
       tags: [operation]
       operationId: getCluster
-      summary: Nodes, shards, leaders, frontiers, lag.
+      summary: Shows the nodes, shards, leaders, committed revisions and lag.
       parameters:
         - $ref: "#/components/parameters/Timeout"
       responses:
         "200":
-          description: The cluster as it is.
+          description: The cluster's status.
           content:
             application/json:
               schema:
@@ -1203,10 +1223,10 @@ paths:
                 required: [cluster, level, nodes, shards, map_group]
                 properties:
                   cluster: {description: The cluster's identity., type: string}
-                  level: {description: "What all nodes understand of each other; rises by itself once every node runs a release that understands more.", type: integer}
+                  level: {description: The cluster level. It rises automatically once all nodes support a higher one., type: integer}
                   map_epoch: {type: integer}
                   map_leader: {type: integer}
-                  map_group: {description: The shard that keeps the cluster map., $ref: "#/components/schemas/ShardState"}
+                  map_group: {description: The shard that stores the cluster map., $ref: "#/components/schemas/ShardState"}
                   nodes:
                     type: array
                     items:
@@ -1214,16 +1234,16 @@ paths:
                       required: [id, state, reachable, membership]
                       properties:
                         id: {$ref: "#/components/schemas/NodeId"}
-                        state: {description: "silent: it is connected and does not answer; unreachable: it is not connected.", enum: [up, silent, unreachable]}
+                        state: {description: "`silent`: connected but not responding. `unreachable`: not connected.", enum: [up, silent, unreachable]}
                         reachable: {type: boolean}
                         membership: {enum: [joining, up, draining, gone]}
-                        levels: {description: "The lowest and the highest level that its release understands, as it registered last.", type: array, items: {type: integer}, minItems: 2, maxItems: 2}
+                        levels: {description: The lowest and highest cluster level that the node last registered., type: array, items: {type: integer}, minItems: 2, maxItems: 2}
                         addresses: {$ref: "#/components/schemas/NodeAddresses"}
                         storage:
                           type: object
                           properties:
-                            state: {description: "full: this node is read-only until there is room. damaged: it leaves what it can't read to others, and begins anew once all others are whole.", enum: [ok, full, damaged]}
-                            whole: {description: This node's replicas hold what they should, type: boolean}
+                            state: {description: "`full`: the node refuses writes until it has free space. `damaged`: it has corrupt data, redirects the affected reads, and rebuilds once all other nodes are healthy.", enum: [ok, full, damaged]}
+                            whole: {description: "The node is healthy: its replicas hold all the data that they should.", type: boolean}
                   shards: {type: array, items: {$ref: "#/components/schemas/ShardState"}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
@@ -1235,7 +1255,7 @@ paths:
     post:
       tags: [operation]
       operationId: addNode
-      summary: Declares a node, with a number of one's choice or the next free one. It is a member once its process has joined; then shards move to it.
+      summary: Adds a node with the given or the next free ID. Replicas move to it once its process has joined.
       parameters:
         - $ref: "#/components/parameters/Timeout"
       requestBody:
@@ -1249,7 +1269,7 @@ paths:
                 addresses: {$ref: "#/components/schemas/NodeAddresses"}
       responses:
         "201":
-          description: It may join.
+          description: The node can now join.
           content: &membership_content
             application/json:
               schema: {$ref: "#/components/schemas/Membership"}
@@ -1267,14 +1287,15 @@ paths:
     delete:
       tags: [operation]
       operationId: removeNode
-      summary: Takes a node out of the cluster. What it holds moves to others first; its process can be stopped once its membership is `gone`.
+      summary: >-
+        Removes a node and moves its replicas to other nodes. Stop its process once its membership is `gone`.
       parameters:
         - $ref: "#/components/parameters/NodeId"
         - $ref: "#/components/parameters/Timeout"
-        - {name: force, in: query, description: Even where that leaves fewer replicas than pools want., schema: {type: boolean, default: false}}
+        - {name: force, in: query, description: Remove it even if pools end up with fewer replicas than they require., schema: {type: boolean, default: false}}
       responses:
         "200":
-          description: It is on its way out, or has gone already.
+          description: The removal is in progress or complete.
           content: *membership_content
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
@@ -1288,7 +1309,7 @@ paths:
     post:
       tags: [operation]
       operationId: replaceNode
-      summary: Lets another node take every place of this one, which may be dead for good.
+      summary: Moves all replicas of a node to another node. The old node does not have to be running.
       parameters:
         - $ref: "#/components/parameters/NodeId"
         - $ref: "#/components/parameters/Timeout"
@@ -1303,7 +1324,7 @@ paths:
                 addresses: {$ref: "#/components/schemas/NodeAddresses"}
       responses:
         "200":
-          description: The new one has the places; the data follow once it has joined.
+          description: The replicas are assigned to the new node. Their data is copied once it has joined.
           content: *membership_content
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
@@ -1320,7 +1341,7 @@ paths:
     post:
       tags: [operation]
       operationId: transferLead
-      summary: Moves the lead of one shard, or of all, to another member.
+      summary: Transfers leadership of one shard, or of all shards, to another member.
       parameters:
         - $ref: "#/components/parameters/Timeout"
       requestBody:
@@ -1332,12 +1353,14 @@ paths:
               additionalProperties: false
               minProperties: 1
               properties:
-                shard: {description: Of this shard; 0 is the cluster map itself. Of all where it is left out., type: integer, minimum: 0}
+                shard: {description: Only this shard; 0 is the cluster map. The default is all shards., type: integer, minimum: 0}
                 from: {$ref: "#/components/schemas/NodeId"}
                 to: {$ref: "#/components/schemas/NodeId"}
       responses:
         "200":
-          description: The shards whose leaders have begun to hand over; none where everything is so already, or `to` is no member of them.
+          description: >-
+            The shards whose transfer has started. It omits shards that need no transfer or that have no replica on
+            `to`.
           content:
             application/json:
               schema:
@@ -1352,7 +1375,7 @@ paths:
                       properties:
                         shard: {type: integer}
                         from: {type: integer}
-                        to: {description: "0: any member.", type: integer}
+                        to: {description: The new leader; 0 means any member., type: integer}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1367,10 +1390,10 @@ paths:
     get:
       tags: [operation]
       operationId: getHealth
-      summary: Does the gateway run?
+      summary: Liveness probe.
       security: []
       responses:
-        "200": {description: It does., content: {application/json: {schema: {type: object, required: [status], properties: {status: {const: ok}}}}}}
+        "200": {description: The gateway is running., content: {application/json: {schema: {type: object, required: [status], properties: {status: {const: ok}}}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "403": {$ref: "#/components/responses/Forbidden"}
 
@@ -1378,10 +1401,10 @@ paths:
     get:
       tags: [operation]
       operationId: getReadiness
-      summary: Can the gateway serve, that is, does it reach a majority of the nodes?
+      summary: Readiness probe. Succeeds if the gateway reaches a majority of the nodes.
       security: []
       responses:
-        "200": {description: It can., content: {application/json: {schema: {type: object, required: [status], properties: {status: {const: ready}}}}}}
+        "200": {description: The gateway is ready., content: {application/json: {schema: {type: object, required: [status], properties: {status: {const: ready}}}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -1390,12 +1413,12 @@ paths:
     get:
       tags: [operation]
       operationId: getMetrics
-      summary: Figures of this gateway and of the nodes, as Prometheus text, of the lambdas, and how long events take through the graphs.
-      description: |
-        `sluice_node_…` are the nodes' own, by `node`: among them how many reads the cache answered, and how many went to the store. `sluice_lambda_…` are by `lambda` and `node`: how many events wait (`queued`), how far behind it is (`lag_seconds`), runs, failures, and what it counts itself (`sluice_lambda_count`, by `name`). `sluice_graph_seconds` is a histogram by `graph`, `vertex` and the `node` that counted. Each gateway tells the same of all three, so one of them is enough, and
-        any token sees these names. They are missing while the cluster is not ready.
+      summary: Prometheus metrics of this gateway, the nodes, the lambdas and the graphs.
+      description: >-
+        docs/monitoring.md lists the metrics. All gateways report the same node, lambda and graph metrics, which are
+        missing while the cluster is not ready. Any token can read them, including the names of lambdas and graphs.
       responses:
-        "200": {description: The figures., content: {text/plain: {schema: {type: string}}}}
+        "200": {description: The metrics., content: {text/plain: {schema: {type: string}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1404,10 +1427,10 @@ paths:
     get:
       tags: [operation]
       operationId: getInterface
-      summary: This description.
+      summary: Returns this document.
       security: []
       responses:
-        "200": {description: It., content: {application/yaml: {schema: {type: string}}}}
+        "200": {description: The document., content: {application/yaml: {schema: {type: string}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "403": {$ref: "#/components/responses/Forbidden"}
 
@@ -1416,72 +1439,72 @@ components:
     bearer: {type: http, scheme: bearer}
 
   parameters:
-    Key: {name: key, in: path, required: true, description: "The key. Slashes in it are sent as they are, or as %2F.", schema: {type: string, minLength: 1, maxLength: 1024}, example: farm/cow2716}
+    Key: {name: key, in: path, required: true, description: The key. Slashes may be sent as they are or as %2F., schema: {type: string, minLength: 1, maxLength: 1024}, example: farm/cow2716}
     LambdaName: {name: name, in: path, required: true, schema: {$ref: "#/components/schemas/LambdaName"}, example: shapes}
-    ParkedKey: {name: key, in: query, description: "The events of this key. Absent: all that are parked.", schema: {type: string, minLength: 1}, example: farm/cow1}
-    ParkedVersion: {name: version, in: query, description: "With `key`: the event of this version alone.", schema: {type: integer, minimum: 1}}
+    ParkedKey: {name: key, in: query, description: Only the events of this key. The default is all parked events., schema: {type: string, minLength: 1}, example: farm/cow1}
+    ParkedVersion: {name: version, in: query, description: "With `key`, only the event of this version.", schema: {type: integer, minimum: 1}}
     GraphName: {name: name, in: path, required: true, schema: {type: string, minLength: 1, maxLength: 23}, example: dairy}
     NodeId: {name: id, in: path, required: true, schema: {$ref: "#/components/schemas/NodeId"}, example: 3}
-    Version: {name: version, in: query, description: This version., schema: {type: integer, minimum: 1}}
-    At: {name: at, in: query, description: "As of this instant: the newest version whose platform time is not after it. Waits until the instant is closed.", schema: {$ref: "#/components/schemas/TimeText"}}
-    Clock: {name: clock, in: query, description: "Which clock times speak of: the store's, or the sensors' own. With `object` and no time: what the sensors saw up to now. An answer by the object clock is not waited for: `Sluice-Closed` says whether it is final.", schema: {enum: [platform, object], default: platform}}
-    Since: {name: since, in: query, description: "The version that the client has, as its ETag says it. Where a patch that leads from there to the version asked for is less than half as long as the value, it is the answer: in the format of the pool's delta codec, or `application/vnd.sluice.append` or `application/zstd` (`zstd -d --patch-from=OLD`). Else the value comes whole, without Sluice-Since.", schema: {type: string, pattern: "^([1-9][0-9]*[.])?[1-9][0-9]*$"}}
-    Consistency: {name: consistency, in: query, description: "`stable` may be old, and is answered by any replica.", schema: {enum: [linearizable, stable], default: linearizable}}
-    Cursor: {name: cursor, in: query, description: From the page before., schema: {type: string}}
-    Ack: {name: ack, in: query, description: "When to answer: on stable storage of a quorum, or in its memory. The default is the pool's promise.", schema: {enum: [persisted, delivered]}}
-    Timeout: {name: Sluice-Timeout, in: header, description: "`250ms`, `2s`; at most 60 s. It counts from the head of the request. Where it is absent, 5 s from the end of its body.", schema: {type: string, pattern: "^[0-9]+(\\.[0-9]{1,3})?(ms|s|m)$"}, example: 250ms}
-    After: {name: Sluice-After, in: header, description: "Answer with nothing older than this, for example the Sluice-Time of an answer of another gateway.", schema: {$ref: "#/components/schemas/TimeText"}}
-    AcceptDatetime: {name: Accept-Datetime, in: header, description: "As of the end of this second (RFC 7089).", schema: {type: string}, example: "Mon, 23 Nov 2026 02:40:00 GMT"}
+    Version: {name: version, in: query, description: Read this version., schema: {type: integer, minimum: 1}}
+    At: {name: at, in: query, description: Read the latest version whose commit timestamp is at or before this time. Waits until the time is closed., schema: {$ref: "#/components/schemas/TimeText"}}
+    Clock: {name: clock, in: query, description: "The clock that times refer to: `platform` (commit timestamp) or `object` (event time; the default time is now). A read by event time does not wait, and `Sluice-Closed` says whether its result is final.", schema: {enum: [platform, object], default: platform}}
+    Since: {name: since, in: query, description: "The version that the client has, as in its ETag. The response is a patch from that version if the patch is less than half the size of the value. Its format is that of the pool's delta codec, `application/vnd.sluice.append` or `application/zstd` (`zstd -d --patch-from=OLD`). Otherwise the response is the whole value, without Sluice-Since.", schema: {type: string, pattern: "^([1-9][0-9]*[.])?[1-9][0-9]*$"}}
+    Consistency: {name: consistency, in: query, description: "`stable` is a follower read: any replica serves it, and it may be stale.", schema: {enum: [linearizable, stable], default: linearizable}}
+    Cursor: {name: cursor, in: query, description: The cursor from the previous page., schema: {type: string}}
+    Ack: {name: ack, in: query, description: "The minimum durability before the response: `persisted` (on a quorum's disks) or `delivered` (in a quorum's memory). A persistent pool always waits for the disks.", schema: {enum: [persisted, delivered]}}
+    Timeout: {name: Sluice-Timeout, in: header, description: "The timeout, such as `250ms` or `2s`; at most 60 s. It counts from the start of the request. The default is 5 s from the end of the body.", schema: {type: string, pattern: "^[0-9]+(\\.[0-9]{1,3})?(ms|s|m)$"}, example: 250ms}
+    After: {name: Sluice-After, in: header, description: "Reflect all writes up to this time, such as the Sluice-Time of a response from another gateway.", schema: {$ref: "#/components/schemas/TimeText"}}
+    AcceptDatetime: {name: Accept-Datetime, in: header, description: Read as of the end of this second (RFC 7089)., schema: {type: string}, example: "Mon, 23 Nov 2026 02:40:00 GMT"}
     Range: {name: Range, in: header, description: "One range of bytes: `bytes=0-99`, `bytes=100-`, `bytes=-100`.", schema: {type: string}, example: bytes=0-99}
-    IfRange: {name: If-Range, in: header, description: The range is meant for this version alone; of another one the whole is the answer., schema: {type: string}}
-    IfMatch: {name: If-Match, in: header, description: "`*`, or entity tags of which one must be the latest version's.", schema: {type: string}, example: "\"3\""}
-    IfNoneMatch: {name: If-None-Match, in: header, description: "`*`, or entity tags of which none may be the latest version's.", schema: {type: string}, example: "*"}
+    IfRange: {name: If-Range, in: header, description: Apply Range only to this version; otherwise return the whole value., schema: {type: string}}
+    IfMatch: {name: If-Match, in: header, description: "`*`, or entity tags, one of which must match the latest version.", schema: {type: string}, example: "\"3\""}
+    IfNoneMatch: {name: If-None-Match, in: header, description: "`*`, or entity tags, none of which may match the latest version.", schema: {type: string}, example: "*"}
     IfModifiedSince: {name: If-Modified-Since, in: header, schema: {type: string}}
     IfUnmodifiedSince: {name: If-Unmodified-Since, in: header, schema: {type: string}}
-    IdempotencyKey: {name: Idempotency-Key, in: header, description: "A repetition with the same key is applied once and answered like the first (kept for 15 minutes at least). The same key with another request is 422. With it, a condition is a single entity tag or `*`.", schema: {type: string, minLength: 1, maxLength: 255}}
-    ObjectTime: {name: Sluice-Object-Time, in: header, description: The sensor's own time., schema: {$ref: "#/components/schemas/TimeText"}}
-    Traceparent: {name: traceparent, in: header, description: "A W3C trace context. It is kept with the change and given to who watches, and what lambdas write because of it belongs to the same trace. One that is malformed, or given twice, is passed over. It is not kept, without an error, while a node is of a release that knows no traces, or behind a content type of more than 229 bytes.", schema: {type: string}, example: 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01}
+    IdempotencyKey: {name: Idempotency-Key, in: header, description: "A retry with the same key is applied once and gets the first response. Keys are remembered for at least 15 minutes. Reusing a key for a different request returns 422. With this header, a condition must be one entity tag or `*`.", schema: {type: string, minLength: 1, maxLength: 255}}
+    ObjectTime: {name: Sluice-Object-Time, in: header, description: "The event time, such as when a sensor took the reading.", schema: {$ref: "#/components/schemas/TimeText"}}
+    Traceparent: {name: traceparent, in: header, description: "A W3C trace context. It is stored with the version, sent to watchers and inherited by lambdas' writes. It is ignored if it is malformed or repeated, if the content type is longer than 229 bytes, or below cluster level 3.", schema: {type: string}, example: 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01}
 
   headers:
     ETag: {description: "`\"VERSION\"`; in a later epoch of a volatile pool `\"EPOCH.VERSION\"`.", schema: {type: string, pattern: "^\"([0-9]+\\.)?[0-9]+\"$"}}
     Version: {schema: {type: integer}}
     Revision: {schema: {type: integer}}
-    Time: {description: The version's platform time., schema: {type: string, format: date-time}}
-    CutTime: {description: "The time of what is shown.", schema: {type: string, format: date-time}}
-    ObjectTime: {description: "The version's object time, where it is another one.", schema: {type: string, format: date-time}}
-    Closed: {description: "With clock=object: `true` where nothing that is still to come can change the answer.", schema: {enum: ["true", "false"]}}
-    Since: {description: "The body is a patch of this version; its type is that of a PATCH.", schema: {type: integer}}
+    Time: {description: The version's commit timestamp., schema: {type: string, format: date-time}}
+    CutTime: {description: The timestamp of the cut that was read., schema: {type: string, format: date-time}}
+    ObjectTime: {description: "The version's event time, if it differs from the commit timestamp.", schema: {type: string, format: date-time}}
+    Closed: {description: "With `clock=object`, `true` if the result is final.", schema: {enum: ["true", "false"]}}
+    Since: {description: "The body is a patch from this version, in one of the formats of PATCH.", schema: {type: integer}}
     LastModified: {schema: {type: string}}
-    MementoDatetime: {description: "Where a version was asked for by number or time.", schema: {type: string}}
-    Link: {description: "With Memento-Datetime: the object itself.", schema: {type: string}}
+    MementoDatetime: {description: Present if a version was requested by number or time., schema: {type: string}}
+    Link: {description: "With Memento-Datetime, a link to the object itself.", schema: {type: string}}
     ContentRange: {schema: {type: string}}
     RetryAfter: {description: Seconds., schema: {type: integer, minimum: 1}}
     Allow: {schema: {type: string}}
-    IdempotencyReplayed: {description: This is the first answer again., schema: {const: "true"}}
-    Traceparent: {description: "The trace context that is kept with the change, where the request came with one.", schema: {$ref: "#/components/schemas/Traceparent"}}
+    IdempotencyReplayed: {description: This repeats the response to an earlier request with the same Idempotency-Key., schema: {const: "true"}}
+    Traceparent: {description: The trace context that was stored with the version., schema: {$ref: "#/components/schemas/Traceparent"}}
 
   responses:
-    BadRequest: {description: "Malformed, or not offered.", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}, example: {type: about:blank, title: the request is malformed, status: 400, code: invalid_argument, detail: the query parameter "foo" is not known here}}}}
-    Unauthenticated: {description: A token is needed., headers: {WWW-Authenticate: {schema: {type: string}}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
-    Forbidden: {description: "This token, or this Host or Origin, may not.", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
-    NotFound: {description: "There is none (`not_found`), or it is deleted (`deleted`, with the tombstone's Sluice-Version).", headers: {Sluice-Version: {$ref: "#/components/headers/Version"}, Sluice-Time: {$ref: "#/components/headers/CutTime"}, Sluice-Closed: {$ref: "#/components/headers/Closed"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
-    TriggerPool: {description: "The key lies in a trigger pool, which stores nothing (`trigger_pool`).", headers: {Allow: {$ref: "#/components/headers/Allow"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
-    Conflict: {description: "It conflicts with what is there; a batch over several shards lists each key's shard.", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
-    Gone: {description: "No longer kept (`gone`), or of an epoch that is lost (`epoch_lost`).", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
+    BadRequest: {description: The request is malformed or not supported., content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}, example: {type: about:blank, title: the request is malformed, status: 400, code: invalid_argument, detail: the query parameter "foo" is not known here}}}}
+    Unauthenticated: {description: A valid token is required., headers: {WWW-Authenticate: {schema: {type: string}}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
+    Forbidden: {description: "The token, Host or Origin is not allowed to do this.", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
+    NotFound: {description: "It does not exist (`not_found`), or it is deleted (`deleted`, with the tombstone's Sluice-Version).", headers: {Sluice-Version: {$ref: "#/components/headers/Version"}, Sluice-Time: {$ref: "#/components/headers/CutTime"}, Sluice-Closed: {$ref: "#/components/headers/Closed"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
+    TriggerPool: {description: "The key is in a trigger pool, which stores nothing (`trigger_pool`).", headers: {Allow: {$ref: "#/components/headers/Allow"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
+    Conflict: {description: "The request conflicts with the current state. For a batch that spans shards, the error lists each key's shard.", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
+    Gone: {description: "Removed by retention (`gone`), or from a lost epoch of a volatile pool (`epoch_lost`).", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     ConditionFailed: {description: "The condition does not hold; nothing was changed.", headers: {ETag: {$ref: "#/components/headers/ETag"}, Sluice-Version: {$ref: "#/components/headers/Version"}, Sluice-Time: {$ref: "#/components/headers/CutTime"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
-    TooLarge: {description: Larger than the limit that the detail names., content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
-    UnsupportedMedia: {description: This content type is not understood here., content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
-    RangeNotSatisfiable: {description: The range is malformed or lies outside of the value., headers: {Content-Range: {$ref: "#/components/headers/ContentRange"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
-    Unprocessable: {description: "Well-formed but refused: an Idempotency-Key used for another request, a patch that does not fit the value, a lambda that does not load.", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
-    Busy: {description: "Too much is in flight. Certainly not applied.", headers: {Retry-After: {$ref: "#/components/headers/RetryAfter"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
-    Unavailable: {description: "No quorum can be reached. Certainly not applied.", headers: {Retry-After: {$ref: "#/components/headers/RetryAfter"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
-    Deadline: {description: "The deadline passed (`deadline_exceeded`), or nobody knows whether it was applied (`outcome_unknown`).", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
-    StorageFull: {description: "The disk is full; nothing was applied.", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
+    TooLarge: {description: The request exceeds the limit that `detail` names., content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
+    UnsupportedMedia: {description: The content type is not supported here., content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
+    RangeNotSatisfiable: {description: The range is malformed or outside the value., headers: {Content-Range: {$ref: "#/components/headers/ContentRange"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
+    Unprocessable: {description: "Well-formed but refused, such as a reused Idempotency-Key, a patch that does not apply, or a lambda that does not load.", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
+    Busy: {description: Backpressure. Nothing was applied; retry later., headers: {Retry-After: {$ref: "#/components/headers/RetryAfter"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
+    Unavailable: {description: No quorum is reachable. Nothing was applied., headers: {Retry-After: {$ref: "#/components/headers/RetryAfter"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
+    Deadline: {description: "The timeout expired (`deadline_exceeded`), or it is unknown whether the write was applied (`outcome_unknown`).", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
+    StorageFull: {description: "The disk, or the memory for volatile pools, is full. Nothing was applied.", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
 
   schemas:
-    NodeId: {description: A node's number., type: integer, minimum: 1, maximum: 63}
+    NodeId: {description: A node ID., type: integer, minimum: 1, maximum: 63}
     NodeAddresses:
-      description: Where the other nodes reach it; the node itself says so when it joins.
+      description: The node's addresses. A node reports them itself when it joins.
       type: array
       items: {type: string, maxLength: 255, pattern: "^(tcp|shm):"}
       examples: [["tcp:10.0.0.4:7000"]]
@@ -1492,8 +1515,8 @@ components:
         id: {type: integer}
         pool: {type: string}
         epoch: {type: integer}
-        leader: {description: "0: nobody.", type: integer}
-        moving: {description: Its members are not yet what is wanted., type: boolean}
+        leader: {description: "The leader's node ID, or 0 if there is none.", type: integer}
+        moving: {description: A reconfiguration is in progress., type: boolean}
         stable: {type: string}
         replicas:
           type: array
@@ -1503,20 +1526,20 @@ components:
             properties:
               node: {$ref: "#/components/schemas/NodeId"}
               role: {description: "leader, follower, candidate, learner or unreachable.", type: string}
-              wanted: {description: By the cluster map., type: boolean}
-              member: {description: Of the quorum, by the leader's log., type: boolean}
-              learner: {description: Is fed and does not vote., type: boolean}
+              wanted: {description: The cluster map places a replica on this node., type: boolean}
+              member: {description: The replica is a voter according to the leader's log., type: boolean}
+              learner: {description: The replica is catching up and does not vote., type: boolean}
               stable: {type: string}
               last: {type: string}
               applied: {type: string}
-              lag: {description: Entries that the leader has stable and it has not., type: integer}
+              lag: {description: The number of committed entries that this replica lacks., type: integer}
     Membership:
       type: object
       required: [node, state, shards_moving]
       properties:
         node: {$ref: "#/components/schemas/NodeId"}
-        state: {description: "joining: declared, its process has not come yet; up; draining: its replicas move away; gone: it holds nothing and can be stopped.", enum: [joining, up, draining, gone]}
-        shards_moving: {description: Shards whose members are not yet what is wanted., type: integer}
+        state: {description: "`joining`: added, but its process has not connected. `up`: a member. `draining`: its replicas are moving away. `gone`: it holds nothing and can be stopped.", enum: [joining, up, draining, gone]}
+        shards_moving: {description: The number of shards that are being reconfigured., type: integer}
         replaces: {$ref: "#/components/schemas/NodeId"}
     TimeText:
       description: RFC 3339 with up to nine decimals and a zone, or decimal nanoseconds since 1970 (UTC).
@@ -1532,16 +1555,16 @@ components:
         type: {type: string}
         title: {type: string}
         status: {type: integer}
-        code: {description: Stable; for programs., enum: [invalid_argument, unauthenticated, forbidden, not_found, deleted, method_not_allowed, conflict, gone, epoch_lost, condition_failed, too_large, unsupported_media_type, range_not_satisfiable, unprocessable, idempotency_mismatch, busy, unavailable, deadline_exceeded, outcome_unknown, storage_full, trigger_pool, not_leader, stale_map, again, closed, corrupt, io_error, out_of_memory, version_unsupported, internal]}
-        detail: {description: What to do., type: string}
-        version: {description: Of the version that stands in the way., type: integer}
+        code: {description: A stable identifier for programs., enum: [invalid_argument, unauthenticated, forbidden, not_found, deleted, method_not_allowed, conflict, gone, epoch_lost, condition_failed, too_large, unsupported_media_type, range_not_satisfiable, unprocessable, idempotency_mismatch, busy, unavailable, deadline_exceeded, outcome_unknown, storage_full, trigger_pool, not_leader, stale_map, again, closed, corrupt, io_error, out_of_memory, version_unsupported, internal]}
+        detail: {description: The error message., type: string}
+        version: {description: The version that caused the error., type: integer}
     Facts:
       type: object
       required: [key, version, revision, shard, size, time, time_ns]
       properties:
         key: {type: string}
         version: {type: integer, minimum: 1}
-        epoch: {description: "Of the shard, where it is not the first.", type: integer, minimum: 2}
+        epoch: {description: "The shard's epoch, if it is not the first.", type: integer, minimum: 2}
         revision: {type: integer, minimum: 1}
         shard: {type: integer}
         size: {type: integer, minimum: 0}
@@ -1550,15 +1573,15 @@ components:
         time_ns: {$ref: "#/components/schemas/Nanoseconds"}
         object_time: {$ref: "#/components/schemas/Time"}
         object_time_ns: {$ref: "#/components/schemas/Nanoseconds"}
-        late: {description: "Its object time was older than the pool's lateness allows: it is not on the object clock.", const: true}
-        traceparent: {$ref: "#/components/schemas/Traceparent", description: Of the write that made it; absent where that came without one.}
+        late: {description: "The event time exceeded the pool's lateness, so reads by event time ignore this version.", const: true}
+        traceparent: {$ref: "#/components/schemas/Traceparent", description: "The trace context of the write, if it had one."}
         deleted: {type: boolean}
-        data: {description: Base64., type: string, contentEncoding: base64}
+        data: {description: The value in base64., type: string, contentEncoding: base64}
     Written:
       allOf: [{$ref: "#/components/schemas/Facts"}]
       required: [object_time, object_time_ns]
       properties:
-        durable: {description: "Present where it is not (ack=delivered in a persistent pool): the numbers are provisional.", const: false}
+        durable: {description: Present only if the write is not on disk., const: false}
     Dispatched:
       type: object
       required: [key, shard, time, time_ns]
@@ -1576,18 +1599,18 @@ components:
         prefixes: {type: array, items: {type: string}}
         at: {$ref: "#/components/schemas/Time"}
         at_ns: {$ref: "#/components/schemas/Nanoseconds"}
-        closed: {description: "As Sluice-Closed.", type: boolean}
-        cursor: {description: Of the next page; absent on the last., type: string}
-        watch_cursor: {description: A watch from here misses nothing., type: string}
+        closed: {description: The same as the Sluice-Closed header., type: boolean}
+        cursor: {description: The cursor for the next page; absent on the last page., type: string}
+        watch_cursor: {description: A cursor from which a watch continues without a gap., type: string}
     History:
       type: object
       required: [versions]
       properties:
         versions: {type: array, items: {$ref: "#/components/schemas/Facts", required: [deleted]}}
-        from: {description: "Of many objects: from here on nothing is missing.", type: string}
+        from: {description: "For a prefix, the time from which the history is complete.", type: string}
         from_ns: {type: string}
         cursor: {type: string}
-        closed: {description: "As Sluice-Closed.", type: boolean}
+        closed: {description: The same as the Sluice-Closed header., type: boolean}
     SnapshotRequest:
       type: object
       additionalProperties: false
@@ -1595,7 +1618,7 @@ components:
         keys: {type: array, items: {type: string}, maxItems: 10000}
         prefixes: {type: array, items: {type: string}, maxItems: 10000}
         at: {$ref: "#/components/schemas/TimeText"}
-        clock: {description: "Which clock `at` speaks of.", enum: [platform, object], default: platform}
+        clock: {description: The clock that `at` refers to., enum: [platform, object], default: platform}
     Snapshot:
       type: object
       required: [at, at_ns, objects, missing]
@@ -1604,7 +1627,7 @@ components:
         at_ns: {$ref: "#/components/schemas/Nanoseconds"}
         objects: {type: array, items: {$ref: "#/components/schemas/Facts", required: [data]}}
         missing: {type: array, items: {type: string}}
-        closed: {description: "As Sluice-Closed.", type: boolean}
+        closed: {description: The same as the Sluice-Closed header., type: boolean}
         watch_cursor: {type: string}
     BatchRequest:
       type: object
@@ -1622,8 +1645,8 @@ components:
             properties:
               op: {enum: [put, patch, delete]}
               key: {type: string}
-              data: {description: Base64., type: string, contentEncoding: base64}
-              content_type: {description: "Of a patch: how it is written, as with PATCH.", type: string}
+              data: {description: The value in base64., type: string, contentEncoding: base64}
+              content_type: {description: "The content type; for a patch, its format as in PATCH.", type: string}
               if_match: {description: "A version, an entity tag, or `*`.", type: [integer, string]}
               if_none_match: {const: "*"}
               object_time: {$ref: "#/components/schemas/TimeText"}
@@ -1640,43 +1663,43 @@ components:
     Policy:
       type: object
       properties:
-        kind: {description: "persistent: on disks; volatile: in memory; trigger: events are dispatched and not stored, so retention, lateness and deltas are refused.", enum: [persistent, volatile, trigger]}
+        kind: {description: "`persistent`: on disk. `volatile`: in memory. `trigger`: events are dispatched and not stored, so retention, lateness and deltas are refused.", enum: [persistent, volatile, trigger]}
         shards: {type: integer, minimum: 1}
         replicas: {type: integer, minimum: 1, maximum: 7}
-        affinity: {description: "A regular expression; keys whose first group (or whole match) is equal share a shard.", type: [string, "null"]}
+        affinity: {description: A regular expression. Keys with the same first capture group (or whole match) share a shard., type: [string, "null"]}
         retention:
           type: object
           properties:
-            count: {description: "So many versions of each object stay.", type: [string, integer]}
-            age: {description: "A version goes once its successor is so old: nanoseconds, or a text such as 36h or 30d (ms, s, m, h, d).", type: [string, integer]}
-            bytes: {description: "What versions that have a successor may take in the whole pool.", type: [string, integer]}
-        lateness: {description: "How late a sensor's versions may come, in nanoseconds; 0: nothing is late, and nothing by the object clock is final. A change holds for what is written after it.", type: [string, integer], examples: ["500000000"]}
+            count: {description: Keep this many versions of each object., type: [string, integer]}
+            age: {description: "Remove a version once its successor is this old: nanoseconds, or a number with ms, s, m, h or d.", type: [string, integer]}
+            bytes: {description: The maximum total size of the pool's superseded versions., type: [string, integer]}
+        lateness: {description: "How far an event time may lag, in nanoseconds. With 0, no version is late and no read by event time is final. A change applies to later writes.", type: [string, integer], examples: ["500000000"]}
         deltas:
-          description: What patches the pool takes, and how many may build on one another before a whole value is written again.
+          description: The accepted patch formats, and the longest chain of patches between two full values.
           type: object
           properties:
-            codecs: {description: "Absent: all.", type: array, items: {enum: [append, merge, zstd]}}
-            lambda: {description: "A lambda that is a delta codec: patches in its own format are taken too. It may be uploaded later.", type: string}
+            codecs: {description: The default is all of them., type: array, items: {enum: [append, merge, zstd]}}
+            lambda: {description: A lambda to use as the pool's delta codec. It can be uploaded later., type: string}
             chain: {type: integer, minimum: 1, maximum: 1024, default: 64}
     Pool:
       allOf: [{$ref: "#/components/schemas/Policy"}]
       type: object
       required: [prefix, kind]
       properties:
-        prefix: {description: Empty for the root., type: string}
+        prefix: {description: Empty for the root pool., type: string}
     Hold:
       type: object
       required: [name, at_ns, state]
       properties:
         name: {type: string}
         at_ns: {$ref: "#/components/schemas/Nanoseconds"}
-        state: {description: "creating until every shard has said that all of that time is there", enum: [creating, live]}
+        state: {description: "`creating` until every shard has confirmed that it has all data for that time.", enum: [creating, live]}
     LambdaKey:
       type: object
       required: [name, public_key]
       properties:
         name: {type: string, maxLength: 64}
-        public_key: {description: "Ed25519: what `openssl pkey -pubout` writes between its first and its last line.", type: string}
+        public_key: {description: "The Ed25519 public key in PEM, without the BEGIN and END lines.", type: string}
     LambdaName: {type: string, pattern: "^[A-Za-z0-9_-][A-Za-z0-9_.-]{0,47}$"}
     Manifest:
       type: object
@@ -1693,15 +1716,15 @@ components:
                 key: {type: string}
                 version: {description: "Default: the latest.", type: [integer, string], minimum: 1, pattern: "^[0-9]+$"}
                 sha256: {type: string, pattern: "^[0-9a-fA-F]{64}$"}
-        config: {description: Given to the lambda's initialize.}
-        placement: {description: "Which nodes run it. leader: the one that leads the shard of the object that changed. spread: one of those that hold the shard, by the object's key, so that all share the work; the leader makes the effects happen, once. all: each node that holds the shard calls it, with a cursor that does not outlive the node's process; it may read, log, count and trigger, but not put or remove.", type: string, examples: [leader, spread, all], default: leader}
-        isolation: {description: "Where it runs. inprocess: in the node, for code that one trusts. process: in a process of its own that may crash, hang or leak and harms nobody else; no network, no programs, no files to write. Absent: inprocess where the nodes allow it, else process.", type: string, examples: [process, inprocess]}
-        order: {description: "Which events wait for each other. key: those of a key, which are handled one at a time, as they came. shard: all of a shard, in the order of its revisions; an event that is tried again holds back those behind it. free: none, so that events of a key run side by side and may overtake each other. A canary has the order of the version in service.", type: string, examples: [key, shard, free], default: key}
-        canary: {description: "On trial: this share of the keys is the new version's, and the others stay with the version in service, see /v1/lambdas/{name}/canary. While there is a canary, only the next one may be uploaded; any other upload, another configuration and a rollback are refused with 409.", allOf: [{$ref: "#/components/schemas/Share"}]}
-        signature: {description: "Base64 of the Ed25519 signature over three lines, each with a newline at its end: sluice-lambda-1, the name, the file's SHA-256 in lower-case hexadecimal digits. Needed while the cluster has a key, see /v1/lambda-keys.", type: string, minLength: 88, maxLength: 88}
-        enabled: {description: "false: it is kept for graphs and does not run by itself. It is loaded on trial, but not initialised, so that it needs no config.", type: boolean, default: true}
+        config: {description: The configuration passed to the lambda.}
+        placement: {description: "Which nodes run it. `leader`: the leader of the key's shard. `spread`: one replica of the shard, chosen by key; writes are still applied exactly once. `all`: every replica, with a cursor that is lost on restart; it cannot put or remove.", type: string, examples: [leader, spread, all], default: leader}
+        isolation: {description: "`inprocess`: in the node's process, for trusted code. `process`: in a sandboxed process that cannot use the network, start programs or write files. The default is `inprocess` if the nodes allow it.", type: string, examples: [process, inprocess]}
+        order: {description: "`key`: the events of a key run one at a time, in order. `shard`: all events of a shard run in revision order, and a retry blocks later events. `free`: events run concurrently, in any order. A canary has the order of the current version.", type: string, examples: [key, shard, free], default: key}
+        canary: {description: "Run as a canary for this share of the keys. While a canary exists, only another canary can be uploaded; other uploads, configuration changes and rollbacks return 409.", allOf: [{$ref: "#/components/schemas/Share"}]}
+        signature: {description: "The Ed25519 signature, in base64, of three newline-terminated lines: `sluice-lambda-1`, the name, and the file's SHA-256 in lower-case hexadecimal. Required while the cluster has a signing key.", type: string, minLength: 88, maxLength: 88}
+        enabled: {description: "If false, the lambda runs only as a stage of a graph. Validation loads it without initializing it, so it needs no configuration.", type: boolean, default: true}
     Graph:
-      description: Places, the lambdas that run there, and who writes where.
+      description: "A pipeline: key prefixes, the lambdas that watch them, and the flow between them."
       type: object
       required: [vertices]
       properties:
@@ -1715,9 +1738,9 @@ components:
             required: [name, prefix]
             properties:
               name: {type: string, pattern: "^[A-Za-z0-9_-]{1,23}$"}
-              prefix: {description: What the keys there begin with. The lambda may watch nothing else., type: string}
-              lambda: {description: "An uploaded lambda, which may run at many vertices; absent: nothing runs there.", type: string}
-              config: {description: Given to the lambda's initialize., type: object}
+              prefix: {description: The key prefix. The lambda must not watch keys outside it., type: string}
+              lambda: {description: "An uploaded lambda, which can run at several vertices. Omit it for a vertex that only receives writes.", type: string}
+              config: {description: The configuration passed to the lambda., type: object}
               description: {type: string}
         edges:
           type: array
@@ -1727,8 +1750,8 @@ components:
             required: [from, to]
             properties:
               from: {description: The vertex whose lambda writes., type: string}
-              to: {description: The vertex below whose prefix it writes., type: string}
-              loop: {description: "It may close a circle: the lambdas see to it that this ends.", type: boolean, default: false}
+              to: {description: The vertex under whose prefix it writes., type: string}
+              loop: {description: Allow a cycle through this edge. The lambdas must end the cycle themselves., type: boolean, default: false}
               description: {type: string}
       example:
         vertices:
@@ -1741,7 +1764,7 @@ components:
       required: [name, state, stages, times, flows]
       properties:
         name: {type: string}
-        state: {description: "The worst of its stages'.", enum: [active, loading, failed, disabled, behind, missing]}
+        state: {description: The worst state of its stages., enum: [active, loading, failed, disabled, behind, missing]}
         stages:
           type: array
           items:
@@ -1749,10 +1772,10 @@ components:
             required: [vertex, name, version, state, events, run_ns, lag_ns]
             properties:
               vertex: {type: string}
-              name: {description: The lambda as which it runs; GET /v1/lambdas/NAME has more of it., type: string}
-              version: {description: "0: its lambda is missing.", type: integer}
+              name: {description: "The stage's lambda name, for GET /v1/lambdas/NAME.", type: string}
+              version: {description: "The version, or 0 if its lambda is missing.", type: integer}
               sha256: {type: string}
-              state: {description: "As that of a lambda; missing: its lambda was removed by force, and `error` says how it gets one again.", enum: [active, loading, failed, disabled, behind, missing]}
+              state: {description: "As for a lambda. `missing`: its lambda was removed by force, and `error` says how to restore it.", enum: [active, loading, failed, disabled, behind, missing]}
               error: {type: [string, "null"]}
               events: {type: integer}
               runs: {type: integer}
@@ -1760,23 +1783,24 @@ components:
               parked: {type: integer}
               effects: {type: integer}
               queued: {type: integer}
-              run_ns: {description: What its good runs took together., type: integer}
-              lag_ns: {description: "For how long the oldest event that is not done has been there; 0: none waits.", type: integer}
+              run_ns: {description: Total duration of successful runs., type: integer}
+              lag_ns: {description: Age of the oldest unfinished event; 0 if there is none., type: integer}
         times:
-          description: |
-            How long events took from the first put of their pipeline: to a vertex with a lambda, until that had run and what it wrote was acknowledged; to one
-            without, until what the graph's stages write there was. A vertex that no event has reached yet is not here.
+          description: >-
+            Latency from the pipeline's first write. At a vertex with a lambda, it ends when that lambda's writes are
+            acknowledged. At a vertex without one, it ends when the write to its prefix is acknowledged. Vertices that
+            no event has reached are omitted.
           type: array
           items:
             type: object
             required: [vertex, count, p50_ns, p99_ns, nodes]
             properties:
               vertex: {type: string}
-              count: {description: Events that got there., type: integer}
-              p50_ns: {description: Half of them took no longer., type: integer}
-              p99_ns: {description: 99 of 100 took no longer., type: integer}
+              count: {description: The number of events that reached the vertex., type: integer}
+              p50_ns: {description: Median latency., type: integer}
+              p99_ns: {description: "99th percentile of the latency.", type: integer}
               nodes:
-                description: What each node has counted since it started.
+                description: Each node's histogram since it started.
                 type: array
                 items:
                   type: object
@@ -1784,9 +1808,9 @@ components:
                   properties:
                     node: {type: integer}
                     sum_ns: {type: integer}
-                    buckets: {description: "So many took up to 0.1 ms, then up to 0.2, 0.5, 1, 2, 5 ms and so on up to 1,000 s, then longer; zeros at the end are left out.", type: array, maxItems: 23, items: {type: integer}}
+                    buckets: {description: "Counts for up to 0.1, 0.2, 0.5, 1, 2, 5 ms and so on up to 1,000 s, then for longer. Trailing zeros are omitted.", type: array, maxItems: 23, items: {type: integer}}
         flows:
-          description: What went over each edge since the nodes started.
+          description: Traffic on each edge since the nodes started.
           type: array
           items:
             type: object
@@ -1794,39 +1818,39 @@ components:
             properties:
               from: {type: string}
               to: {type: string}
-              count: {description: "Objects that the lambda at its beginning has put or removed below the prefix of its end, or triggered there.", type: integer}
-              p50_ns: {description: "From the event at its beginning until what was written because of it was acknowledged at its end: half of them took no longer.", type: integer}
-              p99_ns: {description: 99 of 100 took no longer., type: integer}
-              lag_ns: {description: "For how long the oldest event at its end has been waiting, whoever wrote it: what comes over the edge now stands behind it. null: no lambda reads there.", type: [integer, "null"]}
+              count: {description: "Puts, deletes and triggers by the source lambda under the target's prefix.", type: integer}
+              p50_ns: {description: Median time from the source's event until the resulting write was acknowledged., type: integer}
+              p99_ns: {description: "99th percentile of the latency.", type: integer}
+              lag_ns: {description: "Age of the oldest unfinished event at the target, from any writer; null if the target has no lambda.", type: [integer, "null"]}
     ParkedCount:
       type: object
       required: [name, events]
       properties:
         name: {type: string}
         events: {type: integer}
-    Share: {description: "Of the keys, by a hash of their names: 0.05 is one in twenty.", type: number, exclusiveMinimum: 0, exclusiveMaximum: 1, example: 0.05}
+    Share: {description: "A share of the keys, selected by hash. 0.05 is one key in twenty.", type: number, exclusiveMinimum: 0, exclusiveMaximum: 1, example: 0.05}
     CanaryChange:
       type: object
       required: [name, version, canary]
       properties:
         name: {type: string}
-        version: {description: In service., type: integer}
-        canary: {description: On trial; null where nothing is., type: [object, "null"], required: [version, share], properties: {version: {type: integer}, share: {$ref: "#/components/schemas/Share"}}}
+        version: {description: The current version., type: integer}
+        canary: {description: "The canary, or null if there is none.", type: [object, "null"], required: [version, share], properties: {version: {type: integer}, share: {$ref: "#/components/schemas/Share"}}}
     Trial:
-      description: "How one of two versions fares. Nodes count from when they loaded the canary."
+      description: Statistics of one version, counted since the nodes loaded the canary.
       type: object
       required: [version, state, events, runs, failures, parked, run_ns, run_ns_mean, run_ns_max]
       properties:
         version: {type: integer}
         state: {type: string, enum: [active, loading, failed]}
-        events: {description: That it was given., type: integer}
+        events: {description: Events received., type: integer}
         runs: {type: integer}
-        failures: {description: Of runs., type: integer}
+        failures: {description: Failed runs., type: integer}
         parked: {type: integer}
-        run_ns: {description: What runs that did not fail took together., type: integer}
+        run_ns: {description: Total duration of successful runs., type: integer}
         run_ns_mean: {type: integer}
         run_ns_max: {type: integer}
-        last_error: {description: Of a run that failed, or why it can't be loaded., type: string}
+        last_error: {description: "The error of the last failed run, or why the version cannot be loaded.", type: string}
         share: {$ref: "#/components/schemas/Share"}
     Lambda:
       type: object
@@ -1836,15 +1860,15 @@ components:
         object: {description: "Only in the response to an upload from an object: the version that was read.", type: object, required: [key, version], properties: {key: {type: string}, version: {type: integer}}}
         version: {type: integer}
         sha256: {type: string}
-        state: {description: "active; loading; failed; disabled; behind: it is too slow for what is written, retention waits for it no longer, and of the versions in between it sees what is left (`error` says how to help it).", enum: [active, loading, failed, disabled, behind]}
-        canary: {description: "The next version, on trial with a share of the keys; absent without one.", allOf: [{$ref: "#/components/schemas/Trial"}]}
-        beside_canary: {description: "The version in service, for comparison; absent without a canary.", allOf: [{$ref: "#/components/schemas/Trial"}]}
-        signed_by: {description: The key that signed its file; absent where the cluster has no keys., type: string}
-        skipped: {description: Revisions that retention passed before the lambda had seen them., type: integer}
-        placement: {description: "Which nodes run it, see Manifest. With all, numbers are sums over all of them.", enum: [leader, spread, all]}
-        order: {description: "Which events wait for each other, see Manifest.", enum: [key, shard, free]}
+        state: {description: "`behind`: the lambda is too slow, so retention no longer waits for it and it skips removed versions. `error` says what to do.", enum: [active, loading, failed, disabled, behind]}
+        canary: {description: "The canary, if there is one.", allOf: [{$ref: "#/components/schemas/Trial"}]}
+        beside_canary: {description: "The current version, for comparison with the canary.", allOf: [{$ref: "#/components/schemas/Trial"}]}
+        signed_by: {description: The key that signed its file; absent if the cluster has no keys., type: string}
+        skipped: {description: Revisions that retention removed before the lambda had processed them., type: integer}
+        placement: {description: "See Manifest. With `all`, the counters are sums over all nodes.", enum: [leader, spread, all]}
+        order: {description: See Manifest., enum: [key, shard, free]}
         nodes:
-          description: What each node says of it.
+          description: The lambda's state on each node.
           type: array
           items:
             type: object
@@ -1852,27 +1876,29 @@ components:
             properties:
               node: {type: integer}
               state: {type: string, enum: [active, loading, failed, disabled, behind]}
-              error: {description: Why it is not active there., type: [string, "null"]}
-              runs: {description: "Since the node started, also those for shards that others lead. So do the lambda's other numbers stand here, each node's own.", type: integer}
-        isolation: {description: Where it runs., enum: [inprocess, process]}
-        deltas: {description: "What it can do as a delta codec, for pools that name it; absent where it is none.", enum: [apply, "apply, diff"]}
-        parked: {description: "Events that are parked: it failed at them five times. Of all lambdas together 10,000 are counted, of one 1,000.", type: integer}
+              error: {description: Why it is not active on this node., type: [string, "null"]}
+              runs: {description: "Runs on this node since it started, including runs for other leaders. The lambda's other counters are also given per node.", type: integer}
+        isolation: {description: See Manifest., enum: [inprocess, process]}
+        deltas: {description: Its functions as a delta codec; absent if it is not one., enum: [apply, "apply, diff"]}
+        parked: {description: "Events in its dead-letter queue. At most 1,000 are counted per lambda, and 10,000 in total.", type: integer}
         parked_events:
-          description: "With one lambda's status: the first 1,000 of them. Absent while a shard that may hold some does not answer; `parked` is then what the nodes have parked since they started."
+          description: >-
+            The first 1,000 parked events; only in the status of a single lambda. Absent while a shard does not respond;
+            `parked` then counts the events parked since the nodes started.
           type: array
           items:
             type: object
             required: [key, version, shard, revision, error, at, at_ns, replaying]
             properties:
               key: {type: string}
-              version: {description: "0: from a trigger pool.", type: integer}
+              version: {description: "The object's version, or 0 for an event from a trigger pool.", type: integer}
               shard: {type: integer}
               revision: {type: integer}
-              error: {description: What the last try said., type: string}
+              error: {description: The error of the last attempt., type: string}
               traceparent: {$ref: "#/components/schemas/Traceparent"}
-              at: {description: When it was parked, or its replay asked for., type: string, format: date-time}
+              at: {description: When it was parked or its replay was requested., type: string, format: date-time}
               at_ns: {$ref: "#/components/schemas/Nanoseconds"}
-              replaying: {description: It is about to be handled again., type: boolean}
-        crashes: {description: Processes of its own that died while they handled an event., type: integer}
-        crashed: {description: "How it, or its canary, has crashed a node whose process it ran in. It was disabled then, or the canary dropped. Absent where it has not, and once it is enabled again.", type: string}
-        last_error: {description: "What went wrong last: why it is not active, or why a run failed, such as `killed by signal 11 (SIGSEGV) in the callback for farm/cow1 revision 17`.", type: [string, "null"]}
+              replaying: {description: A replay is pending., type: boolean}
+        crashes: {description: Sandboxed processes that died while handling an event., type: integer}
+        crashed: {description: "How the lambda or its canary crashed a node, after which it was disabled or dropped. Cleared when it is enabled again.", type: string}
+        last_error: {description: "The last error: why the lambda is not active, or why a run failed.", type: [string, "null"]}
