@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/clocks.h"
 #include "tests/sim/sim.h"
 
 static uint64_t env_client_pending(void *arg, void *link)
@@ -23,7 +24,7 @@ static uint64_t env_monotonic(void *arg)
 
 static uint64_t env_realtime(void *arg)
 {
-    return sim_realtime(arg);
+    return sim_clocks_wall(arg);
 }
 
 static bool env_owns(void *arg, uint32_t shard, const char *key, size_t size)
@@ -321,6 +322,7 @@ void sim_node_start(struct sim_node *node)
     node->paused_until = 0;
     node->wake_set = false;
     sim_disk_open(node);
+    sim_clocks_restore(node);
     host_start(node->host);
     for (uint32_t id = 1; id <= sim.node_count; id++) {
         host_peer_add(node->host, (uint16_t)id);
@@ -355,6 +357,7 @@ void sim_node_crash(struct sim_node *node)
     node->held.count = 0;
     participant_destroy(node->participant);
     node->participant = NULL;
+    sim_clocks_crash(node);
     host_destroy(node->host);
     node->host = NULL;
     node->map_seen = 0;

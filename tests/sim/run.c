@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/clocks.h"
 #include "tests/sim/sim.h"
 
 #define FAULT_TICK_NS (10 * NS_PER_MS)
@@ -99,6 +100,7 @@ static void draw(void)
     sim.slow_reads = sim.seed % 4 == 1;
     sim.relays = random_below(&sim.random, 4) != 0;
     sim.faults.overtake = maybe(500000);
+    sim_clocks_draw();
     for (uint32_t id = 1; id <= sim.node_count; id++) {
         struct sim_node *node = &sim.nodes[id];
         node->id = id;
@@ -308,7 +310,6 @@ void sim_run_seed(uint64_t seed, uint64_t steps)
             sim.nodes[id].host->options.catch_up_rate = 16u << 20;
             sim.nodes[id].host->pace.due_ns = 0;
         }
-    /* Clocks more than 500 ms apart stop writes, as they should. */
     for (uint32_t id = 1; id <= sim.node_count; id++)
         sim.nodes[id].skew_ns = near_skew();
     for (uint32_t id = 1; id <= sim.node_count; id++)
@@ -321,6 +322,7 @@ void sim_run_seed(uint64_t seed, uint64_t steps)
     if (sim.totals.acknowledged == before)
         sim_fail("liveness: no write succeeded in %llu s without faults",
                  (unsigned long long)(HEAL_TIMES * HEAL_NS / NS_PER_S));
+    sim_clocks_check_end();
     /* Clients end what they are at, so that replicas can be compared. */
     for (uint32_t i = 0; i < sim.client_count; i++)
         sim.clients[i].deadline = 0;
