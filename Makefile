@@ -48,7 +48,7 @@ say = $(if $(V),,@printf '%-7s %s\n' $(1) $(2);)
 
 # --- What is built -----------------------------------------------------------------------------------------------
 
-# From high to low, as the linker needs them; DESIGN.md's order of folders, checked by scripts/borders.
+# From high to low, as the linker needs them; scripts/borders checks this order.
 folders := gateway core/node client core/lambda core/cluster core/shard core/clock core/versions core/rdma core/consensus core/base protocol
 protos := $(wildcard api/proto/*.proto)
 lambdas := $(patsubst lambdas/%/,%,$(sort $(dir $(wildcard lambdas/*/*.c lambdas/*/*.cc))))

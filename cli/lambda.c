@@ -106,10 +106,11 @@ static void show_lambdas(const json_t *list)
 
 static int lambda_ls(int argc, char **argv)
 {
-    static const struct argp argp = {
-        .parser = parse_one,
-        .children = cli_common_child,
-        .doc = "Lists the lambdas and how they fare.\vExample:\n  sluice lambda ls\n" CLI_EXIT_DOC};
+    static const struct argp argp = {.parser = parse_one,
+                                     .children = cli_common_child,
+                                     .doc = "Lists the lambdas and their state.\v"
+                                            "Example:\n"
+                                            "  sluice lambda ls\n" CLI_EXIT_DOC};
     struct lambda self = {0};
     json_t *json = NULL;
     size_t i;
@@ -154,33 +155,28 @@ static int lambda_get(int argc, char **argv)
 /* --- put --------------------------------------------------------------------------------------------------------- */
 
 static const struct argp_option put_options[] = {
-    {"name", OPTION_NAME, "NAME", 0, "What it is called (default: the file's name without .so, .py or .c)", 0},
+    {"name", OPTION_NAME, "NAME", 0, "Name of the lambda (default: the file name without .so, .py or .c)", 0},
     {"object", OPTION_OBJECT, "KEY", 0,
      "Take the code from this object in the store instead of from FILE. The lambda keeps a copy, so later changes to "
      "the object do not affect it",
      0},
     {"version", OPTION_VERSION, "N", 0, "With --object: take this version (default: the latest)", 0},
     {"sha256", OPTION_SHA256, "HASH", 0, "With --object: refuse an object with another SHA-256; --sign needs it", 0},
-    {"config", OPTION_CONFIG, "JSON", 0, "What its initialize is given; @FILE reads it from a file", 0},
+    {"config", OPTION_CONFIG, "JSON", 0, "Configuration passed to the lambda; @FILE reads it from a file", 0},
     {"isolation", OPTION_ISOLATION, "process|inprocess", 0,
-     "Where it runs: in a process of its own, which may crash, hang or leak and harms nobody else; or in the node's, "
-     "which is faster, for code that you trust (default: the node's where the nodes allow it)",
+     "Run in a sandboxed process, or in the node's process, which is faster but only for trusted code (default: "
+     "inprocess if the nodes allow it)",
      0},
     {"placement", OPTION_PLACEMENT, "leader|spread|all", 0,
-     "Which nodes run it: the one that leads an object's shard; any of those that hold the shard, so that they share "
-     "the work; or all of them, each for itself: for caches and alarms, since it may not change the store then "
-     "(default: leader)",
+     "Run on the shard's leader, spread over its replicas, or on every replica; with all, the lambda cannot put or "
+     "remove (default: leader)",
      0},
     {"order", OPTION_ORDER, "key|shard|free", 0,
-     "Which events wait for each other: those of a key; all of a shard, so that one is handled at a time; or none, so "
-     "that those of a key run side by side and may overtake each other (default: key)",
-     0},
+     "Handle events in order per key, in order per shard, or in any order (default: key)", 0},
     {"sign", OPTION_SIGN, "KEYFILE", 0, "Sign it with this Ed25519 private key (PEM); see sluice lambda key", 0},
     {"canary", OPTION_CANARY, "SHARE", 0,
-     "On trial: it has this share of the keys, such as 0.05, and the version in service the others; see sluice lambda "
-     "canary",
-     0},
-    {"for-graphs", OPTION_FOR_GRAPHS, NULL, 0, "Keep it for graphs: it runs where they say, and not by itself", 0},
+     "Run as a canary for this share of the keys, such as 0.05; see sluice lambda canary", 0},
+    {"for-graphs", OPTION_FOR_GRAPHS, NULL, 0, "Run it only as a stage of a graph", 0},
     {0},
 };
 
@@ -368,22 +364,21 @@ static int lambda_put(int argc, char **argv)
         .parser = parse_put,
         .children = cli_common_child,
         .args_doc = "FILE\n--object=KEY",
-        .doc =
-            "Uploads a shared object, or the text of a lambda in Python or C, and puts it to work, or replaces the "
-            "one of that name. It is tried in a process of its own first; when it is refused, the version before stays "
-            "in service. Unless --timeout says otherwise that may take 15 seconds.\v"
-            "Examples:\n"
-            "  sluice lambda put greet.py\n"
-            "  sluice lambda put greet.c\n"
-            "  sluice lambda put shapes.so\n"
-            "  sluice lambda put --object releases/shapes.so --version 3\n"
-            "  sluice lambda put shapes.so --name cows --config '{\"watch\":\"farm/*/photo\"}'\n"
-            "  sluice lambda put risky.so --isolation process\n"
-            "  sluice lambda put alarm.py --placement all\n"
-            "  sluice lambda put thumbnail.so --order free\n"
-            "  sluice lambda put shapes.so --sign release.key\n"
-            "  sluice lambda put shapes.so --canary 0.05\n"
-            "  sluice lambda put shapes.so --for-graphs\n" CLI_EXIT_DOC};
+        .doc = "Uploads a shared object, or Python or C source, as a new lambda or as the next version of an existing "
+               "one. A node validates it in a temporary process first; if that fails, the previous version keeps "
+               "running. The default timeout is 15 seconds.\v"
+               "Examples:\n"
+               "  sluice lambda put greet.py\n"
+               "  sluice lambda put greet.c\n"
+               "  sluice lambda put shapes.so\n"
+               "  sluice lambda put --object releases/shapes.so --version 3\n"
+               "  sluice lambda put shapes.so --name cows --config '{\"watch\":\"farm/*/photo\"}'\n"
+               "  sluice lambda put risky.so --isolation process\n"
+               "  sluice lambda put alarm.py --placement all\n"
+               "  sluice lambda put thumbnail.so --order free\n"
+               "  sluice lambda put shapes.so --sign release.key\n"
+               "  sluice lambda put shapes.so --canary 0.05\n"
+               "  sluice lambda put shapes.so --for-graphs\n" CLI_EXIT_DOC};
     struct lambda self = {.common.timeout_ms = TRIAL_TIMEOUT_MS, .expected = "FILE"};
     struct bytes file = {0};
     cli_parse(&argp, argc, argv, &self);
@@ -412,14 +407,14 @@ static error_t parse_configure(int key, char *arg, struct argp_state *state)
 
 static int lambda_config(int argc, char **argv)
 {
-    static const struct argp argp = {
-        .parser = parse_configure,
-        .children = cli_common_child,
-        .args_doc = "NAME JSON|@FILE",
-        .doc = "Gives a lambda another configuration, without a new upload. It is tried first; when it is refused, the "
-               "one before stays in service. Events go on where they were.\vExamples:\n"
-               "  sluice lambda config cows '{\"watch\":\"farm/*/photo\"}'\n"
-               "  sluice lambda config cows @cows.json\n" CLI_EXIT_DOC};
+    static const struct argp argp = {.parser = parse_configure,
+                                     .children = cli_common_child,
+                                     .args_doc = "NAME JSON|@FILE",
+                                     .doc = "Changes a lambda's configuration without a new upload. If validation "
+                                            "fails, the previous configuration stays. No events are lost.\v"
+                                            "Examples:\n"
+                                            "  sluice lambda config cows '{\"watch\":\"farm/*/photo\"}'\n"
+                                            "  sluice lambda config cows @cows.json\n" CLI_EXIT_DOC};
     struct lambda self = {.expected = "NAME"};
     struct bytes path = {0};
     struct http_answer answer = {0};
@@ -447,8 +442,7 @@ static int lambda_config(int argc, char **argv)
 /* --- rm ---------------------------------------------------------------------------------------------------------- */
 
 static const struct argp_option rm_options[] = {
-    {"force", OPTION_FORCE, NULL, 0,
-     "Even while graphs run it: what they run of it stops and goes too, and their other stages go on", 0},
+    {"force", OPTION_FORCE, NULL, 0, "Also remove the graph stages that use it; their other stages keep running", 0},
     {0},
 };
 
@@ -463,17 +457,15 @@ static error_t parse_rm(int key, char *arg, struct argp_state *state)
 
 static int lambda_rm(int argc, char **argv)
 {
-    static const struct argp argp = {
-        .options = rm_options,
-        .parser = parse_rm,
-        .children = cli_common_child,
-        .args_doc = "NAME",
-        .doc =
-            "Removes a lambda from all nodes and ends its watches. One that a graph runs stays, unless forced; sluice "
-            "graph show then says which vertices have lost it, and how they get one again.\v"
-            "Examples:\n"
-            "  sluice lambda rm shapes\n"
-            "  sluice lambda rm shapes --force\n" CLI_EXIT_DOC};
+    static const struct argp argp = {.options = rm_options,
+                                     .parser = parse_rm,
+                                     .children = cli_common_child,
+                                     .args_doc = "NAME",
+                                     .doc = "Removes a lambda and its watches. A lambda that a graph uses needs "
+                                            "--force; sluice graph show then reports its stages as missing.\v"
+                                            "Examples:\n"
+                                            "  sluice lambda rm shapes\n"
+                                            "  sluice lambda rm shapes --force\n" CLI_EXIT_DOC};
     struct lambda self = {.expected = "NAME"};
     struct bytes path = {0};
     cli_parse(&argp, argc, argv, &self);
@@ -509,20 +501,21 @@ static int lambda_enable(int argc, char **argv)
     static const struct argp argp = {.parser = parse_one,
                                      .children = cli_common_child,
                                      .args_doc = "NAME",
-                                     .doc = "Puts a lambda to work again; it goes on where it stopped.\v"
-                                            "Example:\n  sluice lambda enable shapes\n" CLI_EXIT_DOC};
+                                     .doc = "Enables a lambda. It continues where it stopped.\v"
+                                            "Example:\n"
+                                            "  sluice lambda enable shapes\n" CLI_EXIT_DOC};
     return act(&argp, argc, argv, "enable", "enabled");
 }
 
 static int lambda_rollback(int argc, char **argv)
 {
-    static const struct argp argp = {
-        .parser = parse_one,
-        .children = cli_common_child,
-        .args_doc = "NAME",
-        .doc = "Puts the version before back to work, its file with the configuration that it had. Events go on where "
-               "they were. Once more brings back the one that was left.\v"
-               "Example:\n  sluice lambda rollback shapes\n" CLI_EXIT_DOC};
+    static const struct argp argp = {.parser = parse_one,
+                                     .children = cli_common_child,
+                                     .args_doc = "NAME",
+                                     .doc = "Restores the previous version with its configuration. No events are lost. "
+                                            "A second rollback undoes the first.\v"
+                                            "Example:\n"
+                                            "  sluice lambda rollback shapes\n" CLI_EXIT_DOC};
     return act(&argp, argc, argv, "rollback", "the version before is back");
 }
 
@@ -531,8 +524,9 @@ static int lambda_disable(int argc, char **argv)
     static const struct argp argp = {.parser = parse_one,
                                      .children = cli_common_child,
                                      .args_doc = "NAME",
-                                     .doc = "Stops a lambda; its place in the log is kept.\v"
-                                            "Example:\n  sluice lambda disable shapes\n" CLI_EXIT_DOC};
+                                     .doc = "Disables a lambda. It keeps its cursor.\v"
+                                            "Example:\n"
+                                            "  sluice lambda disable shapes\n" CLI_EXIT_DOC};
     return act(&argp, argc, argv, "disable", "disabled");
 }
 
@@ -564,10 +558,10 @@ static int lambda_parked(int argc, char **argv)
         .parser = parse_one,
         .children = cli_common_child,
         .args_doc = "NAME",
-        .doc =
-            "Lists events that a lambda failed at five times, with the last error. They are off its way until somebody "
-            "replays or skips them.\v"
-            "Example:\n  sluice lambda parked shapes\n" CLI_EXIT_DOC};
+        .doc = "Lists a lambda's parked events (its dead-letter queue), with the last error of each. An event is "
+               "parked after five failed attempts, until you replay or skip it.\v"
+               "Example:\n"
+               "  sluice lambda parked shapes\n" CLI_EXIT_DOC};
     struct lambda self = {.expected = "NAME"};
     struct bytes path = {0};
     json_t *json = NULL;
@@ -646,24 +640,23 @@ static int lambda_replay(int argc, char **argv)
         .parser = parse_parked,
         .children = cli_common_child,
         .args_doc = "NAME [KEY[@VERSION]]",
-        .doc =
-            "Has parked events handled once more, by the lambda as it is now: all of them, those of a key, or one. It "
-            "sees the store as it was at the event's time. What fails again is parked again.\v"
-            "Examples:\n"
-            "  sluice lambda parked shapes\n"
-            "  sluice lambda replay shapes farm/cow1@17\n"
-            "  sluice lambda replay shapes\n" CLI_EXIT_DOC};
+        .doc = "Runs the current version of the lambda on parked events: all of them, those of a key, or one. Each run "
+               "reads the store as of its event. An event that fails is parked again.\v"
+               "Examples:\n"
+               "  sluice lambda parked shapes\n"
+               "  sluice lambda replay shapes farm/cow1@17\n"
+               "  sluice lambda replay shapes\n" CLI_EXIT_DOC};
     return change_parked(&argp, argc, argv, "replay", "to be handled again");
 }
 
 static int lambda_skip(int argc, char **argv)
 {
-    static const struct argp argp = {
-        .parser = parse_parked,
-        .children = cli_common_child,
-        .args_doc = "NAME [KEY[@VERSION]]",
-        .doc = "Takes parked events off the list, unhandled: all of them, those of a key, or one.\v"
-               "Example:\n  sluice lambda skip shapes farm/cow1@17\n" CLI_EXIT_DOC};
+    static const struct argp argp = {.parser = parse_parked,
+                                     .children = cli_common_child,
+                                     .args_doc = "NAME [KEY[@VERSION]]",
+                                     .doc = "Discards parked events: all of them, those of a key, or one.\v"
+                                            "Example:\n"
+                                            "  sluice lambda skip shapes farm/cow1@17\n" CLI_EXIT_DOC};
     return change_parked(&argp, argc, argv, "skip", "skipped");
 }
 
@@ -688,8 +681,9 @@ static int lambda_log(int argc, char **argv)
     static const struct argp argp = {.parser = parse_one,
                                      .children = cli_common_child,
                                      .args_doc = "NAME",
-                                     .doc = "Follows what a lambda logs, until it is interrupted.\v"
-                                            "Example:\n  sluice lambda log shapes\n" CLI_EXIT_DOC};
+                                     .doc = "Follows a lambda's log until interrupted.\v"
+                                            "Example:\n"
+                                            "  sluice lambda log shapes\n" CLI_EXIT_DOC};
     struct lambda self = {.expected = "NAME"};
     struct bytes path = {0};
     cli_parse(&argp, argc, argv, &self);
@@ -704,21 +698,21 @@ int cli_lambda(int argc, char **argv)
     static const struct cli_command commands[] = {
         {"new", "create a project in C, C++ or Python", cli_lambda_new},
         {"ls", "list the lambdas", lambda_ls},
-        {"get", "show one: watches, counters, errors", lambda_get},
-        {"put", "upload one, or its next version", lambda_put},
-        {"config", "give one another configuration", lambda_config},
-        {"canary", "try the next version with some keys", cli_lambda_canary},
-        {"rollback", "go back to the version before", lambda_rollback},
-        {"rm", "remove one", lambda_rm},
-        {"enable", "put one to work again", lambda_enable},
-        {"disable", "stop one; it keeps its place", lambda_disable},
-        {"parked", "list events that one failed at", lambda_parked},
-        {"replay", "have parked events handled again", lambda_replay},
-        {"skip", "take parked events off the list", lambda_skip},
-        {"log", "follow what one logs", lambda_log},
-        {"key", "who may sign lambdas", cli_lambda_key},
+        {"get", "show a lambda's watches, counters and errors", lambda_get},
+        {"put", "upload a lambda or a new version", lambda_put},
+        {"config", "change a lambda's configuration", lambda_config},
+        {"canary", "inspect, promote or drop a canary", cli_lambda_canary},
+        {"rollback", "restore the previous version", lambda_rollback},
+        {"rm", "remove a lambda", lambda_rm},
+        {"enable", "resume a disabled lambda", lambda_enable},
+        {"disable", "pause a lambda", lambda_disable},
+        {"parked", "list failed events (the dead-letter queue)", lambda_parked},
+        {"replay", "retry parked events", lambda_replay},
+        {"skip", "discard parked events", lambda_skip},
+        {"log", "follow a lambda's log", lambda_log},
+        {"key", "manage signing keys", cli_lambda_key},
         {0},
     };
-    return cli_dispatch("sluice lambda", "A lambda is code that the store runs the moment an object changes.\n",
-                        commands, argc, argv);
+    return cli_dispatch("sluice lambda", "A lambda is code that the store runs when an object changes.\n", commands,
+                        argc, argv);
 }

@@ -40,14 +40,13 @@ static void on_signal(int number)
 }
 
 static const struct argp_option replay_options[] = {
-    {"from", OPTION_FROM, "TIME", 0, "Begin there (default: with the first version that is kept)", 0},
-    {"until", OPTION_UNTIL, "TIME", 0, "End there (default: now)", 0},
-    {"speed", OPTION_SPEED, "N", 0,
-     "So many times as fast as it happened, 0.001 to 1000 (default: 1); \"max\": without pauses", 0},
-    {"to", OPTION_TO, "URL", 0, "Put it into the store there (default, with --prefix-to: the same store)", 0},
-    {"prefix-to", OPTION_PREFIX_TO, "PREFIX", 0, "Put it under PREFIX, which takes the place of the first one", 0},
-    {"cursor", OPTION_CURSOR, "CURSOR", 0, "Go on where a replay ended that was interrupted", 0},
-    {"data", OPTION_DATA, NULL, 0, "Show the values too", 0},
+    {"from", OPTION_FROM, "TIME", 0, "Start at this time (default: the oldest retained version)", 0},
+    {"until", OPTION_UNTIL, "TIME", 0, "End at this time (default: now)", 0},
+    {"speed", OPTION_SPEED, "N", 0, "Speed factor, 0.001 to 1000, or \"max\" for no pauses (default: 1)", 0},
+    {"to", OPTION_TO, "URL", 0, "Write to the store at this URL (default with --prefix-to: the same store)", 0},
+    {"prefix-to", OPTION_PREFIX_TO, "PREFIX", 0, "Write under this prefix instead of the original one", 0},
+    {"cursor", OPTION_CURSOR, "CURSOR", 0, "Resume an interrupted replay", 0},
+    {"data", OPTION_DATA, NULL, 0, "Also print the values", 0},
     {0},
 };
 
@@ -274,10 +273,10 @@ int cli_replay(int argc, char **argv)
         .children = cli_common_child,
         .args_doc = "[PREFIX]",
         .doc =
-            "Plays what happened to the objects under PREFIX (default: to all) again, in the order of its times over "
-            "all shards: shown as watch shows it, or put under another prefix or into another store.\v"
-            "Objects that are put keep their own time (object time). A replay that ends early says how to go "
-            "on.\n" CLI_TIME_DOC "Examples:\n"
+            "Replays the changes under PREFIX (default: all keys) in timestamp order. It prints them like watch, or "
+            "writes them under another prefix or to another store.\v"
+            "Written objects keep their event time (object time). An interrupted replay prints the cursor to resume "
+            "from.\n" CLI_TIME_DOC "Examples:\n"
             "  sluice replay farm/ --from -1d --speed 1000\n"
             "  sluice replay farm/ --from 2026-11-23T06:00:00Z --until 2026-11-23T07:00:00Z --prefix-to test/ --speed "
             "60\n"

@@ -44,37 +44,36 @@ enum key {
 };
 
 static const struct argp_option options[] = {
-    {NULL, 0, NULL, 0, "What to serve", 1},
-    {"nodes", KEY_NODES, "ADDRESS,…", 0, "Some core nodes: shm:NAME, tcp:HOST:PORT or verbs:HOST:PORT (needed)", 1},
-    {"listen", KEY_LISTEN, "HOST:PORT", 0, "HTTP (default 127.0.0.1:8080)", 1},
-    {"grpc", KEY_GRPC, "HOST:PORT", 0, "gRPC (default: none)", 1},
+    {NULL, 0, NULL, 0, "Connections", 1},
+    {"nodes", KEY_NODES, "ADDRESS,…", 0,
+     "Addresses of some nodes: shm:NAME, tcp:HOST:PORT or verbs:HOST:PORT (required)", 1},
+    {"listen", KEY_LISTEN, "HOST:PORT", 0, "HTTP address (default: 127.0.0.1:8080)", 1},
+    {"grpc", KEY_GRPC, "HOST:PORT", 0, "gRPC address (default: none)", 1},
     {"prefer-tcp", KEY_PREFER_TCP, NULL, 0, "Do not use shared memory to reach nodes on this machine", 1},
     {"trust-verbs-network", KEY_TRUST_VERBS, NULL, 0,
-     "Reach core nodes over RDMA too: that traffic is in the clear, with --core-tls-… too, so all who can reach its "
-     "network must be trusted",
-     1},
+     "Allow RDMA links to the nodes. They are never encrypted or authenticated, even with --core-tls-ca", 1},
     {"core-tls-ca", KEY_CORE_TLS_CA, "FILE", 0,
-     "Where the core nodes have TLS: whose certificates are accepted (PEM). Read at the start, as the next two", 1},
-    {"core-tls-cert", KEY_CORE_TLS_CERT, "FILE", 0, "The gateway's certificate towards the nodes, with its chain (PEM)",
-     1},
-    {"core-tls-key", KEY_CORE_TLS_KEY, "FILE", 0, "Its key (PEM, without a password)", 1},
-    {NULL, 0, NULL, 0, "Who may use it", 2},
-    {"tokens", KEY_TOKENS, "FILE", 0, "Bearer tokens, as JSON; without, everybody may do everything", 2},
-    {"tls-certificate", KEY_TLS_CERTIFICATE, "FILE", 0, "PEM, the chain included", 2},
-    {"tls-key", KEY_TLS_KEY, "FILE", 0, "PEM", 2},
-    {"insecure", KEY_INSECURE, NULL, 0, "Listen beyond this machine without tokens or without TLS", 2},
-    {"allow-host", KEY_HOST, "NAME", 0, "A name by which clients may call this gateway (repeat it)", 2},
-    {"allow-origin", KEY_ORIGIN, "ORIGIN", 0, "A web origin whose pages may call, https://app.example (repeat it)", 2},
+     "Use mutual TLS to the nodes, and trust this CA (PEM). TLS files are read at startup", 1},
+    {"core-tls-cert", KEY_CORE_TLS_CERT, "FILE", 0, "Client certificate chain for the links to the nodes (PEM)", 1},
+    {"core-tls-key", KEY_CORE_TLS_KEY, "FILE", 0, "Private key of the certificate (PEM, without a password)", 1},
+    {NULL, 0, NULL, 0, "Access control", 2},
+    {"tokens", KEY_TOKENS, "FILE", 0, "Token file (JSON); without it, every request is allowed", 2},
+    {"tls-certificate", KEY_TLS_CERTIFICATE, "FILE", 0, "Certificate chain for HTTPS and gRPC (PEM)", 2},
+    {"tls-key", KEY_TLS_KEY, "FILE", 0, "Private key of the certificate (PEM)", 2},
+    {"insecure", KEY_INSECURE, NULL, 0, "Allow a non-loopback address without tokens or without TLS", 2},
+    {"allow-host", KEY_HOST, "NAME", 0, "Accept this name in the Host header; may be repeated", 2},
+    {"allow-origin", KEY_ORIGIN, "ORIGIN", 0,
+     "Accept requests from this web origin, such as https://app.example; may be repeated", 2},
     {NULL, 0, NULL, 0, "Limits", 3},
-    {"value-limit", KEY_VALUE_LIMIT, "BYTES", 0, "Of one value (default and most: 64M)", 3},
-    {"memory", KEY_MEMORY, "BYTES", 0, "Of all bodies and answers under way (default 1G)", 3},
-    {"connections", KEY_CONNECTIONS, "COUNT", 0, "HTTP connections (default 20000)", 3},
+    {"value-limit", KEY_VALUE_LIMIT, "BYTES", 0, "Largest accepted value (default and maximum: 64M)", 3},
+    {"memory", KEY_MEMORY, "BYTES", 0, "Memory for request and response bodies in flight (default: 1G)", 3},
+    {"connections", KEY_CONNECTIONS, "COUNT", 0, "Maximum number of HTTP connections (default: 20000)", 3},
     {"grpc-connections", KEY_GRPC_CONNECTIONS, "COUNT", 0,
      "gRPC connections (default 20000). The limit of open files can lower both counts", 3},
     {"drain-timeout", KEY_DRAIN_TIMEOUT, "DURATION", 0,
      "How long transfers may continue after SIGTERM or SIGINT, such as 500ms, 40s or 2m (default 25s)", 3},
     {NULL, 0, NULL, 0, "Other", -1},
-    {"log-level", KEY_LOG_LEVEL, "LEVEL", 0, "debug, info, warn, error or none (default info)", -1},
+    {"log-level", KEY_LOG_LEVEL, "LEVEL", 0, "debug, info, warn, error or none (default: info)", -1},
     {0},
 };
 
@@ -251,18 +250,17 @@ static const struct argp argp = {
     .parser = parse,
     .args_doc = "",
     .doc =
-        "Serves the store over HTTP (REST and server-sent events) and gRPC. It keeps nothing itself: run as many as "
-        "you like.\v"
+        "Serves the store over HTTP (REST and server-sent events) and gRPC. It is stateless, so you can run any number "
+        "of gateways.\v"
         "Examples:\n"
         "  sluice-gateway --nodes shm:node1\n"
-        "  sluice-gateway --nodes tcp:10.0.0.1:7400,tcp:10.0.0.2:7400 --listen 0.0.0.0:8443 --grpc 0.0.0.0:8444 \\\n"
-        "      --tokens tokens.json --tls-certificate chain.pem --tls-key key.pem\n\n"
-        "tokens.json: {\"tokens\":[{\"token\":\"…\",\"role\":\"write\",\"prefix\":\"farm/\",\"subject\":\"barn\"}]}; a "
-        "role is read, write "
-        "or admin; instead of the token its sha256 may stand there.\n\n"
-        "Every option can come from the environment: SLUICE_GATEWAY_NODES stands for --nodes, SLUICE_GATEWAY_TLS_KEY "
-        "for --tls-key. "
-        "The command line wins.",
+        "  sluice-gateway --nodes tcp:10.0.0.1:7400,tcp:10.0.0.2:7400 \\\n"
+        "      --listen 0.0.0.0:8443 --grpc 0.0.0.0:8444 --tokens tokens.json \\\n"
+        "      --tls-certificate chain.pem --tls-key key.pem\n\n"
+        "tokens.json: {\"tokens\":[{\"token\":\"…\",\"role\":\"write\",\"prefix\":\"farm/\",\"subject\":\"barn\"}]}. A "
+        "role is read, write or admin. An entry can give \"sha256\" instead of \"token\".\n\n"
+        "Options can also be set in the environment: SLUICE_GATEWAY_NODES sets --nodes, SLUICE_GATEWAY_TLS_KEY sets "
+        "--tls-key, and so on. Unlike in sluiced, the command line overrides the environment.",
 };
 
 static struct gateway *running;

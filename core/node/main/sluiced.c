@@ -59,25 +59,19 @@ enum {
 
 static const struct argp_option options[] = {
     {"config", 'c', "FILE", 0,
-     "Read options from an INI file: the names below without dashes, one a line (listen = tcp:0.0.0.0:7000)", 0},
-    {"id", 'i', "N", 0, "This node's number, 1 to 63; \"auto\" takes the number at the end of the host's name plus one",
-     0},
-    {"data", 'd', "DIR", 0, "Data directory; created, and this node's own for ever", 0},
+     "Read options from an INI file, one per line without the leading dashes (listen = tcp:0.0.0.0:7000)", 0},
+    {"id", 'i', "N", 0, "Node ID, 1 to 63; \"auto\" uses the number at the end of the host name, plus one", 0},
+    {"data", 'd', "DIR", 0, "Data directory; created if missing, and permanently tied to this node", 0},
     {"listen", 'l', "ADDR", 0,
-     "Listen on ADDR: tcp:HOST:PORT, shm:NAME for processes of this host, or verbs:HOST:PORT with an address of an "
-     "RDMA "
-     "device; may be repeated",
-     0},
+     "Listen on tcp:HOST:PORT, shm:NAME (this host only) or verbs:HOST:PORT (RDMA); may be repeated", 0},
     {"peer", 'p', "ID=ADDR", 0,
-     "A node that begins the cluster and where to reach it; repeat it for each. A node that is not among them joins "
-     "them at its first start, so that all nodes can be given the same",
+     "An initial member of the cluster; repeat for each. A node that is not listed joins them, so all nodes can use "
+     "the same list",
      0},
     {"join", OPTION_JOIN, "ADDR", 0,
-     "Become a node of the running cluster whose member listens at ADDR; may be repeated. Does nothing once it has "
-     "joined",
-     0},
+     "Join the running cluster that has a member at ADDR; may be repeated. Ignored after joining", 0},
     {"advertise", OPTION_ADVERTISE, "ADDR", 0,
-     "Where the other nodes and clients reach this one, if it is none of the peers (default: where it listens)", 0},
+     "Address at which others reach a node that is not in --peer (default: the listen address)", 0},
     {"bootstrap", OPTION_BOOTSTRAP, "auto|never", 0,
      "What a node with an empty data directory does if no peer has a cluster: auto founds one with the peers, never "
      "waits (default: auto)",
@@ -85,63 +79,56 @@ static const struct argp_option options[] = {
     {"bootstrap-marker", OPTION_BOOTSTRAP_MARKER, "FILE", 0,
      "Create FILE once the cluster exists; if FILE exists, act as with --bootstrap never. Keep it off the data volume",
      0},
-    {"cluster-name", OPTION_NAME, "NAME", 0, "Names the cluster when it is founded (default: sluice)", 0},
+    {"cluster-name", OPTION_NAME, "NAME", 0, "Name of a new cluster (default: sluice)", 0},
     {"tls-ca", OPTION_TLS_CA, "FILE", 0,
-     "Mutual TLS 1.3 on every tcp address, with nodes and clients whose certificates are signed by these (PEM). Give "
-     "all nodes, gateways and clients such files, or none. Read at the start: restart to renew",
+     "Require mutual TLS 1.3 on all TCP links, with certificates signed by this CA (PEM). Use it on all nodes, "
+     "gateways and clients, or on none. Read at startup",
      0},
-    {"tls-cert", OPTION_TLS_CERT, "FILE", 0, "This node's certificate and its chain (PEM), for server and client use",
-     0},
-    {"tls-key", OPTION_TLS_KEY, "FILE", 0, "Its key (PEM, without a password)", 0},
+    {"tls-cert", OPTION_TLS_CERT, "FILE", 0, "This node's certificate chain (PEM), for server and client use", 0},
+    {"tls-key", OPTION_TLS_KEY, "FILE", 0, "Private key of the certificate (PEM, without a password)", 0},
     {"trust-verbs-network", OPTION_TRUST_VERBS, "yes|no", 0,
-     "Are all who can reach the RDMA network trusted? Links over verbs are in the clear, with TLS too; without a yes "
-     "their addresses are refused (default: no)",
-     0},
-    {"health", OPTION_HEALTH, "HOST:PORT", 0, "Answer /healthz and /readyz there", 0},
+     "Allow verbs addresses. RDMA links are never encrypted or authenticated (default: no)", 0},
+    {"health", OPTION_HEALTH, "HOST:PORT", 0, "Serve /healthz and /readyz at this address", 0},
     {"cache-bytes", OPTION_CACHE, "N", 0,
-     "Recent versions kept in memory (default: 268435456), beside as many bytes of older ones and the index", 0},
-    {"volatile-bytes", OPTION_VOLATILE, "N", 0, "Memory of volatile pools (default: 1073741824)", 0},
+     "Cache of recent versions; older versions and the index use as much again (default: 268435456)", 0},
+    {"volatile-bytes", OPTION_VOLATILE, "N", 0, "Memory for volatile pools (default: 1073741824)", 0},
     {"history-ms-min", OPTION_HISTORY, "N", 0,
-     "Milliseconds of history that are kept whatever a pool's retention says; all nodes need the same (default: 60000)",
-     0},
-    {"segment-bytes", OPTION_SEGMENT, "N", 0, "Size of a log segment (default: 67108864)", 0},
+     "Milliseconds of history kept regardless of retention; use the same value on all nodes (default: 60000)", 0},
+    {"segment-bytes", OPTION_SEGMENT, "N", 0, "Size of a write-ahead log segment (default: 67108864)", 0},
     {"catch-up-rate", OPTION_CATCH_UP, "N", 0,
-     "Bytes a second sent to replicas that lag, while clients are served; without such work as fast as it goes "
-     "(default: 8388608 a processor)",
-     0},
+     "Bytes per second sent to lagging replicas while clients are active (default: 8388608 per CPU)", 0},
     {"relay", OPTION_RELAY, "yes|no", 0,
-     "With four replicas or more, send large values to every second one only, which passes them on (default: yes)", 0},
-    {"free-percent", OPTION_FREE, "N", 0, "Read-only below so much free disk (default: 5)", 0},
-    {"lambda-workers", OPTION_WORKERS, "N", 0, "Threads that run lambdas (default: one a processor, at most 4)", 0},
-    {"lambda-deadline-ms", OPTION_LAMBDA_DEADLINE, "N", 0,
-     "A lambda's run has failed when it takes longer (default: 5000)", 0},
+     "With four or more replicas, let followers forward large values to each other (default: yes)", 0},
+    {"free-percent", OPTION_FREE, "N", 0,
+     "Refuse writes when less than this percentage of the disk is free (default: 5)", 0},
+    {"lambda-workers", OPTION_WORKERS, "N", 0, "Threads that run lambdas (default: one per CPU, at most 4)", 0},
+    {"lambda-deadline-ms", OPTION_LAMBDA_DEADLINE, "N", 0, "Time limit of one lambda run (default: 5000)", 0},
     {"allow-inprocess", OPTION_INPROCESS, "yes|no", 0,
-     "May lambdas run in this process? They are trusted code then; else they run in processes of their own (default: "
-     "no)",
-     0},
+     "Let lambdas run in this process, without a sandbox (default: no)", 0},
     {"allow-compiler", OPTION_COMPILER, "yes|no", 0,
-     "May lambdas be uploaded as C, which this node compiles with its cc, locked in? (default: no)", 0},
+     "Accept lambdas as C source, and compile them with cc in a sandbox (default: no)", 0},
     {"log-level", 'L', "LEVEL", 0, "debug, info, warn, error or none (default: info)", 0},
-    {"check-config", OPTION_CHECK, NULL, 0, "Check the options, say what is wrong, and end", 0},
+    {"check-config", OPTION_CHECK, NULL, 0, "Validate the options and exit", 0},
     {0},
 };
 
 static const char doc[] =
     "Runs one core node of a Sluice cluster.\v"
-    "Each option can also be given in the environment, which wins: SLUICE_ID, SLUICE_DATA, "
+    "These environment variables override the command line and the file: SLUICE_ID, SLUICE_DATA, "
     "SLUICE_LISTEN, SLUICE_PEERS and SLUICE_JOIN (comma separated), SLUICE_ADVERTISE, "
     "SLUICE_BOOTSTRAP, SLUICE_BOOTSTRAP_MARKER, SLUICE_CLUSTER_NAME, SLUICE_TLS_CA, SLUICE_TLS_CERT, SLUICE_TLS_KEY, "
     "SLUICE_TRUST_VERBS_NETWORK, SLUICE_HEALTH, "
     "SLUICE_CACHE_BYTES, SLUICE_VOLATILE_BYTES, SLUICE_HISTORY_MS_MIN, "
-    "SLUICE_SEGMENT_BYTES, SLUICE_FREE_PERCENT, SLUICE_LAMBDA_WORKERS, "
+    "SLUICE_SEGMENT_BYTES, SLUICE_CATCH_UP_RATE, SLUICE_RELAY, SLUICE_FREE_PERCENT, SLUICE_LAMBDA_WORKERS, "
     "SLUICE_LAMBDA_DEADLINE_MS, SLUICE_ALLOW_INPROCESS, SLUICE_ALLOW_COMPILER, SLUICE_LOG_LEVEL.\n\n"
-    "A cluster of three on one host:\n"
-    "  sluiced --id 1 --data n1 --listen shm:a --peer 1=shm:a --peer 2=shm:b --peer 3=shm:c\n"
-    "  sluiced --id 2 --data n2 --listen shm:b --peer 1=shm:a --peer 2=shm:b --peer 3=shm:c\n"
-    "  sluiced --id 3 --data n3 --listen shm:c --peer 1=shm:a --peer 2=shm:b --peer 3=shm:c\n"
-    "A fourth one for it:\n"
+    "Three nodes on one host:\n"
+    "  export SLUICE_PEERS=1=shm:a,2=shm:b,3=shm:c\n"
+    "  sluiced --id 1 --data n1 --listen shm:a &\n"
+    "  sluiced --id 2 --data n2 --listen shm:b &\n"
+    "  sluiced --id 3 --data n3 --listen shm:c &\n"
+    "Add a fourth, from another shell:\n"
     "  sluiced --id 4 --data n4 --listen shm:d --join shm:a\n\n"
-    "Exit status: 0 stopped on request, 1 could not start or had to stop, 64 wrong options.";
+    "Exit status: 0 stopped on request; 1 failed to start or run; 64 invalid options.";
 
 static bool fail(struct settings *settings, const char *name, const char *expected, const char *came)
 {

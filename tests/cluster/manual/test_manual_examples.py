@@ -14,8 +14,8 @@ from harness import BUILD, Cluster, free_ports
 from pages import ROOT, blocks, read
 
 QUICK = ["README.md", "docs/lambdas/tutorial.md", "docs/lambdas/recipes.md"]
-DEEP = [f"docs/{name}.md" for name in ("api", "configuration", "deltas", "graphs", "monitoring", "pools", "security",
-                                       "time", "traces", "triggers", "upgrades", "watches")]
+DEEP = [f"docs/{name}.md" for name in ("api", "configuration", "deltas", "graphs", "lambdas/reference", "monitoring",
+                                       "pools", "security", "time", "traces", "triggers", "upgrades", "watches")]
 PAGE_SECONDS = 120
 
 
