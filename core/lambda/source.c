@@ -58,6 +58,7 @@ enum lambda__language lambda__language(const void *data, size_t size)
     const char *at = data, *end = at + size;
     if (!is_text(at, size))
         return LAMBDA__BINARY;
+    (void)begins(&at, end, "\xef\xbb\xbf"); /* the byte order mark that some editors write */
     while (at < end) {
         const char *next = memchr(at, '\n', (size_t)(end - at));
         next = next == NULL ? end : next;

@@ -129,6 +129,7 @@ def _begin(source):
     """Runs the text of an upload as a module of its own, and gives that."""
     global _count
     _count += 1
+    source = source.removeprefix("\ufeff")
     name = f"lambda-{_count}.py"
     module = types.ModuleType(name)
     module.__file__ = name

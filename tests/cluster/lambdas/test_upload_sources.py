@@ -51,6 +51,12 @@ def test_a_file_name_that_is_no_lambda_name_is_refused(cluster, file_name):
     assert answer["status"] == 400 and "give ?name=" in answer["detail"]
 
 
+def test_source_as_a_windows_editor_saves_it_is_accepted(cluster, tmp_path):
+    (tmp_path / "windows.py").write_bytes(b"\xef\xbb\xbf" + source("windows", "saved").replace(b"\n", b"\r\n"))
+    assert curl(cluster, "-F", f"file=@{tmp_path}/windows.py").get("name") == "windows"
+    assert says(cluster, "windows/a") == b"saved"
+
+
 @pytest.mark.parametrize("isolation", ["inprocess", "process"])
 def test_a_lambda_from_an_object_is_pinned_to_that_version(cluster, isolation):
     key, client = f"code/{isolation}.py", cluster.http()
