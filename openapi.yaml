@@ -46,6 +46,7 @@ paths:
     parameters:
       - $ref: "#/components/parameters/Key"
       - $ref: "#/components/parameters/Timeout"
+      - $ref: "#/components/parameters/ProcessingTimeout"
       - $ref: "#/components/parameters/After"
     get:
       tags: [objects]
@@ -80,6 +81,8 @@ paths:
             Link: {$ref: "#/components/headers/Link"}
             Accept-Ranges: {schema: {const: bytes}}
             Cache-Control: {schema: {const: no-cache}}
+            Content-Encoding: {description: The encoding that the value was put with., schema: {type: string}}
+            Content-Security-Policy: {schema: {const: sandbox}}
           content:
             "*/*":
               schema: {description: "The stored bytes with their content type, or with `since` a patch in one of the formats of PATCH."}
@@ -97,6 +100,8 @@ paths:
             Link: {$ref: "#/components/headers/Link"}
             Accept-Ranges: {schema: {const: bytes}}
             Cache-Control: {schema: {const: no-cache}}
+            Content-Encoding: {description: The encoding of the whole value., schema: {type: string}}
+            Content-Security-Policy: {schema: {const: sandbox}}
             Content-Range: {$ref: "#/components/headers/ContentRange"}
           content:
             "*/*":
@@ -158,7 +163,9 @@ paths:
         - $ref: "#/components/parameters/ObjectTime"
         - $ref: "#/components/parameters/Traceparent"
       requestBody:
-        description: The value, at most 64 MiB. Its Content-Type is stored; the default is application/octet-stream.
+        description: >-
+          The whole value, at most 64 MiB; Content-Range returns 400. Its Content-Type is stored; the default is
+          application/octet-stream. Its Content-Encoding is stored and returned, and the bytes are never decoded.
         content:
           "*/*":
             schema: {description: Any bytes.}
@@ -375,7 +382,7 @@ paths:
             application/x-ndjson:
               schema: {description: One version per line., type: string}
             multipart/mixed:
-              schema: {description: "One part per version, with Content-Type, Content-Length, ETag, Sluice-Version, Sluice-Revision, Sluice-Time and Sluice-Object-Time. A tombstone has `Sluice-Deleted: true`.", type: string}
+              schema: {description: "One part per version, with Content-Type, Content-Encoding if it has one, Content-Length, ETag, Sluice-Version, Sluice-Revision, Sluice-Time and Sluice-Object-Time. A tombstone has `Sluice-Deleted: true`.", type: string}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1401,8 +1408,10 @@ paths:
     get:
       tags: [operation]
       operationId: getReadiness
-      summary: Readiness probe. Succeeds if the gateway reaches a majority of the nodes.
+      summary: Readiness probe. Succeeds if a majority of the nodes responds and has a quorum.
       security: []
+      parameters:
+        - {name: require, in: query, description: "With `node`, one node that responds is enough.", schema: {enum: [quorum, node], default: quorum}}
       responses:
         "200": {description: The gateway is ready., content: {application/json: {schema: {type: object, required: [status], properties: {status: {const: ready}}}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
@@ -1451,8 +1460,9 @@ components:
     Since: {name: since, in: query, description: "The version that the client has, as in its ETag. The response is a patch from that version if the patch is less than half the size of the value. Its format is that of the pool's delta codec, `application/vnd.sluice.append` or `application/zstd` (`zstd -d --patch-from=OLD`). Otherwise the response is the whole value, without Sluice-Since.", schema: {type: string, pattern: "^([1-9][0-9]*[.])?[1-9][0-9]*$"}}
     Consistency: {name: consistency, in: query, description: "`stable` is a follower read: any replica serves it, and it may be stale.", schema: {enum: [linearizable, stable], default: linearizable}}
     Cursor: {name: cursor, in: query, description: The cursor from the previous page., schema: {type: string}}
-    Ack: {name: ack, in: query, description: "The minimum durability before the response: `persisted` (on a quorum's disks) or `delivered` (in a quorum's memory). A persistent pool always waits for the disks.", schema: {enum: [persisted, delivered]}}
+    Ack: {name: ack, in: query, description: "The minimum durability before the response: `persisted` (on a quorum's disks) or `delivered` (in a quorum's memory). A persistent pool always waits for the disks. A volatile pool never does, and responds with `durable: false`.", schema: {enum: [persisted, delivered]}}
     Timeout: {name: Sluice-Timeout, in: header, description: "The timeout, such as `250ms` or `2s`; at most 60 s. It counts from the start of the request. The default is 5 s from the end of the body.", schema: {type: string, pattern: "^[0-9]+(\\.[0-9]{1,3})?(ms|s|m)$"}, example: 250ms}
+    ProcessingTimeout: {name: Sluice-Processing-Timeout, in: header, description: "Like Sluice-Timeout, but it counts from the end of the body, and takes precedence. Every operation accepts it.", schema: {type: string}}
     After: {name: Sluice-After, in: header, description: "Reflect all writes up to this time, such as the Sluice-Time of a response from another gateway.", schema: {$ref: "#/components/schemas/TimeText"}}
     AcceptDatetime: {name: Accept-Datetime, in: header, description: Read as of the end of this second (RFC 7089)., schema: {type: string}, example: "Mon, 23 Nov 2026 02:40:00 GMT"}
     Range: {name: Range, in: header, description: "One range of bytes: `bytes=0-99`, `bytes=100-`, `bytes=-100`.", schema: {type: string}, example: bytes=0-99}
@@ -1466,7 +1476,7 @@ components:
     Traceparent: {name: traceparent, in: header, description: "A W3C trace context. It is stored with the version, sent to watchers and inherited by lambdas' writes. It is ignored if it is malformed or repeated, if the content type is longer than 229 bytes, or below cluster level 3.", schema: {type: string}, example: 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01}
 
   headers:
-    ETag: {description: "`\"VERSION\"`; in a later epoch of a volatile pool `\"EPOCH.VERSION\"`.", schema: {type: string, pattern: "^\"([0-9]+\\.)?[0-9]+\"$"}}
+    ETag: {description: "`\"VERSION\"`; `\"EPOCH.VERSION\"` after a restore, a pool removal, or a volatile pool's loss of memory. A tag never stands for two values of a key.", schema: {type: string, pattern: "^\"([0-9]+\\.)?[0-9]+\"$"}}
     Version: {schema: {type: integer}}
     Revision: {schema: {type: integer}}
     Time: {description: The version's commit timestamp., schema: {type: string, format: date-time}}
@@ -1490,7 +1500,7 @@ components:
     NotFound: {description: "It does not exist (`not_found`), or it is deleted (`deleted`, with the tombstone's Sluice-Version).", headers: {Sluice-Version: {$ref: "#/components/headers/Version"}, Sluice-Time: {$ref: "#/components/headers/CutTime"}, Sluice-Closed: {$ref: "#/components/headers/Closed"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     TriggerPool: {description: "The key is in a trigger pool, which stores nothing (`trigger_pool`).", headers: {Allow: {$ref: "#/components/headers/Allow"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     Conflict: {description: "The request conflicts with the current state. For a batch that spans shards, the error lists each key's shard.", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
-    Gone: {description: "Removed by retention (`gone`), or from a lost epoch of a volatile pool (`epoch_lost`).", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
+    Gone: {description: "Removed by retention, or a cursor from before a restore or a pool removal (`gone`); or from a lost epoch of a volatile pool (`epoch_lost`).", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     ConditionFailed: {description: "The condition does not hold; nothing was changed.", headers: {ETag: {$ref: "#/components/headers/ETag"}, Sluice-Version: {$ref: "#/components/headers/Version"}, Sluice-Time: {$ref: "#/components/headers/CutTime"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     TooLarge: {description: The request exceeds the limit that `detail` names., content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     UnsupportedMedia: {description: The content type is not supported here., content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
@@ -1564,11 +1574,12 @@ components:
       properties:
         key: {type: string}
         version: {type: integer, minimum: 1}
-        epoch: {description: "The shard's epoch, if it is not the first.", type: integer, minimum: 2}
+        epoch: {description: "Present once the key's version numbers have started again; see ETag. Compare it for equality only.", type: integer, minimum: 2}
         revision: {type: integer, minimum: 1}
         shard: {type: integer}
         size: {type: integer, minimum: 0}
         content_type: {type: string}
+        content_encoding: {description: Present if the value was put with one., type: string}
         time: {$ref: "#/components/schemas/Time"}
         time_ns: {$ref: "#/components/schemas/Nanoseconds"}
         object_time: {$ref: "#/components/schemas/Time"}
@@ -1581,7 +1592,7 @@ components:
       allOf: [{$ref: "#/components/schemas/Facts"}]
       required: [object_time, object_time_ns]
       properties:
-        durable: {description: Present only if the write is not on disk., const: false}
+        durable: {description: "Present only if the write is not on disk, as in a volatile pool.", const: false}
     Dispatched:
       type: object
       required: [key, shard, time, time_ns]
@@ -1647,7 +1658,8 @@ components:
               key: {type: string}
               data: {description: The value in base64., type: string, contentEncoding: base64}
               content_type: {description: "The content type; for a patch, its format as in PATCH.", type: string}
-              if_match: {description: "A version, an entity tag, or `*`.", type: [integer, string]}
+              content_encoding: {description: "For a put, how the value is encoded, such as `gzip`.", type: string}
+              if_match: {description: "An entity tag, a version number of any epoch, or `*`.", type: [integer, string]}
               if_none_match: {const: "*"}
               object_time: {$ref: "#/components/schemas/TimeText"}
     Batch:
