@@ -1,0 +1,69 @@
+"""scripts/lint finds planted faults in new files and leaves the baseline's files alone, in a repository of its own."""
+
+import os
+import re
+import shutil
+import subprocess
+
+import pytest
+from harness import BUILD, ROOT
+
+BAD_HEADER = "#include <stdlib.h>\nstatic inline int number(const char *text) { return atoi(text); }\n"
+BAD_SCRIPT = "#!/usr/bin/python3\nimport os\ndef untyped(value): return value\n"
+
+
+def git(tree, *arguments):
+    return subprocess.run(["git", "-c", "user.name=test", "-c", "user.email=test@example.org", "-c", "commit.gpgsign=false", *arguments],
+                          cwd=tree, capture_output=True, text=True, check=True).stdout.strip()
+
+
+def lint(tree, *files):
+    done = subprocess.run([tree / "scripts/lint", *files], cwd=tree, env={**os.environ, "BUILD": str(BUILD.resolve())},
+                          capture_output=True, text=True, timeout=300, check=False)
+    if unavailable := re.search(r"^skipped: (?!lint)(.*)", done.stdout, re.M):
+        pytest.skip(unavailable[1])
+    return done.returncode, done.stdout
+
+
+@pytest.fixture
+def tree(tmp_path):
+    """A repository whose first commit is the baseline and has two faulty files."""
+    for folder in ("scripts", "tests"):
+        (tmp_path / folder).mkdir()
+    for name in ("scripts/lint", ".clang-tidy", "ruff.toml"):
+        shutil.copy(ROOT / name, tmp_path / name)
+    (tmp_path / "old.h").write_text(BAD_HEADER)
+    (tmp_path / "old").write_text(BAD_SCRIPT)
+    git(tmp_path, "init")
+    git(tmp_path, "add", ".")
+    git(tmp_path, "commit", "-m", "baseline")
+    script = tmp_path / "scripts/lint"
+    script.write_text(re.sub(r'BASELINE = "\w+"', f'BASELINE = "{git(tmp_path, "rev-parse", "HEAD")}"', script.read_text()))
+    return tmp_path
+
+
+def test_old_files_are_exempt_after_moves_and_when_new_files_include_them(tree):
+    git(tree, "mv", "old.h", "moved.h")
+    git(tree, "commit", "-m", "move")
+    git(tree, "mv", "moved.h", "again.h")
+    git(tree, "mv", "old", "scripts/old")
+    (tree / "new.c").write_text('#include "again.h"\nint one(void) { return number("1"); }\n')
+    assert lint(tree) == (0, "1 passed, 0 failed, 0 skipped\n")
+
+
+@pytest.mark.deep
+def test_new_files_are_checked_and_only_source_needs_annotations(tree):
+    (tree / "new.h").write_text(BAD_HEADER)
+    (tree / "scripts/new").write_text(BAD_SCRIPT)
+    (tree / "tests/new.py").write_text(BAD_SCRIPT)
+    status, output = lint(tree)
+    assert status == 1 and output.endswith("0 passed, 3 failed, 0 skipped\n")
+    for finding in (r"new\.h:2:.*cert-err34-c", r"scripts/new:2:.*F401", r"tests/new\.py:2:.*F401", r"scripts/new:3:.*no-untyped-def"):
+        assert re.search(finding, output)
+    assert not re.search(r"tests/new\.py.*no-untyped-def", output)
+    assert lint(tree, "new.h")[1].endswith("0 passed, 1 failed, 0 skipped\n")
+
+
+def test_without_history_the_check_is_a_skip(tree):
+    shutil.rmtree(tree / ".git")
+    assert lint(tree) == (0, "skipped: lint: this tree has no git history\n0 passed, 0 failed, 1 skipped\n")

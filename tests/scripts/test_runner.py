@@ -1,0 +1,111 @@
+"""scripts/test and the test runners that it calls report what happened, in a small tree of their own."""
+
+import os
+import shutil
+import subprocess
+
+import pytest
+from harness import BUILD, ROOT
+
+HARNESS_TESTS = """
+from harness import Skip, run_tests
+def test_short(): pass
+def test_long(): pass
+def test_device(): raise Skip("no device")
+run_tests(globals())
+"""
+PYTEST_TESTS = """
+import pytest
+from harness import Skip
+def test_short(): pass
+@pytest.mark.deep
+def test_long(): assert False
+def test_device(): pytest.skip("no device")
+def test_disk(): raise Skip("no disk")
+"""
+
+
+@pytest.fixture
+def run(tmp_path):
+    """Runs scripts/test on the given steps. Returns the exit status, the last line and the whole output."""
+    for name in ("scripts/test", "tests/skips.py", "tests/conftest.py", "tests/cluster/harness.py"):
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(ROOT / name, tmp_path / name)
+    (tmp_path / "tests/skips.txt").write_text("# a comment\nlisted: *\n")
+    (tmp_path / "tests/cluster/sample_test.py").write_text(HARNESS_TESTS)
+    (tmp_path / "tests/cluster/test_sample.py").write_text(PYTEST_TESTS)
+
+    def run(steps, *arguments, ci=""):
+        (tmp_path / "tests/steps.txt").write_text(steps)
+        done = subprocess.run([tmp_path / "scripts/test", *arguments], env={**os.environ, "CI": ci, "BUILD": "build"},
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=120, check=False)
+        return done.returncode, done.stdout.splitlines()[-1], done.stdout
+
+    return run
+
+
+@pytest.mark.parametrize("command, ci, status, count", [
+    ("true", "", 0, "1 passed, 0 failed, 0 skipped"),
+    ("false | true", "", 1, "0 passed, 1 failed, 0 skipped"),
+    ("echo 3 passed, 0 failed; exit 1", "", 1, "3 passed, 1 failed, 0 skipped"),
+    ("echo 3 passed, 2 failed", "", 1, "3 passed, 2 failed, 0 skipped"),
+    ("echo 0 passed, 0 failed", "", 1, "0 passed, 1 failed, 0 skipped"),
+    ("echo 'Tested: 5 | Passing: 4'", "", 1, "4 passed, 1 failed, 0 skipped"),
+    ("echo skipped: other: why", "", 0, "0 passed, 0 failed, 1 skipped"),
+    ("echo skipped: other: why", "true", 1, "0 passed, 1 failed, 1 skipped"),
+    ("echo skipped: listed: why", "true", 0, "0 passed, 0 failed, 1 skipped"),
+    ("echo 1 passed, 0 failed, 2 skipped", "true", 1, "1 passed, 2 failed, 2 skipped"),
+])
+def test_a_step_is_counted_by_its_output_and_exit_status(run, command, ci, status, count):
+    assert run(f"[test]\nstep alone - {command}\n", ci=ci)[:2] == (status, count)
+
+
+def test_harness_tests_are_split_between_the_suites_and_skips_are_named(run):
+    steps = "[both]\nsample shared - /usr/bin/python3 tests/cluster/sample_test.py $slow long\n"
+    status, count, output = run(steps)
+    assert (status, count) == (0, "1 passed, 0 failed, 1 skipped") and "skipped: test_device: no device" in output
+    assert run(steps, "--deep")[:2] == (0, "1 passed, 0 failed, 0 skipped")
+    assert run(steps, ci="true")[:2] == (1, "1 passed, 1 failed, 1 skipped")
+    status, _, output = run(steps.replace("long", "long renamed"))
+    assert status == 1 and 'no test name contains "renamed"' in output
+
+
+def test_pytest_files_are_collected_and_split_by_their_marks(run):
+    steps = "[both]\npy-* shared - /usr/bin/python3 -m pytest\n"
+    status, count, output = run(steps, ci="true")
+    assert (status, count) == (1, "1 passed, 2 failed, 2 skipped") and "test_device: no device" in output and "test_disk: no disk" in output
+    assert run(steps, "--deep")[:2] == (1, "0 passed, 1 failed, 0 skipped")
+
+
+def test_an_unknown_step_fails(run):
+    status, _, output = run("[test]\nstep alone - true\n", "step", "other")
+    assert status == 2 and 'no step is named "other"' in output
+
+
+def test_a_step_brings_its_needs_and_fails_with_them(run):
+    steps = "[setup]\ngood idle - touch made\nbad idle - false\n[test]\nfirst shared good test -e made\nsecond shared bad true\n"
+    assert run(steps, "first")[:2] == (0, "1 passed, 0 failed, 0 skipped")
+    status, count, output = run(steps, "second")
+    assert (status, count) == (1, "0 passed, 2 failed, 0 skipped") and "not run, because bad failed" in output
+
+
+def test_a_step_of_the_lane_alone_runs_after_earlier_steps_and_before_later_ones(run, tmp_path):
+    run("[test]\na idle - sleep 0.2; echo a >>order\nb alone - sleep 0.1; echo b >>order\nc shared - echo c >>order\n")
+    assert (tmp_path / "order").read_text() == "a\nb\nc\n"
+
+
+def test_every_harness_test_file_is_a_step():
+    steps = (ROOT / "tests/steps.txt").read_text()
+    assert [path for path in (ROOT / "tests").rglob("*_test.py") if str(path.relative_to(ROOT)) not in steps] == []
+
+
+def test_unit_programs_name_their_skips_and_fail_if_no_test_matches():
+    def unit(pattern):
+        environment = {name: value for name, value in os.environ.items() if name != "SLUICE_VERBS"}
+        done = subprocess.run([BUILD / "tests/unit-rdma", "--filter", pattern], env=environment, capture_output=True, text=True, timeout=60, check=False)
+        return done.returncode, done.stderr
+
+    status, output = unit("stress/no_wake_up_is_lost_over_verbs")
+    assert status == 0 and "skipped: stress/no_wake_up_is_lost_over_verbs: SLUICE_VERBS" in output and "Passing: 0" in output
+    status, output = unit("stress/unknown")
+    assert status == 1 and 'no test matches "stress/unknown"' in output
