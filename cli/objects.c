@@ -396,7 +396,8 @@ static bool output_open(struct output *self)
 {
     struct bytes name = {0};
     struct stat info;
-    if (lstat(self->path, &info) == 0 && !S_ISREG(info.st_mode)) {
+    bool replaces = lstat(self->path, &info) == 0;
+    if (replaces && !S_ISREG(info.st_mode)) {
         self->file = fopen(self->path, "wb");
         if (self->file == NULL)
             cli_complain(self->common, "%s cannot be written: %s", self->path, strerror(errno));
@@ -408,7 +409,11 @@ static bool output_open(struct output *self)
     int fd = mkostemp(self->partial, O_CLOEXEC);
     mode_t mask = umask(0);
     (void)umask(mask);
-    if (fd >= 0 && fchmod(fd, 0666 & ~mask) == 0)
+    mode_t mode = replaces ? info.st_mode & 0777 : 0666 & ~mask;
+    /* Only root can keep another user as the owner. The group's permissions must not pass to another group. */
+    if (fd >= 0 && replaces && fchown(fd, info.st_uid, info.st_gid) != 0 && fchown(fd, (uid_t)-1, info.st_gid) != 0)
+        mode &= ~(mode_t)S_IRWXG;
+    if (fd >= 0 && fchmod(fd, mode) == 0)
         self->file = fdopen(fd, "wb");
     if (self->file != NULL)
         return true;
