@@ -1,23 +1,33 @@
 /* backup: the store as it is or was, as one checked stream, into a folder or to standard output. */
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
-#include "cli/backup_file.h"
+#include "cli/backup_chain.h"
+#include "cli/backup_lambdas.h"
 #include "cli/http.h"
 #include "core/base/clock.h"
 
 #define SILENCE_SECONDS 600 /* a block may be of many shards' answers, each of which may take the timeout */
 
-enum { OPTION_AT = 256, OPTION_HISTORY, OPTION_SINCE, OPTION_MANIFEST, OPTION_VERIFY };
+enum {
+    OPTION_AT = 256,
+    OPTION_HISTORY,
+    OPTION_SINCE,
+    OPTION_MANIFEST,
+    OPTION_VERIFY,
+    OPTION_NO_LAMBDAS,
+    OPTION_OR_FULL
+};
 
 struct backup {
     struct cli_common common;
     char at[CLI_TIME_BYTES];
-    bool history, verify;
+    bool history, verify, no_lambdas, or_full;
     const char *since, *manifest;
     char **paths;
     size_t path_count;
@@ -30,18 +40,21 @@ struct backup {
     char mark[4096]; /* from where the stream can be had again */
     struct backup_reader marked;
     json_t *begin, *end;
+    struct backup_lambdas lambdas;
     struct backup_progress progress;
     bool failed;
     bool gone; /* what was asked for is kept no longer */
 };
 
 static const struct argp_option backup_options[] = {
-    {"at", OPTION_AT, "TIME", 0, "The store as it was then (default: now)", 0},
-    {"history", OPTION_HISTORY, NULL, 0, "All versions that are kept, not only the newest of each object", 0},
+    {"at", OPTION_AT, "TIME", 0, "Back up the store as it was at TIME (default: now)", 0},
+    {"history", OPTION_HISTORY, NULL, 0, "Include every retained version, not only the latest of each object", 0},
     {"since", OPTION_SINCE, "MANIFEST", 0,
-     "Only what came after that backup: its manifest, or a folder of backups for its latest", 0},
-    {"manifest", OPTION_MANIFEST, "FILE", 0, "Write the manifest there (default: beside the backup)", 0},
-    {"verify", OPTION_VERIFY, NULL, 0, "Make none: read those given from end to end and say whether they are sound", 0},
+     "Make an incremental backup that continues this one: a manifest, or a folder for its latest backup", 0},
+    {"or-full", OPTION_OR_FULL, NULL, 0, "With --since: make a full backup if that backup cannot be continued", 0},
+    {"no-lambdas", OPTION_NO_LAMBDAS, NULL, 0, "Leave out lambdas, graphs and signing keys", 0},
+    {"manifest", OPTION_MANIFEST, "FILE", 0, "Write the manifest to FILE (default: beside the backup)", 0},
+    {"verify", OPTION_VERIFY, NULL, 0, "Check that the given backups can be restored; needs no store", 0},
     {0},
 };
 
@@ -67,6 +80,12 @@ static error_t parse_backup(int key, char *arg, struct argp_state *state)
     case OPTION_VERIFY:
         self->verify = true;
         return 0;
+    case OPTION_NO_LAMBDAS:
+        self->no_lambdas = true;
+        return 0;
+    case OPTION_OR_FULL:
+        self->or_full = true;
+        return 0;
     case ARGP_KEY_ARGS:
         self->paths = state->argv + state->next;
         self->path_count = (size_t)(state->argc - state->next);
@@ -78,6 +97,8 @@ static error_t parse_backup(int key, char *arg, struct argp_state *state)
             argp_error(state, "one place for the backup was expected; came another: %s", self->paths[1]);
         if (self->history && self->since != NULL)
             argp_error(state, "--history and --since exclude each other: what came since holds all versions");
+        if (self->or_full && self->since == NULL)
+            argp_error(state, "--or-full needs --since");
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
@@ -108,8 +129,12 @@ static bool take_block(struct backup *self, const struct backup_block *block, co
     cli_must_status(bytes_append(&self->held, block, sizeof(*block)));
     cli_must_status(bytes_append(&self->held, body, block->body_size));
     self->held_versions += block->count;
-    if (block->kind == BACKUP_BEGIN)
+    if (block->kind == BACKUP_BEGIN) {
         self->begin = json_loadb((const char *)body, block->body_size, 0, &error);
+        backup_lambdas_start(&self->lambdas, self->begin);
+    }
+    if (block->kind == BACKUP_LAMBDAS)
+        backup_lambdas_take(&self->lambdas, body, block->body_size, 0);
     if (block->kind == BACKUP_END)
         self->end = json_loadb((const char *)body, block->body_size, 0, &error);
     if (block->kind == BACKUP_MARK && block->body_size < sizeof(self->mark)) {
@@ -150,6 +175,7 @@ static bool on_data(void *arg, const char *data, size_t size)
 static int transfer(struct backup *self, const char *since)
 {
     int code = CLI_OK;
+    bool lambdas = !self->no_lambdas;
     uint64_t heard_ns = clock_monotonic_ns(), patience_ns = 2 * self->common.timeout_ms * NS_PER_MS;
     while (self->end == NULL && !self->failed) {
         struct bytes path = {0};
@@ -162,15 +188,25 @@ static int transfer(struct backup *self, const char *since)
             cli_query(&path, "at", self->at[0] != '\0' ? self->at : NULL);
             cli_query(&path, "history", self->history ? "true" : NULL);
             cli_query(&path, "since", since);
+            cli_query(&path, "lambdas", lambdas ? "true" : NULL);
         }
         struct http_request request = {
             .method = "GET", .path = cli_text(&path), .silence_s = SILENCE_SECONDS, .sink = on_data, .arg = self};
+        /* A token without the admin role, or a gateway of an earlier release, still gives a backup of the objects. */
+        bool asks_lambdas = lambdas && self->mark[0] == '\0';
+        request.quiet[0] = asks_lambdas ? 400 : 0;
+        request.quiet[1] = asks_lambdas ? 403 : 0;
         code = http_call(&self->common, &request, &answer);
-        bool refused = answer.status >= 400 && answer.status < 500 && answer.status != 429;
-        self->gone = answer.status == 410;
+        long status = answer.status;
+        bool refused = status >= 400 && status < 500 && status != 429;
+        self->gone = status == 410;
         http_answer_free(&answer);
         bytes_free(&path);
-        if (self->end != NULL || self->failed || refused || (self->mark[0] == '\0' && code != CLI_OK))
+        if (asks_lambdas && (status == 400 || status == 403)) {
+            lambdas = false;
+            continue;
+        }
+        if (self->end != NULL || self->failed || refused || self->mark[0] == '\0')
             break;
         self->reader = self->marked;
         self->pending.size = self->held.size = 0;
@@ -181,6 +217,9 @@ static int transfer(struct backup *self, const char *since)
             break;
         nanosleep(&(struct timespec){.tv_sec = 1}, NULL);
     }
+    if (self->end != NULL && !lambdas && !self->no_lambdas)
+        cli_complain(&self->common, "the backup has no lambdas: they need a token with the admin role and a gateway of "
+                                    "this release; --no-lambdas turns this warning off");
     return self->failed ? CLI_ERROR : self->end != NULL ? CLI_OK : code != CLI_OK ? code : CLI_UNAVAILABLE;
 }
 
@@ -188,8 +227,11 @@ static int transfer(struct backup *self, const char *since)
 static void complain_none(const struct backup *self, const char *since, int code)
 {
     if (since != NULL && self->gone)
-        cli_complain(&self->common, "there is no backup: not all that came since the last one is kept; make a full "
-                                    "one, without --since");
+        cli_complain(
+            &self->common,
+            self->or_full && self->begin == NULL
+                ? "making a full backup instead"
+                : "there is no backup: the previous one cannot be continued; make a full one, without --since");
     else if (code == CLI_UNAVAILABLE)
         cli_complain(&self->common,
                      "there is no backup: the store sent nothing for %g s. \"sluice cluster\" shows whether a shard "
@@ -214,6 +256,9 @@ static char *read_since(const struct backup *self)
         if (backup_links_read(&self->common, paths, 1, &links, &count)) {
             cli_must_status(
                 bytes_printf(&text, "%s-%llu", links[count - 1].id, (unsigned long long)links[count - 1].at));
+            uint64_t history = backup_time(links[count - 1].begin, "history");
+            if (history != 0)
+                cli_must_status(bytes_printf(&text, "-%llu", (unsigned long long)history));
             next = cli_must(strdup(cli_text(&text)));
         }
         backup_links_free(links, count);
@@ -231,6 +276,32 @@ static char *read_since(const struct backup *self)
     return next;
 }
 
+/* A backup holds every object, so only its owner may read it, whatever the folder and the umask allow. */
+static FILE *create_private(const char *path, int flags)
+{
+    int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | flags, 0600);
+    return fd < 0 ? NULL : cli_must(fdopen(fd, "w"));
+}
+
+static bool write_private_json(const json_t *json, const char *path)
+{
+    FILE *file = create_private(path, O_TRUNC);
+    if (file == NULL)
+        return false;
+    bool good = json_dumpf(json, file, JSON_INDENT(2)) == 0;
+    return fclose(file) == 0 && good;
+}
+
+static bool sync_folder(const char *path)
+{
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return errno == EACCES; /* a drop box can be written but not opened */
+    bool good = fsync(fd) == 0 || errno == EINVAL;
+    (void)close(fd);
+    return good;
+}
+
 static bool write_manifest(const struct backup *self, const char *path, const char *file)
 {
     json_t *manifest = json_copy(self->begin);
@@ -239,7 +310,7 @@ static bool write_manifest(const struct backup *self, const char *path, const ch
     json_object_set_new(manifest, "bytes", json_sprintf("%llu", (unsigned long long)self->progress.bytes));
     if (file != NULL)
         json_object_set_new(manifest, "file", json_string(file));
-    bool good = path == NULL || json_dump_file(manifest, path, JSON_INDENT(2)) == 0;
+    bool good = path == NULL || write_private_json(manifest, path);
     if (!good)
         cli_complain(&self->common, "%s cannot be written: %s", path, strerror(errno));
     if (self->common.json && strcmp(self->paths[0], "-") != 0)
@@ -259,8 +330,15 @@ static int finish(struct backup *self, const char *partial)
         if (*c == ':') /* not every file system and archiver takes it */
             *c = '-';
     cli_must_status(bytes_printf(&path, "%s/%s", self->paths[0], cli_text(&name)));
+    if (access(cli_text(&path), F_OK) == 0) { /* another backup of the same time, which later ones may continue */
+        name.size -= strlen(".sluice");
+        path.size = 0;
+        cli_must_status(bytes_printf(&name, "-%.8s.sluice", backup_text(self->begin, "id")));
+        cli_must_status(bytes_printf(&path, "%s/%s", self->paths[0], cli_text(&name)));
+    }
     cli_must_status(bytes_printf(&manifest, "%.*s.json", (int)(path.size - strlen(".sluice")), cli_text(&path)));
-    bool good = fflush(self->out) == 0 && fsync(fileno(self->out)) == 0 && rename(partial, cli_text(&path)) == 0;
+    bool good = fflush(self->out) == 0 && fsync(fileno(self->out)) == 0 && rename(partial, cli_text(&path)) == 0 &&
+                sync_folder(self->paths[0]);
     if (!good)
         cli_complain(&self->common, "%s cannot be written: %s", cli_text(&path), strerror(errno));
     good = good && write_manifest(self, self->manifest != NULL ? self->manifest : cli_text(&manifest), cli_text(&name));
@@ -282,7 +360,7 @@ static int make(struct backup *self, const char *since)
         return CLI_ERROR;
     }
     cli_must_status(bytes_printf(&partial, "%s/.partial-%d", self->paths[0], (int)getpid()));
-    self->out = piped ? stdout : fopen(cli_text(&partial), "wxe");
+    self->out = piped ? stdout : create_private(cli_text(&partial), O_EXCL);
     if (self->out == NULL) {
         cli_complain(&self->common, "%s: %s", cli_text(&partial), strerror(errno));
         bytes_free(&partial);
@@ -290,7 +368,10 @@ static int make(struct backup *self, const char *since)
     }
     int code = transfer(self, since);
     backup_progress(&self->progress, true);
-    if (code == CLI_OK && piped)
+    if (code == CLI_OK && piped && fflush(stdout) != 0) {
+        cli_complain(&self->common, "the backup cannot be written: %s", strerror(errno));
+        code = CLI_ERROR;
+    } else if (code == CLI_OK && piped)
         code = write_manifest(self, self->manifest, NULL) ? CLI_OK : CLI_ERROR;
     else if (code == CLI_OK)
         code = finish(self, cli_text(&partial));
@@ -301,14 +382,44 @@ static int make(struct backup *self, const char *since)
     }
     if (code != CLI_OK)
         complain_none(self, since, code);
+    else if (!backup_lambdas_complete(&self->common, &self->lambdas, "the backup has every object, but"))
+        code = CLI_ERROR;
     bytes_free(&partial);
     return code;
+}
+
+static bool is_continued(const struct backup_link *links, size_t count, size_t index)
+{
+    for (size_t i = 0; i < count; i++)
+        if (strcmp(links[i].since, links[index].id) == 0)
+            return true;
+    return false;
+}
+
+/* The latest chain must be complete. Of an older one, the first backups may have been deleted already. */
+static bool verify_chains(const struct backup *self, const struct backup_link *links, size_t count)
+{
+    const struct backup_link **chain = NULL;
+    bool good = backup_links_choose(&self->common, links, count, 0, &chain) > 0;
+    for (size_t i = 0; good && i < count; i++) {
+        if (i < count - 1 && is_continued(links, count, i))
+            continue;
+        const struct backup_chain checked = {
+            .common = &self->common, .links = chain, .length = backup_links_follow(links, count, i, chain)};
+        if (checked.length == 0)
+            cli_complain(&self->common, "%s cannot be restored: an earlier backup of its chain is missing",
+                         links[i].path);
+        else
+            good = backup_chain_check(&checked, !self->no_lambdas) != 0;
+    }
+    free(chain);
+    return good;
 }
 
 static int verify(const struct backup *self)
 {
     struct backup_link *links;
-    size_t count, *chain = NULL, sound = 0;
+    size_t count, sound = 0;
     bool good = backup_links_read(&self->common, self->paths, self->path_count, &links, &count);
     for (size_t i = 0; good && i < count; i++) {
         uint64_t versions, bytes;
@@ -318,8 +429,7 @@ static int verify(const struct backup *self)
                    (unsigned long long)bytes);
         }
     }
-    good = good && sound == count && backup_chain(&self->common, links, count, 0, &chain) > 0;
-    free(chain);
+    good = good && sound == count && verify_chains(self, links, count);
     backup_links_free(links, count);
     return good ? CLI_OK : CLI_ERROR;
 }
@@ -331,17 +441,18 @@ int cli_backup(int argc, char **argv)
         .parser = parse_backup,
         .children = cli_common_child,
         .args_doc = "FOLDER|-",
-        .doc = "Writes a backup of the whole store, which goes on working meanwhile: every object as of one instant, "
-               "over all shards. Deletes, version numbers, both times and the pools are in it; lambdas are not.\v"
-               "A backup is one file, and a manifest beside it that the next incremental one begins from. An "
-               "incremental backup holds every version since, so that any moment within it can be restored. Each "
-               "block of the file has checksums. It may take as long as it needs: --timeout says for how long the "
-               "store may send nothing, 60 seconds unless you say otherwise.\n" CLI_TIME_DOC "Examples:\n"
-               "  sluice backup /backups/farm                          (everything as it is now)\n"
-               "  sluice backup --since /backups/farm /backups/farm    (what came since the last one)\n"
-               "  sluice backup --history /backups/farm                (with all versions that are kept)\n"
-               "  sluice backup --at -1h - | zstd > hour-ago.zst\n"
-               "  sluice backup --verify /backups/farm                 (are they sound? asks no store)\n" CLI_EXIT_DOC};
+        .doc =
+            "Backs up the whole store as of one instant, while it keeps serving: objects, deletes, version numbers, "
+            "timestamps and pools, with lambdas, graphs and signing keys.\v"
+            "A backup is one file with checksums, readable only by its owner, and a manifest beside it. An "
+            "incremental backup holds every version since the previous backup, so any moment in between can be "
+            "restored. After a restore or a pool removal the next backup must be a full one. --timeout limits how "
+            "long the store may send nothing (default: 60 seconds), not the whole backup.\n" CLI_TIME_DOC "Examples:\n"
+            "  sluice backup /backups/farm\n"
+            "  sluice backup --since /backups/farm --or-full /backups/farm\n"
+            "  sluice backup --history /backups/farm\n"
+            "  sluice backup --at -1h - | zstd > hour-ago.zst\n"
+            "  sluice backup --verify /backups/farm\n" CLI_EXIT_DOC};
     struct backup self = {.common.timeout_ms = CLI_PATIENCE_MS, .progress = {.verb = "backed up"}};
     char *since = NULL;
     cli_parse(&argp, argc, argv, &self);
@@ -353,7 +464,10 @@ int cli_backup(int argc, char **argv)
             return CLI_ERROR;
     }
     int code = make(&self, since);
+    if (since != NULL && self.gone && self.or_full && self.begin == NULL)
+        code = make(&self, NULL);
     free(since);
+    backup_lambdas_free(&self.lambdas);
     json_decref(self.begin);
     json_decref(self.end);
     bytes_free(&self.pending);

@@ -79,10 +79,15 @@ bool backup_file_verify(const struct cli_common *common, const char *path, uint6
 
 /* --- Chains ------------------------------------------------------------------------------------------------------- */
 
-static uint64_t number_of(const json_t *document, const char *name)
+const char *backup_text(const json_t *document, const char *name)
 {
     const char *text = json_string_value(json_object_get(document, name));
-    return text != NULL ? strtoull(text, NULL, 10) : 0;
+    return text != NULL ? text : "";
+}
+
+uint64_t backup_time(const json_t *document, const char *name)
+{
+    return strtoull(backup_text(document, name), NULL, 10);
 }
 
 static bool read_link(const struct cli_common *common, const char *path, struct backup_link *out)
@@ -92,10 +97,10 @@ static bool read_link(const struct cli_common *common, const char *path, struct 
         return false;
     bool good = backup_file_next(common, &file) == 1;
     if (good) {
-        const char *since = json_string_value(json_object_get(file.begin, "since"));
-        *out = (struct backup_link){.at = number_of(file.begin, "at_ns"), .cut = number_of(file.begin, "cut_ns")};
+        *out = (struct backup_link){.at = backup_time(file.begin, "at_ns"), .cut = backup_time(file.begin, "cut_ns")};
         backup_id_text(file.block.id, out->id);
-        snprintf(out->since, sizeof(out->since), "%s", since != NULL ? since : "");
+        snprintf(out->since, sizeof(out->since), "%s", backup_text(file.begin, "since"));
+        out->begin = json_incref(file.begin);
         out->path = cli_must(strdup(path));
     }
     backup_file_close(&file);
@@ -159,8 +164,10 @@ bool backup_links_read(const struct cli_common *common, char *const *paths, size
 
 void backup_links_free(struct backup_link *links, size_t count)
 {
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < count; i++) {
         free(links[i].path);
+        json_decref(links[i].begin);
+    }
     free(links);
 }
 
@@ -173,14 +180,15 @@ static size_t find(const struct backup_link *links, size_t count, const char *id
 }
 
 /* Back from `last` to one that stands by itself. 0: one is missing, `*broken` goes on from it. */
-static size_t follow(const struct backup_link *links, size_t count, size_t last, size_t *chain, size_t *broken)
+static size_t follow(const struct backup_link *links, size_t count, size_t last, const struct backup_link **chain,
+                     size_t *broken)
 {
     size_t length = 0;
     for (size_t at = last; length < count;) {
-        chain[length++] = at;
+        chain[length++] = &links[at];
         if (links[at].since[0] == '\0') {
             for (size_t i = 0; i < length / 2; i++) {
-                size_t other = chain[i];
+                const struct backup_link *other = chain[i];
                 chain[i] = chain[length - 1 - i];
                 chain[length - 1 - i] = other;
             }
@@ -194,16 +202,22 @@ static size_t follow(const struct backup_link *links, size_t count, size_t last,
     return 0;
 }
 
-size_t backup_chain(const struct cli_common *common, const struct backup_link *links, size_t count, uint64_t at,
-                    size_t **out)
+size_t backup_links_follow(const struct backup_link *links, size_t count, size_t last, const struct backup_link **out)
+{
+    size_t broken;
+    return follow(links, count, last, out, &broken);
+}
+
+size_t backup_links_choose(const struct cli_common *common, const struct backup_link *links, size_t count, uint64_t at,
+                           const struct backup_link ***out)
 {
     size_t broken = count;
-    *out = cli_must(calloc(count + 1, sizeof(**out)));
+    *out = cli_must(calloc(count + 1, sizeof(struct backup_link *)));
     for (size_t last = at == 0 ? count - 1 : 0; last < count; last++) {
         if (links[last].at < at)
             continue;
         size_t length = follow(links, count, last, *out, &broken);
-        if (length > 0 && (at == 0 || links[(*out)[0]].cut <= at))
+        if (length > 0 && (at == 0 || (*out)[0]->cut <= at))
             return length;
     }
     if (broken < count && find(links, count, links[broken].since) == count)

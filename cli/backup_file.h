@@ -21,19 +21,26 @@ bool backup_file_open(const struct cli_common *common, struct backup_file *self,
 int backup_file_next(const struct cli_common *common, struct backup_file *self);
 void backup_file_close(struct backup_file *self);
 
+/* Members of a backup's documents: "" and 0 where they are missing. Times are nanoseconds, written as text. */
+const char *backup_text(const json_t *document, const char *name);
+uint64_t backup_time(const json_t *document, const char *name);
+
 struct backup_link {
     char *path;
     char id[BACKUP_ID_TEXT_BYTES], since[BACKUP_ID_TEXT_BYTES]; /* since: empty where it stands by itself */
     uint64_t at, cut;
+    json_t *begin;
 };
 /* What the paths hold, files or folders of them, by rising time: heap; false after a complaint. */
 bool backup_links_read(const struct cli_common *common, char *const *paths, size_t path_count, struct backup_link **out,
                        size_t *count);
 void backup_links_free(struct backup_link *links, size_t count);
-/* The backups that have to be restored for `at` (0: the latest there is), in their order; indexes into `links`, heap.
+/* The chain that ends with links[last], oldest first, into `out`, which has room for `count`. 0: one is missing. */
+size_t backup_links_follow(const struct backup_link *links, size_t count, size_t last, const struct backup_link **out);
+/* The backups that have to be restored for `at` (0: the latest there is), in their order; the array is on the heap.
  * 0 after a complaint: nothing reaches it, or one is missing between. */
-size_t backup_chain(const struct cli_common *common, const struct backup_link *links, size_t count, uint64_t at,
-                    size_t **out);
+size_t backup_links_choose(const struct cli_common *common, const struct backup_link *links, size_t count, uint64_t at,
+                           const struct backup_link ***out);
 
 /* Reads the whole file; false after a complaint. */
 bool backup_file_verify(const struct cli_common *common, const char *path, uint64_t *versions, uint64_t *bytes);

@@ -311,6 +311,8 @@ int http_call(const struct cli_common *common, struct http_request *request, str
         result = CLI_ERROR; /* the sink has said why */
     else if (code != CURLE_OK)
         result = complain_transfer(common, code);
+    else if (answer->status == request->quiet[0] || answer->status == request->quiet[1])
+        result = CLI_ERROR;
     else if (!good(answer) && answer->status != 304)
         result = complain_status(common, request, answer);
     curl_slist_free_all(request->headers);

@@ -19,6 +19,7 @@ struct http_request {
     curl_mime *mime; /* instead of body; freed by http_call */
     bool repeatable; /* may be sent again where nobody knows whether it was applied */
     long silence_s;  /* so long no byte may come; 0: a little more than the timeout */
+    long quiet[2];   /* statuses that the caller handles, which get no complaint; 0: none */
     http_sink sink;  /* NULL: the body is kept in the answer */
     void *arg;
 };

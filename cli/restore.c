@@ -2,23 +2,38 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/backup_file.h"
 #include "cli/http.h"
+#include "cli/restore.h"
 #include "core/base/clock.h"
 
-enum { OPTION_AT = 256 };
+#define SILENCE_SECONDS 600 /* the store may have to examine every key before a restore continues */
+
+enum { OPTION_AT = 256, OPTION_NO_LAMBDAS, OPTION_ONLY_LAMBDAS };
 
 struct restore {
     struct cli_common common;
     char at_text[CLI_TIME_BYTES];
     uint64_t at; /* 0: everything */
+    bool no_lambdas, only_lambdas;
     char **paths;
     size_t path_count;
+
+    struct backup_chain chain;
+    uint64_t last_at; /* of the last backup in a chain of files */
+    json_t *begins;   /* of the backups so far */
+    /* A run is what the store admits at once: a chain of files, or one backup of a stream. It is named after its first
+     * backup. */
+    char run[BACKUP_ID_TEXT_BYTES];
+    bool unannounced;                       /* the gateway is of a release that knows no runs */
+    struct backup_lambdas lambdas, earlier; /* of the latest backup and of the one before */
     struct backup_progress progress;
 };
 
 static const struct argp_option restore_options[] = {
-    {"at", OPTION_AT, "TIME", 0, "As it was then (default: everything that the backups hold)", 0},
+    {"at", OPTION_AT, "TIME", 0, "Restore the store as it was at TIME (default: the latest backup)", 0},
+    {"no-lambdas", OPTION_NO_LAMBDAS, NULL, 0, "Leave out lambdas, graphs and signing keys", 0},
+    {"only-lambdas", OPTION_ONLY_LAMBDAS, NULL, 0,
+     "Install only lambdas, graphs and signing keys; the store may have data", 0},
     {0},
 };
 
@@ -34,6 +49,12 @@ static error_t parse_restore(int key, char *arg, struct argp_state *state)
         if (!clock_parse(self->at_text, strlen(self->at_text), &self->at))
             argp_error(state, "--at is a time, not \"%s\"", arg);
         return 0;
+    case OPTION_NO_LAMBDAS:
+        self->no_lambdas = true;
+        return 0;
+    case OPTION_ONLY_LAMBDAS:
+        self->only_lambdas = true;
+        return 0;
     case ARGP_KEY_ARGS:
         self->paths = state->argv + state->next;
         self->path_count = (size_t)(state->argc - state->next);
@@ -41,94 +62,78 @@ static error_t parse_restore(int key, char *arg, struct argp_state *state)
     case ARGP_KEY_END:
         if (self->path_count == 0)
             argp_error(state, "a folder of backups was expected, or files, or - for standard input");
+        if (self->no_lambdas && self->only_lambdas)
+            argp_error(state, "--no-lambdas and --only-lambdas exclude each other");
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
     }
 }
 
-/* --- Pools -------------------------------------------------------------------------------------------------------- */
+/* --- Runs --- */
 
-static int make_pool(const struct restore *self, const json_t *pool)
+static uint64_t until(const struct restore *self, uint64_t backup_at)
 {
-    static const char *const kept[] = {"kind", "shards", "replicas", "affinity", "retention", "lateness", "deltas"};
-    const char *prefix = json_string_value(json_object_get(pool, "prefix"));
+    return self->at != 0 && self->at < backup_at ? self->at : backup_at;
+}
+
+/* `name` and `id`: the parameter that links the run to another backup; an empty ID is left out. */
+static int send_step(struct restore *self, const char *step, uint64_t until_ns, bool final, const char *name,
+                     const char *id)
+{
     struct http_answer answer = {0};
     struct bytes path = {0};
-    json_t *policy = json_object();
-    for (size_t i = 0; i < sizeof(kept) / sizeof(kept[0]); i++) {
-        json_t *value = json_object_get(pool, kept[i]);
-        if (value != NULL && !json_is_null(value))
-            json_object_set(policy, kept[i], value);
-    }
-    char *text = cli_must(json_dumps(policy, JSON_COMPACT));
-    cli_key_path(&path, "/v1/pools/", prefix);
-    struct http_request request = {.method = "PUT", .path = cli_text(&path), .what = prefix, .repeatable = true};
-    http_add_json(&self->common, &request, text);
+    if (self->unannounced)
+        return CLI_OK;
+    cli_must_status(bytes_printf(&path, "/v1/restore?step=%s&until=%llu&final=%s", step, (unsigned long long)until_ns,
+                                 final ? "true" : "false"));
+    cli_query(&path, "backup", self->run);
+    cli_query(&path, name, id[0] != '\0' ? id : NULL);
+    struct http_request request = {
+        .method = "POST", .path = cli_text(&path), .repeatable = true, .silence_s = SILENCE_SECONDS, .quiet = {400}};
     int code = http_call(&self->common, &request, &answer);
+    if (answer.status == 400 && strstr(cli_text(&answer.body), "step") != NULL) {
+        cli_complain(&self->common, "this gateway is of an earlier release and cannot check that the store is empty");
+        self->unannounced = true;
+        code = CLI_OK;
+    } else if (answer.status == 400) {
+        cli_complain(&self->common, "the gateway refuses the restore: %s", cli_text(&answer.body));
+    }
     http_answer_free(&answer);
-    free(text);
-    json_decref(policy);
     bytes_free(&path);
     return code;
 }
 
-/* Those of the backup that are missing here. One that is here stays as it is: it may have another number of shards. */
-static int make_pools(const struct restore *self, const json_t *begin)
+static int begin_run(struct restore *self, const json_t *begin, uint64_t last_at, bool final)
 {
-    json_t *here = NULL, *wanted, *pool;
-    size_t i, j;
-    int code = http_get_json(&self->common, "/v1/pools", NULL, &here);
-    json_array_foreach(json_object_get(json_object_get(begin, "content"), "pools"), i, wanted)
+    snprintf(self->run, sizeof(self->run), "%s", backup_text(begin, "id"));
+    return send_step(self, "begin", until(self, last_at), final, "since", backup_text(begin, "since"));
+}
+
+static int end_run(struct restore *self, bool final)
+{
+    const json_t *begin;
+    const char *whole = "";
+    uint64_t at = 0;
+    size_t i;
+    json_array_foreach(self->begins, i, begin)
     {
-        const char *prefix = json_string_value(json_object_get(wanted, "prefix"));
-        bool found = prefix == NULL || prefix[0] == '\0';
-        json_array_foreach(json_object_get(here, "pools"), j, pool)
-        {
-            const char *name = json_string_value(json_object_get(pool, "prefix"));
-            found = found || (name != NULL && strcmp(name, prefix) == 0);
-        }
-        if (code == CLI_OK && !found)
-            code = make_pool(self, wanted);
+        at = backup_time(begin, "at_ns");
+        if (until(self, at) == at)
+            whole = backup_text(begin, "id");
     }
-    json_decref(here);
-    return code;
+    return send_step(self, "end", until(self, at), final, "last", whole);
 }
 
-/* --- Versions ----------------------------------------------------------------------------------------------------- */
+/* --- Blocks --- */
 
-/* Leaves out what came later than --at. */
-static void cut_off(const struct restore *self, struct backup_file *file)
-{
-    struct bytes body = {0};
-    struct backup_view view;
-    size_t offset = 0;
-    uint32_t count = 0;
-    while (backup_record_next(file->body.data, file->body.size, &offset, &view))
-        if (view.record.time <= self->at) {
-            cli_must_status(backup_record_append(&body, &view));
-            count++;
-        }
-    if (count == file->block.count) {
-        bytes_free(&body);
-        return;
-    }
-    file->block = backup_block_make(BACKUP_RECORDS, file->block.id, file->block.number, body.data, body.size, count);
-    bytes_free(&file->body);
-    file->body = body;
-}
-
-static int send_versions(struct restore *self, struct backup_file *file)
+static int send_versions(struct restore *self, const struct backup_file *file)
 {
     struct http_answer answer = {0};
     struct bytes path = {0}, whole = {0};
-    const char *cut = json_string_value(json_object_get(file->begin, "cut_ns"));
-    if (self->at != 0)
-        cut_off(self, file);
-    if (file->block.count == 0)
-        return CLI_OK;
     cli_must_status(bytes_printf(&path, "/v1/restore"));
-    cli_query(&path, "cut", cut);
+    cli_query(&path, "cut", json_string_value(json_object_get(file->begin, "cut_ns")));
+    cli_query(&path, "backup", self->unannounced ? NULL : self->run);
     cli_must_status(bytes_reserve(&whole, sizeof(file->block) + file->body.size));
     cli_must_status(bytes_append(&whole, &file->block, sizeof(file->block)));
     cli_must_status(bytes_append(&whole, file->body.data, file->body.size));
@@ -149,41 +154,125 @@ static int send_versions(struct restore *self, struct backup_file *file)
     return code;
 }
 
-static int restore_file(struct restore *self, const char *path)
+/* Pools of later backups are created first: afterwards the enclosing pool might hold versions under their prefixes. */
+static int begin_files(struct restore *self)
 {
-    struct backup_file file;
+    const struct backup_chain *chain = &self->chain;
+    int code = begin_run(self, chain->links[0]->begin, self->last_at, true);
+    for (size_t i = 0; code == CLI_OK && i < chain->length; i++)
+        code = restore_pools_create(chain, i, chain->links[i]->begin);
+    return code;
+}
+
+/* A backup that was not known in advance: from standard input, or appended to a file. */
+static int begin_streamed(struct restore *self, const json_t *begin)
+{
+    int code = self->run[0] != '\0' ? end_run(self, false) : CLI_OK;
+    if (code == CLI_OK)
+        code = begin_run(self, begin, backup_time(begin, "at_ns"), false);
+    return code == CLI_OK ? restore_pools_create(&self->chain, self->chain.length, begin) : code;
+}
+
+static int take_begin(struct restore *self, json_t *begin)
+{
+    const struct backup_chain *chain = &self->chain;
+    bool known = chain->links != NULL && json_equal(begin, chain->links[chain->next - 1]->begin);
+    int code = known || self->only_lambdas ? CLI_OK : begin_streamed(self, begin);
+    json_array_append(self->begins, begin);
+    backup_lambdas_free(&self->earlier);
+    self->earlier = self->lambdas;
+    self->lambdas = (struct backup_lambdas){.keep = true};
+    backup_lambdas_start(&self->lambdas, begin);
+    return code;
+}
+
+static int take_blocks(struct restore *self)
+{
+    const struct backup_file *file = &self->chain.file;
     int more = 1, code = CLI_OK;
-    if (!backup_file_open(&self->common, &file, path))
-        return CLI_ERROR;
-    while (code == CLI_OK && (more = backup_file_next(&self->common, &file)) == 1) {
-        if (file.block.kind == BACKUP_BEGIN)
-            code = make_pools(self, file.begin);
-        else if (file.block.kind == BACKUP_RECORDS)
-            code = send_versions(self, &file);
+    while (code == CLI_OK && (more = backup_chain_next(&self->chain)) == 1) {
+        if (self->at != 0 && self->at <= backup_time(self->chain.previous, "at_ns"))
+            continue; /* the rest of a stream is later than --at */
+        if (file->block.kind == BACKUP_BEGIN)
+            code = take_begin(self, file->begin);
+        else if (file->block.kind == BACKUP_LAMBDAS && !self->no_lambdas)
+            backup_lambdas_take(&self->lambdas, file->body.data, file->body.size, self->at);
+        else if (file->block.count > 0 && !self->only_lambdas)
+            code = send_versions(self, file);
     }
-    backup_file_close(&file);
+    if (code == CLI_OK && more == 0 && self->at > backup_time(self->chain.previous, "at_ns")) {
+        cli_complain(&self->common, "no backup here reaches that time; the last is of %s",
+                     backup_text(self->chain.previous, "at"));
+        return CLI_ERROR;
+    }
     return code != CLI_OK ? code : more == 0 ? CLI_OK : CLI_ERROR;
 }
 
-/* Everything is read once before the first version is sent: what is damaged is found before anything is restored. */
-static int restore_chain(struct restore *self)
+/* --- The whole --- */
+
+/* A backup has the lambdas of the moment at which it was made. Code uploaded after --at may be the mistake. */
+static int install_lambdas(const struct restore *self)
+{
+    bool too_new = self->at != 0 && self->lambdas.newest_ns > self->at;
+    const struct backup_lambdas *chosen =
+        too_new && backup_lambdas_list(&self->earlier, "lambdas") != NULL ? &self->earlier : &self->lambdas;
+    size_t lambdas = json_array_size(backup_lambdas_list(chosen, "lambdas"));
+    size_t graphs = json_array_size(backup_lambdas_list(chosen, "graphs"));
+    size_t keys = json_array_size(backup_lambdas_list(chosen, "keys"));
+    if (backup_lambdas_list(chosen, "lambdas") == NULL) {
+        cli_complain(&self->common, "the backup of %s was made without lambdas", backup_text(chosen->begin, "at"));
+        return self->only_lambdas ? CLI_ERROR : CLI_OK;
+    }
+    if (too_new)
+        cli_complain(&self->common, "a lambda was uploaded after that time; lambdas are taken from the backup of %s",
+                     backup_text(chosen->begin, "at"));
+    if (lambdas + graphs + keys == 0)
+        return CLI_OK;
+    int code = restore_lambdas(&self->common, chosen);
+    if (code == CLI_OK)
+        fprintf(stderr, "installed %zu lambdas, %zu graphs and %zu signing keys\n", lambdas, graphs, keys);
+    else
+        cli_complain(&self->common,
+                     "not all lambdas were installed; fix the cause and run sluice restore --only-lambdas");
+    return code;
+}
+
+static int restore(struct restore *self)
+{
+    int code = self->chain.links != NULL && !self->only_lambdas ? begin_files(self) : CLI_OK;
+    if (code == CLI_OK)
+        code = take_blocks(self);
+    backup_progress(&self->progress, true);
+    if (code == CLI_OK && !self->only_lambdas)
+        code = end_run(self, true);
+    if (code == CLI_OK && !self->only_lambdas)
+        code = restore_pools_finish(&self->chain, self->begins);
+    if (code != CLI_OK) {
+        cli_complain(&self->common, self->progress.versions == 0
+                                        ? "nothing was restored"
+                                        : "the restore is incomplete; fix the cause and run the same command again");
+        return code;
+    }
+    if (!self->only_lambdas)
+        printf("%llu versions are restored\n", (unsigned long long)self->progress.versions);
+    return self->no_lambdas ? CLI_OK : install_lambdas(self);
+}
+
+/* Every file is checked before the first version is sent. */
+static int restore_files(struct restore *self)
 {
     struct backup_link *links;
-    size_t count, *chain = NULL, length = 0;
+    const struct backup_link **chain = NULL;
+    size_t count;
     int code = CLI_ERROR;
     if (backup_links_read(&self->common, self->paths, self->path_count, &links, &count))
-        length = backup_chain(&self->common, links, count, self->at, &chain);
-    bool good = length > 0;
-    for (size_t i = 0; good && i < length; i++) {
-        uint64_t versions, bytes;
-        good = backup_file_verify(&self->common, links[chain[i]].path, &versions, &bytes);
-    }
-    if (good)
-        code = CLI_OK;
+        self->chain.length = backup_links_choose(&self->common, links, count, self->at, &chain);
+    self->chain.links = chain;
+    self->last_at = self->chain.length > 0 ? backup_chain_check(&self->chain, false) : 0;
+    if (self->last_at != 0)
+        code = restore(self);
     else
         cli_complain(&self->common, "nothing was restored");
-    for (size_t i = 0; code == CLI_OK && i < length; i++)
-        code = restore_file(self, links[chain[i]].path);
     free(chain);
     backup_links_free(links, count);
     return code;
@@ -196,24 +285,25 @@ int cli_restore(int argc, char **argv)
         .parser = parse_restore,
         .children = cli_common_child,
         .args_doc = "FOLDER|FILE...|-",
-        .doc = "Brings backups back into an empty store, which may have other nodes and shards than the one that they "
-               "are of. Objects get their version numbers and both times back, so that reads at old times answer as "
-               "they did; pools that are missing are made.\v"
-               "Of a folder the latest backup is taken with those that it goes on from. All files are read and checked "
-               "before anything is restored; from standard input, block by block. If it breaks off, give the same "
-               "command again: what is there already is passed over. The token needs the role admin. --timeout is for "
-               "each block, 60 seconds unless you say otherwise.\n" CLI_TIME_DOC "Examples:\n"
+        .doc = "Restores backups into an empty store, which may have other nodes and shards than the original. Objects "
+               "keep their version numbers and timestamps. Pools, lambdas, graphs and signing keys are restored too.\v"
+               "From a folder, the latest backup is restored together with those that it continues. Files are checked "
+               "before the first write; standard input is checked block by block. A store that has data is refused, "
+               "unless it holds an earlier part of the same restore: after an interruption, run the same command "
+               "again. The token needs the admin role. --timeout applies to each block (default: 60 "
+               "seconds).\n" CLI_TIME_DOC "Examples:\n"
                "  sluice restore /backups/farm\n"
                "  sluice restore --at 2026-11-23T02:40:00Z /backups/farm\n"
                "  zstdcat hour-ago.zst | sluice restore -\n" CLI_EXIT_DOC};
     struct restore self = {.common.timeout_ms = CLI_PATIENCE_MS, .progress = {.verb = "restored"}};
     cli_parse(&argp, argc, argv, &self);
+    self.chain = (struct backup_chain){.common = &self.common, .at = self.at};
+    self.begins = cli_must(json_array());
     bool piped = self.path_count == 1 && strcmp(self.paths[0], "-") == 0;
-    int code = piped ? restore_file(&self, "-") : restore_chain(&self);
-    backup_progress(&self.progress, true);
-    if (code == CLI_OK)
-        printf("%llu versions are restored\n", (unsigned long long)self.progress.versions);
-    else if (self.progress.versions > 0)
-        cli_complain(&self.common, "it is restored in part; with that out of the way the same command goes on");
+    int code = piped ? restore(&self) : restore_files(&self);
+    backup_chain_close(&self.chain);
+    backup_lambdas_free(&self.lambdas);
+    backup_lambdas_free(&self.earlier);
+    json_decref(self.begins);
     return code;
 }

@@ -3,23 +3,33 @@
  * versions stands a mark from which the stream can be had again if it breaks. */
 #include "gateway/archive.h"
 
+#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/sluice_backup.h"
 #include "core/base/clock.h"
 #include "core/base/panic.h"
 #include "core/base/random.h"
 #include "gateway/emit.h"
 #include "gateway/parse.h"
+#include "protocol/parked.h"
 
 #define PAGE_RECORDS   1000u
 #define PATIENCE_MS    60000u /* without an answer of any shard, where the caller names no time: values may be large */
+#define FOUNDING_MS    5000u
 #define MARK_BYTES_MAX 2048
 #define YOUNG_NS       (60 * NS_PER_S) /* retention passes nothing that is younger */
 #define MARGIN_NS_MAX  (3600 * NS_PER_S)
 
-enum phase { PHASE_START, PHASE_CUT, PHASE_RANGE, PHASE_END, PHASE_POOL /* which of them begins the next pool? */ };
+enum phase {
+    PHASE_START,
+    PHASE_CUT,
+    PHASE_RANGE,
+    PHASE_END,
+    PHASE_POOL, /* which of them begins the next pool? */
+};
 
 struct plan {
     uint8_t id[BACKUP_ID_BYTES];
@@ -28,8 +38,10 @@ struct plan {
     uint64_t after; /* versions with later times follow */
     uint64_t number, records, bytes;
     enum phase phase;
-    bool ranges;   /* PHASE_RANGE follows the cut */
-    uint32_t pool; /* the one that is being read; 0: all at once */
+    bool ranges;      /* PHASE_RANGE follows the cut */
+    uint32_t pool;    /* the one that is being read; 0: all at once */
+    uint64_t history; /* of the store; until the backup has begun, that of the backup before */
+    uint64_t changed; /* the last change of history before the backup began */
 };
 
 struct archive_writer {
@@ -41,18 +53,27 @@ struct archive_writer {
     bool asking, given_up, history;
     char since[BACKUP_ID_TEXT_BYTES]; /* the backup before; empty: none */
     char *cursor;                     /* of the phase; NULL: its beginning */
+    bool unchecked;                   /* resumed from a mark: the history may have changed meanwhile */
+
+    bool lambdas;
+    bool preface;        /* their files and parked events are being sent, between BEGIN and the first mark */
+    json_t *definitions; /* of lambdas, graphs and keys */
+    size_t file;         /* two for each lambda: the version in service, then its canary */
+    bool in_service;     /* retention has dropped that file, so its copy is being read */
 };
 
 /* --- What is asked for -------------------------------------------------------------------------------------------- */
 
-/* "ID-TIME", as the end of the backup before said it. */
-static bool read_since(const char *text, char since[BACKUP_ID_TEXT_BYTES], uint64_t *after)
+/* "ID-TIME" or "ID-TIME-HISTORY", as the end of the backup before said it. */
+static bool read_since(const char *text, char since[BACKUP_ID_TEXT_BYTES], struct plan *plan)
 {
     uint8_t id[BACKUP_ID_BYTES];
-    size_t size = strlen(text);
     snprintf(since, BACKUP_ID_TEXT_BYTES, "%.*s", BACKUP_ID_TEXT_BYTES - 1, text);
-    return size > BACKUP_ID_TEXT_BYTES && backup_id_parse(since, id) && text[BACKUP_ID_TEXT_BYTES - 1] == '-' &&
-           parse_u64(text + BACKUP_ID_TEXT_BYTES, size - BACKUP_ID_TEXT_BYTES, after) && *after > 0;
+    if (!backup_id_parse(since, id) || text[BACKUP_ID_TEXT_BYTES - 1] != '-')
+        return false;
+    const char *time = text + BACKUP_ID_TEXT_BYTES, *end = strchrnul(time, '-');
+    return parse_u64(time, (size_t)(end - time), &plan->after) && plan->after > 0 &&
+           (*end == '\0' || parse_u64(end + 1, strlen(end + 1), &plan->history));
 }
 
 /* A mark: numbers in hex, and the cursor. Whoever sends another one gets another stream, which the ends' counts show.
@@ -62,10 +83,16 @@ static void write_mark(const struct archive_writer *self, char out[MARK_BYTES_MA
     const struct plan *plan = &self->plan;
     char id[BACKUP_ID_TEXT_BYTES];
     backup_id_text(plan->id, id);
-    snprintf(out, MARK_BYTES_MAX, "%s.%llx.%llx.%llx.%llx.%llx.%llx.%x.%x.%x.%s", id, (unsigned long long)plan->at,
-             (unsigned long long)plan->cut, (unsigned long long)plan->after, (unsigned long long)plan->number,
-             (unsigned long long)plan->records, (unsigned long long)plan->bytes, (unsigned)plan->phase,
-             (unsigned)plan->ranges, (unsigned)plan->pool, self->cursor != NULL ? self->cursor : "");
+    /* Left out where there is nothing to say, so that a gateway of an earlier release can continue the stream. */
+    char history[40] = "";
+    if (plan->changed != 0)
+        snprintf(history, sizeof(history), "h%llx.%llx.", (unsigned long long)plan->history,
+                 (unsigned long long)plan->changed);
+    snprintf(out, MARK_BYTES_MAX, "%s%s.%llx.%llx.%llx.%llx.%llx.%llx.%x.%x.%x.%s", history, id,
+             (unsigned long long)plan->at, (unsigned long long)plan->cut, (unsigned long long)plan->after,
+             (unsigned long long)plan->number, (unsigned long long)plan->records, (unsigned long long)plan->bytes,
+             (unsigned)plan->phase, (unsigned)plan->ranges, (unsigned)plan->pool,
+             self->cursor != NULL ? self->cursor : "");
 }
 
 /* `cursor` points to the phase's within the text. */
@@ -74,7 +101,11 @@ static bool read_mark(const char *text, struct plan *out, const char **cursor)
     char id[BACKUP_ID_TEXT_BYTES];
     unsigned long long numbers[6];
     unsigned phase = 0, ranges = 0, pool = 0;
+    unsigned long long history = 0, changed = 0;
     int end = 0;
+    if (sscanf(text, "h%llx.%llx.%n", &history, &changed, &end) == 2)
+        text += end;
+    end = 0;
     if (sscanf(text, "%32[0-9a-f].%llx.%llx.%llx.%llx.%llx.%llx.%x.%x.%x.%n", id, &numbers[0], &numbers[1], &numbers[2],
                &numbers[3], &numbers[4], &numbers[5], &phase, &ranges, &pool, &end) != 10 ||
         end == 0 || phase < PHASE_CUT || phase > PHASE_POOL || ranges > 1 || numbers[0] == 0)
@@ -87,7 +118,9 @@ static bool read_mark(const char *text, struct plan *out, const char **cursor)
                          .bytes = numbers[5],
                          .phase = (enum phase)phase,
                          .ranges = ranges == 1,
-                         .pool = pool};
+                         .pool = pool,
+                         .history = history,
+                         .changed = changed};
     *cursor = text + end;
     return backup_id_parse(id, out->id);
 }
@@ -98,7 +131,7 @@ static const char *read_wanted(const struct archive_wanted *wanted, struct plan 
     *plan = (struct plan){.at = wanted->at_ns};
     *cursor = "";
     since[0] = '\0';
-    if (wanted->since != NULL && !read_since(wanted->since, since, &plan->after))
+    if (wanted->since != NULL && !read_since(wanted->since, since, plan))
         return "since is the \"next\" that the last backup's manifest has";
     if (wanted->since != NULL && wanted->history)
         return "since and history exclude each other: what came since holds all versions";
@@ -140,31 +173,48 @@ static void block_close(struct archive_writer *self, struct emit *out, size_t at
     self->plan.bytes += sizeof(block) + size;
 }
 
-static void put_versions(struct archive_writer *self, const struct sluice_answer *answer, struct emit *out)
+static void put_record(const struct sluice_object *object, uint8_t flags, struct emit *out)
+{
+    const struct backup_view view = {
+        .record = {.key_size = (uint16_t)object->key_size,
+                   .content_type_size = (uint8_t)object->content_type_size,
+                   .flags = (uint8_t)((object->deleted ? BACKUP_DELETED : 0) | (object->late ? BACKUP_LATE : 0) |
+                                      (object->trace != NULL ? BACKUP_TRACED : 0) | flags),
+                   .value_size = (uint32_t)object->data_size,
+                   .version = object->version,
+                   .time = object->time_ns,
+                   .object_time = object->object_time_ns},
+        .key = object->key,
+        .content_type = object->content_type,
+        .trace = object->trace,
+        .value = object->data,
+    };
+    out->failed = out->failed || backup_record_append(&out->out, &view) != SLUICE_OK;
+}
+
+static void put_objects(struct archive_writer *self, const struct sluice_answer *answer, enum backup_kind kind,
+                        struct emit *out)
 {
     if (answer->object_count == 0)
         return;
+    bool versions = kind == BACKUP_RECORDS;
     size_t at = block_open(out);
-    for (size_t i = 0; i < answer->object_count && !out->failed; i++) {
-        const struct sluice_object *object = &answer->objects[i];
-        const struct backup_view view = {
-            .record = {.key_size = (uint16_t)object->key_size,
-                       .content_type_size = (uint8_t)object->content_type_size,
-                       .flags = (uint8_t)((object->deleted ? BACKUP_DELETED : 0) | (object->late ? BACKUP_LATE : 0) |
-                                          (object->trace != NULL ? BACKUP_TRACED : 0) |
-                                          (self->plan.phase == PHASE_CUT ? BACKUP_CUT : 0)),
-                       .value_size = (uint32_t)object->data_size,
-                       .version = object->version,
-                       .time = object->time_ns,
-                       .object_time = object->object_time_ns},
-            .key = object->key,
-            .content_type = object->content_type,
-            .trace = object->trace,
-            .value = object->data,
-        };
-        out->failed = backup_record_append(&out->out, &view) != SLUICE_OK;
-    }
-    block_close(self, out, at, BACKUP_RECORDS, (uint32_t)answer->object_count);
+    for (size_t i = 0; i < answer->object_count; i++)
+        put_record(&answer->objects[i], versions && self->plan.phase == PHASE_CUT ? BACKUP_CUT : 0, out);
+    block_close(self, out, at, kind, versions ? (uint32_t)answer->object_count : 0);
+}
+
+/* The pools and, if they were asked for, the definitions of lambdas. */
+static void put_content(const struct archive_writer *self, const char *pools, struct emit *out)
+{
+    json_t *content = json_loads(pools, 0, NULL);
+    bool good = self->definitions == NULL || json_object_update(content, self->definitions) == 0;
+    char *text = good ? json_dumps(content, JSON_COMPACT) : NULL;
+    if (text != NULL)
+        emit_text(out, text);
+    out->failed |= text == NULL;
+    free(text);
+    json_decref(content);
 }
 
 static void put_begin(struct archive_writer *self, const char *pools, struct emit *out)
@@ -183,8 +233,10 @@ static void put_begin(struct archive_writer *self, const char *pools, struct emi
     emit_times(out, "at", self->plan.at);
     emit_text(out, ",\"cut_ns\":\"");
     emit_u64(out, self->plan.cut);
+    emit_text(out, "\",\"history\":\"");
+    emit_u64(out, self->plan.history);
     emit_text(out, "\",\"content\":");
-    emit_text(out, pools);
+    put_content(self, pools, out);
     emit_char(out, '}');
     block_close(self, out, at, BACKUP_BEGIN, 0);
 }
@@ -212,6 +264,10 @@ static void put_end(struct archive_writer *self, struct emit *out)
     emit_text(out, id);
     emit_char(out, '-');
     emit_u64(out, self->plan.at);
+    if (self->plan.history != 0) {
+        emit_char(out, '-');
+        emit_u64(out, self->plan.history);
+    }
     emit_text(out, "\"}");
     block_close(self, out, at, BACKUP_END, 0);
 }
@@ -220,6 +276,7 @@ static void put_end(struct archive_writer *self, struct emit *out)
 
 static void writer_free(struct archive_writer *self)
 {
+    json_decref(self->definitions);
     free(self->cursor);
     free(self);
 }
@@ -240,12 +297,12 @@ static void fail(struct archive_writer *self, enum sluice_status status)
     self->part(self->arg, NULL, false, &failure);
 }
 
-static void send(struct archive_writer *self, struct emit *out)
+static void send(struct archive_writer *self, struct emit *out, bool last)
 {
     if (out->failed)
         fail(self, SLUICE_MEMORY);
     else
-        self->part(self->arg, &out->out, self->plan.phase == PHASE_END, NULL);
+        self->part(self->arg, &out->out, last, NULL);
     emit_free(out);
 }
 
@@ -273,6 +330,13 @@ static void next_phase(struct archive_writer *self)
     plan->phase = plan->pool == 0 ? PHASE_END : PHASE_POOL;
 }
 
+static void keep_cursor(struct archive_writer *self, const struct sluice_answer *answer, struct emit *out)
+{
+    free(self->cursor);
+    self->cursor = answer->cursor != NULL ? strdup(answer->cursor) : NULL;
+    out->failed |= answer->cursor != NULL && self->cursor == NULL;
+}
+
 static void on_page(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *self = arg;
@@ -284,17 +348,12 @@ static void on_page(void *arg, const struct sluice_answer *answer)
             fail(self, SLUICE_INTERNAL);
             return;
         }
-    put_versions(self, answer, &out);
-    free(self->cursor);
-    self->cursor = answer->cursor != NULL ? strdup(answer->cursor) : NULL;
-    out.failed |= answer->cursor != NULL && self->cursor == NULL;
+    put_objects(self, answer, BACKUP_RECORDS, &out);
+    keep_cursor(self, answer, &out);
     if (answer->cursor == NULL)
         next_phase(self);
-    if (self->plan.phase == PHASE_END)
-        put_end(self, &out);
-    else
-        put_mark(self, &out);
-    send(self, &out);
+    put_mark(self, &out);
+    send(self, &out, false);
 }
 
 static void ask_page(struct archive_writer *self);
@@ -343,6 +402,138 @@ static void ask_page(struct archive_writer *self)
     sluice_range(self->client, &range, on_page, self);
 }
 
+/* --- Lambdas: their files, then their parked events --- */
+
+static void on_parked(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    struct emit out = {0};
+    if (over(self, answer))
+        return;
+    put_objects(self, answer, BACKUP_LAMBDAS, &out);
+    keep_cursor(self, answer, &out);
+    if (answer->cursor == NULL) {
+        self->preface = false;
+        put_mark(self, &out);
+    }
+    send(self, &out, false);
+}
+
+/* NULL: the lambda has no canary. */
+static const json_t *file_definition(const struct archive_writer *self, size_t file)
+{
+    const json_t *lambda = json_array_get(json_object_get(self->definitions, "lambdas"), file / 2);
+    return file % 2 == 0 ? lambda : json_object_get(lambda, "canary");
+}
+
+/* A graph's stages run the same file as their lambda. Their records have the time of the upload and no value. */
+static bool file_sent(const struct archive_writer *self)
+{
+    const json_t *sha256 = json_object_get(file_definition(self, self->file), "sha256");
+    for (size_t i = 0; i < self->file; i++)
+        if (json_equal(json_object_get(file_definition(self, i), "sha256"), sha256))
+            return true;
+    return false;
+}
+
+static void ask_preface(struct archive_writer *self);
+
+static void on_file(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    struct emit out = {0};
+    bool missing =
+        answer->status == SLUICE_GONE || answer->status == SLUICE_NOT_FOUND || answer->status == SLUICE_DELETED;
+    if (missing && !self->given_up) {
+        /* If the copy is missing too, the objects are still backed up; the reader reports the lambda. */
+        self->file += self->in_service;
+        self->in_service = !self->in_service;
+        ask_preface(self);
+        return;
+    }
+    if (over(self, answer))
+        return;
+    self->file++;
+    self->in_service = false;
+    put_objects(self, answer, BACKUP_LAMBDAS, &out);
+    send(self, &out, false);
+}
+
+static void ask_preface(struct archive_writer *self)
+{
+    char key[128];
+    size_t files = 2 * json_array_size(json_object_get(self->definitions, "lambdas"));
+    struct sluice_call call = self->call;
+    call.admin = true;
+    self->asking = true;
+    while (self->file < files && file_definition(self, self->file) == NULL)
+        self->file++;
+    if (self->file == files) {
+        const struct sluice_list list = {.call = call,
+                                         .prefix = PARKED_PREFIX,
+                                         .prefix_size = strlen(PARKED_PREFIX),
+                                         .limit = PAGE_RECORDS,
+                                         .cursor = self->cursor,
+                                         .at_ns = self->plan.at,
+                                         .values = true};
+        sluice_list(self->client, &list, on_parked, self);
+        return;
+    }
+    const char *name = json_string_value(json_object_get(file_definition(self, self->file), "name"));
+    json_int_t version = json_integer_value(json_object_get(file_definition(self, self->file), "version"));
+    snprintf(key, sizeof(key), "_sluice/lambdas/%s%s", name, self->in_service ? "/in-service" : "");
+    const struct sluice_get get = {.call = call,
+                                   .key = key,
+                                   .key_size = strlen(key),
+                                   .version = self->in_service ? 0 : (uint64_t)version,
+                                   .head = file_sent(self)};
+    sluice_get(self->client, &get, on_file, self);
+}
+
+/* --- Histories --- */
+
+uint64_t archive_time(const json_t *document, const char *name)
+{
+    const char *text = json_string_value(json_object_get(document, name));
+    return text != NULL ? strtoull(text, NULL, 10) : 0;
+}
+
+/* Orders the map group's clock after the backup's time, so that a later change of history has a later time. */
+static void ask_state(struct archive_writer *self, struct sluice_backup_state request, sluice_done done)
+{
+    request.call =
+        (struct sluice_call){.timeout_ms = self->call.timeout_ms, .after_ns = self->plan.at, .admin = request.lambdas};
+    self->asking = true;
+    sluice_backup_state(self->client, &request, done, self);
+}
+
+/* A pool that was removed during the backup is in it only in part. */
+static void on_state_again(void *arg, const struct sluice_answer *answer)
+{
+    static const struct sluice_answer changed = {
+        .status = SLUICE_GONE,
+        .detail = "a pool was removed, or the store was restored, during the backup; start it again"};
+    struct archive_writer *self = arg;
+    struct emit out = {0};
+    if (over(self, answer))
+        return;
+    json_t *state = json_loads(answer->json, 0, NULL);
+    uint64_t time = archive_time(state, "changed");
+    bool read = state != NULL;
+    json_decref(state);
+    self->unchecked = false;
+    if (!read) {
+        fail(self, SLUICE_MEMORY);
+    } else if (self->plan.changed != 0 ? time != self->plan.changed : time > self->plan.at) {
+        self->part(self->arg, NULL, false, &changed);
+    } else if (self->plan.phase == PHASE_END) {
+        put_end(self, &out);
+        send(self, &out, true);
+    } else {
+        ask_page(self);
+    }
+}
+
 /* --- The beginning: which time, from where on, which pools ---------------------------------------------------------
  */
 
@@ -353,8 +544,10 @@ static void on_pools(void *arg, const struct sluice_answer *answer)
     if (over(self, answer))
         return;
     put_begin(self, answer->json, &out);
-    put_mark(self, &out); /* the first block of versions may be the one that takes long */
-    send(self, &out);
+    self->preface = json_array_size(json_object_get(self->definitions, "lambdas")) > 0;
+    if (!self->preface)
+        put_mark(self, &out); /* the first block of versions may be the one that takes long */
+    send(self, &out, false);
 }
 
 static void ask_pools(struct archive_writer *self)
@@ -414,12 +607,20 @@ static void ask_base(struct archive_writer *self)
     sluice_list(self->client, &list, on_base, self);
 }
 
-static void on_time(void *arg, const struct sluice_answer *answer)
+static void on_state(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *self = arg;
     if (over(self, answer))
         return;
-    self->plan.at = answer->at_ns;
+    json_t *state = json_loads(answer->json, 0, NULL);
+    if (state == NULL) {
+        fail(self, SLUICE_MEMORY);
+        return;
+    }
+    self->plan.history = archive_time(state, "history");
+    self->plan.changed = archive_time(state, "changed");
+    self->definitions = json_incref(json_object_get(state, "lambdas"));
+    json_decref(state);
     self->plan.ranges = self->history || self->since[0] != '\0';
     self->plan.phase = self->plan.ranges ? PHASE_RANGE : PHASE_CUT;
     if (!self->plan.ranges) {
@@ -433,15 +634,41 @@ static void on_time(void *arg, const struct sluice_answer *answer)
         ask_base(self);
 }
 
+static void on_time(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    if (over(self, answer))
+        return;
+    self->plan.at = answer->at_ns;
+    ask_state(self,
+              (struct sluice_backup_state){
+                  .since_ns = self->plan.after, .since_history = self->plan.history, .lambdas = self->lambdas},
+              on_state);
+}
+
+static void on_founded(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    const struct sluice_list list = {.call = self->call, .prefix = "", .limit = 1, .at_ns = self->plan.at};
+    (void)answer;
+    if (self->given_up)
+        writer_free(self);
+    else
+        sluice_list(self->client, &list, on_time, self);
+}
+
+/* A new cluster gets its history when its last initial member registers, and a backup from before that cannot be
+ * continued. So the backup waits a moment for it, but does not depend on it. */
 static void begin(struct archive_writer *self)
 {
     for (size_t i = 0; i < sizeof(self->plan.id); i += 8) {
         uint64_t lot = random_os();
         memcpy(self->plan.id + i, &lot, sizeof(lot));
     }
-    const struct sluice_list list = {.call = self->call, .prefix = "", .limit = 1, .at_ns = self->plan.at};
+    uint32_t wait_ms = self->call.timeout_ms / 4 < FOUNDING_MS ? self->call.timeout_ms / 4 + 1 : FOUNDING_MS;
+    const struct sluice_backup_state request = {.call = {.timeout_ms = wait_ms}, .await_founding = true};
     self->asking = true;
-    sluice_list(self->client, &list, on_time, self);
+    sluice_backup_state(self->client, &request, on_founded, self);
 }
 
 struct archive_writer *archive_writer_create(struct sluice_client *client, const struct sluice_call *call,
@@ -451,8 +678,13 @@ struct archive_writer *archive_writer_create(struct sluice_client *client, const
     struct archive_writer *self = calloc(1, sizeof(*self));
     if (self == NULL)
         return NULL;
-    *self =
-        (struct archive_writer){.client = client, .call = *call, .part = part, .arg = arg, .history = wanted->history};
+    *self = (struct archive_writer){.client = client,
+                                    .call = *call,
+                                    .part = part,
+                                    .arg = arg,
+                                    .history = wanted->history,
+                                    .lambdas = wanted->lambdas,
+                                    .unchecked = wanted->cursor != NULL};
     if (self->call.timeout_ms == 0)
         self->call.timeout_ms = PATIENCE_MS;
     const char *error = read_wanted(wanted, &self->plan, self->since, &cursor);
@@ -466,16 +698,15 @@ struct archive_writer *archive_writer_create(struct sluice_client *client, const
 
 void archive_writer_next(struct archive_writer *self)
 {
-    struct emit out = {0};
     ASSERT(!self->asking && !self->given_up);
-    if (self->plan.phase == PHASE_START) {
+    if (self->plan.phase == PHASE_START)
         begin(self);
-    } else if (self->plan.phase == PHASE_END) {
-        put_end(self, &out);
-        send(self, &out);
-    } else {
+    else if (self->preface)
+        ask_preface(self);
+    else if (self->plan.phase == PHASE_END || self->unchecked)
+        ask_state(self, (struct sluice_backup_state){0}, on_state_again);
+    else
         ask_page(self);
-    }
 }
 
 /* --- The way back ------------------------------------------------------------------------------------------------- */

@@ -13,6 +13,7 @@ struct archive_wanted {
     bool history;       /* every version that is kept */
     const char *since;  /* the "next" of the backup before; NULL: none */
     const char *cursor; /* a mark of a stream that broke off; NULL: the beginning */
+    bool lambdas;       /* include lambdas, graphs and signing keys; the caller has checked for the admin role */
 };
 /* NULL, or a static sentence that says what is wrong. */
 const char *archive_wanted_error(const struct archive_wanted *wanted);
@@ -31,6 +32,10 @@ void archive_writer_next(struct archive_writer *self);
 void archive_writer_destroy(struct archive_writer *self);
 
 /* --- Bringing one back --- */
+
+struct json_t;
+/* A member that holds nanoseconds as text; 0 if it is missing. */
+uint64_t archive_time(const struct json_t *document, const char *name);
 
 /* The versions in a checked block of them, which borrow its bytes; `cut_ns` is what the backup's beginning says.
  * INVALID with a static sentence, MEMORY. Free `out`. */

@@ -1,8 +1,10 @@
 /* Backups over HTTP: one stream of checked blocks, and their way back, a block a request. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "gateway/archive.h"
+#include "gateway/restore_gate.h"
 #include "gateway/stream.h"
 
 struct backup_state {
@@ -19,7 +21,7 @@ static bool read_backup(struct request *request, struct archive_wanted *out)
     *out = (struct archive_wanted){.since = request__parameter(request, "since", NULL),
                                    .cursor = request__parameter(request, "cursor", NULL)};
     if ((at != NULL && !request__time(request, "at", at, size, &out->at_ns)) ||
-        !request__flag(request, "history", &out->history))
+        !request__flag(request, "history", &out->history) || !request__flag(request, "lambdas", &out->lambdas))
         return false;
     const char *error = archive_wanted_error(out);
     if (error != NULL)
@@ -34,7 +36,12 @@ bool backup__check(struct request *request)
     enum sluice_status status = auth_everything(request->subject, AUTH_READ, &why);
     if (status != SLUICE_OK)
         reply__problem(request, status, "%s", why);
-    return status == SLUICE_OK && read_backup(request, &wanted);
+    if (status != SLUICE_OK || !read_backup(request, &wanted))
+        return false;
+    status = wanted.lambdas ? auth_everything(request->subject, AUTH_ADMIN, &why) : SLUICE_OK;
+    if (status != SLUICE_OK)
+        reply__problem(request, status, "a backup with lambdas needs the admin role: %s", why);
+    return status == SLUICE_OK;
 }
 
 static void ask_part(struct backup_state *self)
@@ -123,15 +130,50 @@ static bool read_cut(struct request *request, uint64_t *cut)
     return text == NULL || (size == 1 && text[0] == '0') || request__time(request, "cut", text, size, cut);
 }
 
+static bool read_id(struct request *request, const char *name, bool required, char out[BACKUP_ID_TEXT_BYTES])
+{
+    uint8_t id[BACKUP_ID_BYTES];
+    const char *text = request__parameter(request, name, NULL);
+    if (text == NULL ? required : !backup_id_parse(text, id)) {
+        reply__problem(request, SLUICE_INVALID, "%s must be the ID of a backup, 32 hexadecimal digits", name);
+        return false;
+    }
+    snprintf(out, BACKUP_ID_TEXT_BYTES, "%s", text != NULL ? text : "");
+    return true;
+}
+
+static bool read_gate(struct request *request, struct restore_gate *out)
+{
+    size_t size;
+    const char *step = request__parameter(request, "step", NULL), *until = request__parameter(request, "until", &size);
+    *out = (struct restore_gate){0};
+    if (!read_id(request, "backup", step != NULL, out->backup))
+        return false;
+    if (step == NULL) {
+        out->step = out->backup[0] != '\0' ? RESTORE_BLOCK : RESTORE_LONE_BLOCK;
+        return true;
+    }
+    if ((strcmp(step, "begin") != 0 && strcmp(step, "end") != 0) || until == NULL) {
+        reply__problem(request, SLUICE_INVALID, "step must be begin or end, and needs until=TIME");
+        return false;
+    }
+    out->step = strcmp(step, "begin") == 0 ? RESTORE_BEGIN : RESTORE_END;
+    return request__time(request, "until", until, size, &out->until_ns) &&
+           request__flag(request, "final", &out->final) &&
+           (out->step == RESTORE_BEGIN ? read_id(request, "since", false, out->since)
+                                       : read_id(request, "last", false, out->last));
+}
+
 bool restore__check(struct request *request)
 {
     const char *why;
     uint64_t cut;
+    struct restore_gate gate;
     enum sluice_status status = auth_everything(request->subject, AUTH_ADMIN, &why);
     request->call.admin = true;
     if (status != SLUICE_OK)
         reply__problem(request, status, "%s", why);
-    return status == SLUICE_OK && read_cut(request, &cut);
+    return status == SLUICE_OK && read_cut(request, &cut) && read_gate(request, &gate);
 }
 
 static void on_restored(void *arg, const struct sluice_answer *answer)
@@ -151,9 +193,26 @@ static void on_restored(void *arg, const struct sluice_answer *answer)
     reply__json_at(request, &json, answer->at_ns);
 }
 
+struct restore_state {
+    struct sluice_version *versions;
+    size_t count;
+};
+
 static void release_versions(struct request *request)
 {
-    free(request->state);
+    struct restore_state *self = request->state;
+    free(self->versions);
+    free(self);
+}
+
+static void on_admitted(void *arg, const struct sluice_answer *answer)
+{
+    struct request *request = arg;
+    const struct restore_state *self = request->state;
+    if (answer->status != SLUICE_OK)
+        on_restored(request, answer);
+    else
+        sluice_restore(request->gateway->client, &request->call, self->versions, self->count, on_restored, request);
 }
 
 /* One block of versions, checked. NULL: it has replied. */
@@ -183,7 +242,7 @@ static const uint8_t *read_block(struct request *request, struct backup_block *b
     return NULL;
 }
 
-void restore__run(struct request *request)
+static void restore_block(struct request *request, struct restore_gate *gate)
 {
     struct backup_block block;
     uint64_t cut;
@@ -191,13 +250,32 @@ void restore__run(struct request *request)
     if (body == NULL || !read_cut(request, &cut))
         return;
     const char *why = NULL;
-    struct sluice_version *versions;
-    enum sluice_status status = archive_versions(&block, body, cut, &versions, &why);
+    struct restore_state *self = calloc(1, sizeof(*self));
+    enum sluice_status status =
+        self == NULL ? SLUICE_MEMORY : archive_versions(&block, body, cut, &self->versions, &why);
     if (status != SLUICE_OK) {
+        free(self);
         reply__problem(request, status, "%s", why != NULL ? why : "there is no memory for this request now; try again");
         return;
     }
-    request->state = versions;
+    self->count = block.count;
+    request->state = self;
     request->release = release_versions;
-    sluice_restore(request->gateway->client, &request->call, versions, block.count, on_restored, request);
+    if (gate->step == RESTORE_LONE_BLOCK)
+        backup_id_text(block.id, gate->backup);
+    gate->cut = cut != 0;
+    restore_gate_pass(request->gateway->client, &request->call, gate, on_admitted, request);
+}
+
+void restore__run(struct request *request)
+{
+    struct restore_gate gate;
+    if (!read_gate(request, &gate))
+        return;
+    if (gate.step == RESTORE_BLOCK || gate.step == RESTORE_LONE_BLOCK)
+        restore_block(request, &gate);
+    else if (request->body.size > 0)
+        reply__problem(request, SLUICE_INVALID, "a request with step has no body; send blocks without step");
+    else
+        restore_gate_pass(request->gateway->client, &request->call, &gate, on_restored, request);
 }

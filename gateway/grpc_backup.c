@@ -1,5 +1,6 @@
 /* sluice.v1.Store.Backup and Restore: the bytes of GET /v1/backup, both ways. */
 #include <jansson.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,6 +9,7 @@
 #include "gateway/archive.h"
 #include "gateway/grpc__.h"
 #include "gateway/protowire.h"
+#include "gateway/restore_gate.h"
 
 #define PART_BYTES ((size_t)1 << 20) /* clients take messages of 4 MiB unless they say otherwise */
 
@@ -131,6 +133,8 @@ struct restore {
     bool has_block; /* its header was read: the body follows */
     uint64_t cut_ns, versions;
     struct sluice_version *sent; /* the store has them; NULL: none */
+    struct restore_gate gate;    /* each backup of the stream is one run */
+    bool waiting;                /* for the store */
     bool gone;
 };
 
@@ -147,8 +151,13 @@ static bool read_begin(struct restore *self, const void *body, size_t size)
 {
     json_t *begin = json_loadb(body, size, 0, NULL);
     const char *cut = json_string_value(json_object_get(begin, "cut_ns"));
+    const char *since = json_string_value(json_object_get(begin, "since"));
     if (cut != NULL)
         self->cut_ns = strtoull(cut, NULL, 10);
+    self->gate =
+        (struct restore_gate){.step = RESTORE_BEGIN, .until_ns = archive_time(begin, "at_ns"), .skip_unrecorded = true};
+    backup_id_text(self->block.id, self->gate.backup);
+    snprintf(self->gate.since, sizeof(self->gate.since), "%s", since != NULL ? since : "");
     json_decref(begin);
     return cut != NULL;
 }
@@ -163,6 +172,7 @@ static void restored(void *arg, const struct sluice_answer *answer)
     char words[ARCHIVE_FAILURE_BYTES];
     free(self->sent);
     self->sent = NULL;
+    self->waiting = false;
     if (self->gone) {
         rpc_fail(rpc, SLUICE_UNAVAILABLE, "the call was given up");
     } else if (answer->status != SLUICE_OK) {
@@ -206,11 +216,20 @@ static int take_block(struct rpc *rpc)
     }
     self->has_block = false;
     self->taken += sizeof(self->block) + self->block.body_size;
-    if (self->sent == NULL)
+    if (self->block.kind == BACKUP_MARK || self->block.kind == BACKUP_LAMBDAS)
         return 1;
+    struct sluice_client *client = gateway__client(rpc->shared->gateway);
     struct sluice_call call = rpc_call(rpc);
     call.admin = true;
-    sluice_restore(gateway__client(rpc->shared->gateway), &call, self->sent, self->block.count, restored, rpc);
+    self->waiting = true;
+    if (self->block.kind == BACKUP_END) {
+        self->gate.step = RESTORE_END;
+        memcpy(self->gate.last, self->gate.backup, sizeof(self->gate.last));
+    }
+    if (self->block.kind == BACKUP_RECORDS)
+        sluice_restore(client, &call, self->sent, self->block.count, restored, rpc);
+    else
+        restore_gate_pass(client, &call, &self->gate, restored, rpc);
     return -1;
 }
 
@@ -268,7 +287,7 @@ static void restore_start(struct rpc *rpc)
 static void restore_gone(struct rpc *rpc)
 {
     struct restore *self = rpc->state;
-    if (self != NULL && self->sent != NULL)
+    if (self != NULL && self->waiting)
         self->gone = true; /* the store has its bytes */
     else
         rpc_fail(rpc, SLUICE_UNAVAILABLE, "the call was given up");

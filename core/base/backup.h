@@ -15,17 +15,21 @@
 #include "api/trace.h"
 #include "core/base/buf.h"
 
-#define BACKUP_MAGIC          0x4b424c53u /* "SLBK" */
-#define BACKUP_VERSION        1u
-#define BACKUP_VERSION_TRACES 2u /* of a block with a TRACED record, so that earlier releases say that they can't */
-#define BACKUP_ID_BYTES       16u
-#define BACKUP_BODY_BYTES_MAX (96u << 20) /* a page of versions with the largest value behind it */
+#define BACKUP_MAGIC           0x4b424c53u /* "SLBK" */
+#define BACKUP_VERSION         1u
+#define BACKUP_VERSION_TRACES  2u /* of a block with a TRACED record, so that earlier releases say that they can't */
+#define BACKUP_VERSION_LAMBDAS 3u /* of a LAMBDAS block, for the same reason */
+#define BACKUP_ID_BYTES        16u
+#define BACKUP_BODY_BYTES_MAX  (96u << 20) /* a page of versions with the largest value behind it */
 
 enum backup_kind {
     BACKUP_BEGIN = 1,   /* body: a JSON document, see docs/backup.md */
     BACKUP_RECORDS = 2, /* body: `count` records */
     BACKUP_MARK = 3,    /* body: where the writer would go on; for whoever makes the backup, nobody else */
     BACKUP_END = 4,     /* body: a JSON document with totals */
+    /* Body: records of lambda files or parked events, whose keys are under _sluice/. They are not versions of the
+     * backup: `count` is 0. */
+    BACKUP_LAMBDAS = 5,
 };
 
 struct backup_block {

@@ -26,7 +26,7 @@ def sluice(cluster, *arguments, ok=True, data=None):
 def events(cluster, until):
     """Every version of every key up to a time, in order, without what differs between clusters by nature."""
     lines = sluice(cluster, "replay", "--speed", "max", "--until", until, "--data", "--json").splitlines()
-    found = [{name: value for name, value in json.loads(line).items() if name not in ("revision", "shard", "cursor")} for line in lines]
+    found = [{name: value for name, value in json.loads(line).items() if name not in ("revision", "shard", "cursor", "etag", "epoch")} for line in lines]
     times = [int(each["time_ns"]) for each in found]
     assert times == sorted(times), "events are out of their order"
     # Versions of two shards can have the same time; which comes first depends on the shards' numbers.
@@ -158,7 +158,7 @@ def test_what_one_pool_drops_takes_no_history_from_the_others():
         sluice(target, "restore", folder)
         there = target.http()
         assert [there.get("all/key", f"?version={number + 1}").body for number in range(5)] == [b"0", b"1", b"2", b"3", b"4"]
-        assert there.get("few/key").body == b"4" and there.get("few/key").headers["ETag"] == http.get("few/key").headers["ETag"]
+        assert there.get("few/key").body == b"4" and there.get("few/key").headers["Sluice-Version"] == http.get("few/key").headers["Sluice-Version"]
         assert there.get("few/key", "?version=1").status == 410
 
 

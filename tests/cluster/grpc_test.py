@@ -321,7 +321,7 @@ def test_a_backup_comes_back_into_an_empty_store():
             other.store.Restore(iter(parts[:-1]), timeout=60)
         other.put("backup/3", b"another")
         later = list(each.store.Backup(pb.BackupRequest(history=True), timeout=60))
-        with fails((CODE.FAILED_PRECONDITION, "conflict"), "from version"):
+        with fails((CODE.FAILED_PRECONDITION, "conflict"), "has data from another backup"):
             other.store.Restore(iter(later), timeout=60)
 
 

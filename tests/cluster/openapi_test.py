@@ -21,7 +21,7 @@ import jsonschema
 import pycurl
 import yaml
 
-from harness import BUILD, ROOT, Cluster, Process, free_ports
+from harness import BUILD, ROOT, Cluster, Empty, Process, free_ports
 
 DOCUMENT = yaml.safe_load((ROOT / "openapi.yaml").read_text())
 # What a healthy node cannot be made to answer; the unit tests of the gateway provoke each of them with a store in memory.
@@ -275,12 +275,17 @@ def backups(port):
     call(port, "PUT", "/v1/pools/old", 200, b"{}", JSON)
     call(port, "PUT", "/v1/objects/old/x", 201, b"x")
     _, _, body = call(port, "GET", "/v1/backup?history=true", 200)
-    for block in blocks(body):
-        call(port, "POST", "/v1/restore?cut=0", 200, block)
+    call(port, "POST", "/v1/restore?cut=0", 409, blocks(body)[0])
+    with Empty(nodes=1) as target:
+        run = f"until={time.time_ns()}&backup={body[16:32].hex()}"
+        call(target.http_port, "POST", f"/v1/restore?step=begin&{run}", 200)
+        for block in blocks(body):
+            call(target.http_port, "POST", f"/v1/restore?cut=0&backup={body[16:32].hex()}", 200, block)
+        call(target.http_port, "POST", f"/v1/restore?step=end&{run}", 200)
+    call(port, "POST", "/v1/restore?step=sideways", 400)
     call(port, "DELETE", "/v1/pools/old?force=true", 200)
     call(port, "PUT", "/v1/pools/old", 200, b"{}", JSON)
     call(port, "PUT", "/v1/objects/old/x", 201, b"another")
-    call(port, "POST", "/v1/restore?cut=0", 409, blocks(body)[-1])
     call(port, "POST", "/v1/restore", 400, b"no block of a backup, however long it may be, even if it is longer than a header")
     call(port, "POST", "/v1/restore", 413, headers=("Content-Length: 99999999999",), seconds=3)
 

@@ -181,3 +181,27 @@ Test(backup, an_identity_is_read_as_it_is_written_and_nothing_else_is)
     cr_assert_not(backup_id_parse(text, back));
     cr_assert_not(backup_id_parse("", back));
 }
+
+Test(backup, a_block_of_lambdas_is_checked_like_records_but_counts_no_versions)
+{
+    struct bytes out = {0}, text = {0}, body = {0};
+    const char *why = NULL;
+    bool whole;
+    cr_assert_eq(bytes_printf(&text, "{}"), SLUICE_OK);
+    add_record(&body, "_sluice/lambdas/greet", "code", 1, 0);
+    add_block(&out, BACKUP_BEGIN, 0, &text, 0);
+    size_t begin = out.size;
+    add_block(&out, BACKUP_LAMBDAS, 1, &body, 0);
+    cr_assert_eq(read_all(out.data, out.size, &whole, &why), 2, "%s", why);
+    cr_assert_eq(backup_block_make(BACKUP_LAMBDAS, id, 1, body.data, body.size, 0).version, BACKUP_VERSION_LAMBDAS);
+    out.size = begin;
+    add_block(&out, BACKUP_LAMBDAS, 1, &body, 1);
+    cr_assert_eq(read_all(out.data, out.size, &whole, &why), 1);
+    out.size = begin;
+    body.size -= 8;
+    add_block(&out, BACKUP_LAMBDAS, 1, &body, 0);
+    cr_assert_eq(read_all(out.data, out.size, &whole, &why), 1);
+    bytes_free(&out);
+    bytes_free(&text);
+    bytes_free(&body);
+}

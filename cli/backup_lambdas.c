@@ -1,0 +1,91 @@
+#include "cli/backup_lambdas.h"
+
+#include <openssl/sha.h>
+#include <string.h>
+
+#include "cli/backup_file.h"
+#include "core/base/crc.h"
+#include "protocol/hex.h"
+#include "protocol/parked.h"
+
+void backup_lambdas_free(struct backup_lambdas *self)
+{
+    json_decref(self->begin);
+    json_decref(self->files);
+    json_decref(self->parked);
+    *self = (struct backup_lambdas){.keep = self->keep};
+}
+
+void backup_lambdas_start(struct backup_lambdas *self, json_t *begin)
+{
+    backup_lambdas_free(self);
+    self->begin = json_incref(begin);
+    self->files = cli_must(json_object());
+    self->parked = cli_must(json_object());
+}
+
+static void put_bytes(const struct backup_lambdas *self, json_t *object, const char *name,
+                      const struct backup_view *view)
+{
+    json_t *bytes = cli_must(json_stringn_nocheck(view->value, self->keep ? view->record.value_size : 0));
+    if (json_object_set_new(object, name, bytes) != 0)
+        cli_must(NULL);
+}
+
+static void take_file(struct backup_lambdas *self, const struct backup_view *view)
+{
+    uint8_t digest[SHA256_DIGEST_LENGTH];
+    char name[2 * SHA256_DIGEST_LENGTH + 1];
+    if (view->record.time > self->newest_ns)
+        self->newest_ns = view->record.time;
+    hex_write(cli_must(SHA256(view->value, view->record.value_size, digest)), sizeof(digest), name);
+    put_bytes(self, self->files, name, view);
+}
+
+/* A note is named after the event's place in a shard's log, which the restored store will use again. */
+static void take_note(struct backup_lambdas *self, const struct backup_view *view)
+{
+    struct bytes key = {0};
+    const char *slash = memrchr(view->key, '/', view->record.key_size);
+    cli_must_status(bytes_printf(&key, "%.*s/restored.%llu.%08x", (int)(slash - view->key), view->key,
+                                 (unsigned long long)view->record.time, crc32c(view->key, view->record.key_size)));
+    put_bytes(self, self->parked, cli_text(&key), view);
+    bytes_free(&key);
+}
+
+void backup_lambdas_take(struct backup_lambdas *self, const void *body, size_t size, uint64_t until_ns)
+{
+    struct backup_view view;
+    size_t offset = 0, prefix = strlen(PARKED_PREFIX);
+    while (backup_record_next(body, size, &offset, &view))
+        if (view.record.key_size < prefix || memcmp(view.key, PARKED_PREFIX, prefix) != 0)
+            take_file(self, &view);
+        else if (until_ns == 0 || view.record.time <= until_ns)
+            take_note(self, &view);
+}
+
+json_t *backup_lambdas_list(const struct backup_lambdas *self, const char *name)
+{
+    return json_object_get(json_object_get(self->begin, "content"), name);
+}
+
+static bool has_file(const struct backup_lambdas *self, const json_t *lambda)
+{
+    return lambda == NULL || json_object_get(self->files, backup_text(lambda, "sha256")) != NULL;
+}
+
+bool backup_lambdas_complete(const struct cli_common *common, const struct backup_lambdas *self, const char *where)
+{
+    const json_t *lambda;
+    size_t i;
+    bool complete = true;
+    json_array_foreach(backup_lambdas_list(self, "lambdas"), i, lambda)
+    {
+        if (has_file(self, lambda) && has_file(self, json_object_get(lambda, "canary")))
+            continue;
+        cli_complain(common, "%s lacks the file of lambda %s, which the store no longer had; upload that lambda again",
+                     where, backup_text(lambda, "name"));
+        complete = false;
+    }
+    return complete;
+}

@@ -1,0 +1,19 @@
+/* The parts of `sluice restore` that are not versions. The functions return exit codes. */
+#ifndef CLI_RESTORE_H
+#define CLI_RESTORE_H
+
+#include "cli/backup_chain.h"
+#include "cli/backup_lambdas.h"
+
+/* Creates the missing pools that will store the versions of a backup, without retention so that nothing expires during
+ * the restore. `begin` is that of link `index`, or of a backup in a stream. */
+int restore_pools_create(const struct backup_chain *chain, size_t index, const json_t *begin);
+/* After the last version: creates trigger pools and applies policies. `begins` is an array of the restored backups'
+ * BEGIN documents, oldest first. */
+int restore_pools_finish(const struct backup_chain *chain, const json_t *begins);
+
+/* Installs signing keys, lambdas, graphs and parked events. It leaves alone what already matches the backup, and
+ * continues after a failure. */
+int restore_lambdas(const struct cli_common *common, const struct backup_lambdas *backup);
+
+#endif

@@ -1,0 +1,175 @@
+/* The cluster map's part in backups and restores: histories, and the definitions of lambdas. */
+#include <jansson.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "api/sluice_backup.h"
+#include "client/client__.h"
+#include "protocol/signature.h"
+
+struct backup_job {
+    struct job job;
+    struct change change;
+    struct sluice_backup_state request;
+    json_t *document; /* a change that is yet to be sent */
+};
+
+static void backup_deinit(struct job *job)
+{
+    struct backup_job *self = (struct backup_job *)job;
+    change__deinit(&self->change);
+    json_decref(self->document);
+}
+
+static json_t *time_json(uint64_t time)
+{
+    return json_sprintf("%llu", (unsigned long long)time);
+}
+
+/* --- Definitions. Backups store this JSON, so members may be added but not changed. --- */
+
+static json_t *version_json(const struct map_lambda *lambda, json_t *canary)
+{
+    return json_pack("{s:s, s:I, s:s, s:s, s:s, s:s, s:s, s:b, s:b, s:I, s:s*, s:s*, s:o*}", "name", lambda->name,
+                     "version", (json_int_t)lambda->version, "sha256", lambda->sha256, "config", lambda->config,
+                     "placement", lambda->placement, "isolation", lambda->isolation, "order", map_lambda_order(lambda),
+                     "enabled", lambda->enabled, "for_graphs", lambda->watch_count == 0, "share",
+                     (json_int_t)lambda->share, "signature", lambda->signature, "image", lambda->image, "canary",
+                     canary);
+}
+
+static json_t *lambda_json(const struct map_lambda *lambda)
+{
+    json_t *canary = lambda->canary == NULL ? NULL : version_json(lambda->canary, NULL);
+    return canary == NULL && lambda->canary != NULL ? NULL : version_json(lambda, canary);
+}
+
+static json_t *definitions_json(const struct map *map)
+{
+    char key[SIGNATURE_KEY_TEXT_BYTES + 1];
+    json_t *document = json_pack("{s:[], s:[], s:[]}", "lambdas", "graphs", "keys");
+    bool good = document != NULL;
+    for (size_t i = 0; good && i < map->lambda_count; i++)
+        good = json_array_append_new(json_object_get(document, "lambdas"), lambda_json(&map->lambdas[i])) == 0;
+    for (size_t i = 0; good && i < map->graph_count; i++)
+        good = json_array_append_new(
+                   json_object_get(document, "graphs"),
+                   json_pack("{s:s, s:s}", "name", map->graphs[i].name, "document", map->graphs[i].document)) == 0;
+    for (size_t i = 0; good && i < map->key_count; i++) {
+        signature_key_text(map->keys[i].bytes, key);
+        good = json_array_append_new(json_object_get(document, "keys"),
+                                     json_pack("{s:s, s:s}", "name", map->keys[i].name, "public_key", key)) == 0;
+    }
+    if (good)
+        return document;
+    json_decref(document);
+    return NULL;
+}
+
+/* --- State --- */
+
+/* A pool that may reuse version numbers of keys that an earlier backup holds; NULL: none. */
+static const struct map_pool *pool_with_new_history(const struct map *map, uint64_t after_ns)
+{
+    for (size_t i = 0; i < map->pool_count; i++)
+        if (map->pools[i].history > after_ns && map->pools[i].history == map->pools[i].live_ns)
+            return &map->pools[i];
+    return NULL;
+}
+
+static bool chain_broken(const struct map *map, const struct sluice_backup_state *request, char *why, size_t size)
+{
+    const char *removed = NULL;
+    const struct map_pool *made = pool_with_new_history(map, request->since_ns);
+    if (!map_history_owns(map, request->since_history, request->since_ns))
+        snprintf(why, size, "the previous backup belongs to another history: %s",
+                 map_history_cause_text(map->history.cause));
+    else if (map_history_removed(map, request->since_ns, "", 0, &removed) && removed != NULL)
+        snprintf(why, size, "the pool \"%.200s\" was removed after the previous backup", removed);
+    else if (map_history_removed(map, request->since_ns, "", 0, &removed))
+        snprintf(why, size, "a pool was removed after the previous backup");
+    else if (made != NULL)
+        snprintf(why, size,
+                 "the pool \"%.200s\" was created after the previous backup, inside a pool that may have expired its "
+                 "keys",
+                 made->prefix);
+    else
+        return false;
+    return true;
+}
+
+static void state_go(struct job *job)
+{
+    struct backup_job *self = (struct backup_job *)job;
+    char why[CLIENT_DETAIL_BYTES - 32], detail[CLIENT_DETAIL_BYTES];
+    if (change__renew(&self->change, job, state_go))
+        return;
+    const struct map *map = job->client->map;
+    if (self->request.await_founding && map->level == 1 && change__await_nodes(job, state_go))
+        return;
+    if (self->request.since_ns != 0 && chain_broken(map, &self->request, why, sizeof(why))) {
+        snprintf(detail, sizeof(detail), "%s; make a full backup", why);
+        job__fail(job, SLUICE_GONE, detail);
+        return;
+    }
+    const struct map_restore *restore = &map->history.restore;
+    json_t *document = json_pack("{s:b, s:o, s:o, s:{s:s, s:s, s:s, s:o}}", "recorded",
+                                 map->level >= MAP_LEVEL_IDENTITY, "history", time_json(map->history.id), "changed",
+                                 time_json(map_history_changed(map)), "restore", "first", restore->first, "current",
+                                 restore->current, "last", restore->last, "until_ns", time_json(restore->until_ns));
+    if (self->request.lambdas && json_object_set_new(document, "lambdas", definitions_json(map)) != 0) {
+        json_decref(document);
+        document = NULL;
+    }
+    job__answer_document(job, document);
+}
+
+void sluice_backup_state(struct sluice_client *client, const struct sluice_backup_state *request, sluice_done done,
+                         void *arg)
+{
+    struct backup_job *self = job__create(client, sizeof(*self), &request->call, done, arg, backup_deinit);
+    if (self == NULL)
+        return;
+    self->request = *request;
+    if (request->lambdas && !request->call.admin)
+        job__refuse(&self->job, SLUICE_FORBIDDEN, "reading the definitions of lambdas needs admin");
+    else
+        job__later(&self->job, state_go);
+}
+
+/* --- A new history --- */
+
+static void record_shows(struct job *job)
+{
+    job__answer_document(job, json_pack("{s:o}", "history", time_json(job->client->map->history.id)));
+}
+
+static void recorded(struct ask *ask, const struct reply *reply)
+{
+    if (reply->status == SLUICE_OK)
+        job__when_changed(ask->owner, record_shows);
+    else
+        job__fail_reply(ask->owner, reply);
+}
+
+static void record_go(struct job *job)
+{
+    struct backup_job *self = (struct backup_job *)job;
+    if (!change__send(&self->change, job, json_incref(self->document), recorded))
+        job__fail(job, SLUICE_MEMORY, "no memory; nothing was changed");
+}
+
+void sluice_restore_record(struct sluice_client *client, const struct sluice_restore_record *request, sluice_done done,
+                           void *arg)
+{
+    struct backup_job *self = job__create(client, sizeof(*self), &request->call, done, arg, backup_deinit);
+    if (self == NULL)
+        return;
+    self->document = json_pack("{s:s, s:s, s:s, s:s, s:o, s:o}", "change", "history_restored", "first", request->first,
+                               "current", request->current, "last", request->last, "until_ns",
+                               time_json(request->until_ns), "after", time_json(request->history));
+    if (!request->call.admin)
+        job__refuse(&self->job, SLUICE_FORBIDDEN, "a restore needs admin");
+    else
+        job__later(&self->job, record_go);
+}

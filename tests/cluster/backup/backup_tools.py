@@ -1,0 +1,75 @@
+"""Shared by the backup tests: one-node stores, and the CLI pointed at them."""
+
+import json
+import os
+import struct
+import subprocess
+
+from harness import BUILD, Empty
+
+
+class Store(Empty):
+    """An empty store of one node, made of the programs in `build`."""
+
+    def __init__(self, build=BUILD, options=()):
+        super().__init__(nodes=1, sluiced_options=options)
+        self.build = build
+        self.use(build)
+        self.client = self.http()
+
+    def use(self, build):
+        self.nodes[1].command[0] = str(build / "sluiced")
+        self.gateway.command[0] = str(build / "sluice-gateway")
+
+    def stop(self):
+        for process in self.gateway, self.nodes[1]:
+            process.kill()
+
+    def run(self, *arguments, data=None, token=""):
+        environment = {**os.environ, "SLUICE_URL": f"http://127.0.0.1:{self.http_port}", "SLUICE_TOKEN": token}
+        command = [self.build / "sluice", *map(str, arguments)]
+        return subprocess.run(command, input=data, env=environment, capture_output=True, timeout=120, check=False)
+
+    def works(self, *arguments, **options):
+        done = self.run(*arguments, **options)
+        assert done.returncode == 0, (arguments, done.stderr.decode())
+        return done.stdout
+
+    def fails(self, *arguments, **options):
+        done = self.run(*arguments, **options)
+        assert done.returncode in (1, 3), (arguments, done.returncode, done.stderr.decode())
+        return done.stderr.decode()
+
+    def backup(self, *arguments):
+        return json.loads(self.works("backup", "--json", *arguments))
+
+    def put(self, key, value):
+        answer = self.client.put(key, value.encode())
+        assert answer.status in (200, 201), answer.body
+        return answer.json
+
+    def put_pool(self, prefix, **policy):
+        path = "/v1/pools/" + (prefix or "%2F")
+        return self.client.call("PUT", path, json.dumps(policy), Content_Type="application/json")
+
+    def pools(self):
+        listed = self.client.call("GET", "/v1/pools").json["pools"]
+        return {pool["prefix"]: pool for pool in listed if pool["state"] == "live"}
+
+    def objects(self):
+        return self.client.call("GET", "/v1/objects?limit=10000").json["objects"]
+
+    def contents(self):
+        return {each["key"]: self.client.get(each["key"]).body.decode() for each in self.objects()}
+
+
+def blocks(stream):
+    """The (kind, whole block) pairs of a backup stream."""
+    while stream:
+        (kind,), (size,) = struct.unpack_from("<H", stream, 6), struct.unpack_from("<I", stream, 32)
+        yield kind, stream[: 64 + size]
+        stream = stream[64 + size :]
+
+
+def stream_of(folder):
+    return b"".join(path.read_bytes() for path in sorted(folder.glob("*.sluice")))

@@ -1,0 +1,132 @@
+"""A chain of backups never crosses a change of history, and a restore never mixes with other data."""
+
+import json
+import os
+import stat
+
+import pytest
+from backup_tools import Store, blocks, stream_of
+
+RECORDS, MARK = 2, 3
+
+
+@pytest.fixture(scope="module")
+def chain(tmp_path_factory):
+    """A folder with a full and an incremental backup, and the time just before the mistake in the second."""
+    folder = tmp_path_factory.mktemp("chain")
+    with Store() as store:
+        store.put("plan", "first")
+        store.backup(folder)
+        good = store.put("plan", "good")["time_ns"]
+        store.put("plan", "mistake")
+        store.put("litter", "mistake")
+        store.backup("--since", folder, folder)
+    return folder, good
+
+
+def test_a_restored_or_new_store_does_not_continue_the_old_chain(chain, tmp_path):
+    folder, good = chain
+    manifest = sorted(folder.glob("*.json"))[-1]
+    released_token = "-".join(json.loads(manifest.read_text())["next"].split("-")[:2])
+    with Store() as store:
+        assert "another history" in store.fails("backup", "--since", folder, tmp_path)
+        store.works("restore", "--at", good, folder)
+        store.put("plan", "mended")
+        for since in folder, manifest:
+            assert "restored from a backup" in store.fails("backup", "--since", since, tmp_path)
+        assert store.client.call("GET", f"/v1/backup?since={released_token}").status == 410
+        assert not list(tmp_path.iterdir())
+        assert store.backup("--since", folder, "--or-full", tmp_path)["kind"] == "cut"
+        assert store.backup("--since", tmp_path, "--or-full", tmp_path)["kind"] == "since"
+
+
+def test_a_chain_from_the_original_store_is_not_continued_by_its_copy(tmp_path):
+    with Store() as original, Store() as copy:
+        original.put("a", "1")
+        original.backup(tmp_path)
+        copy.works("restore", tmp_path)
+        original.backup("--since", tmp_path, tmp_path)  # later than the copy's history began
+        assert "another history" in copy.fails("backup", "--since", tmp_path, tmp_path)
+
+
+def test_a_pool_removal_ends_the_chain_and_a_backup_in_progress(tmp_path):
+    with Store() as store:
+        store.put_pool("cams", shards=1)
+        store.put("cams/gate", "removed")
+        store.backup(tmp_path)
+        marks = [block[64:].decode() for kind, block in blocks(stream_of(tmp_path)) if kind == MARK]
+        assert store.client.call("GET", f"/v1/backup?cursor={marks[0]}").status == 200
+        store.works("pool", "rm", "cams", "--force")
+        store.put_pool("cams", shards=1)
+        assert '"cams" was removed' in store.fails("backup", "--since", tmp_path, tmp_path)
+        for mark in marks:
+            assert store.client.call("GET", f"/v1/backup?cursor={mark}").status == 410
+
+
+def test_a_store_with_data_is_refused_before_the_first_write(chain):
+    folder, _ = chain
+    with Store() as store:
+        store.put("unrelated", "x")
+        tag = store.client.get("unrelated").headers["ETag"]
+        assert '"unrelated"' in store.fails("restore", folder)
+        assert '"unrelated"' in store.fails("restore", "-", data=stream_of(folder))
+        last = [block for kind, block in blocks(stream_of(folder)) if kind == RECORDS][-1]
+        assert store.client.call("POST", "/v1/restore?cut=0", last).status == 409
+        assert store.contents() == {"unrelated": "x"} and store.client.get("unrelated").headers["ETag"] == tag
+        store.works("rm", "unrelated")
+        assert "has data" in store.fails("restore", folder), "a tombstone counts"
+
+
+def test_a_restore_continues_only_forward_and_only_until_a_client_writes(chain, tmp_path):
+    folder, good = chain
+    full, incremental = (path.read_bytes() for path in sorted(folder.glob("*.sluice")))
+    with Store() as store:
+        assert "whole chain" in store.fails("restore", "-", data=incremental)
+        assert "reaches that time" in store.fails("restore", "--at", 1, "-", data=full)
+        assert store.contents() == {}
+        store.works("restore", "--at", good, "-", data=full + incremental)
+        assert store.contents() == {"plan": "good"}
+        store.works("restore", "-", data=incremental)
+        store.works("restore", folder)
+        assert store.contents() == {"plan": "mistake", "litter": "mistake"}
+        assert "later time" in store.fails("restore", "--at", good, folder)
+        assert "later time" in store.fails("restore", "-", data=full)
+        store.backup(tmp_path)
+        assert "from another backup" in store.fails("restore", tmp_path)
+        store.put("new", "x")
+        assert '"new"' in store.fails("restore", folder)
+
+
+def test_a_file_with_several_backups_restores(chain, tmp_path):
+    (tmp_path / "all.sluice").write_bytes(stream_of(chain[0]))
+    with Store() as store:
+        for _ in range(2):
+            store.works("restore", tmp_path)
+        assert store.contents() == {"plan": "mistake", "litter": "mistake"}
+
+
+def test_a_second_backup_of_one_time_does_not_replace_the_first(tmp_path):
+    with Store() as store:
+        at = store.put("a", "1")["time_ns"]
+        store.backup("--at", at, tmp_path)
+        store.backup("--since", tmp_path, tmp_path)
+        store.backup("--at", at, tmp_path)
+        assert store.works("backup", "--verify", tmp_path).count(b"sound") == 3
+
+
+def test_files_are_private_and_get_keeps_the_mode_of_what_it_replaces(tmp_path):
+    before = os.umask(0o022)
+    try:
+        with Store() as store:
+            store.put("secret", "4711")
+            store.backup(tmp_path)
+            assert [stat.S_IMODE(path.stat().st_mode) for path in tmp_path.iterdir()] == [0o600, 0o600]
+            output = tmp_path / "output"
+            store.works("get", "secret", "-o", output)
+            assert stat.S_IMODE(output.stat().st_mode) == 0o644
+            for mode in 0o600, 0o750:
+                output.chmod(mode)
+                store.works("get", "secret", "-o", output)
+                assert stat.S_IMODE(output.stat().st_mode) == mode
+    finally:
+        os.umask(before)

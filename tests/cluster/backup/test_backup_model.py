@@ -1,0 +1,170 @@
+"""Random writes, pool changes, retention, backups and restores, compared with a model.
+
+The promise: every backup that succeeds verifies, and restores to the state that the model had at the chosen time.
+SEED=N replays a run; retention follows the clock, so a replay may expire other versions."""
+
+import collections
+import contextlib
+import copy
+import dataclasses
+import json
+import os
+import random
+import time
+
+import pytest
+from backup_tools import Store
+
+OPTIONS = ("--history-ms-min", 100)
+PREFIXES = ["a", "a/b", "c", "d"]
+KEYS = [f"{prefix}/k{number}" for prefix in [*PREFIXES, "top"] for number in range(2)]
+RETENTIONS = [{}, {}, {"count": 1}, {"count": 3}, {"age": "200ms"}]
+Version = collections.namedtuple("Version", "time number value")  # a delete has the value None
+
+
+@dataclasses.dataclass
+class Backup:
+    at: int
+    start: int  # the earliest time to which its chain can be restored
+    file: str
+    chain: list  # the backups that it continues
+    versions: dict
+    pools: dict
+
+
+def state(versions, at):
+    latest = {key: [each for each in history if each.time <= at][-1:] for key, history in versions.items()}
+    return {key: found[0] for key, found in latest.items() if found and found[0].value is not None}
+
+
+class Site:
+    def __init__(self, seed, folder, stack):
+        self.draw, self.folder, self.stack = random.Random(seed), folder, stack
+        self.store = stack.enter_context(Store(options=OPTIONS))
+        self.versions, self.backups = {}, []
+        self.pools = self.store.pools()
+        self.broken = False  # the history changed since the last backup
+        self.lossy = False  # retention may have ended the chain
+        self.counts = collections.Counter()
+
+    def pool_of(self, key):
+        return max((prefix for prefix in self.pools if key.startswith(prefix + "/")), key=len, default="")
+
+    def write(self):
+        key = self.draw.choice(KEYS)
+        if self.pools[self.pool_of(key)]["kind"] == "trigger":
+            return
+        history = self.versions.setdefault(key, [])
+        if history and history[-1].value is not None and self.draw.random() < 0.3:
+            value, written = None, self.store.client.call("DELETE", f"/v1/objects/{key}").json
+        else:
+            value = f"{self.draw.getrandbits(32):x}"
+            written = self.store.put(key, value)
+        history.append(Version(int(written["time_ns"]), written["version"], value))
+
+    def put_pool(self):
+        prefix = self.draw.choice(["", *PREFIXES])
+        kind = self.draw.choice(["persistent"] * 4 + ["volatile", "trigger"])
+        policy = {} if prefix in self.pools else {"kind": kind, "shards": self.draw.choice([1, 2])}
+        if self.pools.get(prefix, policy)["kind"] != "trigger":
+            policy["retention"] = self.draw.choice(RETENTIONS)
+        answer = self.store.put_pool(prefix, **policy)
+        assert answer.status in (200, 409), answer.body  # 409: the enclosing pool has versions there
+        self.lossy |= bool(policy.get("retention"))
+        self.pools = self.store.pools()
+
+    def remove_pool(self):
+        prefix = self.draw.choice(sorted(self.pools))
+        if prefix:
+            assert self.store.client.call("DELETE", f"/v1/pools/{prefix}?force=true").status == 200
+            self.versions = {key: history for key, history in self.versions.items() if self.pool_of(key) != prefix}
+            self.broken |= self.pools.pop(prefix)["kind"] != "trigger"
+
+    def let_retention_work(self):
+        if self.lossy:
+            time.sleep(0.4)
+
+    def back_up(self):
+        kind = self.draw.choice(["full", "history"] + ["since"] * 5 if self.backups else ["full", "history"])
+        options = {"full": [], "history": ["--history"], "since": ["--since", self.folder]}[kind]
+        before = set(self.folder.glob("*.sluice"))
+        done = self.store.run("backup", *options, self.folder)
+        if done.returncode != 0:
+            assert done.returncode == 3 and (self.lossy or (kind == "since" and self.broken)), done.stderr
+            assert set(self.folder.glob("*.sluice")) == before
+            self.counts["refused"] += 1
+            return
+        assert not (kind == "since" and self.broken), "an incremental backup crossed a change of history"
+        (file,) = set(self.folder.glob("*.sluice")) - before
+        manifest = json.loads(file.with_suffix(".json").read_text())
+        chain = [*self.backups[-1].chain, self.backups[-1]] if kind == "since" else []
+        start = chain[0].start if chain else int(manifest["cut_ns"])
+        versions, pools = copy.deepcopy((self.versions, self.pools))
+        self.backups.append(Backup(int(manifest["at_ns"]), start, file, chain, versions, pools))
+        self.broken = False
+        self.counts[kind] += 1
+        self.store.works("backup", "--verify", self.folder)
+
+    def restore(self):
+        """Restores to a random time, compares, and sometimes goes on working in the restored store."""
+        if not self.backups:
+            return
+        backup = self.draw.choice([self.draw.choice(self.backups), self.backups[-1]])
+        times = [each.time for history in backup.versions.values() for each in history]
+        at = self.draw.choice([backup.at, self.draw.choice([t for t in times if t >= backup.start] or [backup.at])])
+        latest = backup is self.backups[-1] and at == backup.at
+        files = [each.file for each in [*backup.chain, backup]]
+        target = self.stack.enter_context(Store(options=OPTIONS))
+        if latest:
+            target.works("restore", self.folder)
+        elif self.draw.random() < 0.3:
+            target.works("restore", "--at", at, "-", data=b"".join(file.read_bytes() for file in files))
+        else:
+            target.works("restore", "--at", at, *files)
+        self.compare(target, backup, at)
+        self.counts["restores"] += 1
+        if self.draw.random() < 0.5:
+            self.store, target = target, self.store
+            self.versions = {key: [v for v in history if v.time <= at] for key, history in backup.versions.items()}
+            self.pools, self.broken = self.store.pools(), True
+        target.stop()
+
+    def compare(self, target, backup, at):
+        values = target.contents()
+        found = {o["key"]: Version(int(o["time_ns"]), o["version"], values[o["key"]]) for o in target.objects()}
+        assert found == state(backup.versions, at)
+        if at == backup.at:
+            assert target.pools() == backup.pools
+        for key, history in backup.versions.items():
+            for version in (each for each in history if each.time <= at and each.value is not None):
+                answer = target.client.get(key, f"?at={version.time}")
+                if answer.status == 200:
+                    assert answer.body.decode() == version.value, (key, version)
+                else:
+                    assert answer.status == 410 and (self.lossy or version.time <= backup.start), (key, version)
+
+
+def run(seed, steps, folder):
+    print(f"SEED={seed}")
+    with contextlib.ExitStack() as stack:
+        site = Site(seed, folder, stack)
+        weights = {site.write: 60, site.put_pool: 10, site.remove_pool: 3, site.let_retention_work: 2,
+                   site.back_up: 14, site.restore: 4}  # fmt: skip
+        for step in [site.put_pool] * 3 + site.draw.choices(list(weights), list(weights.values()), k=steps):
+            step()
+        while not site.backups:
+            site.back_up()
+        site.restore()
+        print(dict(site.counts))
+        return site.counts
+
+
+def test_backups_restore_what_the_model_had(tmp_path):
+    counts = run(int(os.environ.get("SEED", "1")), 120, tmp_path)
+    assert "SEED" in os.environ or (counts["since"] > 0 and counts["restores"] > 1)
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("number", range(int(os.environ.get("RUNS", "3"))))
+def test_backups_restore_what_the_model_had_with_fresh_seeds(number, tmp_path):
+    run(int(os.environ.get("SEED", random.getrandbits(32))) + number, 250, tmp_path)
