@@ -435,10 +435,12 @@ paths:
       summary: Streams a backup of the whole store as checksummed blocks. Used by `sluice backup`.
       description: >-
         `Sluice-Timeout` limits how long the backup may make no progress, not its total duration. The default is 60 s.
+        After a restore or a pool removal, an earlier `since` or `cursor` gets 410; make a full backup.
       parameters:
         - {name: at, in: query, description: Back up the store as of this time; the default is now., schema: {type: string}}
         - {name: history, in: query, description: "Include all retained versions, not only the latest.", schema: {type: boolean, default: false}}
         - {name: since, in: query, description: The `next` field of the previous backup's END block. Makes an incremental backup., schema: {type: string}}
+        - {name: lambdas, in: query, description: "Include lambdas, graphs and signing keys. Needs the admin role.", schema: {type: boolean, default: false}}
         - {name: cursor, in: query, description: "A mark from an interrupted stream, after which to resume.", schema: {type: string}}
         - $ref: "#/components/parameters/Timeout"
       responses:
@@ -461,18 +463,27 @@ paths:
       operationId: restore
       summary: Restores one block of a backup, with its version numbers and times. Used by `sluice restore`.
       description: >-
-        Send blocks one at a time, in order. Versions that already exist are skipped, so a block can be retried.
+        Send `step=begin` without a body, then each RECORDS block in order, then `step=end`. Versions that already exist
+        are skipped, so every request can be retried. The store must be empty, or hold only an earlier part of the same
+        chain of backups; otherwise the answer is 409 and nothing is written. Both steps start a new history, which
+        invalidates ETags and cursors. Without steps, the first block of each backup does so.
       parameters:
-        - {name: cut, in: query, description: "`cut_ns` of the backup's first block.", schema: {type: string}}
+        - {name: cut, in: query, description: "With a block: `cut_ns` of its backup's BEGIN block.", schema: {type: string}}
+        - {name: step, in: query, description: Begins or ends a run of one or more backups., schema: {type: string, enum: [begin, end]}}
+        - {name: backup, in: query, description: "The `id` of the run's first backup. Required with `step`, and on the blocks in between.", schema: {type: string}}
+        - {name: since, in: query, description: "With `step=begin`: the `since` of that backup, if it is incremental.", schema: {type: string}}
+        - {name: last, in: query, description: "With `step=end`: the `id` of the last backup restored in full, which a later run may continue.", schema: {type: string}}
+        - {name: until, in: query, description: "Required with `step`: the time up to which the run restores.", schema: {type: string}}
+        - {name: final, in: query, description: "With `step`: refuse a store that was already restored to a time after `until`.", schema: {type: boolean, default: false}}
         - $ref: "#/components/parameters/Timeout"
       requestBody:
-        required: true
+        required: false
         content:
           application/vnd.sluice.backup:
             schema: {type: string}
       responses:
         "200":
-          description: All versions in the block are durable.
+          description: "The step is recorded, or all versions in the block are durable."
           headers:
             Sluice-Time: {description: "A read with this time as `Sluice-After` sees the restored versions, on any gateway and replica.", schema: {$ref: "#/components/schemas/TimeText"}}
           content:
