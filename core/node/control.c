@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/node/node__.h"
+#include "core/versions/space.h"
 #include "protocol/generation.h"
 
 static void send_map(struct node *self, struct node__subscriber *subscriber)
@@ -135,6 +136,10 @@ static json_t *figures_json(struct node *self)
         {"index_hits", store.index_hits},
         {"index_misses", store.index_misses},
         {"index_bytes", store.index_bytes},
+        {"background_errors", store_space(self->store).background_errors},
+        {"disk_reserve_bytes", store_space(self->store).reserve_bytes},
+        {"volatile_bytes", host.volatile_bytes},
+        {"volatile_limit_bytes", self->options.volatile_bytes},
     };
     json_t *object = json_object();
     for (size_t i = 0; i < sizeof(figures) / sizeof(figures[0]); i++)

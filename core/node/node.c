@@ -11,6 +11,7 @@
 
 #include "core/base/address.h"
 #include "core/node/node__.h"
+#include "core/versions/space.h"
 #include "protocol/generation.h"
 
 #define POLL_BUDGET    512u
@@ -433,7 +434,8 @@ static enum sluice_status open_fabric(struct node *self, char *error, size_t err
 
 static void look_at_space(struct node *self, uint64_t now)
 {
-    if (now < self->space_at_ns)
+    const struct store_space space = store_space(self->store);
+    if (now < self->space_at_ns && (self->storage_full || !space.low))
         return;
     self->space_at_ns = now + SPACE_EVERY_NS;
     uint64_t total, free_bytes = store_free_bytes(self->options.data_path, &total);
@@ -441,12 +443,15 @@ static void look_at_space(struct node *self, uint64_t now)
         return;
     self->free_bytes = free_bytes;
     self->total_bytes = total;
-    bool full = wal_full(self->wal) || store_full(self->store) ||
+    bool full = wal_full(self->wal) || store_full(self->store) || space.low ||
                 self->free_bytes < self->total_bytes / 100 * self->options.free_percent_min;
-    if (full != self->storage_full)
+    if (full && !self->storage_full)
         LOG_WARN("node",
-                 full ? "less than %u%% of the disk is free: this node is read-only until there is room"
-                      : "more than %u%% of the disk is free again: this node takes writes",
+                 "%llu MiB of the disk are free, and this node needs %u%% of it, %llu MiB for compaction, and room for its log: it is read-only until there is room",
+                 (unsigned long long)(free_bytes >> 20), self->options.free_percent_min,
+                 (unsigned long long)(space.reserve_bytes >> 20));
+    else if (!full && self->storage_full)
+        LOG_WARN("node", "more than %u%% of the disk is free again: this node takes writes",
                  self->options.free_percent_min);
     self->storage_full = full;
 }

@@ -39,6 +39,8 @@
  *  'V'                                          → struct cold_stamp */
 /* clang-format on */
 
+#define COLD_BLOB_FILE_BYTES (256u << 20)
+
 #define COLD_MARK_EVERY 64u
 /* Entries of this size have marks of their own, since a search by time would read their values for their times. */
 #define COLD_MARK_BYTES (64u << 10)
@@ -128,7 +130,8 @@ struct cold {
     uint64_t part_offset, part_size; /* 0: the whole */
 };
 
-enum sluice_status cold_open(struct cold *self, const struct store_options *options, char *error,
+/* `paused`: without automatic compactions. */
+enum sluice_status cold_open(struct cold *self, const struct store_options *options, bool paused, char *error,
                              size_t error_size) SLUICE_MUST_CHECK;
 void cold_close(struct cold *self);
 /* Says in the store that what follows may be of this format. It is as durable as what follows. */

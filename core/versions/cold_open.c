@@ -16,7 +16,6 @@
 #define VALUES_PART        8u          /* of the cache */
 #define WRITE_BUFFER_BYTES (64u << 20) /* the index thread flushes long before */
 #define BLOB_BYTES_MIN     512u
-#define BLOB_FILE_BYTES    (256u << 20)
 #define INFO_LOG_BYTES     (1u << 20)
 #define INFO_LOG_FILES     2u
 #define SORTED_RUNS        6   /* more of them cost reads, fewer cost writes */
@@ -116,7 +115,7 @@ static rocksdb_options_t *make_options(const struct cold *self, uint32_t blob_by
     rocksdb_options_set_enable_blob_files(options, 1);
     rocksdb_options_set_min_blob_size(options, blob_bytes_min);
     rocksdb_options_set_blob_compression_type(options, rocksdb_lz4_compression); /* headers and names at least shrink */
-    rocksdb_options_set_blob_file_size(options, BLOB_FILE_BYTES);
+    rocksdb_options_set_blob_file_size(options, COLD_BLOB_FILE_BYTES);
     rocksdb_options_set_blob_cache(options, self->value_cache);
     /* What is left in the tables is small and rewritten by every compaction: size-tiered ones write the least. */
     rocksdb_options_set_compaction_style(options, rocksdb_universal_compaction);
@@ -222,7 +221,8 @@ static enum sluice_status check_directory(const char *path, char *error, size_t 
     return SLUICE_CORRUPT;
 }
 
-enum sluice_status cold_open(struct cold *self, const struct store_options *options, char *error, size_t error_size)
+enum sluice_status cold_open(struct cold *self, const struct store_options *options, bool paused, char *error,
+                             size_t error_size)
 {
     *self = (struct cold){.until = UINT64_MAX};
     if (!options->memory) {
@@ -246,6 +246,7 @@ enum sluice_status cold_open(struct cold *self, const struct store_options *opti
     self->walk = rocksdb_readoptions_create();
     rocksdb_readoptions_set_total_order_seek(self->walk, 1);
     self->options = make_options(self, options->blob_bytes_min == 0 ? BLOB_BYTES_MIN : options->blob_bytes_min);
+    rocksdb_options_set_disable_auto_compactions(self->options, paused);
     char *failure = NULL;
     self->db = rocksdb_open(self->options, options->path, &failure);
     enum sluice_status status;

@@ -24,7 +24,8 @@ static enum sluice_status start_threads(struct store *self)
     sigset_t all, before;
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    bool index = pthread_create(&self->index_thread, NULL, store__index_run, self) == 0;
+    bool reclaim = store__reclaim_start(self);
+    bool index = reclaim && pthread_create(&self->index_thread, NULL, store__index_run, self) == 0;
     bool flush = index && pthread_create(&self->flush_thread, NULL, store__flush_run, self) == 0;
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     if (index && !flush) {
@@ -32,6 +33,8 @@ static enum sluice_status start_threads(struct store *self)
         ASSERT(pushed);
         pthread_join(self->index_thread, NULL);
     }
+    if (reclaim && !flush)
+        store__reclaim_stop(self);
     return index && flush ? SLUICE_OK : SLUICE_MEMORY;
 }
 
@@ -43,15 +46,16 @@ static enum sluice_status open_cold(struct store *self, const struct store_optio
     bool before = may_set_aside && store__was_set_aside(options->path);
     bool condemned = !options->memory && store_verdict(options->path) != STORE_SOUND;
     enum sluice_status status = SLUICE_CORRUPT;
+    self->compactions_paused = !options->memory && !store__tables_fit(self);
     if (condemned)
         snprintf(error, error_size, "the store in %s was found damaged while it was used; move it away", options->path);
     else
-        status = cold_open(&self->cold, options, error, error_size);
+        status = cold_open(&self->cold, options, self->compactions_paused, error, error_size);
     if (status == SLUICE_CORRUPT && may_set_aside) {
         LOG_ERROR("store", "%s", error);
         status = store__set_aside(options->path, error, error_size);
         if (status == SLUICE_OK)
-            status = cold_open(&self->cold, options, error, error_size);
+            status = cold_open(&self->cold, options, self->compactions_paused, error, error_size);
         before = true;
     }
     self->cold.damaged = &self->damaged;
@@ -81,6 +85,8 @@ enum sluice_status store_open(const struct store_options *options, struct store 
     if (self == NULL)
         return status;
     pthread_mutex_init(&self->mutex, NULL);
+    pthread_mutex_init(&self->space_mutex, NULL);
+    pthread_cond_init(&self->reclaim_wanted, NULL);
     pthread_cond_init(&self->progress, NULL);
     pthread_cond_init(&self->flush_wanted, NULL);
     self->stop_item.type = ITEM_STOP;
@@ -140,7 +146,7 @@ void store_close(struct store *self)
     pthread_mutex_unlock(&self->mutex);
     pthread_join(self->flush_thread, NULL);
     store__reclaim_stop(self);
-    if (!store_full(self))
+    if (!store_full(self) && store__flush_fits(self))
         store__flush_now(self);
     rocksdb_writeoptions_destroy(self->write_options);
     rocksdb_writebatch_destroy(self->batch);
@@ -150,6 +156,8 @@ void store_close(struct store *self)
     close(self->news_fd);
     pthread_cond_destroy(&self->flush_wanted);
     pthread_cond_destroy(&self->progress);
+    pthread_cond_destroy(&self->reclaim_wanted);
+    pthread_mutex_destroy(&self->space_mutex);
     pthread_mutex_destroy(&self->mutex);
     free(self);
 }

@@ -113,7 +113,13 @@ struct store {
     atomic_bool loaded;  /* the record cache has got what it will of the index that the start found */
     struct fetcher *fetcher;
     bool flush_asked, flush_runs, stop;
-    bool reclaim_started, reclaim_runs, reclaim_again;
+    bool reclaim_asked;
+    pthread_cond_t reclaim_wanted;
+    pthread_mutex_t
+        space_mutex;         /* one measurement at a time, and the file of a pending reclaim; taken before `mutex` */
+    bool compactions_paused; /* under that one */
+    atomic_bool space_low;   /* see struct store_space, for these three */
+    atomic_uint_fast64_t reserve_bytes, background_errors;
     pthread_t reclaim_thread;
     char *path;
     struct store_item stop_item, flush_item; /* the latter is queued at most once */
@@ -163,7 +169,29 @@ void *store__flush_run(void *arg);
 /* Keeps the first error, and wakes everybody who waits. */
 void store__fail(struct store *self, enum sluice_status status);
 void store__ring_news(struct store *self);
+/* store_space.c */
+struct store_files {
+    struct store_file {
+        uint64_t number, bytes;
+    } * items; /* by number; the caller frees them */
+    size_t count;
+    uint64_t bytes, largest_bytes;
+};
+/* RocksDB's files of one kind: ".sst" or ".blob". */
+void store__files(const char *path, const char *suffix, struct store_files *out);
+/* 0 if RocksDB does not know it. */
+uint64_t store__property(const struct store *self, const char *name);
+/* Free bytes; UINT64_MAX if they are not known. */
+uint64_t store__room(const struct store *self, uint64_t *total);
+/* Before RocksDB is opened: could all tables be rewritten? */
+bool store__tables_fit(const struct store *self);
+bool store__flush_fits(const struct store *self);
+/* An estimate of the tables' size without erased groups. */
+uint64_t store__live_table_bytes(const struct store *self);
+/* Updates what store_space returns. May wait for the disk. */
+void store__measure_space(struct store *self);
 /* store_reclaim.c: has the space of what was erased given back, some time; before the store closes, gives that up. */
+bool store__reclaim_start(struct store *self);
 void store__reclaim(struct store *self);
 void store__reclaim_stop(struct store *self);
 /* Waits until all that was written is durable. */

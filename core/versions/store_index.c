@@ -150,7 +150,8 @@ bool store__write_now(struct store *self, const char *what)
     return failure == NULL;
 }
 
-/* Drops all keys of the group, durably: marked as gone here, and by and by from the disk. */
+/* Drops all keys of the group: marked as gone here, and by and by from the disk. That is durable on return, unless the
+ * disk has no room for a flush: then a crash leaves the group as a crash just before this call would. */
 static void erase_group(struct store *self, uint32_t group)
 {
     records_forget_group(self->cold.records, group);
@@ -158,7 +159,8 @@ static void erase_group(struct store *self, uint32_t group)
         store__delete_kind(self, cold_kinds[i], group);
     if (!store__write_now(self, "erasing a group"))
         return;
-    store__flush_now(self);
+    if (store__flush_fits(self))
+        store__flush_now(self);
     store__reclaim(self);
 }
 
@@ -312,6 +314,7 @@ void *store__flush_run(void *arg)
         bool room = await_room(self);
         if (room)
             store__flush_now(self);
+        store__measure_space(self);
         pthread_mutex_lock(&self->mutex);
         self->flush_runs = false;
         if (!room)

@@ -395,7 +395,7 @@ static void plain_open(uint64_t count, bool filled)
     char path[300], error[512] = "";
     snprintf(path, sizeof(path), "%s/plain", options.directory);
     const struct store_options store = {.path = path, .cache_bytes = 2 * options.cache_bytes};
-    check(cold_open(&plain.cold, &store, error, sizeof(error)), "plain", error);
+    check(cold_open(&plain.cold, &store, false, error, sizeof(error)), "plain", error);
     plain.write = rocksdb_writeoptions_create();
     plain.batch = rocksdb_writebatch_create();
     rocksdb_writeoptions_disable_WAL(plain.write, 1);

@@ -1,0 +1,18 @@
+/* The storage engine's need for free disk space. Any thread may call this.
+ *
+ * RocksDB frees space by compaction, which writes its output before it deletes its input. So a node stops taking
+ * writes while it can still rewrite all of its tables and one blob file. */
+#ifndef VERSIONS_SPACE_H
+#define VERSIONS_SPACE_H
+
+#include "core/versions/versions.h"
+
+struct store_space {
+    uint64_t reserve_bytes;     /* free space that flushes and compactions need */
+    uint64_t background_errors; /* flushes and compactions that failed since the start */
+    bool low;                   /* less than the reserve is free */
+};
+/* As of the last flush, and at most a few seconds old. */
+struct store_space store_space(const struct store *self);
+
+#endif

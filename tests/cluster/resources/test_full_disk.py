@@ -1,0 +1,122 @@
+"""On a full disk, removing a pool frees its space and the node takes writes again."""
+
+import base64
+import itertools
+import json
+import os
+import shutil
+import signal
+import subprocess
+
+import pytest
+from harness import Cluster
+
+MIB = 1 << 20
+
+
+@pytest.fixture
+def disk(tmp_path):
+    if os.geteuid() != 0 or subprocess.run(["mount", "-t", "tmpfs", "-o", "size=120m", "tmpfs", tmp_path], check=False).returncode != 0:
+        pytest.skip("needs root to mount a tmpfs")
+    yield tmp_path
+    subprocess.run(["umount", "--lazy", tmp_path], check=True)
+
+
+def small_cluster(disk, tmp_path_factory):
+    """Only the data directory is on the small disk."""
+    cluster = Cluster(nodes=1, sluiced_options=("--segment-bytes", 8 * MIB), directory=tmp_path_factory.mktemp("logs"))
+    (cluster.directory / "node1").symlink_to(disk)
+    return cluster
+
+
+def batch(client, pool, key_bytes, value_bytes, count):
+    """Keys and values that do not compress."""
+    operations = [{"op": "put", "key": f"{pool}/{os.urandom(key_bytes // 2).hex()}", "data": base64.b64encode(os.urandom(value_bytes)).decode()}
+                  for _ in range(count)]
+    status = client.call("POST", "/v1/batch", json.dumps({"operations": operations}), Content_Type="application/json").status
+    return status, operations[0]
+
+
+def fill(client, pools, **shape):
+    """Writes to the pools in turn until the node refuses. Returns one acknowledged write of each batch."""
+    for pool in set(pools):
+        assert client.call("PUT", f"/v1/pools/{pool}", '{"shards": 1}', Content_Type="application/json").status in (200, 201)
+    written = []
+    for pool in itertools.cycle(pools):
+        status, operation = batch(client, pool, **shape)
+        if status == 507:
+            break
+        assert status in (200, 429)
+        written += [operation] if status == 200 else []
+    return written
+
+
+def remove(client, pool):
+    response = client.call("DELETE", f"/v1/pools/{pool}?force=true")
+    assert response.status in (200, 204), response.body
+
+
+def store_bytes(disk):
+    return sum(path.stat().st_size for path in (disk / "store").iterdir() if path.suffix in (".sst", ".blob"))
+
+
+def assert_freed(cluster, disk, before, written):
+    client = cluster.http()
+    cluster.wait_for(lambda: store_bytes(disk) < before * 0.8, 60, "no space was freed")
+    cluster.wait_for(lambda: client.put("kept/again", b"x").status in (200, 201), 60, "the node takes no writes")
+    for operation in written:
+        if operation["key"].startswith("kept/"):
+            assert client.get(operation["key"]).body == base64.b64decode(operation["data"])
+
+
+TABLES = {"key_bytes": 800, "value_bytes": 8, "count": 200}
+BLOBS = {"key_bytes": 16, "value_bytes": 50_000, "count": 8}
+
+
+@pytest.mark.parametrize("shape", [TABLES, pytest.param(BLOBS, marks=pytest.mark.deep)], ids=["tables", "blobs"])
+def test_removing_a_pool_frees_a_full_disk(disk, tmp_path_factory, shape):
+    with small_cluster(disk, tmp_path_factory) as cluster:
+        client = cluster.http()
+        written = fill(client, ["kept", "kept", "gone"], **shape)  # what stays is larger than the free space
+        before = store_bytes(disk)
+        assert before > 20 * MIB
+        remove(client, "gone")
+        assert_freed(cluster, disk, before, written)
+        assert 'sluice_node_background_errors_total{node="1"} 0' in client.call("GET", "/metrics").body.decode()
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("restart", [False, True])
+def test_a_removal_without_room_is_retried(disk, tmp_path_factory, restart):
+    with small_cluster(disk, tmp_path_factory) as cluster:
+        client, node = cluster.http(), cluster.nodes[1]
+        written = fill(client, ["kept", "gone"], **TABLES)
+        before = store_bytes(disk)
+        with open(disk / "other", "wb") as other:  # another program takes the reserve
+            os.posix_fallocate(other.fileno(), 0, shutil.disk_usage(disk).free - MIB // 2)
+        remove(client, "gone")
+        cluster.wait_for(lambda: "until there is room to compact" in node.log.read_text(), 30, "the node does not say why nothing is freed")
+        assert node.running()
+        if restart:
+            node.kill(signal.SIGKILL)
+        (disk / "other").unlink()
+        if restart:
+            node.start()
+        assert_freed(cluster, disk, before, written)
+
+
+@pytest.mark.deep
+def test_a_disk_that_the_released_node_filled_is_freed(disk, tmp_path_factory, released):
+    cluster = small_cluster(disk, tmp_path_factory)
+    node = cluster.nodes[1]
+    current, node.command[0] = node.command[0], str(released / "sluiced")
+    with cluster:
+        written = fill(cluster.http(), ["kept", "gone", "gone", "gone"], **TABLES)
+        node.kill(signal.SIGTERM)
+        before = store_bytes(disk)
+        node.command[0] = current
+        node.start()
+        cluster.wait_for(lambda: cluster.http().get(written[0]["key"]).status == 200, 30, "the node does not start")
+        remove(cluster.http(), "gone")
+        subprocess.run(["mount", "-o", "remount,size=150m", disk], check=True)
+        assert_freed(cluster, disk, before, written)
