@@ -141,10 +141,11 @@ static void aborted(struct ask *ask, const struct reply *reply)
         job__fail_reply(&self->job, reply);
         return;
     }
-    snprintf(detail, sizeof(detail),
-             "the enclosing pool holds %llu versions under %s, history included; a pool can be made only where nothing "
-             "was: choose another prefix",
-             (unsigned long long)self->held, self->prefix);
+    snprintf(
+        detail, sizeof(detail),
+        "the enclosing pool holds %s%llu versions under %s, history included; a pool can be made only where nothing "
+        "was: choose another prefix",
+        self->held >= WIRE_PREFIX_COUNT_MAX ? "at least " : "", (unsigned long long)self->held, self->prefix);
     job__fail(&self->job, SLUICE_CONFLICT, detail);
 }
 

@@ -130,6 +130,9 @@ struct wire_lambda_effect {
 };
 _Static_assert(sizeof(struct wire_lambda_effect) == 24, "frozen layout");
 
+/* A refused WIRE_COMMAND_CLOSE_PREFIX may stop counting at this many versions. */
+#define WIRE_PREFIX_COUNT_MAX 1000u
+
 enum wire_command_kind {
     WIRE_COMMAND_WRITE = 1, /* puts and deletes, all or none */
     WIRE_COMMAND_CLOSE_PREFIX =

@@ -336,7 +336,7 @@ static enum sluice_status open_host(struct node *self)
                               ? generation_floor(generation_of(self->identity.incarnation))
                               : 0,
         .cache_bytes = self->options.cache_bytes,
-        .volatile_bytes_max = self->options.volatile_bytes / 4,
+        .volatile_bytes_max = self->options.volatile_bytes,
         .catch_up_rate = self->options.catch_up_rate,
         .relays_off = self->options.relays_off,
         .retain_kept_ns = self->options.history_ms_min * NS_PER_MS,
@@ -447,7 +447,8 @@ static void look_at_space(struct node *self, uint64_t now)
                 self->free_bytes < self->total_bytes / 100 * self->options.free_percent_min;
     if (full && !self->storage_full)
         LOG_WARN("node",
-                 "%llu MiB of the disk are free, and this node needs %u%% of it, %llu MiB for compaction, and room for its log: it is read-only until there is room",
+                 "%llu MiB of the disk are free, and this node needs %u%% of it, %llu MiB for compaction, and room for "
+                 "its log: it is read-only until there is room",
                  (unsigned long long)(free_bytes >> 20), self->options.free_percent_min,
                  (unsigned long long)(space.reserve_bytes >> 20));
     else if (!full && self->storage_full)

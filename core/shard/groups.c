@@ -329,6 +329,7 @@ void group__destroy(struct replica *self)
     for (uint32_t i = 0; i < self->queued_count; i++)
         buf_unref(self->queued[i].body);
     host__load_drop(self, self->load_bytes);
+    budget__release(self);
     machine_destroy(self->machine);
     if (self->versions != NULL)
         versions_destroy(self->versions);
@@ -365,7 +366,7 @@ static enum sluice_status open_versions(struct replica *self, const struct host_
         .group = group->group,
         .epoch = group->epoch,
         .store = group->memory_only ? NULL : host->options.store,
-        .hot_bytes_max = group->memory_only ? host->options.volatile_bytes_max : host->options.cache_bytes / 8,
+        .hot_bytes_max = group->memory_only ? host->options.volatile_bytes_max / 4 : host->options.cache_bytes / 8,
         .cache = &host->cache,
     };
     enum sluice_status status = self->versions == NULL ? versions_create(&options, &self->versions) : SLUICE_OK;

@@ -532,13 +532,25 @@ void repair__message(struct replica *self, uint16_t from, uint8_t kind, const vo
                      struct buf *payload);
 void repair__drop_all(struct replica *self);
 
+/* budget.c: the memory of volatile replicas. For others the first two do nothing. */
+/* Counts what the replica holds now. */
+void budget__account(struct replica *self);
+/* OK: the write fits. BUSY: it may fit soon. STORAGE_FULL: the budget is used up. */
+enum sluice_status budget__admit(struct replica *self, const struct wire_command *command) SLUICE_MUST_CHECK;
+void budget__release(struct replica *self);
+void budget__heard(struct host *self, uint16_t from, const void *data, size_t size);
+/* Twice what the replica may hold before its history is trimmed: what others leave, and an equal share at least. */
+uint64_t budget__share(const struct replica *self);
+/* Are three quarters of the budget used, on any voter? */
+bool budget__tight(const struct replica *self);
+
 /* retention.c: what the leader says of it, and its carrying out. */
 void retain__turn(struct replica *self, uint64_t now);
 uint64_t retain__next_ns(const struct replica *self);
 void retain__applied(struct replica *self, const struct entry *entry);
 uint64_t retain__compact_upto(const struct replica *self);
-/* Is there history that will make room? */
-bool retain__pressed(struct replica *self);
+/* Memory is short: retention looks at once. Returns the bytes of history that it could still drop. */
+uint64_t retain__pressed(struct replica *self);
 /* The state machine is another one, which has counted nothing yet. */
 void retain__count_anew(struct replica *self);
 void retain__deinit(struct replica *self);

@@ -263,6 +263,8 @@ static void receive(struct host *self, uint16_t from, const void *data, size_t s
         receive_pairs(self, from, &header, bytes, size);
     else if (header.kind >= PEER_SNAPSHOT && header.kind <= PEER_REPAIR)
         receive_for_group(self, from, &header, bytes, size, payload);
+    else if (header.kind == PEER_MEMORY)
+        budget__heard(self, from, bytes, size);
     else if (header.kind == PEER_MAP_CHANGE)
         host_map_change(self, (const char *)bytes, size);
     else

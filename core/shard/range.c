@@ -16,9 +16,10 @@ struct range {
     struct replica *replica;
     const struct wire_query *query;
     struct bytes body;
-    uint64_t next; /* the revision to go on at */
-    uint32_t skip; /* operations of it that were seen */
-    uint32_t left; /* records */
+    uint64_t next;     /* the revision to go on at */
+    uint32_t skip;     /* operations of it that were seen */
+    uint32_t left;     /* records */
+    uint64_t until_ns; /* monotonic */
     bool internal, values, traces, restored;
     bool full, end; /* the page; the run, within the times that were asked for */
 };
@@ -52,7 +53,7 @@ static enum sluice_status take_version(struct range *self, const struct version 
         self->skip = number;
         return SLUICE_OK;
     }
-    self->left--;
+    self->left = host__now(self->replica->host) < self->until_ns ? self->left - 1 : 0;
     return serve__append(&self->body, self->replica, version, self->traces, self->values);
 }
 
@@ -176,9 +177,10 @@ static enum sluice_status walk(struct range *self, uint64_t last)
 {
     struct versions *versions = self->replica->versions;
     const struct host *host = self->replica->host;
-    uint64_t bytes = 0, until_ns = host__now(host) + HOST__PAGE_NS;
+    uint64_t bytes = 0;
+    self->until_ns = host__now(host) + HOST__PAGE_NS;
     for (uint32_t read = 0; read < RANGE_ENTRIES_MAX && bytes < RANGE_BYTES_MAX && self->next <= last; read++) {
-        if (read > 0 && host__now(host) >= until_ns)
+        if (read > 0 && host__now(host) >= self->until_ns)
             break;
         struct entry entry;
         uint64_t next = 0;

@@ -5,6 +5,7 @@
 #include "core/shard/host__.h"
 
 #define REPAIR_TRIES 3u             /* entries that one read may wait for */
+#define SKIPS_MIN    16u            /* keys that a listing skips between two looks at the clock */
 #define LEAVE_NS     (2 * NS_PER_S) /* so long a read waits for another leader */
 
 /* One record with its value, or with the part of it that was asked for; the value goes out of the entry's own buffer.
@@ -234,7 +235,10 @@ struct page {
     uint64_t until_ns; /* monotonic */
     bool with_values, traces, internal, more;
     enum sluice_status status;
-    uint64_t damaged; /* looking for the entry that can't be read: its revision */
+    uint64_t damaged;        /* looking for the entry that can't be read: its revision */
+    uint32_t skipped;        /* keys */
+    struct wire_query *rest; /* of a listing that has found nothing yet and yields: what is left to do */
+    const struct wire_query *query;
 };
 
 static bool page_visit(void *arg, const struct version *version)
@@ -251,6 +255,45 @@ static bool page_visit(void *arg, const struct version *version)
     page->status = serve__append(&page->body, page->replica, version, page->traces, page->with_values);
     page->left = host__now(page->replica->host) < page->until_ns ? page->left - 1 : 0;
     return page->status == SLUICE_OK;
+}
+
+/* A page with records ends early, as it does when it is full. An empty one cannot, since a client goes on from the last
+ * record: the listing then yields, and resumes in the next round. All such listings share a round's time. */
+static bool page_skipped(void *arg, struct slice key)
+{
+    struct page *page = arg;
+    struct host *host = page->replica->host;
+    if (++page->skipped < host->options.scan_keys_max &&
+        (page->skipped % SKIPS_MIN != 0 ||
+         host__now(host) < (page->body.size > 0 ? page->until_ns : host__turn(host) + HOST__PAGE_NS)))
+        return true;
+    if (page->body.size > 0) {
+        page->more = true;
+        return false;
+    }
+    size_t head = sizeof(*page->query) + page->query->key_size;
+    page->rest = calloc(1, wire_pad(head + key.size));
+    if (page->rest == NULL) {
+        page->status = SLUICE_MEMORY;
+        return false;
+    }
+    memcpy(page->rest, page->query, head);
+    memcpy((char *)page->rest + head, key.data, key.size);
+    page->rest->after_size = (uint16_t)key.size;
+    return false;
+}
+
+static void yield(struct replica *self, void *link, const struct wire_header *header, const struct wire_query *rest,
+                  uint32_t tries)
+{
+    struct wire_header resumed = *header;
+    resumed.body_size = (uint32_t)(sizeof(*rest) + rest->key_size + rest->after_size);
+    struct host__waiting *waiting = wait_for_it(self, link, &resumed, rest);
+    if (waiting == NULL)
+        return;
+    waiting->resumes = true;
+    waiting->tries = tries;
+    self->host->next_tick_ns = 0;
 }
 
 /* The first version that can't be read with its value. */
@@ -300,6 +343,7 @@ static void serve_list(struct replica *self, void *link, const struct wire_heade
                        const struct wire_query *query, uint32_t tries)
 {
     struct page page = {.replica = self,
+                        .query = query,
                         .left = query->limit == 0 ? UINT32_MAX : query->limit,
                         .until_ns = host__now(self->host) + HOST__PAGE_NS,
                         .with_values = (query->flags & WIRE_QUERY_VALUES) != 0,
@@ -314,6 +358,7 @@ static void serve_list(struct replica *self, void *link, const struct wire_heade
         .values = page.with_values,
         .by_object_time = (query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0,
         .known = query->to,
+        .skipped = page_skipped,
         .provisional = object_time__reply_flags(self, header, query) == 0,
     };
     versions_read_as(self->versions, &versions_patient);
@@ -321,9 +366,14 @@ static void serve_list(struct replica *self, void *link, const struct wire_heade
         before_restored(self, query) ? SLUICE_GONE : versions_list(self->versions, &range, page_visit, &page);
     versions_read_as(self->versions, NULL);
     range.values = false;
+    range.skipped = NULL;
     if (status == SLUICE_CORRUPT && versions_list(self->versions, &range, damage_visit, &page) != SLUICE_OK)
         page.damaged = 0; /* the index itself: no peer can help */
-    reply_page(&page, link, header, query, status, tries);
+    if (status == SLUICE_OK && page.rest != NULL)
+        yield(self, link, header, page.rest, tries);
+    else
+        reply_page(&page, link, header, query, status, tries);
+    free(page.rest);
 }
 
 static void serve_range(struct replica *self, void *link, const struct wire_header *header,
@@ -529,11 +579,18 @@ static void look_again(struct replica *self, uint64_t now)
             self->waiting_tail = &waiting->next;
             continue;
         }
-        if (gate == SLUICE_OK) {
+        if (gate == SLUICE_OK && waiting->resumes && now >= waiting->deadline_ns) {
+            serve__text(self->host, waiting->link, &waiting->header, SLUICE_DEADLINE,
+                        "the listing did not get past the deleted keys before its deadline; allow more time, or use a "
+                        "longer prefix");
+        } else if (gate == SLUICE_OK) {
+            struct host__waiting **again = self->waiting_tail;
             /* Should it come to wait again, that is for what is left of its time. */
             uint64_t left = waiting->deadline_ns > now ? (waiting->deadline_ns - now) / NS_PER_MS + 1 : 1;
             waiting->header.timeout_ms = (uint32_t)left;
             serve_read_now(self, waiting->link, &waiting->header, query, waiting->tries);
+            if (*again != NULL && (*again)->resumes)
+                (*again)->deadline_ns = waiting->deadline_ns;
         } else if (gate == SLUICE_CORRUPT)
             serve__text(self->host, waiting->link, &waiting->header, gate, sluice_status_text(gate));
         else if (gate == SLUICE_AGAIN)

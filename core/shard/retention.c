@@ -145,7 +145,7 @@ static void take_sample(struct replica *self, uint64_t time)
     uint64_t bytes = machine_superseded(self->machine);
     const struct sample *last = retain->sample_count == 0 ? NULL : &retain->samples[retain->sample_count - 1];
     /* A few large values may fill a volatile pool's memory in no time. */
-    uint64_t many = self->memory_only ? self->host->options.volatile_bytes_max / 32 : UINT64_MAX;
+    uint64_t many = self->memory_only ? budget__share(self) / 32 : UINT64_MAX;
     if (last != NULL && (bytes == last->bytes || (time < last->time + retain->step && bytes - last->bytes < many)))
         return;
     if (retain->sample_count == SAMPLES_MAX)
@@ -166,6 +166,7 @@ static void measure_tail(struct tail_bytes *self, const struct entry *entry, uin
 
 void retain__applied(struct replica *self, const struct entry *entry)
 {
+    budget__account(self);
     if (self->machine == NULL || (self->retain == NULL && (!self->memory_only || state_of(self) == NULL)))
         return;
     take_sample(self, entry->time);
@@ -201,7 +202,7 @@ static uint64_t history_bytes(const struct replica *self)
  * that writes go on. */
 static uint64_t time_of_memory(const struct replica *self)
 {
-    uint64_t most = self->host->options.volatile_bytes_max, held = versions_hot_bytes(self->versions);
+    uint64_t most = budget__share(self), held = versions_hot_bytes(self->versions);
     if (!self->memory_only || held < most / 2)
         return 0;
     uint64_t history = history_bytes(self), excess = held - most / 2;
@@ -243,7 +244,7 @@ static uint64_t time_of_feeds(const struct replica *self, uint64_t now)
     if (fed < self->retain->lambdas)
         least = 0;
     if (self->memory_only)
-        most = lower(most, options->volatile_bytes_max / 4);
+        most = lower(most, budget__share(self) / 4);
     return higher(least, higher(clock__before(self->host, options->retain_lambda_ns), time_of_bytes(self, most)));
 }
 
@@ -344,14 +345,13 @@ uint64_t retain__compact_upto(const struct replica *self)
     return higher(large, many > self->compacted + tail / 4 ? many : 0);
 }
 
-/* Writes wait for memory that can be had. */
-bool retain__pressed(struct replica *self)
+uint64_t retain__pressed(struct replica *self)
 {
     if (self->retain == NULL)
-        return false;
+        return 0;
     self->retain->due_ns = 0; /* it may be all that happens here */
     host__busy(self);
-    return history_bytes(self) > self->host->options.volatile_bytes_max / 16 || self->retain->sweep_ns != UINT64_MAX;
+    return history_bytes(self);
 }
 
 void retain__turn(struct replica *self, uint64_t now)
@@ -363,8 +363,8 @@ void retain__turn(struct replica *self, uint64_t now)
     if (now >= retain->due_ns) {
         retain->due_ns = now + every_ns(self) / (self->memory_only ? 8 : 1);
         if (self->memory_only)
-            retain->tail = higher(TAIL_ENTRIES_MIN,
-                                  versions_tail(self->versions, options->volatile_bytes_max / 8, options->window));
+            retain->tail = higher(budget__tight(self) ? 1 : TAIL_ENTRIES_MIN,
+                                  versions_tail(self->versions, budget__share(self) / 8, options->window));
         retain->sweep_ns = lower(retain->sweep_ns, now);
         if (self->leading)
             decide(self);
@@ -372,6 +372,7 @@ void retain__turn(struct replica *self, uint64_t now)
     }
     if (now >= retain->sweep_ns)
         sweep(self, now);
+    budget__account(self);
     /* Also where nothing else happens: a node alone hears no beats. */
     if (retain->sweep_ns != UINT64_MAX)
         host__busy(self);

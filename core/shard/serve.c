@@ -333,12 +333,12 @@ static const char *refusal(struct replica *self, const struct wire_header *heade
     *status = SLUICE_STORAGE_FULL;
     if (machine_makes_versions(command) && host->env.storage_full(host->env.arg))
         return "the leader's disk is nearly full, so that it takes no writes; free space or drop history";
-    if (self->memory_only && versions_full(self->versions)) {
-        if (!retain__pressed(self))
-            return "the volatile pool's memory is used up; delete the pool or raise its limit";
-        *status = SLUICE_BUSY;
+    *status = budget__admit(self, command);
+    if (*status == SLUICE_STORAGE_FULL)
+        return "the volatile pools' memory is used up on a node of this shard; delete objects or a pool, or raise "
+               "--volatile-bytes";
+    if (*status != SLUICE_OK)
         return "the volatile pool's history is making room for new versions; nothing was applied, try again";
-    }
     *status = SLUICE_DEADLINE; /* its entry's time would lie beyond: that it is not proposed costs nobody anything */
     if (command->deadline != 0 && host_time(host) > command->deadline && !machine_answered(self->machine, command))
         return "the write came after its deadline; it was not applied";
@@ -348,6 +348,24 @@ static const char *refusal(struct replica *self, const struct wire_header *heade
     if (!replica__takes_writes(self) || !host__write_room(self, header->body_size))
         return "as many writes are in flight as the shard takes; nothing was applied, try again";
     return NULL;
+}
+
+/* Applying the command counts every version under the prefix in one step, on every replica. Where there are many, the
+ * leader refuses it without that. */
+static bool refuse_crowded_prefix(struct replica *self, void *link, const struct wire_header *header,
+                                  const struct wire_command *command)
+{
+    struct wire_operation_view view;
+    size_t offset = 0;
+    struct machine_outcome outcome = {.status = SLUICE_CONFLICT};
+    if (command->kind != WIRE_COMMAND_CLOSE_PREFIX || !wire_operation_next(command, &offset, &view) ||
+        versions_count(self->versions, (struct slice){view.key, view.operation->key_size}, WIRE_PREFIX_COUNT_MAX,
+                       &outcome.version) != SLUICE_OK ||
+        outcome.version < WIRE_PREFIX_COUNT_MAX)
+        return false;
+    const struct host__pending who = {.link = link, .request_id = header->request_id, .type = WIRE_WRITE};
+    serve__written(self, &who, NULL, &outcome, NULL);
+    return true;
 }
 
 static void serve_write(struct replica *self, void *link, const struct wire_header *header, const uint8_t *body)
@@ -388,6 +406,8 @@ static void serve_write(struct replica *self, void *link, const struct wire_head
         host_reply(host, link, header, SLUICE_OK, WIRE_FLAG_REPLAYED, NULL, 0);
         return;
     }
+    if (refuse_crowded_prefix(self, link, header, command))
+        return;
     idempotency__lead(self);
     why = refusal(self, header, command, &status);
     if (why != NULL) {

@@ -8,6 +8,7 @@
 
 #define READER_BATCH_BYTES     (128u << 10)
 #define READER_ENTRIES_MAX     256u /* a round reads at most so many entries for one reader */
+#define READER_OPERATIONS_MIN  16u  /* between two looks at the clock */
 #define READER_VALUE_BYTES_MAX (1u << 20)
 _Static_assert(WIRE_EVENT_BYTES_MAX <= READER_VALUE_BYTES_MAX, "what is stored nowhere can't be fetched later");
 
@@ -109,9 +110,29 @@ static bool comes_later(enum sluice_status status)
     return status == SLUICE_AGAIN || status == SLUICE_MEMORY;
 }
 
+/* What one reader has done in this round. */
+struct effort {
+    uint32_t operations;
+    uint64_t until_ns; /* monotonic; 0 until the reader has done enough to look at the clock */
+};
+
+static bool out_of_time(struct host *host, struct effort *effort)
+{
+    if (++effort->operations % READER_OPERATIONS_MIN != 0)
+        return false;
+    uint64_t now = host__now(host);
+    if (effort->until_ns == 0)
+        effort->until_ns = now + HOST__PAGE_NS;
+    if (now < effort->until_ns)
+        return false;
+    host->next_tick_ns = 0; /* it goes on in the next round */
+    return true;
+}
+
 /* The versions that the entry made and the reader wants. False: the sink is full at reader->next_operation, or that
  * value builds on a damaged one (then reader->awaits names it), or comes later (reader->late). */
-static bool read_entry(struct host__reader *reader, const struct entry *entry, struct bytes *body)
+static bool read_entry(struct host__reader *reader, const struct entry *entry, struct bytes *body,
+                       struct effort *effort)
 {
     const struct wire_command *command = watch__command(entry);
     if (command == NULL || entry->time <= reader->after_time)
@@ -121,7 +142,14 @@ static bool read_entry(struct host__reader *reader, const struct entry *entry, s
     for (uint32_t number = 0; wire_operation_next(command, &offset, &view); number++) {
         struct slice key = {view.key, view.operation->key_size};
         struct version version;
-        if (number < reader->next_operation || !key_wanted(reader, key.data, key.size))
+        if (number < reader->next_operation)
+            continue;
+        if (out_of_time(reader->replica->host, effort)) {
+            reader->late = true;
+            reader->next_operation = number;
+            return false;
+        }
+        if (!key_wanted(reader, key.data, key.size))
             continue;
         /* The entry says what was asked for; what became of it stands in the versions: nothing, where a condition
          * failed. */
@@ -215,7 +243,7 @@ static void feed_behind(struct host__reader *reader, uint64_t upto)
 }
 
 /* The entry at next_revision, and what it made. */
-static enum sluice_status read_next(struct host__reader *reader, struct bytes *body, bool *full)
+static enum sluice_status read_next(struct host__reader *reader, struct bytes *body, struct effort *effort, bool *full)
 {
     struct versions *versions = reader->replica->versions;
     struct entry entry;
@@ -223,7 +251,7 @@ static enum sluice_status read_next(struct host__reader *reader, struct bytes *b
     enum sluice_status status = versions_entry(versions, reader->next_revision, &entry);
     reader->late = comes_later(status);
     if (status == SLUICE_OK) {
-        *full = !read_entry(reader, &entry, body);
+        *full = !read_entry(reader, &entry, body, effort);
         buf_unref(entry.body);
     }
     versions_read_as(versions, NULL);
@@ -238,6 +266,7 @@ static void pump_reader(struct host__reader *reader, uint64_t now)
     struct bytes body = {0};
     uint64_t applied = versions_applied(replica->versions, NULL);
     uint32_t read = 0;
+    struct effort effort = {0};
     bool full = sink_blocked(reader) || !versions_fetch_done(reader->fetch);
     uint64_t whole_from = versions_whole_from(replica->versions);
     if (reader->next_revision < whole_from && !reader->is_feed) {
@@ -248,7 +277,7 @@ static void pump_reader(struct host__reader *reader, uint64_t now)
         feed_behind(reader, whole_from - 1);
     while (!full && !reader->dead && reader->next_revision <= applied && read++ < READER_ENTRIES_MAX) {
         uint64_t next = 0;
-        enum sluice_status status = read_next(reader, &body, &full);
+        enum sluice_status status = read_next(reader, &body, &effort, &full);
         if (reader->late) { /* whoever reads far back waits for the disk by itself */
             full = true;
             break;

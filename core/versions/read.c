@@ -337,7 +337,7 @@ enum sluice_status versions_list(struct versions *self, const struct versions_ra
         return status;
     while (more && merge_current(&merge, &in_hot, &in_cold)) {
         struct version version;
-        bool owned = true;
+        bool owned = true, visited = false;
         const struct slice key = in_hot ? object_key(merge.hot) : merge.cold_key;
         if (range->except.size > 0 && has_prefix(key, range->except))
             status = SLUICE_NOT_FOUND;
@@ -346,13 +346,16 @@ enum sluice_status versions_list(struct versions *self, const struct versions_ra
         else
             status = list_pick(&merge, range, in_hot, in_cold, &version, &owned);
         if (status == SLUICE_OK) {
-            if (!(version.flags & VERSION_TOMBSTONE) || (range->tombstones && !versions__purged(self, &version)))
+            visited = !(version.flags & VERSION_TOMBSTONE) || (range->tombstones && !versions__purged(self, &version));
+            if (visited)
                 more = old || range->by_object_time ? visit(arg, &version) : see(&seer, &version);
             if (owned)
                 version_release(&version);
         } else if (status != SLUICE_NOT_FOUND) {
             break;
         }
+        if (!visited && range->skipped != NULL)
+            more = range->skipped(arg, key);
         status = seer.status;
         merge_advance(&merge, in_hot, in_cold);
     }

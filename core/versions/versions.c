@@ -214,14 +214,11 @@ void versions_indexed(struct versions *self, uint64_t revision)
     versions__evict(self, VERSIONS_EVICT_STEPS_NEWS);
 }
 
-bool versions_full(const struct versions *self)
-{
-    return self->stored == NULL && versions_hot_bytes(self) > self->hot_bytes_max;
-}
-
 uint64_t versions_hot_bytes(const struct versions *self)
 {
-    return self->hot.bytes + self->facts.bytes + dedup_bytes(self);
+    /* A snapshot that is being taken in shares its values with what is here. */
+    uint64_t hot = self->next != NULL && self->next->bytes > self->hot.bytes ? self->next->bytes : self->hot.bytes;
+    return hot + self->facts.bytes + dedup_bytes(self) + (self->stored == NULL ? self->built_bytes : 0);
 }
 
 uint64_t versions_tail(const struct versions *self, uint64_t bytes, uint64_t most)

@@ -87,7 +87,7 @@ struct versions_options {
     uint32_t group;
     uint64_t epoch;
     struct store *store;    /* NULL: memory alone (volatile pools, the simulator) */
-    uint64_t hot_bytes_max; /* cache beyond what the store lacks; memory alone: versions_full answers true beyond it */
+    uint64_t hot_bytes_max; /* cache beyond what the store lacks; an eighth more is for values rebuilt from deltas */
     struct versions_cache *cache; /* with a store: takes the place of hot_bytes_max, and outlives this; NULL: none */
 };
 
@@ -111,7 +111,6 @@ enum sluice_status versions_apply(struct versions *self, const struct entry *ent
                                   uint32_t fact_count) SLUICE_MUST_CHECK;
 /* The store says that it has everything up to `revision`: the hot part may let go. */
 void versions_indexed(struct versions *self, uint64_t revision);
-bool versions_full(const struct versions *self);
 /* Calls back for each fact as of `applied`: at start, and for a snapshot. Waits for the store to have what was applied;
  * one fact at a time is in memory. */
 enum sluice_status versions_facts(struct versions *self, void (*each)(void *arg, struct slice name, struct slice value),
@@ -214,6 +213,9 @@ struct versions_range {
     uint64_t known;
     bool
         provisional; /* by object time, and not final: a key that is GONE and has had future object times is left out */
+    /* Called with the visitor's argument for each key that is not visited (deleted, not there yet, excepted). False
+     * stops. NULL: none. */
+    bool (*skipped)(void *arg, struct slice key);
 };
 /* In key order (bytewise). */
 enum sluice_status versions_list(struct versions *self, const struct versions_range *range, versions_visit visit,

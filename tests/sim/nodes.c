@@ -288,7 +288,8 @@ void sim_node_start(struct sim_node *node)
         .retain_kept_ns = 400 * NS_PER_MS,
         .retain_tail_bytes = sim.seed % 2 == 0 ? 4000 : 0,
         /* A volatile pool's memory fills, where clients don't delete (see clients.c). */
-        .volatile_bytes_max = sim.retain_age_ns != 0 || sim.retain_bytes != 0 ? (32u << 10) << sim.seed % 3 : 0,
+        .volatile_bytes_max =
+            sim.retain_age_ns != 0 || sim.retain_bytes != 0 ? ((32u << 10) << sim.seed % 3) * sim.group_count : 0,
         .large_bytes = sim.large_bytes,
         .dedup_from = sim.seed % 4 == 0 ? 0 : 2,
         .scan_keys_max = sim.seed % 3 == 0 ? 0 : 1,

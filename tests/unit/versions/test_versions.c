@@ -444,7 +444,7 @@ TWIN_TEST(SUITE, the_longest_key_is_a_key_like_others)
     cr_assert_eq(listing.size, 0);
 }
 
-Test(SUITE, memory_alone_says_when_it_is_full)
+Test(SUITE, memory_alone_counts_its_bytes)
 {
     struct twin twin = {.kind = TWIN_MEMORY, .hot_bytes_max = 100000};
     struct versions_options options = {.group = 7, .epoch = 3, .hot_bytes_max = 100000};
@@ -452,7 +452,7 @@ Test(SUITE, memory_alone_says_when_it_is_full)
     char value[1000];
     memset(value, 'x', sizeof(value));
     uint64_t puts = 0;
-    while (!versions_full(twin.versions)) {
+    while (versions_hot_bytes(twin.versions) <= options.hot_bytes_max) {
         const struct twin_put put = {.key = "k", .value = value, .value_size = sizeof(value), .version = ++puts};
         cr_assert_eq(twin_apply(&twin, puts, &put, 1, NULL, 0), SLUICE_OK);
         cr_assert_leq(puts, 100);

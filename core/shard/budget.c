@@ -1,0 +1,131 @@
+/* One memory budget for all volatile replicas of a node.
+ *
+ * A follower cannot refuse a committed entry, so nodes report their usage to each other and a leader admits a write
+ * only if it fits on the fullest voter. History gives way first: retention trims it once half of the budget is used. */
+#include <string.h>
+
+#include "core/shard/host__.h"
+
+#define TELL_EVERY_NS NS_PER_S
+#define TELL_SHARE    64u /* a change by this part of the budget is reported at once */
+#define HEARD_NS      (3 * TELL_EVERY_NS)
+#define SLACK_SHARE   16u /* requests that add no value may exceed the budget by this part */
+
+static void tell(struct host *self)
+{
+    struct host__budget *budget = &self->budget;
+    uint64_t now = host__turn(self), bytes = budget->own.bytes;
+    uint64_t change = bytes > budget->told_bytes ? bytes - budget->told_bytes : budget->told_bytes - bytes;
+    if (self->level < MAP_LEVEL_IDENTITY ||
+        (change <= self->options.volatile_bytes_max / TELL_SHARE && now < budget->told_ns + TELL_EVERY_NS))
+        return;
+    budget->told_bytes = bytes;
+    budget->told_ns = now;
+    budget->own.bytes_max = self->options.volatile_bytes_max;
+    for (uint16_t node = 1; node < PAIRS_NODES_MAX; node++) {
+        struct peer_header header = {.kind = PEER_MEMORY};
+        struct slice parts[2] = {[1] = {&budget->own, sizeof(budget->own)}};
+        if (self->peer_added[node])
+            peers__send(self, node, &header, parts, 2);
+    }
+}
+
+void budget__heard(struct host *self, uint16_t from, const void *data, size_t size)
+{
+    if (size != sizeof(struct peer_memory)) {
+        LOG_WARN("shard", "node %u sent a malformed memory report", from);
+        return;
+    }
+    memcpy(&self->budget.peers[from], data, size);
+    self->budget.heard_ns[from] = host__turn(self);
+}
+
+void budget__account(struct replica *self)
+{
+    if (!self->memory_only)
+        return;
+    uint64_t bytes = versions_hot_bytes(self->versions);
+    self->host->budget.own.bytes += bytes - self->budget_bytes;
+    self->budget_bytes = bytes;
+    tell(self->host);
+}
+
+void budget__release(struct replica *self)
+{
+    self->host->budget.own.bytes -= self->budget_bytes;
+    self->budget_bytes = 0;
+}
+
+/* The usage of the voter with the least room, this node included. */
+static struct peer_memory fullest(const struct replica *self)
+{
+    const struct host *host = self->host;
+    struct peer_memory worst = {.bytes = host->budget.own.bytes, .bytes_max = host->options.volatile_bytes_max};
+    for (uint64_t rest = self->paxos.members.voters; rest != 0; rest &= rest - 1) {
+        int node = __builtin_ctzll(rest);
+        const struct peer_memory *peer = &host->budget.peers[node];
+        if (peer->bytes_max != 0 && host__turn(host) < host->budget.heard_ns[node] + HEARD_NS &&
+            peer->bytes_max + worst.bytes < worst.bytes_max + peer->bytes)
+            worst = *peer;
+    }
+    return worst;
+}
+
+static bool tight(const struct peer_memory *memory)
+{
+    return memory->bytes > memory->bytes_max / 4 * 3;
+}
+
+bool budget__tight(const struct replica *self)
+{
+    const struct peer_memory memory = fullest(self);
+    return tight(&memory);
+}
+
+uint64_t budget__share(const struct replica *self)
+{
+    const struct peer_memory memory = fullest(self);
+    uint64_t others = memory.bytes > self->budget_bytes ? memory.bytes - self->budget_bytes : 0;
+    uint64_t left = memory.bytes_max > 2 * others ? memory.bytes_max - 2 * others : 0;
+    uint64_t shards = self->host->volatile_count > 0 ? self->host->volatile_count : 1;
+    uint64_t least = memory.bytes_max / shards / (tight(&memory) ? SLACK_SHARE : 1);
+    return left > least ? left : least;
+}
+
+static bool adds_values(const struct wire_command *command)
+{
+    struct wire_operation_view view;
+    size_t offset = 0;
+    while (machine_makes_versions(command) && wire_operation_next(command, &offset, &view))
+        if (view.operation->kind != WIRE_DELETE)
+            return true;
+    return false;
+}
+
+/* Will retention free a good part of the budget soon? Also makes it look at once. */
+static bool history_makes_room(struct host *self, const struct peer_memory *memory)
+{
+    uint64_t history = 0;
+    bool sweeps = false;
+    for (struct replica *replica = self->replicas; replica != NULL; replica = replica->next)
+        if (replica->memory_only) {
+            history += retain__pressed(replica);
+            sweeps = sweeps || retain__next_ns(replica) != UINT64_MAX;
+        }
+    return tight(memory) && (sweeps || history > memory->bytes_max / SLACK_SHARE);
+}
+
+enum sluice_status budget__admit(struct replica *self, const struct wire_command *command)
+{
+    if (!self->memory_only)
+        return SLUICE_OK;
+    const struct peer_memory memory = fullest(self);
+    uint64_t after = memory.bytes + command->size, in_flight = self->host->budget.load_bytes;
+    if (after + in_flight <= memory.bytes_max)
+        return SLUICE_OK;
+    /* Deletes are how a client makes room, and a retry must get its first response. */
+    if (memory.bytes + in_flight <= memory.bytes_max + memory.bytes_max / SLACK_SHARE &&
+        (!adds_values(command) || machine_answered(self->machine, command)))
+        return SLUICE_OK;
+    return after <= memory.bytes_max || history_makes_room(self->host, &memory) ? SLUICE_BUSY : SLUICE_STORAGE_FULL;
+}
