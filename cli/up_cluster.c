@@ -213,6 +213,7 @@ static void prepare_gateway(const struct up *up, struct process *process)
     add_program(process, "sluice-gateway");
     add_option(process, "--listen", up->http);
     add_option(process, "--grpc", up->grpc);
+    add_option(process, "--drain-timeout", "5s"); /* as with one node, and well within STOP_WAIT_NS */
     for (unsigned id = 1; id <= up->nodes; id++) {
         up_address(up, id, address);
         cli_must_status(bytes_printf(&nodes, "%s%s", id > 1 ? "," : "", address));

@@ -389,7 +389,8 @@ static void drain(struct gateway *self)
         turn(self, true);
         if (self->requests == 0 && grpc_calls(self) == 0)
             break;
-        if (self->now_ns >= until || atomic_load(&self->stops) > 1) {
+        bool stalled = self->requests == 0 && !gateway_grpc_transferring(self->grpc);
+        if (stalled || self->now_ns >= until || atomic_load(&self->stops) > 1) {
             LOG_WARN("gateway", "the drain is over: cutting off %llu HTTP requests and %u gRPC calls",
                      (unsigned long long)self->requests, grpc_calls(self));
             server__log_cut(self);

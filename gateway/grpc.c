@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/clock.h"
 #include "core/base/log.h"
 #include "core/base/panic.h"
 #include "gateway/grpc.h"
@@ -15,6 +16,7 @@
 #define IDLE_MS            (5 * 60 * 1000)    /* without a call; clients reconnect by themselves */
 #define KEEPALIVE_MS       (5 * 60 * 1000)
 #define HANDSHAKE_MS       (20 * 1000)
+#define QUIET_NS           (5 * NS_PER_S)
 #define METADATA_BYTES_MAX (16 << 10)
 #define MEMORY_BYTES_MIN   ((size_t)16 << 20) /* for what connections themselves need */
 
@@ -192,6 +194,7 @@ static void shut_down(struct gateway_grpc *self)
 
 void gateway_grpc_drain(struct gateway_grpc *self)
 {
+    atomic_store(&self->active_ns, clock_monotonic_ns());
     shut_down(self);
     rpc__gone_all(&self->shared);
 }
@@ -215,6 +218,11 @@ void gateway_grpc_metrics(const struct gateway_grpc *self, struct emit *out)
                    "# TYPE sluice_grpc_connections_refused_total counter\nsluice_grpc_connections_refused_total ");
     emit_u64(out, accept_limit_refused(self->limit));
     emit_char(out, '\n');
+}
+
+bool gateway_grpc_transferring(const struct gateway_grpc *self)
+{
+    return atomic_load(&self->sending) > 0 || clock_monotonic_ns() < atomic_load(&self->active_ns) + QUIET_NS;
 }
 
 unsigned gateway_grpc_calls(const struct gateway_grpc *self)

@@ -28,6 +28,8 @@ void gateway_grpc_drain(struct gateway_grpc *self);
 void gateway_grpc_cut(struct gateway_grpc *self);
 /* The loop's thread: logs the calls that have started and not finished as cut off. */
 void gateway_grpc_log_cut(const struct gateway_grpc *self);
+/* During a drain: is it worth waiting for the calls? Not if none has moved data for 5 s. */
+bool gateway_grpc_transferring(const struct gateway_grpc *self);
 /* How many calls are in flight. */
 unsigned gateway_grpc_calls(const struct gateway_grpc *self);
 /* The loop's thread: drains, cuts off what is left, and ends gRPC's thread. Best after the store's client was closed,

@@ -47,6 +47,8 @@ struct gateway_grpc {
     struct accept_limit *limit;
     atomic_uint refs; /* the gateway's, each call's, the posted job's */
     atomic_uint calls;
+    atomic_uint sending;            /* calls whose client has not taken the last send yet */
+    atomic_uint_fast64_t active_ns; /* when a call last sent or received, or the drain began */
     struct slot slots[SLOTS_MAX];
     size_t slot_count;
 };

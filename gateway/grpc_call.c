@@ -164,6 +164,7 @@ static void advance(struct call *self)
     if (count == 0)
         return;
     self->sending = true;
+    atomic_fetch_add(&self->server->sending, 1);
     batch_start(self, operations, count, &self->sent_tag);
 }
 
@@ -293,6 +294,8 @@ static void sent_done(struct tag *tag, bool ok)
     pthread_mutex_lock(&self->lock);
     self->batches--;
     self->sending = false;
+    atomic_store_explicit(&self->server->active_ns, clock_monotonic_ns(), memory_order_relaxed);
+    atomic_fetch_sub(&self->server->sending, 1);
     if (self->in_flight != NULL)
         self->backlog -= self->in_flight->size;
     outgoing_free(self->in_flight);
@@ -443,6 +446,7 @@ static void received_done(struct tag *tag, bool ok)
 {
     struct call *self = OWNER(tag, struct call, received_tag);
     grpc_call *finished;
+    atomic_store_explicit(&self->server->active_ns, clock_monotonic_ns(), memory_order_relaxed);
     /* What a failed call leaves must not be taken for the end of its stream. */
     if (!ok || (self->incoming == NULL && grpc_call_failed_before_recv_message(self->call)))
         rpc_fail(&self->rpc, SLUICE_UNAVAILABLE, "the client has given the call up");

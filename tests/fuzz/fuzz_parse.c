@@ -7,6 +7,7 @@
 #include "client/watch__.h"
 #include "core/base/panic.h"
 #include "gateway/emit.h"
+#include "gateway/media.h"
 #include "gateway/parse.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -109,6 +110,14 @@ static void try_types(const char *text, size_t size)
     (void)parse_media_type_is(text, "multipart/form-data");
     if (parse_content_type_valid(text, size))
         ASSERT(size <= 255 && memchr(text, '/', size) != NULL);
+    struct media media = media_for_headers(&(struct sluice_object){.content_type = text, .content_type_size = size});
+    ASSERT(media_is_printable(media.type, media.type_size) && media_is_printable(media.encoding, media.encoding_size));
+    char stored[MEDIA_BYTES_MAX + 1];
+    struct sluice_operation put = {.content_type = "a/b", .content_type_size = 3};
+    if (media_is_identity(text) || media_add_encoding(&put, text, stored) != NULL)
+        return;
+    media = media_of(&(struct sluice_object){.content_type = stored, .content_type_size = put.content_type_size});
+    ASSERT(media.type_size == 3 && strcmp(media.encoding, text) == 0);
 }
 
 static void try_host(const char *text, size_t size)
