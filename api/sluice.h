@@ -436,6 +436,9 @@ bool sluice_ready(const struct sluice_client *client);
 bool sluice_reachable(const struct sluice_client *client);
 /* The client's HLC: at or above everything that it has seen. */
 uint64_t sluice_time_ns(const struct sluice_client *client);
+/* An estimate of the cluster time, from the latest response and the monotonic time since. It does not depend on this
+ * machine's wall clock, except before the first response. */
+uint64_t sluice_now_ns(const struct sluice_client *client);
 struct sluice_figures {
     uint64_t calls, retries, reconnects, in_flight;
     uint64_t triggers_missed; /* events of trigger pools for which a paused watch had no room */

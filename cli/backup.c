@@ -66,7 +66,7 @@ static error_t parse_backup(int key, char *arg, struct argp_state *state)
         state->child_inputs[0] = &self->common;
         return 0;
     case OPTION_AT:
-        cli_time(state, arg, self->at);
+        cli_store_time(state, arg, self->at);
         return 0;
     case OPTION_HISTORY:
         self->history = true;

@@ -68,6 +68,11 @@ void cli_must_status(enum sluice_status status);
 /* A TIME argument as the server takes it, into `out`; a wrong one ends the process as a usage error. */
 #define CLI_TIME_BYTES 32
 void cli_time(const struct argp_state *state, const char *text, char out[CLI_TIME_BYTES]);
+/* The same for a commit timestamp: before cli_parse returns, "now" and ages in `out` are moved to cluster time, unless
+ * the command reads by the object clock. */
+void cli_store_time(const struct argp_state *state, const char *text, char out[CLI_TIME_BYTES]);
+/* Set by cli_store_time, and called by cli_parse. */
+extern void (*cli_shift_times)(const struct cli_common *common);
 /* A decimal number from `low` to `high`; a wrong one ends the process as a usage error. */
 uint64_t cli_number(const struct argp_state *state, const char *name, const char *text, uint64_t low, uint64_t high);
 /* The content type that a file's extension stands for. */

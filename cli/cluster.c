@@ -28,13 +28,10 @@ static void head(struct cli_table *table, const char *const *names)
         cli_table_cell(table, names[i]);
 }
 
-/* 93784000 ms is "1d 2h". */
-static void uptime_text(const json_t *node, char out[CLI_NUMBER_BYTES])
+/* 93784 s is "1d 2h". */
+static void duration_text(json_int_t seconds, char out[CLI_NUMBER_BYTES])
 {
-    json_int_t seconds = json_integer_value(json_object_get(node, "uptime_ms")) / 1000;
-    if (!json_is_integer(json_object_get(node, "uptime_ms")))
-        snprintf(out, CLI_NUMBER_BYTES, "-");
-    else if (seconds < 60)
+    if (seconds < 60)
         snprintf(out, CLI_NUMBER_BYTES, "%llds", (long long)seconds);
     else if (seconds < 3600)
         snprintf(out, CLI_NUMBER_BYTES, "%lldm %llds", (long long)(seconds / 60), (long long)(seconds % 60));
@@ -43,6 +40,15 @@ static void uptime_text(const json_t *node, char out[CLI_NUMBER_BYTES])
     else
         snprintf(out, CLI_NUMBER_BYTES, "%lldd %lldh", (long long)(seconds / 86400),
                  (long long)(seconds % 86400 / 3600));
+}
+
+static void uptime_text(const json_t *node, char out[CLI_NUMBER_BYTES])
+{
+    const json_t *uptime = json_object_get(node, "uptime_ms");
+    if (json_is_integer(uptime))
+        duration_text(json_integer_value(uptime) / 1000, out);
+    else
+        snprintf(out, CLI_NUMBER_BYTES, "-");
 }
 
 /* "2, 3": the peers that the node has a link to. */
@@ -176,6 +182,33 @@ static void show_shards(const json_t *shards)
     cli_table_print(&table);
 }
 
+static void show_clocks(const json_t *nodes)
+{
+    char id[CLI_NUMBER_BYTES], span[CLI_NUMBER_BYTES];
+    json_int_t lead_ms = 0;
+    size_t i;
+    const json_t *node;
+    json_array_foreach(nodes, i, node)
+    {
+        const json_t *clock = json_object_get(node, "clock");
+        const char *state = json_string_value(json_object_get(clock, "state"));
+        json_int_t skew_ms = json_integer_value(json_object_get(clock, "skew_ms"));
+        duration_text((llabs(skew_ms) + 500) / 1000, span);
+        if (state != NULL && strcmp(state, "skewed") == 0)
+            printf("\nThe clock of node %s is %s %s the cluster's, so the node gives up leadership. Check its time "
+                   "service.\n",
+                   cli_member(node, "id", id), span, skew_ms > 0 ? "ahead of" : "behind");
+        else if (state != NULL && strcmp(state, "ok") == 0)
+            lead_ms = json_integer_value(json_object_get(clock, "lead_ms"));
+        else if (state != NULL)
+            printf("\nNode %s has not yet compared its clock with a majority of the nodes.\n",
+                   cli_member(node, "id", id));
+    }
+    duration_text(llabs(lead_ms) / 1000, span);
+    if (llabs(lead_ms) >= 2000)
+        printf("\nThe store's timestamps are %s %s the nodes' clocks.\n", span, lead_ms > 0 ? "ahead of" : "behind");
+}
+
 static int cluster_show(int argc, char **argv)
 {
     static const struct argp argp = {
@@ -200,6 +233,7 @@ static int cluster_show(int argc, char **argv)
     } else if (code == CLI_OK) {
         show_nodes(json_object_get(json, "nodes"));
         show_rollout(json);
+        show_clocks(json_object_get(json, "nodes"));
         putchar('\n');
         show_shards(json_object_get(json, "shards"));
     }

@@ -48,6 +48,9 @@ void cli_complain(const struct cli_common *common, const char *format, ...)
 
 /* --- options ----------------------------------------------------------------------------------------------------- */
 
+void (*cli_shift_times)(const struct cli_common *common);
+static bool by_object_clock;
+
 static void set_url(const struct argp_state *state, struct cli_common *common, const char *url)
 {
     if (strncmp(url, "http://", 7) != 0 && strncmp(url, "https://", 8) != 0)
@@ -116,6 +119,8 @@ void cli_parse(const struct argp *argp, int argc, char **argv, void *input)
         cli_complain(common, "%s", strerror(failed));
         exit(CLI_ERROR);
     }
+    if (cli_shift_times != NULL && !by_object_clock)
+        cli_shift_times(common);
 }
 
 /* --- arguments --------------------------------------------------------------------------------------------------- */
@@ -124,6 +129,7 @@ const char *cli_clock(const struct argp_state *state, const char *text)
 {
     if (strcmp(text, "platform") != 0 && strcmp(text, "object") != 0)
         argp_error(state, "--clock: platform or object was expected; came: %s", text);
+    by_object_clock = strcmp(text, "object") == 0;
     return text;
 }
 

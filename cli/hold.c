@@ -26,7 +26,7 @@ static error_t parse(int key, char *arg, struct argp_state *state)
         state->child_inputs[0] = &self->common;
         return 0;
     case OPTION_AT:
-        cli_time(state, arg, self->at);
+        cli_store_time(state, arg, self->at);
         return 0;
     case ARGP_KEY_ARG:
         if (!self->wants_name || self->name != NULL)

@@ -107,7 +107,7 @@ static error_t parse_ls(int key, char *arg, struct argp_state *state)
         self->limit = cli_number(state, "--limit", arg, 1, LIMIT_MAX);
         return 0;
     case OPTION_AT:
-        cli_time(state, arg, self->at);
+        cli_store_time(state, arg, self->at);
         self->timed = true;
         return 0;
     case OPTION_CLOCK:
@@ -322,6 +322,7 @@ struct snapshot {
     struct cli_common common;
     json_t *body;
     bool any;
+    char at[CLI_TIME_BYTES];
 };
 
 static const struct argp_option snapshot_options[] = {
@@ -341,7 +342,6 @@ static void snapshot_add(struct snapshot *self, const char *list, const char *te
 static error_t parse_snapshot(int key, char *arg, struct argp_state *state)
 {
     struct snapshot *self = state->input;
-    char at[CLI_TIME_BYTES];
     switch (key) {
     case ARGP_KEY_INIT:
         state->child_inputs[0] = &self->common;
@@ -350,8 +350,7 @@ static error_t parse_snapshot(int key, char *arg, struct argp_state *state)
         snapshot_add(self, "prefixes", arg);
         return 0;
     case OPTION_AT:
-        cli_time(state, arg, at);
-        json_object_set_new(self->body, "at", json_string(at));
+        cli_time(state, arg, self->at);
         return 0;
     case OPTION_CLOCK:
         json_object_set_new(self->body, "clock", json_string(cli_clock(state, arg)));
@@ -416,6 +415,8 @@ int cli_snapshot(int argc, char **argv)
     struct snapshot self = {.body = cli_must(json_pack("{s:[],s:[]}", "keys", "prefixes"))};
     cli_parse(&argp, argc, argv, &self);
 
+    if (self.at[0] != '\0')
+        json_object_set_new(self.body, "at", json_string(self.at));
     char *body = cli_must(json_dumps(self.body, JSON_COMPACT));
     struct http_request request = {.method = "POST", .path = "/v1/snapshot", .repeatable = true};
     struct http_answer answer = {0};

@@ -350,7 +350,7 @@ static error_t parse_get(int key, char *arg, struct argp_state *state)
         self->from = arg;
         return 0;
     case OPTION_AT:
-        cli_time(state, arg, self->at);
+        cli_store_time(state, arg, self->at);
         self->timed = true;
         return 0;
     case 'c':

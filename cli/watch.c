@@ -86,7 +86,7 @@ static error_t parse_watch(int key, char *arg, struct argp_state *state)
     case OPTION_FROM:
         self->from = arg;
         if (arg[0] == '-' || strcmp(arg, "now") == 0) { /* an age; no cursor begins so */
-            cli_time(state, arg, self->since);
+            cli_store_time(state, arg, self->since);
             self->from = self->since;
         }
         return 0;

@@ -599,6 +599,11 @@ static void answered(struct ask *self, struct peer *peer, const struct reply *re
                 "the write was repeated until its deadline; it may have been applied: repeat it with the same key");
             return;
         }
+        if (self->writes && self->prepare != NULL && clock_monotonic_ns() < self->deadline_ns) {
+            self->renews_deadline = true;
+            wait_a_little(self);
+            return;
+        }
         if (self->writes) {
             ask__fail(self, SLUICE_UNAVAILABLE,
                       "the write reached its shard after the deadline; nothing was applied, try again");

@@ -9,6 +9,8 @@
 #include "core/base/panic.h"
 
 #define POLL_BUDGET 1024u
+/* Cluster time runs slowly while it is ahead of the nodes' clocks, and the estimate must not run away from it. */
+#define ESTIMATE_LEAD_MAX_NS (5 * NS_PER_S)
 
 uint64_t client__cluster_time(const struct sluice_client *self)
 {
@@ -24,7 +26,8 @@ void client__saw_time(struct sluice_client *self, uint64_t time)
     if (time <= self->seen_time)
         return;
     self->seen_time = time;
-    if (self->now_time_at == 0 || time > client__cluster_time(self)) {
+    uint64_t estimate = self->now_time_at == 0 ? 0 : client__cluster_time(self);
+    if (time > estimate || estimate - time > ESTIMATE_LEAD_MAX_NS) {
         self->now_time = time;
         self->now_time_at = clock_monotonic_ns();
     }
@@ -199,6 +202,11 @@ bool sluice_wait(struct sluice_client *client, const volatile bool *done, uint32
         uint64_t pause = sluice_timeout_ns(client);
         fabric_wait(client->fabric, pause < end - now ? pause : end - now);
     }
+}
+
+uint64_t sluice_now_ns(const struct sluice_client *client)
+{
+    return client__cluster_time(client);
 }
 
 uint64_t sluice_time_ns(const struct sluice_client *client)

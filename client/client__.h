@@ -297,6 +297,7 @@ struct ask {
     /* Exactly once; the ask may be freed or started again from within. STALE_MAP: the shard is no more. */
     void (*done)(struct ask *self, const struct reply *reply);
     void (*event)(struct ask *self, const struct reply *reply); /* streams */
+    bool renews_deadline; /* a write: the cluster time has stepped past the deadline that it was sent with */
     void (*prepare)(struct ask *self); /* or NULL: brings the body up to date before it is sent */
     void *owner;
 

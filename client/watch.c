@@ -211,6 +211,15 @@ static bool history_holds(struct sluice_watch *self, char detail[HISTORY_DETAIL_
     return true;
 }
 
+static const char no_start[] = "neither a watch's cursor nor a time that has come; watch without one, from now on";
+
+/* A watch from a future time would hide what is written until then. This machine's clock may be behind, and an idle
+ * client may have missed a step of the cluster time, so either one is enough. */
+static bool has_come(const struct sluice_client *client, uint64_t time)
+{
+    return time <= clock_realtime_ns() + HLC_AHEAD_MAX_NS || time <= client__cluster_time(client) + HLC_AHEAD_MAX_NS;
+}
+
 static void begin(struct sluice_watch *self);
 
 static void cut_known(struct cut *cut, const struct reply *failed)
@@ -235,6 +244,10 @@ static void begin(struct sluice_watch *self)
         return;
     if (self->log) {
         subscribe_logs(self);
+        return;
+    }
+    if (!self->in_history && !has_come(self->client, self->from.time)) {
+        watch__end(self, SLUICE_INVALID, no_start);
         return;
     }
     char detail[HISTORY_DETAIL_BYTES];
@@ -399,15 +412,14 @@ static bool take_filter(struct sluice_watch *self, const struct sluice_filter *f
     return filter->content_type == NULL || self->filter.content_type != NULL;
 }
 
-/* Where an event stood, or a time, with which all cursors begin. One to come would hide what comes until then. */
+/* Where an event stood, or a time, with which all cursors begin. */
 static bool read_from(const char *text, struct watch_cursor *out, bool *is_cursor)
 {
     *is_cursor = position__read(text, out);
     if (*is_cursor)
         return true;
     *out = (struct watch_cursor){0};
-    return clock_parse(text, strlen(text), &out->time) && out->time != 0 &&
-           out->time <= clock_realtime_ns() + HLC_AHEAD_MAX_NS;
+    return clock_parse(text, strlen(text), &out->time) && out->time != 0;
 }
 
 enum sluice_status sluice_watch_start(struct sluice_client *client, const struct sluice_watch_options *options,
@@ -420,8 +432,10 @@ enum sluice_status sluice_watch_start(struct sluice_client *client, const struct
         snprintf(error, 256, "the client is being closed");
         return SLUICE_UNAVAILABLE;
     }
-    if (options->cursor != NULL && !read_from(options->cursor, &from, &is_cursor)) {
-        snprintf(error, 256, "neither a watch's cursor nor a time that has come; watch without one, from now on");
+    /* Until a node has responded, the client does not know the time; begin() checks it then. */
+    if (options->cursor != NULL && (!read_from(options->cursor, &from, &is_cursor) ||
+                                    (!is_cursor && client->map != NULL && !has_come(client, from.time)))) {
+        snprintf(error, 256, "%s", no_start);
         return SLUICE_INVALID;
     }
     const char *wrong = sluice_filter_error(&options->filter);

@@ -517,14 +517,14 @@ static void seal(struct ask *ask)
     /* Shards compare only version numbers. If the history changed while the write waited, it must match none. */
     if (find_stale_condition(self, &view, &epoch))
         ((struct wire_operation *)(uintptr_t)view.operation)->if_version = UINT64_MAX;
-    else if (self->command->deadline != 0)
+    else if (self->command->deadline != 0 && !ask->renews_deadline)
         return;
-    if (self->command->deadline == 0) {
-        if (self->traced && !client__traces(ask->client))
-            leave_traces_out(self);
+    if (self->command->deadline == 0 && self->traced && !client__traces(ask->client))
+        leave_traces_out(self);
+    if (self->command->deadline == 0 || ask->renews_deadline)
         self->command->deadline =
             client__cluster_time(ask->client) + (ask->deadline_ns > now ? ask->deadline_ns - now : 0);
-    }
+    ask->renews_deadline = false;
     ask->body_crc = crc32c(self->command, self->command_size);
     if (self->value != NULL)
         ask->body_crc = crc32c_extend(ask->body_crc, self->value->data, ask->payload_size);

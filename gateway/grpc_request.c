@@ -22,8 +22,6 @@ void rpc__metadata(struct rpc *self, struct slice name, struct slice value)
     } else if (equals(name, "sluice-after")) {
         if (!clock_parse(value.data, value.size, &self->after_ns))
             self->metadata_error = "the metadata `sluice-after` is a time: RFC 3339 or nanoseconds since 1970";
-        else if (self->after_ns > clock_realtime_ns() + HLC_AHEAD_MAX_NS)
-            self->metadata_error = "the metadata `sluice-after` lies in the future";
     } else if (equals(name, "traceparent")) {
         /* One that came twice says nothing. */
         self->traced = self->trace_count++ == 0 && sluice_trace_read(value.data, value.size, &self->trace);

@@ -141,6 +141,40 @@ static void emit_node_figure(struct emit *out, const json_t *nodes, const char *
     }
 }
 
+static void emit_clock_seconds(struct emit *out, const json_t *nodes, const char *field, const char *name,
+                               const char *help)
+{
+    const json_t *node;
+    size_t i;
+    emit_format(out, "# HELP %s %s\n# TYPE %s gauge\n", name, help, name);
+    json_array_foreach(nodes, i, node)
+    {
+        const json_t *value = json_object_get(json_object_get(node, "clock"), field);
+        if (value != NULL)
+            emit_format(out, "%s{node=\"%d\"} %.3f\n", name, (int)json_integer_value(json_object_get(node, "id")),
+                        (double)json_integer_value(value) / 1000);
+    }
+}
+
+static void emit_clocks(struct emit *out, const json_t *nodes)
+{
+    const json_t *node;
+    size_t i;
+    emit_text(out, "# HELP sluice_node_clock_skewed 1 while the node's wall clock disagrees with the cluster's.\n"
+                   "# TYPE sluice_node_clock_skewed gauge\n");
+    json_array_foreach(nodes, i, node)
+    {
+        const char *state = json_string_value(json_object_get(json_object_get(node, "clock"), "state"));
+        if (state != NULL)
+            emit_format(out, "sluice_node_clock_skewed{node=\"%d\"} %d\n",
+                        (int)json_integer_value(json_object_get(node, "id")), strcmp(state, "skewed") == 0);
+    }
+    emit_clock_seconds(out, nodes, "skew_ms", "sluice_node_clock_skew_seconds",
+                       "The node's wall clock minus the cluster's.");
+    emit_clock_seconds(out, nodes, "lead_ms", "sluice_node_time_lead_seconds",
+                       "Cluster time, from which commit timestamps come, minus the cluster's wall clock.");
+}
+
 void metrics_emit_nodes(const char *cluster_json, struct emit *out)
 {
     json_t *document = json_loads(cluster_json, 0, NULL);
@@ -160,6 +194,7 @@ void metrics_emit_nodes(const char *cluster_json, struct emit *out)
             emit_format(out, "sluice_node_damaged{node=\"%d\"} %d\n",
                         (int)json_integer_value(json_object_get(node, "id")), strcmp(disk, "damaged") == 0);
     }
+    emit_clocks(out, nodes);
     emit_node_figure(out, nodes, "writes", "Writes that the node was asked for.");
     emit_node_figure(out, nodes, "reads", "Reads that the node answered.");
     emit_node_figure(out, nodes, "cache_hits", "Looks at one version, by reads and writes, that memory answered.");

@@ -417,7 +417,7 @@ static void fill_get(const struct request *request, struct sluice_get *out)
     if (text != NULL && !clock_parse(text, size, &out->at_ns))
         out->at_ns = 0;
     out->by_object_time = request->object_clock;
-    if (memento_time(request, &out->at_ns) && out->at_ns >= clock_realtime_ns())
+    if (memento_time(request, &out->at_ns) && out->at_ns >= sluice_now_ns(request->gateway->client))
         out->at_ns = 0;
     text = request__parameter(request, "since", &size);
     if (text != NULL && !parse_tag(text, size, &out->since_epoch, &out->since))

@@ -177,16 +177,9 @@ static bool read_timing(struct request *request)
                        timeout == headers->timeout ? "Sluice-Timeout" : "Sluice-Processing-Timeout", timeout);
         return false;
     }
-    if (headers->after == NULL)
-        return true;
-    if (!request__time(request, "Sluice-After", headers->after, strlen(headers->after), &request->call.after_ns))
-        return false;
-    uint64_t limit = clock_realtime_ns() + HLC_AHEAD_MAX_NS;
-    if (request->call.after_ns > limit) {
-        reply__problem(request, SLUICE_INVALID, "Sluice-After is more than 500 ms ahead of this machine's clock");
-        return false;
-    }
-    return true;
+    /* The nodes refuse a time in the future; this machine's clock may be wrong. */
+    return headers->after == NULL ||
+           request__time(request, "Sluice-After", headers->after, strlen(headers->after), &request->call.after_ns);
 }
 
 /* --- Paths -------------------------------------------------------------------------------------------------------- */

@@ -913,6 +913,12 @@ bool sluice_reachable(const struct sluice_client *client)
     return sluice_ready(client);
 }
 
+uint64_t sluice_now_ns(const struct sluice_client *client)
+{
+    (void)client;
+    return clock_realtime_ns();
+}
+
 uint64_t sluice_time_ns(const struct sluice_client *client)
 {
     (void)client;

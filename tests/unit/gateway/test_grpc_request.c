@@ -100,7 +100,7 @@ Test(grpc_request, metadata_is_read_and_what_is_wrong_refuses_the_call)
     rpc = (struct rpc){.method = &method, .shared = &shared};
     snprintf(text, sizeof(text), "%llu", (unsigned long long)(clock_realtime_ns() + 10 * NS_PER_S));
     rpc__metadata(&rpc, slice("sluice-after"), slice(text));
-    cr_assert_eq(rpc__admit(&rpc, &why), SLUICE_INVALID);
+    cr_assert_eq(rpc__admit(&rpc, &why), SLUICE_OK, "the nodes judge a future time: the gateway's clock may be wrong");
     auth_destroy((struct auth *)(uintptr_t)shared.auth);
 }
 

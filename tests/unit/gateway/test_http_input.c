@@ -104,7 +104,6 @@ Test(http_input, malformed_headers)
         {"GET", "Sluice-Timeout: 61s\r\n", "Sluice-Timeout"},
         {"GET", "Sluice-Timeout: \r\n", "Sluice-Timeout"},
         {"GET", "Sluice-After: soon\r\n", "Sluice-After"},
-        {"GET", "Sluice-After: 2100-01-01T00:00:00Z\r\n", "ahead"},
         {"GET", "If-None-Match: 3\r\n", "If-None-Match"},
         {"GET", "If-Match: \"3\r\n", "If-Match"},
         {"GET", "Accept-Datetime: 2026-11-23\r\n", "Accept-Datetime"},
