@@ -485,6 +485,7 @@ enum sluice_status node_create(const struct node_options *options, struct node *
     if (status == SLUICE_OK)
         status = lambdas__create(self, error, error_size);
     if (status == SLUICE_OK) {
+        self->started_ns = clock_monotonic_ns(); /* waiting for peers and replaying the log may have taken long */
         look_at_space(self, self->started_ns);
         host_start(self->host);
         for (size_t i = 0; i < self->member_count; i++)
