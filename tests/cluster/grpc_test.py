@@ -653,6 +653,14 @@ def test_lambdas_are_uploaded_in_parts_listed_and_deleted():
         each.lambdas.Get(pb.GetLambdaRequest(name="grpc-test"), timeout=20)
 
 
+def test_a_lambda_is_uploaded_from_an_object():
+    with Cluster(nodes=1) as cluster:
+        cluster.http().put("code/hello.so", lambda_file().read_bytes())
+        request = pb.UploadRequest(name="pinned", manifest_json='{"object":"code/hello.so"}')
+        uploaded = Client(f"127.0.0.1:{cluster.grpc_port}").lambdas.Upload(iter([request]), timeout=60)
+        assert json.loads(uploaded.json)["object"] == {"key": "code/hello.so", "version": 1}, uploaded
+
+
 def test_bad_uploads_are_refused():
     each = client()
     with fails((CODE.INVALID_ARGUMENT, "unprocessable")):
