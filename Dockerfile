@@ -1,7 +1,7 @@
 # Sluice in a container: `sluiced`, `sluice-gateway`, `sluice`, `fabric-perf` and the example lambdas.
 #
-#   docker build -t sluice .
-#   docker run --rm -p 127.0.0.1:8080:8080 -v sluice:/var/lib/sluice sluice \
+#   docker build -t localhost/sluice .
+#   docker run --rm -p 127.0.0.1:8080:8080 -v sluice:/var/lib/sluice localhost/sluice \
 #       sluice up --data /var/lib/sluice --http 0.0.0.0:8080 --grpc 0.0.0.0:8081 --insecure
 #
 # A cluster: deploy/compose (one machine) or deploy/k8s (Kubernetes).
@@ -12,18 +12,20 @@ WORKDIR /src
 COPY scripts/deps scripts/packages.txt scripts/
 RUN scripts/deps build && rm -rf /var/lib/apt/lists/*
 COPY . .
-RUN make -j"$(nproc)" BUILD=/build all \
-    && install -d /stage/bin /stage/lambdas \
-    && install -s -m 0755 /build/sluice /build/sluiced /build/sluice-gateway /build/fabric-perf /stage/bin/ \
-    && install -m 0644 /build/lambdas/*.so /stage/lambdas/
+RUN make -j"$(nproc)" BUILD=/build CFLAGS=-g0 CXXFLAGS=-g0 install DESTDIR=/stage \
+    && strip /stage/usr/local/bin/* /stage/usr/local/lib/libsluice.so.*.*
 
 FROM debian:bookworm-slim
-# What the programs are linked against, and curl for health checks.
+# Besides the programs' libraries: curl and jq for health checks and the chart's Jobs, gcc and libc6-dev for lambdas in C,
+# and NumPy for lambdas in Python. Installing python3 also writes the .pyc files, which a read-only container cannot.
 RUN apt-get update \
     && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
         ca-certificates \
         curl \
+        gcc \
         ibverbs-providers \
+        jq \
+        libc6-dev \
         libcurl4 \
         libgrpc29 \
         libibverbs1 \
@@ -40,12 +42,14 @@ RUN apt-get update \
         libssl3 \
         libstdc++6 \
         libzstd1 \
+        python3 \
+        python3-numpy \
     && rm -rf /var/lib/apt/lists/* \
     && groupadd --system --gid 10001 sluice \
     && useradd --system --uid 10001 --gid 10001 --home-dir /var/lib/sluice --shell /usr/sbin/nologin sluice \
-    && install -d -o sluice -g sluice -m 0750 /var/lib/sluice
-COPY --from=build /stage/bin/ /usr/local/bin/
-COPY --from=build /stage/lambdas/ /usr/local/lib/sluice/lambdas/
+    && install -d -o sluice -g sluice -m 0750 /var/lib/sluice /var/lib/sluice-state
+COPY --from=build /stage/usr/local/ /usr/local/
+RUN ldconfig
 USER 10001:10001
 WORKDIR /var/lib/sluice
 VOLUME /var/lib/sluice

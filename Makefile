@@ -266,6 +266,17 @@ rdma-vm: ## the fabric on real verbs: a virtual machine with RDMA devices (NAME=
 	@$(MAKE) --no-print-directory -j$(jobs) all units
 	@exec tests/rdma-vm/run $(out) $(NAME)
 
+.PHONY: test-deploy test-k8s
+deploy_tests = SLUICE_BUILD=$(abspath $(out)) exec /usr/bin/python3 -m pytest -p no:cacheprovider -v -s --durations=0 $(ARGS)
+test-deploy: ## build the image, run compose, and install the chart on a real API server (needs root; ARGS= for pytest)
+	@scripts/deps build test deploy
+	@$(MAKE) --no-print-directory -j$(jobs) all
+	@$(deploy_tests) tests/deploy/test_chart_install.py tests/deploy/suite_compose.py
+
+test-k8s: ## run the chart on real pods in a virtual machine (needs root and an idle machine; ARGS= for pytest)
+	@scripts/deps build test deploy
+	@$(deploy_tests) tests/deploy/suite_pods.py
+
 demo: ## the farm: cameras, cows and lambdas on this machine
 	@scripts/deps build demo
 	@$(MAKE) --no-print-directory -j$(jobs) all

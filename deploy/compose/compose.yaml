@@ -1,7 +1,7 @@
 # Three core nodes and a gateway on one machine:
 #
 #   docker compose -f deploy/compose/compose.yaml up --build --wait
-#   curl -T cow.jpg http://127.0.0.1:8080/v1/objects/farm/cow
+#   curl -T README.md http://127.0.0.1:8080/v1/objects/docs/readme
 #
 # A fourth node joins the three, and gets its share of the shards, with
 #
@@ -14,7 +14,8 @@
 name: sluice
 
 x-node: &node
-  image: sluice
+  image: localhost/sluice
+  pull_policy: never # node1 builds it
   command: ["sluiced"]
   restart: unless-stopped
   init: true
@@ -39,6 +40,9 @@ x-environment: &environment
   SLUICE_PEERS: 1=tcp:node1:7000,2=tcp:node2:7000,3=tcp:node3:7000
   SLUICE_HEALTH: 0.0.0.0:7080
   SLUICE_CLUSTER_NAME: compose
+  # Written once the cluster exists. It outlives a data volume, so a node with a new volume never founds a second cluster.
+  SLUICE_BOOTSTRAP_MARKER: /var/lib/sluice-state/founded
+  SLUICE_ALLOW_COMPILER: "yes" # lambdas may be uploaded as C source
   SLUICE_ALLOW_INPROCESS: "yes" # whoever may upload a lambda is trusted; "no": lambdas run in processes of their own
 
 services:
@@ -48,18 +52,18 @@ services:
       context: ../..
       dockerfile: Dockerfile
     environment: {<<: *environment, SLUICE_ID: "1"}
-    volumes: ["node1:/var/lib/sluice"]
+    volumes: ["node1:/var/lib/sluice", "state:/var/lib/sluice-state"]
 
   node2:
     <<: *node
     environment: {<<: *environment, SLUICE_ID: "2"}
-    volumes: ["node2:/var/lib/sluice"]
+    volumes: ["node2:/var/lib/sluice", "state:/var/lib/sluice-state"]
     depends_on: {node1: {condition: service_started}} # node1 builds the image
 
   node3:
     <<: *node
     environment: {<<: *environment, SLUICE_ID: "3"}
-    volumes: ["node3:/var/lib/sluice"]
+    volumes: ["node3:/var/lib/sluice", "state:/var/lib/sluice-state"]
     depends_on: {node1: {condition: service_started}}
 
   # None of SLUICE_PEERS, which began the cluster: it joins them.
@@ -67,7 +71,7 @@ services:
     <<: *node
     profiles: [more]
     environment: {<<: *environment, SLUICE_ID: "4", SLUICE_ADVERTISE: "tcp:node4:7000"}
-    volumes: ["node4:/var/lib/sluice"]
+    volumes: ["node4:/var/lib/sluice", "state:/var/lib/sluice-state"]
     depends_on: {node1: {condition: service_healthy}}
 
   gateway:
@@ -98,6 +102,7 @@ volumes:
   node2:
   node3:
   node4:
+  state:
 
 networks:
   fabric:

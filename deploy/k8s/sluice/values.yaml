@@ -1,6 +1,6 @@
-# The image with sluiced, sluice-gateway and sluice (the Dockerfile at the top of the tree builds it).
 image:
-  repository: sluice
+  # Required. No image is published: build one from the Dockerfile and push it to your own registry.
+  repository: ""
   tag: "" # default: the chart's appVersion
   pullPolicy: IfNotPresent
 imagePullSecrets: []
@@ -21,23 +21,33 @@ fabricTls:
   gatewaysSecret: ""
 
 core:
-  # The first so many nodes begin the cluster; odd numbers make sense. It means nothing once the cluster is there.
+  # The number of initial members: 1, 3, 5 or 7. It cannot change after the installation.
   founders: 3
-  # All nodes. More can be added at any time: whoever is no founder joins, and gets its share of the shards. Before one is
-  # taken away, the highest first, its data have to move: sluice cluster remove NODE (see deploy/README.md).
+  # The number of nodes. It can rise at any time: new nodes join, and shards move to them.
   replicas: 3
-  # Names the cluster; nodes of another name are refused. Default: namespace and release.
+  # Allows replicas to fall. A hook still refuses unless the nodes that would stop were removed with `sluice cluster remove`.
+  allowScaleDown: false
+  # auto: the initial members found the cluster, and a Job then forbids founding another one.
+  # never: founding is forbidden from the start, and the chart creates neither that Job nor its Role.
+  bootstrap: auto
+  # The cluster's name, which cannot change after the installation. Default: NAMESPACE/RELEASE.
   clusterName: ""
+  # How long a restarted node must stay ready before a rolling update stops the next one.
+  minReadySeconds: 10
   logLevel: info
-  # Lambdas may run inside the core nodes, as trusted code. "false": in processes of their own alone.
+  # Lambdas may run inside the core nodes, as trusted code. false: only in sandboxed processes.
   allowInprocess: true
+  # Lambdas may be uploaded as C source, which the nodes compile in a sandbox.
+  allowCompiler: false
+  # More environment variables for sluiced, as in a pod: [{name: SLUICE_LAMBDA_WORKERS, value: "2"}].
+  extraEnv: []
   cacheBytes: 268435456 # recent versions kept in memory; older ones and the index take as much again
   volatileBytes: 1073741824 # memory of volatile pools
   ports:
     fabric: 7000
     health: 7080
   persistence:
-    size: 20Gi
+    size: 20Gi # to grow existing volumes, see deploy/kubernetes.md
     storageClass: "" # default: the cluster's default class; "-" asks for none
     accessModes: [ReadWriteOnce]
     annotations: {}
@@ -77,6 +87,8 @@ gateway:
   origins: []
   # Further arguments of sluice-gateway.
   extraArgs: []
+  # More environment variables for sluice-gateway, as in a pod.
+  extraEnv: []
   service:
     type: ClusterIP
     httpPort: 8080
@@ -98,7 +110,7 @@ gateway:
   affinity: {}
   topologySpreadConstraints: []
   priorityClassName: ""
-  terminationGracePeriodSeconds: 30
+  terminationGracePeriodSeconds: 30 # transfers in progress get all but 2 s of it to finish
   podDisruptionBudget:
     enabled: true
     maxUnavailable: 1

@@ -29,7 +29,7 @@ app.kubernetes.io/component: {{ .component }}
 {{- end }}
 
 {{- define "sluice.image" -}}
-{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{ required "image.repository is not set. Build the image from the Dockerfile, push it to your registry and name it in your values file; pass that file to every helm upgrade" .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}
 
 {{- define "sluice.serviceAccountName" -}}
@@ -52,11 +52,24 @@ app.kubernetes.io/component: {{ .component }}
 {{- default (printf "%s-tokens" (include "sluice.fullname" .)) .Values.gateway.tokens.existingSecret }}
 {{- end }}
 
+{{- define "sluice.state" -}}
+{{ include "sluice.fullname" . }}-state
+{{- end }}
+
+{{- define "sluice.clusterName" -}}
+{{ .Values.core.clusterName | default (printf "%s/%s" .Release.Namespace .Release.Name) }}
+{{- end }}
+
+{{/* The DNS name of a core pod. Called with (dict "root" $ "ordinal" 0). */}}
+{{- define "sluice.host" -}}
+{{- $core := include "sluice.core" .root -}}
+{{ $core }}-{{ .ordinal }}.{{ $core }}-headless.{{ .root.Release.Namespace }}.svc
+{{- end }}
+
 {{/* The fabric address of the core node with an ordinal: its pod's name in the headless service, which outlives the pod.
      Called with (dict "root" $ "ordinal" 0). */}}
 {{- define "sluice.address" -}}
-{{- $core := include "sluice.core" .root -}}
-tcp:{{ $core }}-{{ .ordinal }}.{{ $core }}-headless.{{ .root.Release.Namespace }}.svc:{{ .root.Values.core.ports.fabric }}
+tcp:{{ include "sluice.host" . }}:{{ .root.Values.core.ports.fabric }}
 {{- end }}
 
 {{/* 1=tcp:…,2=tcp:…: node numbers are ordinals plus one. The founders alone, whatever the number of replicas: a node that
@@ -96,4 +109,52 @@ allowPrivilegeEscalation: false
 readOnlyRootFilesystem: true
 capabilities:
   drop: [ALL]
+{{- end }}
+
+{{/* What the pods of the chart's Jobs share. They are scheduled wherever a gateway may run. */}}
+{{- define "sluice.jobPod" -}}
+enableServiceLinks: false
+terminationGracePeriodSeconds: 1
+securityContext:
+  {{- include "sluice.podSecurity" . | nindent 2 }}
+{{- with .Values.imagePullSecrets }}
+imagePullSecrets:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .Values.gateway.nodeSelector }}
+nodeSelector:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .Values.gateway.tolerations }}
+tolerations:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{/* A container that runs a script from files/. Called with (dict "root" $ "script" "NAME.sh"). */}}
+{{- define "sluice.jobContainer" -}}
+image: {{ include "sluice.image" .root | quote }}
+imagePullPolicy: {{ .root.Values.image.pullPolicy }}
+command:
+  - sh
+  - -c
+  - |
+    {{- .root.Files.Get (printf "files/%s" .script) | trim | nindent 4 }}
+securityContext:
+  {{- include "sluice.containerSecurity" .root | nindent 2 }}
+resources:
+  requests: {cpu: 50m, memory: 64Mi}
+  limits: {memory: 512Mi}
+{{- end }}
+
+{{/* Appends extraEnv to a container's env, which it may not override. Called with (dict "own" NAMES "extra" LIST "path" TEXT). */}}
+{{- define "sluice.extraEnv" -}}
+{{- range .extra }}
+{{- if has .name $.own }}
+{{- fail (printf "%s sets %s, which the chart derives from its other values" $.path .name) }}
+{{- end }}
+{{- end }}
+{{- with .extra }}
+{{- toYaml . }}
+{{- end }}
 {{- end }}

@@ -1,4 +1,5 @@
 {{- $root := . }}
+{{- include "sluice.guards" . }}
 {{- with .Values.core }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -7,11 +8,14 @@ metadata:
   labels:
     {{- include "sluice.labels" $root | nindent 4 }}
     app.kubernetes.io/component: core
+  annotations:
+    sluice/volume-size: {{ .persistence.size | quote }}
 spec:
   serviceName: {{ include "sluice.core" $root }}-headless
   replicas: {{ .replicas }}
   # All at once at the start, since none is ready without a quorum; updates still go one by one.
   podManagementPolicy: Parallel
+  minReadySeconds: {{ .minReadySeconds | default 0 }}
   updateStrategy:
     type: RollingUpdate
   persistentVolumeClaimRetentionPolicy:
@@ -68,13 +72,22 @@ spec:
             - name: SLUICE_HEALTH
               value: {{ printf "0.0.0.0:%d" (int .ports.health) | quote }}
             - name: SLUICE_CLUSTER_NAME
-              value: {{ .clusterName | default (printf "%s/%s" $root.Release.Namespace $root.Release.Name) | quote }}
+              value: {{ include "sluice.clusterName" $root | quote }}
+            - name: SLUICE_BOOTSTRAP
+              {{- if eq (toString .bootstrap) "never" }}
+              value: never
+              {{- else }}
+              valueFrom: # unset until the cluster exists, then "never"
+                configMapKeyRef: {name: {{ include "sluice.state" $root }}, key: bootstrap, optional: true}
+              {{- end }}
             - name: SLUICE_CACHE_BYTES
               value: {{ int64 .cacheBytes | toString | quote }}
             - name: SLUICE_VOLATILE_BYTES
               value: {{ int64 .volatileBytes | toString | quote }}
             - name: SLUICE_ALLOW_INPROCESS
               value: {{ ternary "yes" "no" .allowInprocess | quote }}
+            - name: SLUICE_ALLOW_COMPILER
+              value: {{ ternary "yes" "no" (.allowCompiler | default false) | quote }}
             - name: SLUICE_LOG_LEVEL
               value: {{ .logLevel | quote }}
             {{- if $root.Values.fabricTls.nodesSecret }}
@@ -85,6 +98,8 @@ spec:
             - name: SLUICE_TLS_KEY
               value: /etc/sluice/fabric-tls/tls.key
             {{- end }}
+            {{- $own := splitList " " "SLUICE_ID SLUICE_DATA SLUICE_LISTEN SLUICE_PEERS POD_NAME SLUICE_ADVERTISE SLUICE_HEALTH SLUICE_CLUSTER_NAME SLUICE_BOOTSTRAP SLUICE_CACHE_BYTES SLUICE_VOLATILE_BYTES SLUICE_ALLOW_INPROCESS SLUICE_ALLOW_COMPILER SLUICE_LOG_LEVEL SLUICE_TLS_CA SLUICE_TLS_CERT SLUICE_TLS_KEY" }}
+            {{- include "sluice.extraEnv" (dict "own" $own "extra" .extraEnv "path" "core.extraEnv") | nindent 12 }}
           ports:
             - name: fabric
               containerPort: {{ .ports.fabric }}

@@ -71,18 +71,29 @@ spec:
             {{- range .extraArgs }}
             - {{ . | quote }}
             {{- end }}
+          env:
+            - name: SLUICE_GATEWAY_DRAIN_TIMEOUT # the grace period, less 5 s of preStop and 2 s to exit
+              value: {{ max 0 (sub (int .terminationGracePeriodSeconds) 7) }}s
+            {{- include "sluice.extraEnv" (dict "own" (list "SLUICE_GATEWAY_DRAIN_TIMEOUT") "extra" .extraEnv "path" "gateway.extraEnv") | nindent 12 }}
           ports:
             - name: http
               containerPort: {{ .ports.http }}
             - name: grpc
               containerPort: {{ .ports.grpc }}
+          # A new gateway takes traffic once it has reached a node. It then stays in the Service even without a quorum,
+          # so that clients get its 503 responses and follower reads instead of refused connections.
+          startupProbe:
+            httpGet: {path: "/readyz?require=node", port: http, scheme: {{ $scheme }}}
+            periodSeconds: 2
+            timeoutSeconds: 3
+            failureThreshold: 1800
           livenessProbe:
             httpGet: {path: /healthz, port: http, scheme: {{ $scheme }}}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 3
           readinessProbe:
-            httpGet: {path: /readyz, port: http, scheme: {{ $scheme }}}
+            httpGet: {path: /healthz, port: http, scheme: {{ $scheme }}}
             periodSeconds: 3
             timeoutSeconds: 3
             failureThreshold: 2

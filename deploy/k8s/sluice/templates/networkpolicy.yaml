@@ -1,6 +1,6 @@
 {{- if .Values.networkPolicy.enabled }}
 {{- $root := . }}
-# Core nodes: the fabric for core nodes and gateways alone; the health port for the kubelet, which plugins let through
+# Core nodes: the fabric for core nodes, gateways and the members check; the health port for the kubelet, which plugins let through
 # in different ways, so it is open.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -22,6 +22,9 @@ spec:
         - podSelector:
             matchLabels:
               {{- include "sluice.selector" (dict "root" $root "component" "gateway") | nindent 14 }}
+        - podSelector:
+            matchLabels:
+              {{- include "sluice.selector" (dict "root" $root "component" "members-check") | nindent 14 }}
       ports:
         - port: fabric
     - ports:

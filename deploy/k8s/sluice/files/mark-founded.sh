@@ -1,0 +1,22 @@
+#!/bin/sh
+# Waits until a core node is ready, which proves that the cluster exists, then sets bootstrap=never in a ConfigMap.
+# READY_URLS: the /readyz URLs of the initial members. STATE_URL: the ConfigMap in the Kubernetes API.
+# ACCOUNT: the folder with the service account's token and ca.crt.
+set -eu
+
+any_ready() {
+    for url in $READY_URLS; do
+        curl --silent --fail --noproxy '*' --max-time 3 --output /dev/null "$url" && return
+    done
+    return 1
+}
+
+echo "waiting for the cluster to be founded"
+until any_ready; do sleep 1; done
+
+# The token goes through standard input so that it does not appear in the process list.
+printf 'Authorization: Bearer %s' "$(cat "$ACCOUNT/token")" |
+    curl --silent --show-error --fail --noproxy '*' --max-time 30 --output /dev/null --cacert "$ACCOUNT/ca.crt" \
+        --header @- --header 'Content-Type: application/merge-patch+json' \
+        --request PATCH --data '{"data":{"bootstrap":"never"}}' "$STATE_URL"
+echo "the cluster exists: from now on an empty node never founds a new one"

@@ -1,0 +1,107 @@
+"""Fast checks of the rendered chart, and of its membership check against a real cluster."""
+
+import os
+
+import pytest
+from harness import BUILD, Cluster, free_ports
+from testbed.chart import CHART, manifests, template
+from testbed.system import require, run, wait_for
+
+
+def workload(objects, kind):
+    return next(each for each in objects if each["kind"] == kind)
+
+
+def container(owner):
+    return owner["spec"]["template"]["spec"]["containers"][0]
+
+
+def variables(owner):
+    return {each["name"]: each.get("value", each.get("valueFrom")) for each in container(owner)["env"]}
+
+
+@pytest.fixture(scope="module")
+def default():
+    return manifests()
+
+
+def test_there_is_no_default_image():
+    assert "\n  repository: \"\"\n" in (CHART / "values.yaml").read_text()
+    assert "image.repository is not set" in template("--set", "image.repository=", check=False).stderr
+
+
+def test_a_gateway_stays_in_the_service_without_a_quorum(default):
+    gateway = container(workload(default, "Deployment"))
+    paths = [gateway[f"{probe}Probe"]["httpGet"]["path"] for probe in ("startup", "readiness", "liveness")]
+    assert paths == ["/readyz?require=node", "/healthz", "/healthz"]
+
+
+@pytest.mark.parametrize(("grace", "drain"), [(5, "0s"), (30, "23s"), (600, "593s")])
+def test_transfers_get_the_grace_period(grace, drain):
+    gateway = workload(manifests("--set", f"gateway.terminationGracePeriodSeconds={grace}"), "Deployment")
+    assert variables(gateway)["SLUICE_GATEWAY_DRAIN_TIMEOUT"] == drain
+
+
+def test_nodes_read_the_bootstrap_mode_from_outside_their_volume(default):
+    state = workload(default, "ConfigMap")
+    source = {"name": state["metadata"]["name"], "key": "bootstrap", "optional": True}
+    assert variables(workload(default, "StatefulSet"))["SLUICE_BOOTSTRAP"] == {"configMapKeyRef": source}
+    assert "bootstrap" not in state["data"]
+
+
+def test_bootstrap_never_needs_no_permissions():
+    objects = manifests("--set", "core.bootstrap=never")
+    assert variables(workload(objects, "StatefulSet"))["SLUICE_BOOTSTRAP"] == "never"
+    assert not {"Role", "RoleBinding"} & {each["kind"] for each in objects}
+
+
+def test_the_compiler_and_extra_variables(default):
+    assert variables(workload(default, "StatefulSet"))["SLUICE_ALLOW_COMPILER"] == "no"
+    extra = '[{"name":"A","value":"no: {{ x }}\\n"},{"name":"B","valueFrom":{"secretKeyRef":{"name":"s","key":"k"}}}]'
+    objects = manifests("--set", "core.allowCompiler=true", "--set-json", f"core.extraEnv={extra},gateway.extraEnv={extra}")
+    assert variables(workload(objects, "StatefulSet"))["SLUICE_ALLOW_COMPILER"] == "yes"
+    for kind in ("StatefulSet", "Deployment"):
+        found = variables(workload(objects, kind))
+        assert (found["A"], found["B"]) == ("no: {{ x }}\n", {"secretKeyRef": {"name": "s", "key": "k"}})
+
+
+@pytest.mark.deep
+def test_extra_variables_cannot_override_those_of_the_chart():
+    objects = manifests("--set", "fabricTls.nodesSecret=a,fabricTls.gatewaysSecret=b")
+    for part, kind in (("core", "StatefulSet"), ("gateway", "Deployment")):
+        for name in variables(workload(objects, kind)):
+            result = template("--set-json", f'{part}.extraEnv=[{{"name":"{name}","value":"x"}}]', check=False)
+            assert f"{part}.extraEnv sets {name}," in result.stderr
+
+
+def check_members(objects, nodes, replicas, next_pod="127.0.0.1", attempts=30):
+    """Runs the hook's command as its pod would, with addresses on loopback."""
+    require("jq", "curl")
+    hook = next(each for each in objects if each["metadata"]["name"].endswith("members-check"))
+    local = {
+        "REPLICAS": replicas,
+        "ATTEMPTS": attempts,
+        "NEXT_POD": next_pod,
+        "SLUICE_GATEWAY_NODES": nodes,
+        "SLUICE_GATEWAY_LISTEN": f"127.0.0.1:{free_ports(1)[0]}",
+    }
+    assert set(local) == set(variables(hook))
+    return run(*container(hook)["command"], env=local | {"PATH": f"{BUILD.resolve()}:{os.environ['PATH']}"}, check=False)
+
+
+def test_the_hook_refuses_to_stop_a_member(default):
+    with Cluster(4, "tcp") as cluster:
+        nodes = ",".join(cluster.addresses.values())
+        assert check_members(default, nodes, 4).returncode == 0
+        refused = check_members(default, nodes, 2)
+        assert refused.returncode == 1 and "members of the cluster: 3 (up), 4 (up)." in refused.stdout
+
+        wait_for(lambda: cluster.http().call("DELETE", "/v1/cluster/nodes/4").status == 200, 30, "the removal to start")
+        wait_for(lambda: cluster.status()["nodes"][3]["membership"] == "gone", 120, "node 4 to leave")
+        assert check_members(default, nodes, 3).returncode == 0
+
+
+@pytest.mark.parametrize(("next_pod", "status"), [("127.0.0.1", 1), ("", 0)], ids=["a pod would stop", "no pod would stop"])
+def test_the_hook_without_a_cluster(default, next_pod, status):
+    result = check_members(default, f"tcp:127.0.0.1:{free_ports(1)[0]}", 3, next_pod, attempts=1)
+    assert result.returncode == status, result.stdout + result.stderr

@@ -1,0 +1,1 @@
+"""Container engines and Kubernetes clusters that the deployment tests start for themselves."""
