@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/cluster/participant__.h"
 #include "tests/sim/sim.h"
 
 uint64_t sim_link_delay(void)
@@ -110,6 +111,34 @@ static struct sim_wire *wire_of(uint32_t a, uint32_t b)
     return a < b ? &sim.wires[a][b] : &sim.wires[b][a];
 }
 
+/* Message kinds of core/cluster/exchange.c. A greeting begins with the epoch of its sender's map. */
+#define KIND_GREETING PEER_KIND_NODE
+#define KIND_MAP      (PEER_KIND_NODE + 1)
+
+static uint64_t sent_map_to; /* a mask of the nodes that were sent a map during the current delivery */
+
+/* A node must answer a greeting that shows an older map with its own map, even if the sender claims to replicate the
+ * map's log: its replica may belong to an earlier placement, which no leader updates. A later membership change nearly
+ * always repairs an omission, so the rule is checked here and not only through convergence. */
+static void deliver(struct sim_node *node, uint16_t from, const uint8_t *data, size_t size)
+{
+    const struct map *map = participant_map(node->participant);
+    struct peer_header header = {0};
+    uint64_t epoch = UINT64_MAX;
+    if (size >= sizeof(header) + sizeof(epoch)) {
+        memcpy(&header, data, sizeof(header));
+        memcpy(&epoch, data + sizeof(header), sizeof(epoch));
+    }
+    bool behind = header.kind == KIND_GREETING && map != NULL && epoch < map->epoch;
+    sent_map_to = 0;
+    if (!participant_message(node->participant, from, data, size))
+        host_peer_message(node->host, from, data, size);
+    const struct participant__peer *peer = &node->participant->peers[from];
+    if (behind && peer->up && peer->greeted && (sent_map_to >> from & 1) == 0)
+        sim_fail("node %u did not send its newer map to node %u, whose greeting shows epoch %llu", node->id, from,
+                 (unsigned long long)epoch);
+}
+
 static void hear(struct sim_event *event)
 {
     struct sim_node *node = &sim.nodes[event->b >> 8];
@@ -126,8 +155,8 @@ static void hear(struct sim_event *event)
             participant_link_down(node->participant, from);
             break;
         default:
-            if (same && !participant_message(node->participant, from, event->data, event->size))
-                host_peer_message(node->host, from, event->data, event->size);
+            if (same)
+                deliver(node, from, event->data, event->size);
         }
         sim_node_round(node);
     }
@@ -169,6 +198,8 @@ void sim_wires_of_node(const struct sim_node *node)
 void sim_wire_send(void *arg, uint16_t to, const struct slice *parts, unsigned count)
 {
     const struct sim_node *node = arg;
+    if (((const struct peer_header *)parts[0].data)->kind == KIND_MAP)
+        sent_map_to |= UINT64_C(1) << to;
     if (to == node->id || to > sim.node_count || !wire_of(node->id, to)->up)
         return;
     if (sim.cut[node->id][to] || sim_fault(sim.faults.lose / 20))
