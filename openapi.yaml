@@ -1355,6 +1355,50 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
 
+  /v1/cluster/recover:
+    post:
+      tags: [operation]
+      operationId: recoverCluster
+      summary: Makes a working cluster from the surviving nodes after a permanent loss of quorum.
+      description: >
+        Gives up every node that is not in `keep`. Acknowledged writes that only those nodes stored are lost, and so is
+        the content of volatile pools. The kept nodes restart. `sluice cluster recover` shows what is at risk first.
+      parameters:
+        - $ref: "#/components/parameters/Timeout"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [keep, generation]
+              properties:
+                keep: {type: array, minItems: 1, items: {$ref: "#/components/schemas/NodeId"}}
+                generation:
+                  description: The cluster's present `generation`, so that a retry cannot start a second recovery.
+                  type: integer
+                  minimum: 0
+      responses:
+        "200":
+          description: The recovery has begun. It is complete when `GET /v1/cluster` shows this generation.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [generation]
+                properties:
+                  generation: {type: integer}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "415": {$ref: "#/components/responses/UnsupportedMedia"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+
   /v1/cluster/transfer:
     post:
       tags: [operation]

@@ -421,6 +421,11 @@ void sluice_cluster(struct sluice_client *client, const struct sluice_call *call
  * says so; the data follow. */
 void sluice_node_change(struct sluice_client *client, const struct sluice_call *call, const char *change,
                         const char *json, sluice_done done, void *arg);
+/* Forced recovery after a permanent loss of quorum: {"keep": [nodes], "generation"}, with the generation that
+ * sluice_cluster shows. Writes that only other nodes stored are lost. Answers the new {"generation"} once it has begun.
+ */
+void sluice_recover(struct sluice_client *client, const struct sluice_call *call, const char *json, sluice_done done,
+                    void *arg);
 /* Moves the lead: {"shard"?, "from"?, "to"?}: of that shard or of all, where `from` leads, to `to` or any member.
  * Answers {"shards": [{"shard", "from", "to"}]} of those whose leaders have begun to hand over: none where everything
  * is so already, or `to` is no member. */

@@ -95,6 +95,19 @@ static void show_nodes(const json_t *nodes)
     cli_table_print(&table);
 }
 
+static void show_unready(const json_t *nodes)
+{
+    char scratch[CLI_NUMBER_BYTES];
+    size_t i;
+    const json_t *node;
+    json_array_foreach(nodes, i, node)
+    {
+        const char *why = json_string_value(json_object_get(node, "not_ready"));
+        if (why != NULL)
+            printf("node %s is not ready: %s\n", cli_member(node, "id", scratch), why);
+    }
+}
+
 /* While releases are mixed: who understands more than the cluster does yet. */
 static void show_rollout(const json_t *json)
 {
@@ -214,7 +227,7 @@ static int cluster_show(int argc, char **argv)
     static const struct argp argp = {
         .parser = parse,
         .children = cli_common_child,
-        .args_doc = "\nadd|remove|replace|transfer …",
+        .args_doc = "\nadd|remove|replace|transfer|recover …",
         .doc = "Shows the nodes, and each shard's leader, committed revision (STABLE), replicas and lag. The "
                "subcommands change the cluster; each has its own --help.\v"
                "The cluster map lists a shard's desired replicas, and the shard's log lists its current voters. They "
@@ -232,6 +245,7 @@ static int cluster_show(int argc, char **argv)
         cli_print_json(json);
     } else if (code == CLI_OK) {
         show_nodes(json_object_get(json, "nodes"));
+        show_unready(json_object_get(json, "nodes"));
         show_rollout(json);
         show_clocks(json_object_get(json, "nodes"));
         putchar('\n');
@@ -496,6 +510,7 @@ int cli_cluster(int argc, char **argv)
         {"remove", "take a node out; its data move first", cluster_remove},
         {"replace", "let a node take the places of another", cluster_replace},
         {"transfer", "move the lead of shards", cluster_transfer},
+        {"recover", "continue from the surviving nodes after losing quorum", cli_cluster_recover},
         {0},
     };
     for (size_t i = 0; argc > 1 && commands[i].name != NULL; i++)

@@ -182,6 +182,17 @@ static void put_log_aside(const char *path)
 
 /* --- all of them ------------------------------------------------------------------------------------------------- */
 
+static bool founded(const struct up *up)
+{
+    bool found = false;
+    for (unsigned id = 1; id <= up->nodes && !found; id++) {
+        char *path = up_path(up, "node%u/node.json", id);
+        found = access(path, F_OK) == 0;
+        free(path);
+    }
+    return found;
+}
+
 static void prepare_node(const struct up *up, struct process *process, unsigned id)
 {
     char address[UP_ADDRESS_BYTES], peer[UP_ADDRESS_BYTES + 8], number[CLI_NUMBER_BYTES];
@@ -194,6 +205,7 @@ static void prepare_node(const struct up *up, struct process *process, unsigned 
     add_option(process, "--data", data);
     add_option(process, "--cluster-name", up->cluster);
     add_option(process, "--listen", address);
+    add_option(process, "--bootstrap", founded(up) ? "never" : "auto");
     for (unsigned other = 1; other <= up->nodes; other++) {
         up_address(up, other, address);
         snprintf(peer, sizeof(peer), "%u=%s", other, address);

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "cli/up.h"
+#include "core/base/crc.h"
 
 #define SHM_NAME_MAX 100 /* of the fabric's addresses on one host */
 
@@ -37,7 +38,8 @@ void up_address(const struct up *self, unsigned node, char out[UP_ADDRESS_BYTES]
     else if (strlen(path) <= SHM_NAME_MAX && strchr(path, ',') == NULL) /* a comma ends an address in a list of them */
         snprintf(out, UP_ADDRESS_BYTES, "shm:%s", path);
     else
-        snprintf(out, UP_ADDRESS_BYTES, "shm:%s-%u", self->cluster, node);
+        snprintf(out, UP_ADDRESS_BYTES, "shm:%s-%08x-%u", self->cluster, crc32c(path, strlen(path)),
+                 node); /* a copy of the directory has the same cluster name */
     free(path);
 }
 
@@ -184,15 +186,16 @@ static bool settle(struct up *self, const struct layout *layout)
                      self->data);
         return false;
     }
-    if (layout->seen && self->nodes != 0 && self->nodes != layout->nodes) {
+    if (layout->seen && self->nodes != 0 && self->nodes < layout->nodes) {
         cli_complain(&self->common,
-                     "%s holds a cluster of %u node%s; start it without --nodes, or name another directory with --data",
-                     self->data, layout->nodes, layout->nodes == 1 ? "" : "s");
+                     "%s holds a cluster of %u nodes, and --nodes can only grow it; start it without --nodes, or name "
+                     "another directory with --data",
+                     self->data, layout->nodes);
         return false;
     }
     memcpy(self->ports, layout->ports, sizeof(self->ports));
     if (layout->seen) {
-        self->nodes = layout->nodes;
+        self->nodes = self->nodes > layout->nodes ? self->nodes : layout->nodes;
         memcpy(self->cluster, layout->cluster, sizeof(self->cluster));
         if (!self->fabric_set)
             self->tcp = layout->tcp;

@@ -6,6 +6,7 @@
 #include "client/client__.h"
 #include "core/base/address.h"
 #include "core/base/log.h"
+#include "protocol/generation.h"
 
 #define BACKOFF_MIN_MS 10u
 #define BACKOFF_MAX_MS 500u
@@ -286,6 +287,8 @@ static const char *stranger(const struct sluice_client *self, const struct fabri
         return "another node answers at that address";
     if (self->map != NULL && memcmp(identity->cluster, self->map->cluster, sizeof(identity->cluster)) != 0)
         return "it belongs to another cluster";
+    if (self->map != NULL && generation_of(identity->incarnation) < self->map->recovery.generation)
+        return "the cluster was recovered without it";
     return NULL;
 }
 

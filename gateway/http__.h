@@ -319,6 +319,7 @@ bool nodes__check(struct request *request);
 void nodes__add(struct request *request);
 void nodes__remove(struct request *request);
 void nodes__replace(struct request *request);
+void nodes__recover(struct request *request);
 void nodes__transfer(struct request *request);
 bool status__check(struct request *request);
 void status__cluster(struct request *request);

@@ -40,6 +40,7 @@
     X(NODES, "/v1/cluster/nodes")                                                                                      \
     X(NODE, "/v1/cluster/nodes/{id}")                                                                                  \
     X(NODE_REPLACE, "/v1/cluster/nodes/{id}/replace")                                                                  \
+    X(RECOVER, "/v1/cluster/recover")                                                                                  \
     X(TRANSFER, "/v1/cluster/transfer")                                                                                \
     X(CLUSTER, "/v1/cluster")                                                                                          \
     X(HEALTH, "/healthz")                                                                                              \

@@ -165,3 +165,18 @@ void nodes__transfer(struct request *request)
         sluice_transfer(request->gateway->client, &request->call, text, reply__done, request);
     free(text);
 }
+
+void nodes__recover(struct request *request)
+{
+    static const char *const known[] = {"keep", "generation", ""};
+    json_t *body = read_body(request, known);
+    if (body == NULL)
+        return;
+    char *text = json_dumps(body, JSON_COMPACT);
+    json_decref(body);
+    if (text == NULL)
+        reply__problem(request, SLUICE_MEMORY, "there is no memory for this request now; try again");
+    else
+        sluice_recover(request->gateway->client, &request->call, text, reply__done, request);
+    free(text);
+}

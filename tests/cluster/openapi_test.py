@@ -548,12 +548,14 @@ def members(port):
     call(port, "DELETE", "/v1/cluster/nodes/1", 409)
     call(port, "DELETE", "/v1/cluster/nodes/64", 400)
     call(port, "DELETE", "/v1/cluster/nodes/2?force=perhaps", 400)
+    call(port, "POST", "/v1/cluster/recover", 409, b'{"keep":[1],"generation":7}', JSON)
+    call(port, "POST", "/v1/cluster/recover", 400, b'{"keep":[]}', JSON)
     call(port, "POST", "/v1/cluster/transfer", 200, b'{"shard":1,"to":1}', JSON)
     call(port, "POST", "/v1/cluster/transfer", 404, b'{"shard":99999}', JSON)
     call(port, "POST", "/v1/cluster/transfer", 404, b'{"to":9}', JSON)
     for bad in (b"{}", b'{"shard":-1}', b'{"to":0}', b"7"):
         call(port, "POST", "/v1/cluster/transfer", 400, bad, JSON)
-    for path in ("nodes", "nodes/1/replace", "transfer"):
+    for path in ("nodes", "nodes/1/replace", "transfer", "recover"):
         call(port, "POST", f"/v1/cluster/{path}", 413, headers=(*JSON, "Content-Length: 99999999999"), seconds=3)
         call(port, "POST", f"/v1/cluster/{path}", 415, b"<x/>", ("Content-Type: application/xml",))
 

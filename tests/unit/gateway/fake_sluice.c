@@ -884,6 +884,12 @@ void sluice_node_change(struct sluice_client *client, const struct sluice_call *
     control(client, SLUICE_OK, text, done, arg);
 }
 
+void sluice_recover(struct sluice_client *client, const struct sluice_call *request, const char *json, sluice_done done,
+                    void *arg)
+{
+    sluice_node_change(client, request, "recover", json, done, arg);
+}
+
 void sluice_transfer(struct sluice_client *client, const struct sluice_call *request, const char *json,
                      sluice_done done, void *arg)
 {
