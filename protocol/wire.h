@@ -149,6 +149,9 @@ enum wire_command_kind {
                                   which object times are judged from here on; 0 none */
     WIRE_COMMAND_DEDUP = 8,    /* the leader's own, from cluster level 4: new idempotency keys go to the deduplication
                                   table from here on. A repetition only lets time pass */
+    WIRE_COMMAND_CLOCK = 9, /* the leader's own, from cluster level 4: operation[0].if_version nanoseconds of the recent
+                               past were clock steps or downtime, and do not age idempotency records. The first one
+                               also makes the shard track future object times per key */
 };
 
 /* What a shard keeps of its history from here on. Followed by the rules, then the times of holds (rising). */

@@ -147,6 +147,17 @@ static json_t *figures_json(struct node *self)
     return object;
 }
 
+static json_t *clock_json(struct node *self)
+{
+    static const char *const states[] = {
+        [STEADY_UNCONFIRMED] = "unconfirmed", [STEADY_OK] = "ok", [STEADY_SKEWED] = "skewed"};
+    uint64_t time = host_time(self->host);
+    const struct steady *steady = host_steady(self->host);
+    return json_pack("{s:s, s:o, s:I, s:I}", "state", states[steady->state], "time_ns", number_text(time), "skew_ms",
+                     (json_int_t)(steady_skew_ns(steady) / (int64_t)NS_PER_MS), "lead_ms",
+                     (json_int_t)(steady_lead_ns(steady) / (int64_t)NS_PER_MS));
+}
+
 static void reply_status(struct node *self, struct fabric_link *link, const struct wire_header *header)
 {
     struct wal_figures log;
@@ -167,6 +178,7 @@ static void reply_status(struct node *self, struct fabric_link *link, const stru
     json_object_set_new(document, "generation", json_integer((json_int_t)generation_of(self->identity.incarnation)));
     json_object_set_new(document, "rebuilding", json_boolean(participant_rebuilding(self->participant)));
     json_object_set_new(document, "not_ready", json_string(atomic_load(&self->unready)));
+    json_object_set_new(document, "clock", clock_json(self));
     char *text = document == NULL ? NULL : json_dumps(document, JSON_COMPACT);
     if (text != NULL)
         host_reply(self->host, link, header, SLUICE_OK, 0, text, strlen(text));

@@ -18,10 +18,10 @@ uint64_t host__turn(const struct host *self)
     return self->turn_ns != 0 ? self->turn_ns : host__now(self);
 }
 
-uint64_t host__turn_wall(const struct host *self)
+uint64_t host__turn_wall(struct host *self)
 {
     bool current = self->turn_wall != 0 && self->clock.last <= self->turn_wall + STEADY_TOLERANCE_NS;
-    return current ? self->turn_wall : clock__read((struct host *)(uintptr_t)self);
+    return current ? self->turn_wall : clock__read(self);
 }
 
 void host_begin(struct host *self)

@@ -302,7 +302,7 @@ uint64_t host__now(const struct host *self);
 /* The same as of the round's beginning: good for everything but leases, which must not look fresher than they are, and
  * for durations within a round. And the cluster time (clock__read) in the same way. */
 uint64_t host__turn(const struct host *self);
-uint64_t host__turn_wall(const struct host *self);
+uint64_t host__turn_wall(struct host *self);
 /* Bytes that a group holds in memory on behalf of requests. Whoever holds more says so before; nothing new is taken
  * when the group or the host is over its bound, so that queues never grow without one. */
 void host__load_add(struct replica *self, uint64_t bytes);

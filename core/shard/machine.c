@@ -118,6 +118,7 @@ static enum sluice_status write_prepare(struct machine *self, const struct entry
         made[number] = machine_version(&view, entry, number,
                                        latest.version == 0 ? machine__first_number(self) : latest.version + 1);
         made[number].flags |= machine__object_time_flags(self, &latest, entry, operation);
+        made[number].flags |= machine__ahead_flags(self, &latest, &made[number]);
         version_release(&latest);
         if (!holds)
             return SLUICE_OK;
@@ -255,6 +256,8 @@ static enum sluice_status apply_write(struct machine *self, const struct entry *
             return status;
     } else if (command->kind == WIRE_COMMAND_LATENESS) {
         machine__lateness_apply(self, entry, command, facts);
+    } else if (command->kind == WIRE_COMMAND_CLOCK) {
+        machine__clock_apply(self, entry, command, facts);
     } else if (command->kind == WIRE_COMMAND_CURSOR) {
         enum sluice_status status = apply_cursor(self, command, facts, outcome);
         if (status != SLUICE_OK)
@@ -298,7 +301,7 @@ enum sluice_status machine_apply(struct machine *self, const struct entry *entry
             if (status == SLUICE_OK && command->client != 0)
                 status = answers__advance(self, &facts, command, entry->time);
             if (status == SLUICE_OK)
-                answers__expire(self, &facts, entry->time);
+                answers__expire(self, &facts, machine__expiry_time(self, entry->time));
         } else {
             outcome->status = SLUICE_INVALID;
             outcome->detail = why;

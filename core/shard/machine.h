@@ -107,4 +107,9 @@ uint32_t machine_samples(const struct machine *self, const struct machine_sample
 bool machine_purges(const struct machine *self);
 bool machine_prefix_closed(const struct machine *self, const char *key, size_t size);
 
+/* The time of the latest WIRE_COMMAND_CLOCK that reported a step; 0: none. */
+uint64_t machine_steps_noted(const struct machine *self);
+/* Are future object times tracked per key? Before that, one bound covers the whole shard. */
+bool machine_tracks_ahead(const struct machine *self);
+
 #endif

@@ -80,7 +80,17 @@ _Static_assert(sizeof(struct samples_fact) == 16 + 32 * 16, "frozen layout");
 
 #define IDEMPOTENCY_FACT "I"
 
+/* The frozen value of the fact that a WIRE_COMMAND_CLOCK leaves. */
+struct clock_fact {
+    uint64_t time;    /* of the latest entry that reported a step; 0: none */
+    uint64_t skipped; /* nanoseconds before that time which do not count as age */
+};
+_Static_assert(sizeof(struct clock_fact) == 16, "frozen layout");
+
 struct machine {
+    struct clock_fact clock;
+    bool tracks_ahead; /* the shard has that fact */
+    struct versions_ahead ahead;
     struct idempotency_clock dedup;
     struct machine_lateness lateness;
     struct versions *versions;
@@ -202,5 +212,16 @@ void restore__follow(struct machine *self, const struct entry *entry, const stru
 enum sluice_status restore__apply(struct machine *self, const struct entry *entry, const struct wire_command *command,
                                   struct version *made, uint32_t *made_count, struct facts *facts,
                                   struct machine_outcome *outcome);
+
+/* machine_clock.c */
+void machine__clock_apply(struct machine *self, const struct entry *entry, const struct wire_command *command,
+                          struct facts *facts);
+/* False: the fact is another one. */
+bool machine__clock_load(struct machine *self, struct slice name, struct slice value, enum sluice_status *status);
+/* An entry's time as idempotency records age by it: without the recent clock steps. */
+uint64_t machine__expiry_time(const struct machine *self, uint64_t time);
+/* The VERSION_AHEAD bits of a version that follows `latest`. */
+uint32_t machine__ahead_flags(const struct machine *self, const struct version *latest, const struct version *version);
+void machine__ahead_note(struct machine *self, const struct version *made, uint32_t count, struct facts *facts);
 
 #endif

@@ -77,7 +77,8 @@ static void load_fact(void *arg, struct slice name, struct slice value)
     const uint8_t *bytes = name.data;
     if (loading->status != SLUICE_OK || name.size == 0)
         return;
-    if (machine__load_retention(loading->self, name, value, &loading->status))
+    if (machine__load_retention(loading->self, name, value, &loading->status) ||
+        machine__clock_load(loading->self, name, value, &loading->status))
         return;
     if ((bytes[0] == 'c' || bytes[0] == 'i') && name.size == 17) {
         load_answer(loading, bytes, value);
@@ -152,6 +153,7 @@ enum sluice_status machine_create(struct versions *versions, struct machine **ou
         return status;
     }
     machine__retain(self);
+    versions_set_ahead(versions, &self->ahead);
     *out = self;
     return SLUICE_OK;
 }

@@ -173,6 +173,7 @@ static enum sluice_status take(struct machine *self, const struct entry *entry, 
         latest = (struct version){0};
     *why = refusal(self, entry, version, cut, &latest);
     version->flags |= latest.flags & VERSION_OBJECT_TIME;
+    version->flags |= machine__ahead_flags(self, &latest, version);
     if (*why == NULL)
         machine__superseded(self, &latest);
     version_release(&latest);

@@ -86,8 +86,10 @@ void machine__note_made(struct machine *self, const struct version *made, uint32
 {
     uint64_t highest = self->tombstone;
     struct versions_retention *state = &self->retention.state;
+    machine__ahead_note(self, made, count, facts);
     for (uint32_t i = 0; i < count; i++) {
-        if (made[i].object_time > made[i].time && made[i].object_time - made[i].time > state->ahead) {
+        if (!self->tracks_ahead && made[i].object_time > made[i].time &&
+            made[i].object_time - made[i].time > state->ahead) {
             /* Rounded up, or a clock that goes too fast would change the fact with each put. */
             uint64_t ahead = made[i].object_time - made[i].time;
             state->ahead = ahead >> 63 != 0 ? UINT64_MAX : (UINT64_C(2) << (63 - __builtin_clzll(ahead))) - 1;

@@ -295,6 +295,8 @@ static void effect_following(struct replica *self)
         }
     patch__drop_all(self);
     self->leave_ns = 0;
+    self->clock_said_ns = 0;
+    self->ahead_said = false;
     if (self->leading) {
         self->leading = false;
         watch__end_all(self, SLUICE_NOT_LEADER, "another replica leads this shard by now");
@@ -329,6 +331,7 @@ static void carry_out(struct replica *self, const struct paxos_effect *effect, s
     case PAXOS_EFFECT_LEADING:
         self->leading = true;
         lateness__leads(self);
+        clock__leads(self);
         self->host->env.role(self->host->env.arg, self->group, self->epoch, true);
         break;
     case PAXOS_EFFECT_FOLLOWING:
@@ -491,6 +494,7 @@ void replica__propose(struct replica *self)
         uint32_t room = self->paxos.role == PAXOS_LEADER ? paxos_room(&self->paxos) : PAXOS_MESSAGE_ENTRIES_MAX;
         if (room == 0)
             break;
+        clock__before_proposing(self, done);
         done += propose_batch(self, done, room < PAXOS_MESSAGE_ENTRIES_MAX ? room : PAXOS_MESSAGE_ENTRIES_MAX);
     }
     self->queued_count -= done;

@@ -257,6 +257,8 @@ static const char *write_error(struct host *self, const struct wire_header *head
     size_t offset = 0;
     if (command->kind == WIRE_COMMAND_LATENESS)
         return "a shard's leader alone says what the lateness is; change the pool";
+    if (command->kind == WIRE_COMMAND_CLOCK)
+        return "only a shard's leader reports clock steps";
     if (command->kind == WIRE_COMMAND_DEDUP)
         return "only a shard's leader starts its deduplication table";
     if (command->kind != WIRE_COMMAND_WRITE && (header->flags & WIRE_FLAG_ADMIN) == 0)
@@ -415,6 +417,7 @@ static void serve_write(struct replica *self, void *link, const struct wire_head
         serve__text(host, link, header, status, why);
         return;
     }
+    clock__note_write(self, command);
     struct buf *copy = keep(self->host, body, header->body_size);
     const struct host__pending who = {.link = link,
                                       .request_id = header->request_id,
@@ -448,25 +451,32 @@ static void serve_map_change(struct replica *self, void *link, const struct wire
     }
 }
 
-/* A client's clock may lead ours a little; more than that must not drag the cluster's time along. What this node has
- * seen already drags nothing. */
-static bool too_far_ahead(const struct host *self, const struct wire_header *header)
+/* A client's time may lead ours a little; more than that must not drag the cluster's time along. False: the request
+ * was answered. */
+static bool take_time(struct host *self, void *link, const struct wire_header *header)
 {
     uint64_t time = header->time > header->after ? header->time : header->after;
-    return time > self->clock.last && time > host__turn_wall(self) + HLC_AHEAD_MAX_NS &&
-           /* The process may have been halted since the round began. */
-           time > self->env.realtime_ns(self->env.arg) + HLC_AHEAD_MAX_NS;
+    if (clock__may_reach(self, time)) {
+        hlc_merge(&self->clock, time);
+        return true;
+    }
+    if (header->after > header->time || !clock__in_doubt(self)) {
+        serve__text(self, link, header, SLUICE_INVALID,
+                    "Sluice-After lies in the future, more than 500 ms ahead of the store's time; pass only a "
+                    "Sluice-Time that this store returned");
+        return false;
+    }
+    /* The client has this time from another node, and this one is about to hear of it too. */
+    if (header->type == WIRE_MAP || header->type == WIRE_STATUS || header->type == WIRE_CANCEL)
+        return true;
+    serve__text(self, link, header, SLUICE_AGAIN, "this node has not learnt the cluster's time yet; retry");
+    return false;
 }
 
 void serve__message(struct host *self, void *link, const struct wire_header *header, const uint8_t *body)
 {
-    if (too_far_ahead(self, header)) {
-        serve__text(self, link, header, SLUICE_INVALID,
-                    "the request's time lies more than 500 ms ahead of this node's clock; set the clocks");
+    if (!take_time(self, link, header))
         return;
-    }
-    hlc_merge(&self->clock, header->time);
-    hlc_merge(&self->clock, header->after);
     switch (header->type) {
     case WIRE_CANCEL:
         watch__cancel(self, link, header->request_id);

@@ -71,6 +71,10 @@ static void check_group(uint32_t group)
         const struct machine *machine = replica->machine;
         if (machine->retention.state.rule_count > 0)
             sim_fail("clocks: a clock step has triggered retention in group %u", group);
+        if (machine->session_count > clocks.sessions[group])
+            clocks.sessions[group] = machine->session_count;
+        if (machine->session_count < clocks.sessions[group] && versions_applied(replica->versions, NULL) == log->count)
+            sim_fail("clocks: a clock step has expired a client's session in group %u", group);
     }
 }
 

@@ -305,6 +305,8 @@ void small_start(uint16_t id)
     cr_assert_eq(host_create(&options, &env, &node->host), SLUICE_OK);
     for (size_t i = 0; i < node->record_count; i++)
         cr_assert_eq(host_recover(node->host, &node->records[i]), SLUICE_OK);
+    if (small.timeline != NULL)
+        host_restore_timeline(node->host, small.timeline->spans, small.timeline->count);
     host_start(node->host);
     for (uint16_t other = 1; other <= small.count; other++)
         host_peer_add(node->host, other);

@@ -49,8 +49,9 @@ struct small_lane {
 struct small {
     struct host_options options; /* for every node; pairs are filled in */
     uint64_t now, wall;
-    uint64_t readings;   /* of monotonic clocks, a nanosecond each */
-    uint64_t reading_ns; /* how much longer it takes to get from one to the next */
+    const struct timeline *timeline; /* that the next node starts with; NULL: none */
+    uint64_t readings;               /* of monotonic clocks, a nanosecond each */
+    uint64_t reading_ns;             /* how much longer it takes to get from one to the next */
     uint32_t count;
     struct small_node nodes[SMALL_NODES_MAX + 1];
     struct small_frame *frames, **frames_tail;
