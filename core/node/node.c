@@ -481,6 +481,8 @@ enum sluice_status node_create(const struct node_options *options, struct node *
     if (status == SLUICE_OK)
         status = open_disk(self, error, error_size);
     if (status == SLUICE_OK)
+        status = clock_file_open(&self->clock_file, self->options.data_path, self->host);
+    if (status == SLUICE_OK)
         status = open_fabric(self, error, error_size);
     if (status == SLUICE_OK)
         status = lambdas__create(self, error, error_size);
@@ -555,6 +557,7 @@ void node__round(struct node *self)
     lanes__dial(self, now);
     look_at_space(self, now);
     host_tick(self->host);
+    clock_file_tick(&self->clock_file, self->host, now);
     bool damaged = store_damaged(self->store);
     self->damaged = damaged || host_unsound(self->host);
     if (damaged && !self->mending_tried)
@@ -695,6 +698,7 @@ void node_destroy(struct node *self)
         fabric_destroy(self->fabric);
     if (self->wal != NULL)
         wal_close(self->wal);
+    clock_file_close(&self->clock_file, self->host);
     host_destroy(self->host);
     participant_destroy(self->participant);
     if (self->store != NULL)

@@ -13,6 +13,7 @@
 #include "core/base/queue.h"
 #include "core/base/random.h"
 #include "core/cluster/participant.h"
+#include "core/node/clock_file.h"
 #include "core/node/node.h"
 #include "core/rdma/fabric.h"
 #include "core/shard/host.h"
@@ -100,6 +101,7 @@ struct node {
     struct store *store;
     struct host *host;
     struct participant *participant;
+    struct clock_file clock_file;
     struct queue *tasks; /* of struct node__task * */
     struct node__subscriber *subscribers;
     struct fabric_link *closing[64]; /* links to be closed at the end of the round */
