@@ -309,11 +309,17 @@ void sim_disk_open(struct sim_node *node)
         check_damage(node);
     if (sim_fault(sim.faults.lie) && sim_may_lie(node))
         lie(node);
-    const struct wal_options options = {.device = sim_device(disk), .damaged = disk->lied ? found : NULL};
+    const struct wal_options options = {
+        .device = sim_device(disk), .damaged = disk->lied ? found : NULL, .lost = node->rebuild};
     char error[256] = "";
     disk->tickets = 0;
     if (wal_open(&options, replay, node, &disk->wal, error, sizeof(error)) != SLUICE_OK)
         sim_fail("node %u cannot open its log: %s", node->id, error);
+    sim_disk_opened(node);
+    if (node->rebuild) {
+        node->life = node->incarnation;
+        node->rebuild = node->rolled_back = false;
+    }
 }
 
 void sim_disk_crash(struct sim_node *node)

@@ -57,7 +57,11 @@ static void arrive(struct sim_event *event)
     if (node->up) {
         if (sim_node_hold(node, event))
             return;
-        if (!participant_refuses(node->participant, (uint16_t)event->a))
+        /* Real frames travel on the link, behind the sender's report of its disk. These have no link, which matters
+         * only for a sender whose report is not true. */
+        bool unchecked =
+            event->stale != 0 && participant_checked(node->participant, (uint16_t)event->a) != event->stale;
+        if (!unchecked && !participant_refuses(node->participant, (uint16_t)event->a))
             hand_over(node, (uint16_t)event->a, event);
         sim_node_round(node);
     }
@@ -74,6 +78,7 @@ static void send_parts(const struct sim_node *node, uint16_t to, const struct sl
         event->a = node->id;
         event->b = to;
         event->c = head;
+        event->stale = node->rolled_back ? node->incarnation : 0;
         (void)sim_corrupt(event->data, event->size);
     }
 }
@@ -134,7 +139,7 @@ static void deliver(struct sim_node *node, uint16_t from, const uint8_t *data, s
     if (!participant_message(node->participant, from, data, size))
         host_peer_message(node->host, from, data, size);
     const struct participant__peer *peer = &node->participant->peers[from];
-    if (behind && peer->up && peer->greeted && (sent_map_to >> from & 1) == 0)
+    if (behind && peer->up && peer->greeted && peer->standing != PARTICIPANT_REFUSED && (sent_map_to >> from & 1) == 0)
         sim_fail("node %u did not send its newer map to node %u, whose greeting shows epoch %llu", node->id, from,
                  (unsigned long long)epoch);
 }
@@ -149,7 +154,7 @@ static void hear(struct sim_event *event)
             return;
         switch (event->a & 255) {
         case WIRE_NEWS_UP:
-            participant_link_up(node->participant, from);
+            participant_link_up_checked(node->participant, from);
             break;
         case WIRE_NEWS_DOWN:
             participant_link_down(node->participant, from);

@@ -172,10 +172,12 @@ static void open_participant(struct sim_node *node)
         .bootstrap = env_bootstrap,
         .map_comes = env_map_comes,
         .map_came = env_map_came,
+        .restart = sim_restart_stale,
         .fatal = env_fatal,
     };
     char error[256];
     options.joined = node->joined;
+    options.life = node->life;
     options.founders = node->empty ? node->founders : sim.placement[MAP_GROUP].founders;
     if (participant_create(&options, &env, &node->participant) != SLUICE_OK ||
         participant_open(node->participant, error, sizeof(error)) != SLUICE_OK)
@@ -256,7 +258,8 @@ static void awake(struct sim_event *event)
 
 bool sim_node_hold(struct sim_node *node, struct sim_event *event)
 {
-    if (sim.now >= node->paused_until)
+    /* Nothing overtakes what was held, also where a later pause has ended sooner than the first. */
+    if (sim.now >= node->paused_until && node->held.count == 0)
         return false;
     if (node->held.count == 4096)
         sim_fail("a paused node got more than the simulator holds for it");
@@ -372,5 +375,6 @@ void sim_node_free(struct sim_node *node)
         sim_node_crash(node);
     sim_disk_free(node);
     sim_store_wipe(node);
+    sim_copy_free(node);
     free(node->lambda);
 }

@@ -69,7 +69,7 @@ static uint32_t any_in(enum map_node_state state)
 
 void sim_perhaps_wipe(struct sim_node *node)
 {
-    if (sim.faults.members == 0 || sim.healing || state_of(node->id) != MAP_NODE_GONE ||
+    if (sim.faults.members == 0 || sim.healing || sim_rollback_unnoticed() || state_of(node->id) != MAP_NODE_GONE ||
         random_below(&sim.random, 2) == 0)
         return;
     sim_say("node %u is made empty", node->id);
@@ -77,6 +77,8 @@ void sim_perhaps_wipe(struct sim_node *node)
     sim_store_wipe(node);
     node->empty = true;
     node->joined = node->founders = 0;
+    node->life = node->incarnation + 1;
+    sim_copy_free(node);
     sim.totals.wiped++;
 }
 
@@ -103,7 +105,7 @@ void sim_operate(void)
     char change[128] = "";
     uint32_t in = any_in(MAP_NODE_GONE), out = any_in(MAP_NODE_UP), back = any_in(MAP_NODE_DRAINING);
     /* Mostly one change is done before the next. */
-    if (node == NULL || (anything_moves() && random_below(&sim.random, 8) != 0))
+    if (node == NULL || sim_rollback_unnoticed() || (anything_moves() && random_below(&sim.random, 8) != 0))
         return;
     for (uint32_t group = 1; sim.memory_only && group <= sim.group_count; group++)
         if (!sim_survives(group, 1))
@@ -142,6 +144,8 @@ void sim_transfer(void)
 /* Whoever else votes must be whole, and a quorum, while nothing is about to change that. */
 bool sim_may_lie(const struct sim_node *node)
 {
+    if (sim_rollback_unnoticed())
+        return false; /* those who know of it must not forget */
     if (sim.map->epoch == 0)
         return false; /* what a quorum has never had, it can't mend */
     for (uint32_t group = 0; group <= sim.group_count; group++) {

@@ -123,6 +123,7 @@ static void restart(struct sim_event *event)
 void sim_start(struct sim_node *node)
 {
     sim_perhaps_wipe(node);
+    sim_perhaps_replace_disk(node);
     bool asks = node->empty && node->joined == 0;
     if (asks && map_node_find(sim.map, (uint16_t)node->id)->state == MAP_NODE_GONE) {
         sim_ask_in(node);

@@ -53,6 +53,7 @@ struct sim_event {
     void *arg;
     uint32_t a, b;
     uint64_t c;
+    uint64_t stale; /* of a frame: the sender's incarnation, if it runs on a rolled-back disk */
     uint8_t *data;
     size_t size;
 };
@@ -108,6 +109,16 @@ struct sim_direct {
     uint64_t lands, completes;                            /* when the last one does */
 };
 
+/* A node's disk as it was at an earlier start. */
+struct sim_copy {
+    bool taken, unread; /* unread: `marks` come from the log, once the node has opened it */
+    struct sim_disk disk;
+    struct versions *store[SIM_GROUPS_MAX + 1];
+    struct host_mark marks[SIM_NODES_MAX + 1];
+    uint64_t life, joined, founders;
+    bool empty;
+};
+
 struct sim_lambda;
 struct sim_node {
     uint32_t id; /* 1 … */
@@ -127,7 +138,11 @@ struct sim_node {
     bool empty;                        /* it is not of those that began the cluster: it was made empty later */
     uint64_t joined;                   /* epoch of the map that took it in then; 0: none yet */
     uint64_t founders;                 /* whom it knows to have begun the cluster */
-    uint64_t map_seen;                 /* epoch of the newest map that it has shown */
+    uint64_t life;                     /* as in participant_options */
+    bool rebuild;                      /* its next start opens the log as one that has lost records */
+    bool rolled_back;                  /* and it has not been rebuilt since */
+    struct sim_copy copy;
+    uint64_t map_seen; /* epoch of the newest map that it has shown */
     struct sim_subscriber subscribers[SIM_SUBSCRIBERS_MAX];
     size_t subscriber_count;
     struct sim_disk disk;
@@ -195,25 +210,24 @@ struct sim_client {
                 x(repeated, "writes repeated by key") x(coded, "patches applied by users' code") x(                    \
                     effects, "effects of lambdas") x(effects_again, "effects tried again") x(cursors, "cursors moved") \
                     x(elections, "elections") x(transfers, "transfers") x(placements, "placements") x(maps, "maps")    \
-                        x(wiped, "nodes made empty") x(member_changes, "changes of members") x(snapshots, "snapshots") \
-                            x(crashes, "crashes") x(pauses, "pauses") x(partitions, "partitions")                      \
-                                x(links_broken, "broken links") x(payloads, "payloads apart") x(relayed, "passed on")  \
-                                    x(corrupted, "damaged frames") x(jumps, "clock jumps") x(torn, "torn writes")      \
-                                        x(write_errors, "failed writes") x(damaged, "damaged copies of logs")          \
-                                            x(flipped, "logs with flipped bits") x(lost_writes, "with lost writes")    \
-                                                x(misdirected, "with misdirected writes") x(bad_sectors,               \
-                                                                                            "with unreadable sectors") \
-                                                    x(lost_segments, "with missing segments")                          \
-                                                        x(lost_replicas, "replicas that began with a loss")            \
-                                                            x(read_errors, "entries that could not be read")           \
-                                                                x(repairs, "repaired from peers")                      \
-                                                                    x(slow_reads, "reads that took a while")           \
-                                                                        x(full_disks, "full disks")                    \
-                                                                            x(recycled, "recycled segments")           \
-                                                                                x(placed, "frames placed directly")    \
-                                                                                    x(sealed, "direct paths sealed")   \
-                                                                                        x(fenced,                      \
-                                                                                          "with frames not seen yet")
+                        x(wiped, "nodes made empty") x(replaced, "replaced disks") x(rolled_back, "rolled-back disks") \
+                            x(member_changes, "changes of members") x(snapshots, "snapshots") x(crashes, "crashes")    \
+                                x(pauses, "pauses") x(partitions, "partitions") x(links_broken, "broken links") x(     \
+                                    payloads, "payloads apart") x(relayed, "passed on") x(corrupted, "damaged frames") \
+                                    x(jumps, "clock jumps") x(torn, "torn writes") x(write_errors, "failed writes")    \
+                                        x(damaged, "damaged copies of logs") x(flipped, "logs with flipped bits") x(   \
+                                            lost_writes, "with lost writes") x(misdirected, "with misdirected writes") \
+                                            x(bad_sectors, "with unreadable sectors")                                  \
+                                                x(lost_segments, "with missing segments")                              \
+                                                    x(lost_replicas, "replicas that began with a loss")                \
+                                                        x(read_errors, "entries that could not be read")               \
+                                                            x(repairs, "repaired from peers")                          \
+                                                                x(slow_reads, "reads that took a while")               \
+                                                                    x(full_disks, "full disks") x(recycled,            \
+                                                                                                  "recycled segments") \
+                                                                        x(placed, "frames placed directly")            \
+                                                                            x(sealed, "direct paths sealed")           \
+                                                                                x(fenced, "with frames not seen yet")
 struct sim_totals {
 #define SIM_TOTAL(name, text) uint64_t name;
     SIM_TOTALS(SIM_TOTAL)
@@ -396,6 +410,8 @@ struct versions *sim_store_open(struct sim_node *node, uint32_t group, uint64_t 
 void sim_store_crash(struct sim_node *node);
 void sim_store_durable(struct sim_node *node, uint32_t group, uint64_t revision);
 void sim_store_wipe(struct sim_node *node);
+/* Of a node that is down; NULL where it holds nothing of the group. */
+struct versions *sim_store_copy(struct sim_node *node, uint32_t group);
 
 /* unreadable.c */
 void sim_store_damage(struct sim_node *node);
@@ -455,5 +471,15 @@ void sim_check_history(void);
 bool sim_at_rest(void);
 /* Everything has healed: all replicas hold the same, and all that was acknowledged. */
 void sim_check_end(void);
+
+/* disks_replaced.c */
+/* Before a node starts: its disk may be replaced, rolled back, or copied for later. And once it has read its log. */
+void sim_perhaps_replace_disk(struct sim_node *node);
+void sim_disk_opened(struct sim_node *node);
+/* Does a node run on an earlier copy that it has not given up yet? */
+bool sim_rollback_unnoticed(void);
+/* As participant_env.restart. */
+void sim_restart_stale(void *arg, const struct participant_restart *how);
+void sim_copy_free(struct sim_node *node);
 
 #endif

@@ -142,6 +142,15 @@ static struct versions *up_to(struct versions *whole, uint32_t group, uint64_t r
     return versions;
 }
 
+struct versions *sim_store_copy(struct sim_node *node, uint32_t group)
+{
+    struct versions *whole = node->store[group].closed;
+    sim.looking = true;
+    struct versions *copy = whole == NULL ? NULL : up_to(whole, group, versions_applied(whole, NULL));
+    sim.looking = false;
+    return copy;
+}
+
 /* The store is behind what was applied, by as much as the log can make good. */
 static uint64_t reached(const struct sim_kept *kept)
 {
