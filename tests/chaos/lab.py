@@ -185,7 +185,10 @@ class Lab:
         """Runs, and holds what the others hold."""
         if not self.nodes[node].running():
             return False
-        groups = self.status()["shards"]
+        state = self.status()
+        if any(each["id"] == node and (each["rebuilding"] or "not_ready" in each) for each in state["nodes"]):
+            return False
+        groups = state["shards"]
         lags = [int(replica["lag"]) for shard in groups for replica in shard["replicas"] if replica["node"] == node]
         return (len(lags) > 0 or len(self.nodes) > 3) and all(lag < 500 for lag in lags)
 
