@@ -1244,6 +1244,7 @@ paths:
                   level: {description: The cluster level. It rises automatically once all nodes support a higher one., type: integer}
                   map_epoch: {type: integer}
                   map_leader: {type: integer}
+                  generation: {description: 0 at first; each forced recovery raises it., type: integer}
                   map_group: {description: The shard that stores the cluster map., $ref: "#/components/schemas/ShardState"}
                   nodes:
                     type: array
@@ -1257,6 +1258,9 @@ paths:
                         membership: {enum: [joining, up, draining, gone]}
                         levels: {description: The lowest and highest cluster level that the node last registered., type: array, items: {type: integer}, minItems: 2, maxItems: 2}
                         addresses: {$ref: "#/components/schemas/NodeAddresses"}
+                        not_ready: {description: Why the node is not ready; absent if it is., type: string}
+                        rebuilding: {description: The node has lost data and does not vote in some shard yet., type: boolean}
+                        generation: {description: The generation that its process belongs to., type: integer}
                         storage:
                           type: object
                           properties:
@@ -1579,6 +1583,7 @@ components:
       properties:
         id: {type: integer}
         pool: {type: string}
+        kind: {enum: [persistent, volatile, trigger]}
         epoch: {type: integer}
         leader: {description: "The leader's node ID, or 0 if there is none.", type: integer}
         moving: {description: A reconfiguration is in progress., type: boolean}

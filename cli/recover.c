@@ -115,7 +115,7 @@ static void print_pool(FILE *to, const json_t *shards, const char *pool, uint64_
             continue;
         for (size_t k = 0; k < count; k++)
             kept += (keep & bit_of(json_array_get(replicas, k), "node")) != 0;
-        if (kept == 0)
+        if (kept == 0 || says(shard, "kind", "volatile"))
             lost++;
         else if (2 * kept >= count && json_is_false(json_object_get(shard, "moving")))
             whole++;
@@ -142,7 +142,7 @@ static void print_plan(FILE *to, const json_t *cluster, uint64_t members, uint64
             print_pool(to, shards, pool, keep);
     }
     json_decref(seen);
-    fputs("Volatile pools lose all data. The latest changes of pools and lambdas may be lost.\n"
+    fputs("The latest changes of pools and lambdas may be lost.\n"
           "Watch cursors, ETags and incremental backups from before the recovery stop working.\n"
           "If a node that is given up may come back with its data, wait for it instead.\n",
           to);

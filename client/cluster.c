@@ -224,6 +224,8 @@ static json_t *shard_json(const struct map *map, const struct map_shard *shard, 
                                  shard->pool < map->pool_count ? map->pools[shard->pool].prefix : NULL, "epoch",
                                  (json_int_t)shard->epoch, "leader", (int)leader, "moving", shard->moving != 0,
                                  "replicas", replicas_json(shard, self, entry));
+    if (shard->pool < map->pool_count)
+        json_object_set_new(document, "kind", json_string(map_pool_kind_name(map->pools[shard->pool].kind)));
     if (entry != NULL)
         json_object_set_new(document, "stable", number_text(number_of(entry, "stable")));
     return document;
