@@ -125,7 +125,8 @@ OVER_ALL(stress, no_wake_up_is_lost)
     const char *address = peer_listen(&server.peer, scheme);
     for (unsigned i = 0; i < SLEEPERS; i++) {
         senders[i].seed = random_next(&random);
-        senders[i].rounds = ROUNDS_EACH * times_as_long();
+        /* Over verbs this runs on an emulated processor, where a round takes milliseconds. */
+        senders[i].rounds = (strcmp(scheme, "verbs") == 0 ? ROUNDS_EACH / 8 : ROUNDS_EACH) * times_as_long();
         peer_create(&senders[i].peer, &node);
         peer_connect(&senders[i].peer, address);
         POLL_UNTIL(&senders[i].peer, &server.peer, senders[i].peer.ups == 1 && server.peer.ups == i + 1);
@@ -138,7 +139,12 @@ OVER_ALL(stress, no_wake_up_is_lost)
         cr_assert_eq(pthread_join(senders[i].thread, NULL), 0);
         slept += senders[i].slept;
     }
-    cr_assert_eq(pthread_join(server.thread, NULL), 0);
+    /* Over verbs a close reaches the peer only when the fabric is polled again. */
+    while (pthread_tryjoin_np(server.thread, NULL) == EBUSY) {
+        for (unsigned i = 0; i < SLEEPERS; i++)
+            peer_poll(&senders[i].peer);
+        peers_rest();
+    }
     slept += server.slept;
     cr_log_info("%s: %lu sleeps", scheme, slept);
     cr_assert_geq(slept, senders[0].rounds, "hardly anybody slept, so nothing was shown");
@@ -309,6 +315,13 @@ OVER_ALL(stress, storms_of_connections_end_and_leave_nothing_behind)
     peer_create(&server, &node);
     const char *address = peer_listen(&server, scheme);
     server.on_message = answer;
+    if (strcmp(scheme, "verbs") == 0) { /* the first link opens the device, which stays open */
+        peer_create(&crowd, &client);
+        peer_connect(&crowd, address);
+        POLL_UNTIL(&crowd, &server, crowd.ups == 1 && server.ups == 1);
+        peer_destroy(&crowd);
+        POLL_UNTIL(&server, NULL, fabric__list_empty(&server.fabric->links));
+    }
     unsigned before = open_descriptors();
     for (unsigned storm = 0; storm < 3 * times_as_long(); storm++) {
         struct fabric_link *links[CROWD];
