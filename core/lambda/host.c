@@ -360,11 +360,11 @@ static void host_free(struct lambda_host *self)
 static void wait_gone(struct lambda_host *self)
 {
     struct timespec until;
-    clock_gettime(CLOCK_REALTIME, &until);
+    clock_gettime(CLOCK_MONOTONIC, &until);
     uint64_t ns = (uint64_t)until.tv_nsec + 10 * NS_PER_MS;
     until.tv_sec += (time_t)(ns / NS_PER_S);
     until.tv_nsec = (long)(ns % NS_PER_S);
-    pthread_cond_timedwait(&self->gone, &self->lock, &until);
+    pthread_cond_clockwait(&self->gone, &self->lock, CLOCK_MONOTONIC, &until);
 }
 
 /* All but those that are held by runs that do not return. */

@@ -244,8 +244,10 @@ void fabric__timer_at(struct fabric *self, uint64_t at)
 {
     if (self->timer_armed_at != 0 && self->timer_armed_at <= at)
         return;
-    struct itimerspec when = {.it_value = {.tv_sec = (time_t)(at / NS_PER_S), .tv_nsec = (long)(at % NS_PER_S)}};
-    if (timerfd_settime(self->timer_fd, TFD_TIMER_ABSTIME, &when, NULL) != 0)
+    /* Relative, because libfaketime shifts absolute timers even on a monotonic clock. Zero would disarm it. */
+    uint64_t now = clock_monotonic_ns(), delay = at > now ? at - now : 1;
+    struct itimerspec when = {.it_value = {.tv_sec = (time_t)(delay / NS_PER_S), .tv_nsec = (long)(delay % NS_PER_S)}};
+    if (timerfd_settime(self->timer_fd, 0, &when, NULL) != 0)
         PANIC("timerfd_settime: %s", strerror(errno));
     self->timer_armed_at = at;
 }

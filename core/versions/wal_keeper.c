@@ -86,11 +86,11 @@ void *wal__keeper_run(void *arg)
             continue;
         }
         struct timespec until;
-        clock_gettime(CLOCK_REALTIME, &until);
+        clock_gettime(CLOCK_MONOTONIC, &until);
         until.tv_nsec += WAL_FULL_RETRY_NS;
         until.tv_sec += until.tv_nsec / 1000000000;
         until.tv_nsec %= 1000000000;
-        if (pthread_cond_timedwait(&self->keeper_work, &self->mutex, &until) != 0)
+        if (pthread_cond_clockwait(&self->keeper_work, &self->mutex, CLOCK_MONOTONIC, &until) != 0)
             self->keeper_wanted = true;
     }
     pthread_mutex_unlock(&self->mutex);

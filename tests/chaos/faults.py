@@ -3,6 +3,10 @@
 import os
 import shutil
 import signal
+import time
+
+from lab import Cluster  # also puts tests/cluster on the path
+from fake_clock import YEAR, FakeClock
 
 
 class Fault:
@@ -151,6 +155,33 @@ class DiskFull(Fault):
         os.unlink(self.ballast)
 
 
+class ClockStep(Fault):
+    """Steps the wall clock of one node's process. The first time, the node restarts with the wrong clock."""
+
+    kind = "clock step"
+    seconds = (2.0, 8.0)
+
+    def begin(self):
+        self.clock = FakeClock(self.lab.directory / f"clock{self.node}", self.random.choice((YEAR, -YEAR, 3600, -3600, 5, -5)))
+        if "FAKETIME_TIMESTAMP_FILE" not in (self.process.env or {}):
+            self.process.kill(signal.SIGKILL)
+            self.process.env = {**(self.process.env or {}), **self.clock.env}
+            self.process.start()
+
+    def state(self):
+        return next(node["clock"]["state"] for node in self.lab.status()["nodes"] if node["id"] == self.node)
+
+    def end(self):
+        Cluster.wait_for(lambda: self.state() == "skewed" and self.node not in self.lab.leaders().values(), 60,
+                         f"node {self.node} has not reported its wrong clock and given up leadership")
+        self.clock.set(0)
+        Cluster.wait_for(lambda: self.state() == "ok", 60, f"node {self.node} has not noticed that its clock is right again")
+        cuts = []
+        Cluster.wait_for(lambda: cuts.append(int(self.lab.http().call("GET", "/v1/objects?limit=1").json["at_ns"])) is None, 60,
+                         "no listing was served after a clock step")
+        assert cuts[-1] < time.time_ns() + 2 * 10**9, f"the clock of node {self.node} has moved the store's time into the future"
+
+
 class Gateway(Fault):
     """Restarts one of the gateways; clients go to the other one."""
 
@@ -171,6 +202,6 @@ class Gateway(Fault):
         return f"{self.kind} of gateway {self.gate}"
 
 
-NODE_FAULTS = [Kill, Kill, Kill, Stop, Restart, Cut, CutPeers, Deaf, Mute, Partial, Delay, Loss, Reorder]
+NODE_FAULTS = [Kill, Kill, Kill, Stop, Restart, Cut, CutPeers, Deaf, Mute, Partial, Delay, Loss, Reorder, ClockStep]
 # Those that rewrite the rules of several places can't overlap with each other.
 RULES = (Cut,)
