@@ -1259,6 +1259,13 @@ paths:
                         levels: {description: The lowest and highest cluster level that the node last registered., type: array, items: {type: integer}, minItems: 2, maxItems: 2}
                         addresses: {$ref: "#/components/schemas/NodeAddresses"}
                         not_ready: {description: Why the node is not ready; absent if it is., type: string}
+                        clock:
+                          type: object
+                          properties:
+                            state: {description: "`skewed`: the node's wall clock disagrees with the cluster's. `unconfirmed`: it has not yet heard a majority.", type: string, enum: [ok, skewed, unconfirmed]}
+                            time_ns: {description: The node's cluster time in nanoseconds since 1970., type: string}
+                            skew_ms: {description: The node's wall clock minus the cluster's., type: integer}
+                            lead_ms: {description: Cluster time minus the cluster's wall clock., type: integer}
                         rebuilding: {description: The node has lost data and does not vote in some shard yet., type: boolean}
                         generation: {description: The generation that its process belongs to., type: integer}
                         storage:

@@ -46,6 +46,20 @@ static void try_paxos(const uint8_t *data, size_t size)
     }
 }
 
+/* What follows a heartbeat. A timeline that is accepted merges into a valid one. */
+static void try_clock(const uint8_t *data, size_t size)
+{
+    static struct peer_clock clock;
+    static struct timeline timeline;
+    if (peer_clock_read(data, size, &clock) != SLUICE_OK)
+        return;
+    timeline = (struct timeline){.count = 2, .spans = {{NS_PER_S, 2 * NS_PER_S}, {100 * NS_PER_S, 101 * NS_PER_S}}};
+    for (uint32_t i = 0; i < clock.span_count; i++)
+        timeline_add(&timeline, clock.spans[i].from, clock.spans[i].to);
+    ASSERT(timeline_spans_valid(timeline.spans, timeline.count));
+    ASSERT(timeline_before(&timeline, clock.time, clock.wall) <= clock.time);
+}
+
 static void try_snapshot(const uint8_t *data, size_t size)
 {
     struct peer_snapshot snapshot;
@@ -109,6 +123,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         break;
     case 1:
         (void)!peer_pairs_read(bytes, bytes_size, 1, &beat);
+        try_clock(bytes, bytes_size);
         peer_pairs_versions(bytes, bytes_size, 2, &min, &max);
         ASSERT(peer_version_agreed(min, max) <= PEER_VERSION);
         break;

@@ -179,7 +179,7 @@ Test(shard_clock, with_future_object_times_a_read_gives_the_right_version_or_gon
     unsigned found = 0, gone = 0;
     for (uint64_t seed = 1; seed <= 10; seed++) {
         struct random random;
-        uint64_t times[KEYS][PUTS + 1], counts[KEYS] = {0};
+        uint64_t times[KEYS][PUTS + 1] = {{0}}, counts[KEYS] = {0};
         random_seed(&random, seed);
         start(1, MAP_LEVEL_IDENTITY, 3, 0);
         for (unsigned i = 0; i < PUTS; i++) {
