@@ -85,28 +85,24 @@ enum {
 };
 
 static const struct argp_option put_options[] = {
-    {"content-type", 't', "TYPE", 0, "What the bytes are (default: by the file's extension)", 0},
-    {"content-encoding", OPTION_ENCODING, "CODING", 0, "How FILE is already encoded, such as gzip; readers are told",
-     0},
+    {"content-type", 't', "TYPE", 0, "Content type (default: from the file extension)", 0},
+    {"content-encoding", OPTION_ENCODING, "CODING", 0,
+     "The encoding that FILE already has, such as gzip; it is returned to readers", 0},
     {"if-match", OPTION_IF_MATCH, "V", 0,
-     "Only where the latest version has the ETag V (3, or EPOCH.3 after a restore or a pool removal); \"*\": where "
-     "there is one",
+     "Write only if the latest version has the ETag V (3, or EPOCH.3 after a restore or a pool removal); \"*\": only "
+     "if the object exists",
      0},
-    {"if-none-match", OPTION_ABSENT, NULL, 0, "Only where nothing is", 0},
-    {"object-time", OPTION_OBJECT_TIME, "TIME", 0, "When the sensor took it", 0},
+    {"if-none-match", OPTION_ABSENT, NULL, 0, "Write only if the object does not exist", 0},
+    {"object-time", OPTION_OBJECT_TIME, "TIME", 0, "Event time, such as when a sensor took the reading", 0},
     {"idempotency-key", OPTION_IDEMPOTENCY, "K", 0,
-     "The same K again writes nothing and answers as the first time (default: one of its own, so that a lost answer "
-     "can "
-     "be asked for again)",
-     0},
+     "A retry with the same K is applied once and gets the first response (default: a generated key)", 0},
     {"ack", OPTION_ACK, "WHEN", 0,
      "persisted or delivered. Both wait for a quorum's disks, except in a volatile pool, where persisted prints a "
      "warning",
      0},
-    {"traceparent", OPTION_TRACEPARENT, "CONTEXT", 0,
-     "The W3C trace context that it belongs to: kept with it, and shown to who watches", 0},
-    {"once", OPTION_ONCE, NULL, 0,
-     "Where the answer is lost, don't ask again: in a trigger pool that would be another event", 0},
+    {"traceparent", OPTION_TRACEPARENT, "CONTEXT", 0, "W3C trace context to store with the version", 0},
+    {"once", OPTION_ONCE, NULL, 0, "Do not retry if the response is lost; in a trigger pool, a retry is a second event",
+     0},
     {0},
 };
 
@@ -182,14 +178,15 @@ int cli_put(int argc, char **argv)
         .parser = parse_put,
         .children = cli_common_child,
         .args_doc = "KEY [FILE|-]",
-        .doc =
-            "Writes a new version of an object from FILE, or from standard input.\v"
-            "A KEY is a path: farm/cow2716/photo. Once this has succeeded, the version is on the disks of a quorum.\n"
-            "Examples:\n"
-            "  sluice put farm/cow2716/photo cow.jpg\n"
-            "  echo 38.5 | sluice put farm/cow2716/temperature --content-type text/plain\n"
-            "  sluice put config/feeding plan.json --if-match 3     (nobody else has changed it)\n"
-            "  sluice put locks/gate - --if-none-match </dev/null   (the first one wins)\n" CLI_TIME_DOC CLI_EXIT_DOC};
+        .doc = "Writes a new version of an object from FILE, or from standard input.\v"
+               "A KEY is a path such as farm/cow2716/photo. In a persistent pool, success means that the version is on "
+               "disk on a quorum of replicas.\n"
+               "Examples:\n"
+               "  sluice put farm/cow2716/photo cow.jpg\n"
+               "  echo 38.5 | sluice put farm/cow2716/temperature --content-type text/plain\n"
+               "  sluice put config/feeding plan.json --if-match 3\n"
+               "  sluice put locks/gate - --if-none-match </dev/null   (the first writer wins)\n" CLI_TIME_DOC
+                   CLI_EXIT_DOC};
     struct put self = {.file = "-"};
     cli_parse(&argp, argc, argv, &self);
 
@@ -231,9 +228,9 @@ struct rm {
 };
 
 static const struct argp_option rm_options[] = {
-    {"if-match", OPTION_IF_MATCH, "V", 0, "Only where the latest version is V", 0},
-    {"idempotency-key", OPTION_IDEMPOTENCY, "K", 0, "The same K again deletes nothing and answers as the first time",
-     0},
+    {"if-match", OPTION_IF_MATCH, "V", 0, "Only if the latest version is V", 0},
+    {"idempotency-key", OPTION_IDEMPOTENCY, "K", 0,
+     "A retry with the same K is applied once and gets the first response", 0},
     {0},
 };
 
@@ -263,15 +260,15 @@ static error_t parse_rm(int key, char *arg, struct argp_state *state)
 
 int cli_rm(int argc, char **argv)
 {
-    static const struct argp argp = {
-        .options = rm_options,
-        .parser = parse_rm,
-        .children = cli_common_child,
-        .args_doc = "KEY",
-        .doc = "Deletes an object. Its older versions stay readable by number and by time.\v"
-               "Examples:\n"
-               "  sluice rm farm/cow2716/photo\n"
-               "  sluice get farm/cow2716/photo --at -1h   (it is still there)\n" CLI_EXIT_DOC};
+    static const struct argp argp = {.options = rm_options,
+                                     .parser = parse_rm,
+                                     .children = cli_common_child,
+                                     .args_doc = "KEY",
+                                     .doc =
+                                         "Deletes an object. Its older versions stay readable by number and by time.\v"
+                                         "Examples:\n"
+                                         "  sluice rm farm/cow2716/photo\n"
+                                         "  sluice get farm/cow2716/photo --at -1h   (still readable)\n" CLI_EXIT_DOC};
     struct rm self = {0};
     cli_parse(&argp, argc, argv, &self);
 
@@ -299,19 +296,17 @@ struct get {
 };
 
 static const struct argp_option get_options[] = {
-    {"output", 'o', "FILE", 0, "Write the value there; FILE is replaced only once all has come", 0},
-    {"version", 'v', "N", 0, "That version", 0},
-    {"at", OPTION_AT, "TIME", 0, "The version that was the latest at that time", 0},
-    {"clock", 'c', "CLOCK", 0,
-     "What --at means: platform (when the store took it, the default) or object (the sensor's)", 0},
-    {"consistency", 's', "HOW", 0, "linearizable (default) or stable: any replica answers, maybe with an older version",
-     0},
-    {"range", 'r', "A-B", 0, "Bytes A to B, counted from 0; A- to the end; -N the last N", 0},
+    {"output", 'o', "FILE", 0, "Write the value to FILE, replacing it only after a complete download", 0},
+    {"version", 'v', "N", 0, "Read this version", 0},
+    {"at", OPTION_AT, "TIME", 0, "Read the version that was the latest at this time", 0},
+    {"clock", 'c', "CLOCK", 0, "Clock of --at: platform (commit timestamp, the default) or object (event time)", 0},
+    {"consistency", 's', "HOW", 0, "linearizable (default), or stable for a follower read, which may be stale", 0},
+    {"range", 'r', "A-B", 0, "Read bytes A to B, counted from 0; A- reads to the end, and -N the last N bytes", 0},
     {"since", OPTION_SINCE, "N", 0,
-     "Only what has changed since version N (or EPOCH.N, as in its ETag) is sent: the patch is written, or with --from "
-     "the new value",
+     "Fetch only the changes since version N (or EPOCH.N, as in its ETag); print the patch, or with --from the new "
+     "value",
      0},
-    {"from", OPTION_FROM, "OLD", 0, "The file that has version N", 0},
+    {"from", OPTION_FROM, "OLD", 0, "The file that holds version N", 0},
     {0},
 };
 
@@ -499,20 +494,18 @@ int cli_get(int argc, char **argv)
         .parser = parse_get,
         .children = cli_common_child,
         .args_doc = "KEY",
-        .doc =
-            "Reads an object to standard output: the latest version, a version by its number, or what was there at a "
-            "time.\v"
-            "A read at a time waits until nothing can change what was there then, and gives the same bytes for ever. "
-            "With --json the facts are shown, and the value in base64 unless -o takes it.\n"
-            "Examples:\n"
-            "  sluice get farm/cow2716/photo -o cow.jpg\n"
-            "  sluice get farm/cow2716/temperature --version 1\n"
-            "  sluice get farm/cow2716/temperature --at -5m\n"
-            "  sluice get cams/gate --at -1s --clock object -o seen.jpg\n"
-            "  sluice get farm/cow2716/photo --range 0-1023 | file -\n"
-            "  sluice get farm/cow2716/photo --json | jq .content_type\n"
-            "  sluice get maps/farm --since 3 --from old.tif -o new.tif   (only the difference is sent)\n" CLI_CLOCK_DOC
-                CLI_TIME_DOC CLI_EXIT_DOC};
+        .doc = "Writes an object to standard output: its latest version, a given version, or the version at a given "
+               "time.\v"
+               "A read at a time waits until the result can no longer change. With --json, the output is the metadata "
+               "and, without -o, the value in base64.\n"
+               "Examples:\n"
+               "  sluice get farm/cow2716/photo -o cow.jpg\n"
+               "  sluice get farm/cow2716/temperature --version 1\n"
+               "  sluice get farm/cow2716/temperature --at -5m\n"
+               "  sluice get cams/gate --at -1s --clock object -o seen.jpg\n"
+               "  sluice get farm/cow2716/photo --range 0-1023 | file -\n"
+               "  sluice get farm/cow2716/photo --json | jq .content_type\n"
+               "  sluice get maps/farm --since 3 --from old.tif -o new.tif\n" CLI_CLOCK_DOC CLI_TIME_DOC CLI_EXIT_DOC};
     struct get self = {0};
     cli_parse(&argp, argc, argv, &self);
 
