@@ -131,7 +131,7 @@ def test_the_job_forbids_founding_once_a_node_is_ready(kube, tmp_path):
 def test_a_release_of_the_previous_chart_upgrades(kube, tmp_path):
     archive = tmp_path / "chart.tar"
     if run("git", "archive", "--output", archive, RELEASED, "deploy/k8s/sluice", cwd=ROOT, check=False).returncode != 0:
-        raise Skip(f"commit {RELEASED} is not in this checkout")
+        raise Skip(f"commit {RELEASED} is not in this checkout" if (ROOT / ".git").exists() else "this tree has no git history")
     run("tar", "--extract", "--file", archive, cwd=tmp_path)
     kube.release("install", "--set", "core.replicas=5", chart=tmp_path / "deploy/k8s/sluice")
     assert "5 core nodes are running" in refusal(kube, "upgrade")

@@ -17,7 +17,7 @@ class Site(Cluster):
     def __init__(self, nodes=3, options=()):
         super().__init__(nodes, "tcp")
         self.options = ["--segment-bytes", 1 << 20, *options]
-        self.health = dict(zip(self.nodes, free_ports(nodes)))
+        self.health = dict(zip(self.nodes, free_ports(nodes), strict=True))
         self.founders = list(self.nodes)
         for node in self.founders:
             self.configure(node)

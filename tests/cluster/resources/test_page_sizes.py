@@ -37,7 +37,7 @@ def test_shm_links_and_sandboxed_lambdas(preload, upload_hello, page):
 
 def test_machines_with_different_pages_form_one_cluster(preload):
     cluster = Cluster(fabric="tcp")
-    for node, page in zip(cluster.nodes.values(), (4096, 16384, 65536)):
+    for node, page in zip(cluster.nodes.values(), (4096, 16384, 65536), strict=True):
         node.env = {"LD_PRELOAD": preload("large_pages"), "PAGE_BYTES": str(page)}
     with cluster:
         round_trips(cluster)

@@ -18,7 +18,7 @@ Test(lost, a_quorum_is_a_true_majority_or_all_survivors)
             paxos_set_lost(&self, ~survivors, RECOVERED);
             for (uint64_t nodes = 0; nodes <= voters; nodes += 2) {
                 uint64_t reached[PAXOS_NODES_MAX] = {0};
-                for (uint16_t node = 1; node <= size; node++)
+                for (uint32_t node = 1; node <= size; node++)
                     reached[node] = nodes >> node & 1;
                 uint32_t count = paxos_mask_count(nodes & survivors);
                 bool wanted = count > size / 2 || (count > 0 && count == paxos_mask_count(survivors));

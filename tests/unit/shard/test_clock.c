@@ -189,6 +189,7 @@ Test(shard_clock, with_future_object_times_a_read_gives_the_right_version_or_gon
             times[key][++counts[key]] = put_at(keys[key], now() + lead - (lead == 0 ? SMALL_MS : 0));
             small_run(random_below(&random, 200) * SMALL_MS);
             for (uint64_t probe = 1; probe <= counts[key]; probe++) {
+                /* NOLINTNEXTLINE(clang-analyzer-core.uninitialized.Assign): the whole array is zeroed above */
                 uint64_t at = times[key][probe], expected = probe, got = shown(keys[key], at);
                 for (uint64_t later = probe + 1; later <= counts[key]; later++)
                     expected = times[key][later] == at ? later : expected;
