@@ -337,6 +337,9 @@ static uint64_t tail_entries(const struct replica *self)
 uint64_t retain__compact_upto(const struct replica *self)
 {
     uint64_t whole = versions_whole_from(self->versions), tail = tail_entries(self);
+    /* Refused writes are no history, and would fill the budget for good. */
+    if (self->memory_only && self->paxos.stable > self->compacted + tail + tail / 4 && budget__tight(self))
+        return self->paxos.stable - tail;
     uint64_t many = self->paxos.stable > tail ? lower(whole - 1, self->paxos.stable - tail) : 0;
     bool by_bytes = self->retain != NULL && !self->memory_only;
     uint64_t large = by_bytes ? lower(whole - 1, self->retain->tail_bytes.end) : 0;
@@ -374,7 +377,7 @@ void retain__turn(struct replica *self, uint64_t now)
         sweep(self, now);
     budget__account(self);
     /* Also where nothing else happens: a node alone hears no beats. */
-    if (retain->sweep_ns != UINT64_MAX)
+    if (retain->sweep_ns != UINT64_MAX || (self->memory_only && retain__compact_upto(self) > self->compacted))
         host__busy(self);
     host__due(self->host, retain->due_ns);
 }

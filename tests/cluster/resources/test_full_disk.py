@@ -82,7 +82,7 @@ def test_removing_a_pool_frees_a_full_disk(disk, tmp_path_factory, shape):
         assert before > 20 * MIB
         remove(client, "gone")
         assert_freed(cluster, disk, before, written)
-        assert 'sluice_node_background_errors_total{node="1"} 0' in client.call("GET", "/metrics").body.decode()
+        assert cluster.status()["nodes"][0]["figures"]["background_errors"] == 0
 
 
 @pytest.mark.deep
@@ -91,9 +91,12 @@ def test_a_removal_without_room_is_retried(disk, tmp_path_factory, restart):
     with small_cluster(disk, tmp_path_factory) as cluster:
         client, node = cluster.http(), cluster.nodes[1]
         written = fill(client, ["kept", "gone"], **TABLES)
+        node.kill(signal.SIGTERM)  # so that no flush is under way while the disk fills
         before = store_bytes(disk)
         with open(disk / "other", "wb") as other:  # another program takes the reserve
-            os.posix_fallocate(other.fileno(), 0, shutil.disk_usage(disk).free - MIB // 2)
+            os.posix_fallocate(other.fileno(), 0, shutil.disk_usage(disk).free - 2 * MIB)
+        node.start()
+        cluster.wait_for(lambda: client.get(written[0]["key"]).status == 200, 30, "the node does not start")
         remove(client, "gone")
         cluster.wait_for(lambda: "until there is room to compact" in node.log.read_text(), 30, "the node does not say why nothing is freed")
         assert node.running()

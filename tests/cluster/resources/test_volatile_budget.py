@@ -15,7 +15,7 @@ def test_the_budget_is_the_same_for_any_number_of_shards(shards):
         client = cluster.http()
         for pool in "ab":
             policy = f'{{"kind": "volatile", "shards": {shards}}}'
-            assert client.call("PUT", f"/v1/pools/{pool}", policy, Content_Type="application/json").status == 201
+            assert client.call("PUT", f"/v1/pools/{pool}", policy, Content_Type="application/json").status == 200
         for count in itertools.count():
             response = client.put(f"a/{count}", VALUE)
             if response.status != 201 or count * len(VALUE) > BUDGET:

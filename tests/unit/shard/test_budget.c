@@ -127,3 +127,15 @@ Test(budget, history_of_all_shards_gives_way_to_new_versions)
         cr_assert_leq(used(1), BUDGET + BUDGET / 16);
     }
 }
+
+Test(budget, writes_that_fail_their_condition_do_not_use_it_up)
+{
+    start_shards(1);
+    const struct wire_operation refused = {.kind = WIRE_PUT, .flags = WIRE_IF_PRESENT};
+    for (unsigned i = 0; i < 3 * BUDGET / sizeof(value); i++) {
+        small_send_operation(1, &link, "absent", refused, value, sizeof(value), 0);
+        small_run(3 * SMALL_MS);
+    }
+    small_run(1500 * SMALL_MS);
+    cr_assert_gt(fill(1) * sizeof(value), BUDGET / 4 * 3);
+}
