@@ -229,6 +229,11 @@ enum sluice_status cold_history(const struct cold *self, uint32_t group, struct 
     if (status != SLUICE_OK)
         return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
     rocksdb_iterator_t *iterator = rocksdb_create_iterator(self->db, self->walk);
+    /* The walk ends on its last version: one more step could cross any number of deleted records. */
+    struct cold_found newest;
+    if (!span.descending && cold__newest(self, iterator, group, key, UINT64_MAX, &newest) == SLUICE_OK &&
+        newest.number < span.version_to)
+        span.version_to = newest.number;
     /* Newest first is the index's own order; ascending walks it backwards. */
     size_t size = cold__index_key(name, group, key, span.descending ? span.version_to : span.version_from);
     if (span.descending)
@@ -239,7 +244,7 @@ enum sluice_status cold_history(const struct cold *self, uint32_t group, struct 
     while (*more && in_span && cold__stands_in(iterator, group, key, &number) && number >= span.version_from &&
            number <= span.version_to) {
         status = history_step(self, group, key, number, iterator, &span, visit, arg, &in_span, more);
-        if (status != SLUICE_OK)
+        if (status != SLUICE_OK || number == (span.descending ? span.version_from : span.version_to))
             break;
         if (span.descending)
             rocksdb_iter_next(iterator);
@@ -361,11 +366,13 @@ void cold_keys_skip(struct cold_keys *self)
     uint64_t number;
     struct slice current = {self->key, self->key_size};
     int steps = 0;
-    while (steps < NEXT_BEFORE_SEEK && cold__stands_in(self->iterator, self->group, current, &number)) {
+    /* One step past the oldest kept version would cross all that retention has deleted and RocksDB not compacted. */
+    while (steps < NEXT_BEFORE_SEEK && cold__stands_in(self->iterator, self->group, current, &number) &&
+           number <= NEXT_BEFORE_SEEK) {
         rocksdb_iter_next(self->iterator);
         steps++;
     }
-    if (steps == 0 || steps == NEXT_BEFORE_SEEK)
+    if (steps == 0 || cold__stands_in(self->iterator, self->group, current, &number))
         keys_seek_past(self);
     keys_settle(self);
 }
