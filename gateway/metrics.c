@@ -126,16 +126,18 @@ void metrics_emit(const struct metrics *self, const struct sluice_figures *figur
     emit_one(out, "sluice_ready", "gauge", "1 while a majority of the nodes responds and has a quorum.", ready);
 }
 
-static void emit_node_figure(struct emit *out, const json_t *nodes, const char *figure, const char *help)
+static void emit_node_series(struct emit *out, const json_t *nodes, const char *figure, bool counter, const char *help)
 {
+    const char *suffix = counter ? "_total" : "";
     const json_t *node;
     size_t i;
-    emit_format(out, "# HELP sluice_node_%s_total %s\n# TYPE sluice_node_%s_total counter\n", figure, help, figure);
+    emit_format(out, "# HELP sluice_node_%s%s %s\n# TYPE sluice_node_%s%s %s\n", figure, suffix, help, figure, suffix,
+                counter ? "counter" : "gauge");
     json_array_foreach(nodes, i, node)
     {
         const json_t *value = json_object_get(json_object_get(node, "figures"), figure);
         if (value != NULL)
-            emit_format(out, "sluice_node_%s_total{node=\"%d\"} %llu\n", figure,
+            emit_format(out, "sluice_node_%s%s{node=\"%d\"} %llu\n", figure, suffix,
                         (int)json_integer_value(json_object_get(node, "id")),
                         (unsigned long long)json_integer_value(value));
     }
@@ -175,6 +177,11 @@ static void emit_clocks(struct emit *out, const json_t *nodes)
                        "Cluster time, from which commit timestamps come, minus the cluster's wall clock.");
 }
 
+static void emit_node_figure(struct emit *out, const json_t *nodes, const char *figure, const char *help)
+{
+    emit_node_series(out, nodes, figure, true, help);
+}
+
 void metrics_emit_nodes(const char *cluster_json, struct emit *out)
 {
     json_t *document = json_loads(cluster_json, 0, NULL);
@@ -201,6 +208,10 @@ void metrics_emit_nodes(const char *cluster_json, struct emit *out)
     emit_node_figure(out, nodes, "cache_misses", "Looks at one version, by reads and writes, that went to the store.");
     emit_node_figure(out, nodes, "index_hits", "Looks into the store's index that memory answered.");
     emit_node_figure(out, nodes, "index_misses", "Looks into the store's index that went to its tables.");
+    emit_node_figure(out, nodes, "background_errors", "Flushes and compactions of the storage engine that failed.");
+    emit_node_series(out, nodes, "disk_reserve_bytes", false, "Free disk space that the node keeps for compaction.");
+    emit_node_series(out, nodes, "volatile_bytes", false, "Memory that the node's volatile replicas hold.");
+    emit_node_series(out, nodes, "volatile_limit_bytes", false, "The node's --volatile-bytes.");
     json_decref(document);
 }
 
