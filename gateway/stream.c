@@ -89,8 +89,11 @@ static ssize_t on_read(void *arg, uint64_t position, char *out, size_t size)
     struct stream *self = arg;
     size_t filled = 0;
     self->read_ns = self->request->gateway->now_ns;
-    if (self->failed)
+    if (self->failed) {
+        /* libmicrohttpd would close the socket only at its next event, which on an idle gateway is a minute later. */
+        shutdown(self->request->peer->fd, SHUT_RDWR);
         return MHD_CONTENT_READER_END_WITH_ERROR;
+    }
     while (self->count > 0 && filled < size) {
         struct chunk *chunk = self->chunks[self->first];
         size_t left = chunk->size - self->taken, part = left < size - filled ? left : size - filled;
