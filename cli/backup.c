@@ -13,6 +13,7 @@
 #include "core/base/clock.h"
 
 #define SILENCE_SECONDS 600 /* a block may be of many shards' answers, each of which may take the timeout */
+#define ATTEMPTS_MAX    3
 
 enum {
     OPTION_AT = 256,
@@ -227,11 +228,8 @@ static int transfer(struct backup *self, const char *since)
 static void complain_none(const struct backup *self, const char *since, int code)
 {
     if (since != NULL && self->gone)
-        cli_complain(
-            &self->common,
-            self->or_full && self->begin == NULL
-                ? "making a full backup instead"
-                : "there is no backup: the previous one cannot be continued; make a full one, without --since");
+        cli_complain(&self->common,
+                     "there is no backup: the previous one cannot be continued; make a full one, without --since");
     else if (code == CLI_UNAVAILABLE)
         cli_complain(&self->common,
                      "there is no backup: the store sent nothing for %g s. \"sluice cluster\" shows whether a shard "
@@ -380,12 +378,42 @@ static int make(struct backup *self, const char *since)
         if (code != CLI_OK)
             (void)unlink(cli_text(&partial));
     }
-    if (code != CLI_OK)
-        complain_none(self, since, code);
-    else if (!backup_lambdas_complete(&self->common, &self->lambdas, "the backup has every object, but"))
+    if (code == CLI_OK && !backup_lambdas_complete(&self->common, &self->lambdas, "the backup has every object, but"))
         code = CLI_ERROR;
     bytes_free(&partial);
     return code;
+}
+
+static void free_attempt(struct backup *self)
+{
+    backup_lambdas_free(&self->lambdas);
+    json_decref(self->begin);
+    json_decref(self->end);
+    bytes_free(&self->pending);
+    bytes_free(&self->held);
+}
+
+/* Retention or a pool removal can overtake a running backup. One of the present can start again, unless part of it has
+ * gone to standard output. */
+static int make_with_retries(const struct backup *options, const char *since)
+{
+    bool repeatable = options->at[0] == '\0' && strcmp(options->paths[0], "-") != 0;
+    for (unsigned attempts = 1;;) {
+        struct backup self = *options;
+        int code = make(&self, since);
+        bool started = self.begin != NULL, made = self.end != NULL;
+        free_attempt(&self);
+        if (self.gone && started && repeatable && attempts++ < ATTEMPTS_MAX) {
+            cli_complain(&self.common, "starting again");
+        } else if (self.gone && !started && since != NULL && self.or_full) {
+            cli_complain(&self.common, "making a full backup instead");
+            since = NULL;
+        } else {
+            if (!made)
+                complain_none(&self, since, code);
+            return code;
+        }
+    }
 }
 
 static bool is_continued(const struct backup_link *links, size_t count, size_t index)
@@ -463,14 +491,7 @@ int cli_backup(int argc, char **argv)
         if (since == NULL)
             return CLI_ERROR;
     }
-    int code = make(&self, since);
-    if (since != NULL && self.gone && self.or_full && self.begin == NULL)
-        code = make(&self, NULL);
+    int code = make_with_retries(&self, since);
     free(since);
-    backup_lambdas_free(&self.lambdas);
-    json_decref(self.begin);
-    json_decref(self.end);
-    bytes_free(&self.pending);
-    bytes_free(&self.held);
     return code;
 }

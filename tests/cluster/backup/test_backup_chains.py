@@ -1,5 +1,6 @@
 """A chain of backups never crosses a change of history, and a restore never mixes with other data."""
 
+import http.client
 import json
 import os
 import stat
@@ -40,6 +41,7 @@ def test_a_restored_or_new_store_does_not_continue_the_old_chain(chain, tmp_path
         assert store.backup("--since", tmp_path, "--or-full", tmp_path)["kind"] == "since"
 
 
+@pytest.mark.deep
 def test_a_chain_from_the_original_store_is_not_continued_by_its_copy(tmp_path):
     with Store() as original, Store() as copy:
         original.put("a", "1")
@@ -97,6 +99,7 @@ def test_a_restore_continues_only_forward_and_only_until_a_client_writes(chain, 
         assert '"new"' in store.fails("restore", folder)
 
 
+@pytest.mark.deep
 def test_a_file_with_several_backups_restores(chain, tmp_path):
     (tmp_path / "all.sluice").write_bytes(stream_of(chain[0]))
     with Store() as store:
@@ -105,6 +108,7 @@ def test_a_file_with_several_backups_restores(chain, tmp_path):
         assert store.contents() == {"plan": "mistake", "litter": "mistake"}
 
 
+@pytest.mark.deep
 def test_a_second_backup_of_one_time_does_not_replace_the_first(tmp_path):
     with Store() as store:
         at = store.put("a", "1")["time_ns"]
@@ -130,3 +134,17 @@ def test_files_are_private_and_get_keeps_the_mode_of_what_it_replaces(tmp_path):
                 assert stat.S_IMODE(output.stat().st_mode) == mode
     finally:
         os.umask(before)
+
+
+@pytest.mark.deep
+def test_a_stream_is_cut_at_once_when_a_pool_is_removed_under_it():
+    with Store() as store:
+        store.put_pool("zoo", shards=1)
+        for number in range(3):
+            store.put(f"film/{number}", "x" * (8 << 20))
+        connection = http.client.HTTPConnection("127.0.0.1", store.http_port, timeout=20)
+        connection.request("GET", "/v1/backup")
+        stream = connection.getresponse()  # unread, so the gateway cannot finish it
+        store.works("pool", "rm", "zoo", "--force")
+        with pytest.raises(http.client.IncompleteRead):
+            stream.read()

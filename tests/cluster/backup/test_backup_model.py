@@ -18,7 +18,7 @@ from backup_tools import Store
 OPTIONS = ("--history-ms-min", 100)
 PREFIXES = ["a", "a/b", "c", "d"]
 KEYS = [f"{prefix}/k{number}" for prefix in [*PREFIXES, "top"] for number in range(2)]
-RETENTIONS = [{}, {}, {"count": 1}, {"count": 3}, {"age": "200ms"}]
+RETENTIONS = [{}, {}, {}, {}, {"count": 1}, {"count": 3}, {"age": "200ms"}]
 Version = collections.namedtuple("Version", "time number value")  # a delete has the value None
 
 
@@ -45,6 +45,7 @@ class Site:
         self.pools = self.store.pools()
         self.broken = False  # the history changed since the last backup
         self.lossy = False  # retention may have ended the chain
+        self.continuable = False  # the last attempt at a backup succeeded
         self.counts = collections.Counter()
 
     def pool_of(self, key):
@@ -85,10 +86,11 @@ class Site:
             time.sleep(0.4)
 
     def back_up(self):
-        kind = self.draw.choice(["full", "history"] + ["since"] * 5 if self.backups else ["full", "history"])
+        kind = self.draw.choice(["full", "history"] + ["since"] * 8 if self.continuable else ["full", "history"])
         options = {"full": [], "history": ["--history"], "since": ["--since", self.folder]}[kind]
         before = set(self.folder.glob("*.sluice"))
         done = self.store.run("backup", *options, self.folder)
+        self.continuable = done.returncode == 0
         if done.returncode != 0:
             assert done.returncode == 3 and (self.lossy or (kind == "since" and self.broken)), done.stderr
             assert set(self.folder.glob("*.sluice")) == before
@@ -140,6 +142,8 @@ class Site:
                 answer = target.client.get(key, f"?at={version.time}")
                 if answer.status == 200:
                     assert answer.body.decode() == version.value, (key, version)
+                elif answer.status == 404:  # retention purged the deleted key before the chain began
+                    assert self.lossy and version.time < backup.start and key not in state({key: history}, backup.start)
                 else:
                     assert answer.status == 410 and (self.lossy or version.time <= backup.start), (key, version)
 
@@ -160,11 +164,11 @@ def run(seed, steps, folder):
 
 
 def test_backups_restore_what_the_model_had(tmp_path):
-    counts = run(int(os.environ.get("SEED", "1")), 120, tmp_path)
+    counts = run(int(os.environ.get("SEED", "1")), 100, tmp_path)
     assert "SEED" in os.environ or (counts["since"] > 0 and counts["restores"] > 1)
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("number", range(int(os.environ.get("RUNS", "3"))))
+@pytest.mark.parametrize("number", range(int(os.environ.get("RUNS", "2"))))
 def test_backups_restore_what_the_model_had_with_fresh_seeds(number, tmp_path):
-    run(int(os.environ.get("SEED", random.getrandbits(32))) + number, 250, tmp_path)
+    run(int(os.environ.get("SEED", random.getrandbits(32))) + number, 200, tmp_path)

@@ -52,6 +52,7 @@ def test_either_cli_restores_into_either_store(released, tmp_path):
                 assert "restored from a backup" in target.fails("backup", "--since", tmp_path, tmp_path)
 
 
+@pytest.mark.deep
 def test_a_released_chain_across_a_pool_removal_restores_without_that_pool(released, tmp_path):
     with Store(released) as store:
         for prefix in "cams", "cams/kept":
