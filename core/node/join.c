@@ -251,7 +251,8 @@ static enum sluice_status enter(struct node *self, struct sluice_client *client,
     const json_t *own = node_in(answer->json, self->options.id);
     if (json_is_true(json_object_get(own, "reachable"))) {
         snprintf(answer->detail, sizeof(answer->detail),
-                 "node %u is a member already and is running; give this node another --id", self->options.id);
+                 "node %u is a member already and is running; give this node another --id, also to replace that one",
+                 self->options.id);
         return SLUICE_CONFLICT;
     }
     self->identity.rebuild = says(own, "membership", "up") || says(own, "membership", "draining");

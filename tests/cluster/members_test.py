@@ -193,9 +193,12 @@ def test_the_lead_is_moved_on_request():
 def test_a_node_of_another_cluster_is_refused_on_both_sides_with_words():
     with Growing(nodes=3) as cluster:
         stranger = Process("stranger", [BUILD / "sluiced", "--id", 3, "--data", cluster.directory / "stranger", "--listen", cluster.addresses[3] + "-other",
-                                        "--cluster-name", "another", *(part for i, address in cluster.addresses.items() for part in ("--peer", f"{i}={address}"))],
-                           cluster.directory / "stranger.log").start()
+                                        "--cluster-name", "another"], cluster.directory / "stranger.log").start()
         try:
+            cluster.wait_for(lambda: "listening on" in (cluster.directory / "stranger.log").read_text(), 20, "the stranger founds no cluster")
+            stranger.kill(signal.SIGTERM)
+            stranger.command += [f"--peer={i}={address}" for i, address in cluster.addresses.items()]
+            stranger.start()
             cluster.wait_for(lambda: "expected cluster" in (cluster.directory / "stranger.log").read_text(), 20, "the stranger is not told")
             cluster.wait_for(lambda: "expected cluster" in (cluster.directory / "node1.log").read_text(), 20, "the node does not say whom it refused")
         finally:

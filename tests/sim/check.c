@@ -276,6 +276,8 @@ static void check_map_end(void)
 void sim_check_end(void)
 {
     sim.looking = true; /* to the end of the run */
+    if (sim_rollback_unnoticed())
+        sim_fail("a node still votes from a rolled-back disk, long after the last fault");
     check_map_end();
     for (uint32_t group = 0; group <= sim.group_count; group++)
         for (uint32_t id = 1; id <= sim.node_count; id++) {
