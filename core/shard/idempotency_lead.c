@@ -16,7 +16,7 @@ static bool idle_with_keys(struct replica *self)
 {
     uint64_t time = 0;
     (void)versions_applied(self->versions, &time);
-    return self->memory_only && dedup_bytes(self->versions) > 0 && self->host->clock.last > time + IDEMPOTENCY_STEP_NS;
+    return self->memory_only && self->host->clock.last > time + IDEMPOTENCY_STEP_NS && dedup_bytes(self->versions) > 0;
 }
 
 void idempotency__lead(struct replica *self)

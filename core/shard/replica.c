@@ -260,6 +260,7 @@ static void effect_stable(struct replica *self, uint64_t stable)
     }
     if (drained > 0)
         host__drained(self, drained);
+    budget__account(self);
     if (compact_upto(self) > self->compacted)
         host__busy(self);
 }
@@ -279,6 +280,7 @@ void replica__compact(struct replica *self)
         return; /* the next entry tries again */
     }
     self->compacted = upto;
+    budget__account(self);
     self->host->figures.compactions++;
     struct paxos_event event = {.type = PAXOS_EVENT_COMPACT, .index = upto};
     replica__step(self, &event, NULL, NULL);

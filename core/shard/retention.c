@@ -33,6 +33,8 @@ struct host__retain {
     uint64_t sweep_ns; /* monotonic: when the next piece may go; UINT64_MAX: nothing does */
     uint64_t retained; /* versions_retained: as of which word that is */
     uint64_t tail;     /* entries that an eighth of a volatile pool's memory holds; 0: not looked at */
+    uint64_t share;    /* budget__share and budget__tight at the last look: too costly to ask for every entry */
+    bool tight;
     struct tail_bytes tail_bytes;
     struct sample samples[SAMPLES_MAX];
     uint32_t sample_count;
@@ -51,6 +53,7 @@ void retain__count_anew(struct replica *self)
     if (retain == NULL)
         return;
     retain->step = every_ns(self) / 4 + 1;
+    retain->share = budget__share(self);
     retain->sample_count = machine_samples(self->machine, &kept);
     for (uint32_t i = 0; i < retain->sample_count; i++)
         retain->samples[i] = (struct sample){.time = kept[i].time, .bytes = kept[i].bytes};
@@ -145,7 +148,7 @@ static void take_sample(struct replica *self, uint64_t time)
     uint64_t bytes = machine_superseded(self->machine);
     const struct sample *last = retain->sample_count == 0 ? NULL : &retain->samples[retain->sample_count - 1];
     /* A few large values may fill a volatile pool's memory in no time. */
-    uint64_t many = self->memory_only ? budget__share(self) / 32 : UINT64_MAX;
+    uint64_t many = self->memory_only ? retain->share / 32 : UINT64_MAX;
     if (last != NULL && (bytes == last->bytes || (time < last->time + retain->step && bytes - last->bytes < many)))
         return;
     if (retain->sample_count == SAMPLES_MAX)
@@ -166,7 +169,6 @@ static void measure_tail(struct tail_bytes *self, const struct entry *entry, uin
 
 void retain__applied(struct replica *self, const struct entry *entry)
 {
-    budget__account(self);
     if (self->machine == NULL || (self->retain == NULL && (!self->memory_only || state_of(self) == NULL)))
         return;
     take_sample(self, entry->time);
@@ -320,6 +322,7 @@ static void sweep(struct replica *self, uint64_t now)
 {
     bool more = false;
     enum sluice_status status = versions_sweep(self->versions, &more);
+    budget__account(self);
     if (status != SLUICE_OK)
         LOG_DEBUG("shard", "group=%u dropping history waits: %s", self->group, sluice_status_text(status));
     self->retain->sweep_ns =
@@ -338,7 +341,7 @@ uint64_t retain__compact_upto(const struct replica *self)
 {
     uint64_t whole = versions_whole_from(self->versions), tail = tail_entries(self);
     /* Refused writes are no history, and would fill the budget for good. */
-    if (self->memory_only && self->paxos.stable > self->compacted + tail + tail / 4 && budget__tight(self))
+    if (self->retain != NULL && self->retain->tight && self->paxos.stable > self->compacted + tail + tail / 4)
         return self->paxos.stable - tail;
     uint64_t many = self->paxos.stable > tail ? lower(whole - 1, self->paxos.stable - tail) : 0;
     bool by_bytes = self->retain != NULL && !self->memory_only;
@@ -357,17 +360,27 @@ uint64_t retain__pressed(struct replica *self)
     return history_bytes(self);
 }
 
+static void look_at_budget(struct replica *self)
+{
+    struct host__retain *retain = self->retain;
+    budget__account(self);
+    retain->share = budget__share(self);
+    retain->tight = budget__tight(self);
+    retain->tail = higher(retain->tight ? 1 : TAIL_ENTRIES_MIN,
+                          versions_tail(self->versions, retain->share / 8, self->host->options.window));
+    if (retain__compact_upto(self) > self->compacted)
+        host__busy(self);
+}
+
 void retain__turn(struct replica *self, uint64_t now)
 {
-    const struct host_options *options = &self->host->options;
     struct host__retain *retain = self->retain;
     if (retain == NULL || self->machine == NULL)
         return;
     if (now >= retain->due_ns) {
         retain->due_ns = now + every_ns(self) / (self->memory_only ? 8 : 1);
         if (self->memory_only)
-            retain->tail = higher(budget__tight(self) ? 1 : TAIL_ENTRIES_MIN,
-                                  versions_tail(self->versions, budget__share(self) / 8, options->window));
+            look_at_budget(self);
         retain->sweep_ns = lower(retain->sweep_ns, now);
         if (self->leading)
             decide(self);
@@ -375,9 +388,8 @@ void retain__turn(struct replica *self, uint64_t now)
     }
     if (now >= retain->sweep_ns)
         sweep(self, now);
-    budget__account(self);
     /* Also where nothing else happens: a node alone hears no beats. */
-    if (retain->sweep_ns != UINT64_MAX || (self->memory_only && retain__compact_upto(self) > self->compacted))
+    if (retain->sweep_ns != UINT64_MAX)
         host__busy(self);
     host__due(self->host, retain->due_ns);
 }

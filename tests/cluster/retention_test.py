@@ -116,7 +116,7 @@ def test_a_hold_of_now_has_what_was_written_before_it_and_nothing_after():
 
 
 def test_a_volatile_pool_keeps_a_window_and_never_fills_up():
-    limit = 64 << 20  # of all pools; a shard has a quarter
+    limit = 64 << 20  # of all pools
     with Cluster(nodes=1, sluiced_options=("--history-ms-min", 2000, "--volatile-bytes", limit)) as cluster:
         http = cluster.http()
         make_pool(http, "fast", {"kind": "volatile", "shards": 1, "replicas": 1})
