@@ -13,6 +13,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -367,6 +368,8 @@ void jail_enter(int file, void (*forbidden)(uint32_t call))
 {
     const struct sigaction action = {.sa_sigaction = on_forbidden, .sa_flags = SA_SIGINFO};
     tell = forbidden;
+    /* Without HOME, Python looks the user up as it starts, and the C library opens a socket for that. */
+    (void)setenv("HOME", "/nonexistent", 0);
     (void)sigaction(SIGSYS, &action, NULL);
     leave_privileges();
     leave_files(file);

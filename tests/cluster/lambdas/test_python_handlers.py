@@ -135,6 +135,13 @@ def test_a_generator_is_refused_at_upload(cluster, source):
     assert answer.status == 422 and "contains `yield`" in answer.json["detail"]
 
 
+def test_sandboxed_python_starts_on_a_node_without_a_home(monkeypatch):
+    monkeypatch.delenv("HOME", raising=False)
+    with Cluster(nodes=1) as cluster:
+        code = Lambda(cluster, "process").start("on_prefix(IN)(lambda event, context: context.put(OUT + 'a', 'ran'))")
+        assert code.result("a") == b"ran"
+
+
 def test_a_generator_behind_a_wrapper_fails_the_run(code):
     assert "inner contains `yield`" in code.start("""
         def inner(event, context):
