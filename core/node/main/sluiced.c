@@ -71,7 +71,7 @@ static const struct argp_option options[] = {
     {"join", OPTION_JOIN, "ADDR", 0,
      "Join the running cluster that has a member at ADDR; may be repeated. Ignored after joining", 0},
     {"advertise", OPTION_ADVERTISE, "ADDR", 0,
-     "Address at which others reach a node that is not in --peer (default: the listen address)", 0},
+     "Address at which others reach this node, in addition to its --peer entry (default: the listen address)", 0},
     {"bootstrap", OPTION_BOOTSTRAP, "auto|never", 0,
      "What a node with an empty data directory does if no peer has a cluster: auto founds one with the peers, never "
      "waits (default: auto)",

@@ -11,11 +11,10 @@ import subprocess
 
 import pytest
 from harness import BUILD, Cluster, free_ports
-from pages import ROOT, blocks, read
+from pages import ROOT, blocks, read, source_files
 
 QUICK = ["README.md", "docs/lambdas/tutorial.md", "docs/lambdas/recipes.md"]
-DEEP = [f"docs/{name}.md" for name in ("api", "configuration", "deltas", "graphs", "lambdas/reference", "monitoring",
-                                       "pools", "security", "time", "traces", "triggers", "upgrades", "watches")]
+DEEP = [page for page in source_files(r"^docs/.*\.md$") if page not in QUICK and "```sh\n" in read(page)]
 PAGE_SECONDS = 120
 
 
