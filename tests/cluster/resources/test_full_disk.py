@@ -77,7 +77,8 @@ BLOBS = {"key_bytes": 16, "value_bytes": 50_000, "count": 8}
 def test_removing_a_pool_frees_a_full_disk(disk, tmp_path_factory, shape):
     with small_cluster(disk, tmp_path_factory) as cluster:
         client = cluster.http()
-        written = fill(client, ["kept", "kept", "gone"], **shape)  # what stays is larger than the free space
+        # Of blobs, more stays than fits in the free space. Of tables, what stays must leave room for its own reserve.
+        written = fill(client, ["kept", "kept" if shape is BLOBS else "gone", "gone"], **shape)
         before = store_bytes(disk)
         assert before > 20 * MIB
         remove(client, "gone")
