@@ -129,7 +129,7 @@ void steady_set_peers(struct steady *self, uint64_t peers)
     self->peers = peers;
 }
 
-uint64_t steady_read(struct steady *self, uint64_t now_ns, uint64_t wall, uint64_t seen)
+static __attribute__((noinline)) uint64_t steer(struct steady *self, uint64_t now_ns, uint64_t wall, uint64_t seen)
 {
     uint64_t elapsed = self->read_ns == 0 || now_ns < self->read_ns ? 0 : now_ns - self->read_ns;
     uint64_t before = self->time, running = before + elapsed;
@@ -160,7 +160,21 @@ uint64_t steady_read(struct steady *self, uint64_t now_ns, uint64_t wall, uint64
     if (observes && (self->time != running || self->timeline.count == 0))
         timeline_add(&self->timeline, self->time, self->time);
     judge(self, now_ns);
+    self->settled = self->time == wall && self->majority_heard && self->own_agrees && self->state == STEADY_OK &&
+                    distance(self->own, self->reached) <= STEADY_TOLERANCE_NS - OWN_STEP_NS;
     return self->time;
+}
+
+uint64_t steady_read(struct steady *self, uint64_t now_ns, uint64_t wall, uint64_t seen)
+{
+    if (!self->settled || now_ns >= self->compare_ns || wall < self->time || seen > wall + STEADY_TOLERANCE_NS ||
+        distance((int64_t)(wall - now_ns), self->own) > OWN_STEP_NS)
+        return steer(self, now_ns, wall, seen);
+    /* A peer's timeline may reach further than this node's time. */
+    struct timeline_span *last = &self->timeline.spans[self->timeline.count - 1];
+    last->to = wall > last->to ? wall : last->to;
+    self->read_ns = now_ns;
+    return self->time = wall;
 }
 
 void steady_hear(struct steady *self, uint16_t node, uint64_t wall, uint64_t asked_ns, uint64_t now_ns)

@@ -43,6 +43,7 @@ struct steady {
     bool own_agrees;      /* the node's own wall clock is the one to follow */
     uint64_t disputed_ns; /* since when `state` contradicts `own_agrees`; 0: it does not */
     uint64_t stepping_ns; /* since when the majority is ahead by more than the tolerance; 0: it is not */
+    bool settled;         /* `time` is the wall clock, and stays so until the next comparison unless that steps */
     struct timeline timeline;
 };
 

@@ -341,8 +341,9 @@ static const char *refusal(struct replica *self, const struct wire_header *heade
                "--volatile-bytes";
     if (*status != SLUICE_OK)
         return "the volatile pool's history is making room for new versions; nothing was applied, try again";
-    *status = SLUICE_DEADLINE; /* its entry's time would lie beyond: that it is not proposed costs nobody anything */
-    if (command->deadline != 0 && host_time(host) > command->deadline && !machine_answered(self->machine, command))
+    (void)host__turn_wall(host); /* brings the clock up to date where no round has */
+    *status = SLUICE_DEADLINE;   /* its entry's time would lie beyond: that it is not proposed costs nobody anything */
+    if (command->deadline != 0 && host->clock.last > command->deadline && !machine_answered(self->machine, command))
         return "the write came after its deadline; it was not applied";
     *status = SLUICE_BUSY;
     if (machine_crowded(self->machine, command))
