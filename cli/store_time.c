@@ -13,16 +13,19 @@ static struct relative {
     uint64_t age_ns;
 } relative[RELATIVE_MAX];
 
-/* The highest time that a node reports; 0 if none does, as in earlier releases. */
+/* The highest time that a node reports; 0 if none does, as in earlier releases or where a proxy hides the status. */
 static uint64_t cluster_time(const struct cli_common *common)
 {
-    json_t *json = NULL;
+    struct http_request request = {.method = "GET", .path = "/v1/cluster", .quiet = {403, 404}};
+    struct http_answer answer = {0};
     const json_t *node;
     size_t i;
     uint64_t highest = 0;
-    int code = http_get_json(common, "/v1/cluster", NULL, &json);
-    if (code != CLI_OK)
+    int code = http_call(common, &request, &answer);
+    if (code != CLI_OK && answer.status != 403 && answer.status != 404)
         exit(code);
+    json_t *json = json_loadb((const char *)answer.body.data, answer.body.size, 0, NULL);
+    http_answer_free(&answer);
     json_array_foreach(json_object_get(json, "nodes"), i, node)
     {
         const char *text = json_string_value(json_object_get(json_object_get(node, "clock"), "time_ns"));
