@@ -38,7 +38,7 @@ void up_address(const struct up *self, unsigned node, char out[UP_ADDRESS_BYTES]
     else if (strlen(path) <= SHM_NAME_MAX && strchr(path, ',') == NULL) /* a comma ends an address in a list of them */
         snprintf(out, UP_ADDRESS_BYTES, "shm:%s", path);
     else
-        snprintf(out, UP_ADDRESS_BYTES, "shm:%s-%08x-%u", self->cluster, crc32c(path, strlen(path)),
+        snprintf(out, UP_ADDRESS_BYTES, "shm:%s-%08x-%u", self->cluster, crc32c(self->path, strlen(self->path)),
                  node); /* a copy of the directory has the same cluster name */
     free(path);
 }

@@ -9,6 +9,7 @@ from faults import Fault, Kill
 
 class Wipe(Kill):
     kind = "disk replaced"
+    patience = 600  # everything is copied, in a tenth of the leaders' time
     seconds = (0.2, 2.0)
 
     def begin(self):

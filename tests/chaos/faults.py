@@ -14,6 +14,7 @@ class Fault:
 
     kind = ""
     seconds = (1.0, 4.0)
+    patience = 60  # seconds for the node to catch up afterwards
 
     def __init__(self, lab, node, random):
         self.lab, self.node, self.random = lab, node, random

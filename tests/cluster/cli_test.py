@@ -686,7 +686,7 @@ def test_up_works_in_a_directory_of_any_name():
         for name in ("a,b = c", "long-" * 30):
             with Up(directory, "--nodes", "3", "--data", name) as up:
                 addresses = {options_of(each[2], "--listen")[0] for each in up.greeted() if each[0] == "sluiced"}
-                assert len(addresses) == 3 and all(re.fullmatch(r"shm:sluice-up-[0-9a-f]{16}-[123]", address) for address in addresses), addresses
+                assert len(addresses) == 3 and all(re.fullmatch(r"shm:sluice-up-[0-9a-f]{16}-[0-9a-f]{8}-[123]", address) for address in addresses), addresses
 
 
 def test_up_over_tcp_takes_free_ports_and_the_same_ones_again():

@@ -83,10 +83,10 @@ def test_a_node_of_another_cluster_is_refused_on_both_sides():
         two = Process("two", [BUILD / "sluiced", "--id", 2, "--data", f"{directory}/2", "--listen", f"tcp:127.0.0.1:{second}", "--cluster-name", "ranch", *peers], f"{directory}/2.log")
         one.start(), two.start()
         try:
-            time.sleep(1.5)
-            logs = [pathlib.Path(f"{directory}/{n}.log").read_text() for n in (1, 2)]
+            paths = [pathlib.Path(f"{directory}/{n}.log") for n in (1, 2)]
+            Cluster.wait_for(lambda: all("another --cluster-name" in path.read_text() for path in paths), 20, "the nodes do not say why they wait")
+            logs = [path.read_text() for path in paths]
             assert one.running() and two.running()
-            assert all("cluster" in log for log in logs), logs
             assert "is connected" not in logs[0] + logs[1]
         finally:
             one.kill(signal.SIGTERM), two.kill(signal.SIGTERM)

@@ -605,6 +605,14 @@ def guarded(cluster):
         process.kill()
 
 
+def recovery():
+    with Cluster(nodes=2) as cluster:
+        cluster.wait_for(lambda: cluster.status()["level"] >= 4, 20, "the nodes do not agree on a level")
+        cluster.nodes[2].kill()
+        cluster.wait_for(lambda: not cluster.status()["nodes"][0]["peers"][0]["connected"], 20, "node 2 is not missed")
+        call(cluster.http_port, "POST", "/v1/cluster/recover", 200, b'{"keep":[1],"generation":0}', JSON)
+
+
 def missing():
     provoked = PROVOKED_IN.read_text()
     for template, item in DOCUMENT["paths"].items():
@@ -627,6 +635,7 @@ def main():
             part(cluster.http_port)
         with guarded(cluster) as port:
             refusals(port, cluster.http_port)
+    recovery()
     missing()
     for problem in problems:
         print("FAIL ", problem)
