@@ -24,13 +24,15 @@
 #define NODE_FOUNDERS_MAX  7  /* of them, those that the first start may name: they begin the map group */
 #define NODE_ADDRESSES_MAX 4
 
+#define NODE_REACH_WORDS 64u
+
 /* Whom a node is connected to; sent to its peers. Frozen layout, little-endian. */
 struct node__reach {
-    uint64_t nodes; /* a mask */
-    uint32_t clients;
-    uint32_t rebuilding; /* 1: see participant_rebuilding */
+    uint64_t nodes;                     /* a mask */
+    uint64_t rebuilding;                /* 1: see participant_rebuilding */
+    uint64_t clients[NODE_REACH_WORDS]; /* one bit for each client, chosen by its random ID */
 };
-_Static_assert(sizeof(struct node__reach) == 16, "frozen layout");
+_Static_assert(sizeof(struct node__reach) == 528, "frozen layout");
 
 /* A node of the cluster, this one among them: first as the options name it, then as the map does. */
 struct node__member {

@@ -17,9 +17,11 @@ static struct node__reach own_reach(const struct node *self)
     for (size_t i = 0; i < self->member_count; i++)
         if (self->members[i].link != NULL && self->members[i].known)
             reach.nodes |= UINT64_C(1) << self->members[i].id;
-    /* Every client connects to every node and subscribes to the map once. */
-    for (const struct node__subscriber *client = self->subscribers; client != NULL; client = client->next)
-        reach.clients++;
+    /* Every client connects to every node and subscribes to the map. */
+    for (const struct node__subscriber *client = self->subscribers; client != NULL; client = client->next) {
+        uint64_t id = fabric_link_peer(client->link)->incarnation;
+        reach.clients[id / 64 % NODE_REACH_WORDS] |= UINT64_C(1) << id % 64;
+    }
     return reach;
 }
 
@@ -59,8 +61,9 @@ static const char *unreached(const struct node *self)
             continue;
         if (!member->reach_heard || (member->reach.nodes & ~self->reach.nodes & ~own) != 0)
             return "a running node has not connected to this one yet";
-        if (member->reach.clients > self->reach.clients)
-            return "a gateway or client of the other nodes has not connected to this one yet";
+        for (size_t k = 0; k < NODE_REACH_WORDS; k++)
+            if ((member->reach.clients[k] & ~self->reach.clients[k]) != 0)
+                return "a gateway or client of the other nodes has not connected to this one yet";
     }
     return NULL;
 }

@@ -50,7 +50,8 @@ def run(tmp_path):
     ("echo 3 passed, 0 failed; exit 1", "", 1, "3 passed, 1 failed, 0 skipped"),
     ("echo 3 passed, 2 failed", "", 1, "3 passed, 2 failed, 0 skipped"),
     ("echo 0 passed, 0 failed", "", 1, "0 passed, 1 failed, 0 skipped"),
-    ("echo 'Tested: 5 | Passing: 4'", "", 1, "4 passed, 1 failed, 0 skipped"),
+    # With its own ID, because the runner of this file would count the text if pytest printed it.
+    pytest.param("echo 'Tested: 5 | Passing: 4'", "", 1, "4 passed, 1 failed, 0 skipped", id="criterion"),
     ("echo skipped: other: why", "", 0, "0 passed, 0 failed, 1 skipped"),
     ("echo skipped: other: why", "true", 1, "0 passed, 1 failed, 1 skipped"),
     ("echo skipped: listed: why", "true", 0, "0 passed, 0 failed, 1 skipped"),

@@ -129,7 +129,8 @@ class Site(Cluster):
 
     def until_caught_up(self):
         def lags():
-            return {each["lag"] for shard in self.status()["shards"] for each in shard["replicas"]}
+            replicas = [each for shard in self.status()["shards"] for each in shard["replicas"]]
+            return {each["lag"] for each in replicas if self.nodes[each["node"]].running()}
 
         self.until(lambda: lags() == {0}, "a replica lags")
 

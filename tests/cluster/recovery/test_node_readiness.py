@@ -8,12 +8,15 @@ from accidents import Site
 
 def test_a_restarted_node_is_not_ready_until_the_gateway_has_reached_it():
     with Site() as site:
+        site.until_caught_up()  # the gateway has asked every node
         site.gateway.kill(signal.SIGSTOP)
-        site.halt(3)
-        site.resume(3)
-        site.until(lambda: b"a gateway or client" in site.readiness(3).body, "node 3 does not wait for the gateway")
-        assert site.readiness(3).status == 503
-        site.gateway.kill(signal.SIGCONT)
+        try:
+            site.halt(3)
+            site.resume(3)
+            site.until(lambda: b"a gateway or client" in site.readiness(3).body, "node 3 does not wait for the gateway")
+            assert site.readiness(3).status == 503
+        finally:
+            site.gateway.kill(signal.SIGCONT)
         site.until_ready(3)
         assert "ready, although" not in site.log(3)
 
