@@ -69,7 +69,8 @@ static void expect_everywhere(enum sluice_status given)
         bool condition = headers != NULL && strncmp(headers, "If-Match", 8) == 0;
         /* A condition is wrong wherever nothing is stored, so that the request is. */
         enum sluice_status status = given == SLUICE_TRIGGER_POOL && condition ? SLUICE_INVALID : given;
-        fake_fail(given, 1, 0);
+        /* A backup first waits for a new cluster's history, and goes on whatever came of that. */
+        fake_fail(given, strcmp(operations[i].target, "/v1/backup") == 0 ? 2 : 1, 0);
         http_call(&server, operations[i].method, operations[i].target, operations[i].headers, operations[i].body,
                   operations[i].body != NULL ? strlen(operations[i].body) : 0, &answer);
         cr_expect_eq(answer.status, sluice_status_http(status), "%s %s: %d %s", operations[i].method,
