@@ -96,6 +96,7 @@ def test_a_rolling_restart_keeps_a_ready_gateway_in_the_service(kube, store):
 
 
 def test_deleted_pods_and_a_replaced_volume_lose_no_write(kube, store):
+    wait_for(lambda: "bootstrap" in kube.get("configmap/sluice-state")["data"], 120, "the bootstrap Job", interval=2)
     volume = kube.get("pvc/data-sluice-core-1")["spec"]["volumeName"]
     with store.writing("deleted-pods"):
         gateway = kube.names("pods", "--selector", "app.kubernetes.io/component=gateway")[0]

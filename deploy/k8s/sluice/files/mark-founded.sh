@@ -17,6 +17,7 @@ until any_ready; do sleep 1; done
 # The token goes through standard input so that it does not appear in the process list.
 printf 'Authorization: Bearer %s' "$(cat "$ACCOUNT/token")" |
     curl --silent --show-error --fail --noproxy '*' --max-time 30 --output /dev/null --cacert "$ACCOUNT/ca.crt" \
+        --retry 20 --retry-delay 2 --retry-all-errors \
         --header @- --header 'Content-Type: application/merge-patch+json' \
         --request PATCH --data '{"data":{"bootstrap":"never"}}' "$STATE_URL"
 echo "the cluster exists: from now on an empty node never founds a new one"
