@@ -122,7 +122,8 @@ static enum sluice_status device_write(void *context, uint64_t number, uint64_t 
         memset(segment->bytes + segment->size, 0, offset + size - segment->size);
         segment->size = offset + size;
     }
-    self->broken = !self->tear && sim_fault(sim.faults.write_error) && sim_may_crash();
+    /* Not while the log is opened: a process that cannot start is only a longer crash. */
+    self->broken = !self->tear && sim_fault(sim.faults.write_error) && sim_may_crash() && self->wal != NULL;
     sim.totals.write_errors += self->broken;
     if (self->tear || self->broken) {
         write_torn(segment, offset, data, size);
