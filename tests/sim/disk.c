@@ -270,6 +270,8 @@ static void lie(struct sim_node *node)
     if (kind == SIM_LIE_NONE)
         return;
     node->disk.lied = true;
+    if (node->copy.unread)
+        sim_copy_free(node); /* this log no longer tells which marks the copy has */
     for (uint32_t group = 0; group <= sim.group_count; group++) {
         node->unsound[group] = true; /* it may be a while until the group is opened, and finds out */
         if (random_below(&sim.random, 2) == 0)
