@@ -54,3 +54,5 @@ class Move(Kill):
 
 
 ACCIDENTS = [Wipe, Rollback, Move]
+# Only one of these happens at a time: the root pool has three replicas also in a cluster of five.
+LOSSES = (Wipe, Rollback)

@@ -14,6 +14,7 @@ class Fault:
 
     kind = ""
     seconds = (1.0, 4.0)
+    ended = None  # when, by the monotonic clock
     patience = 60  # seconds for the node to catch up afterwards
 
     def __init__(self, lab, node, random):
