@@ -8,14 +8,15 @@
 
 #define READY_EVERY_NS (500 * NS_PER_MS)
 #define READY_SOON_NS  (10 * NS_PER_MS)
+#define SILENT_NS      NS_PER_S /* the links of a frozen or cut-off node stay up, and nobody should wait for it */
 /* Longer than DNS caches usually keep a name. A client that can never reach this node delays it by this much. */
 #define REACH_WAIT_NS (60 * NS_PER_S)
 
-static struct node__reach own_reach(const struct node *self)
+static struct node__reach own_reach(const struct node *self, uint64_t now)
 {
     struct node__reach reach = {.rebuilding = participant_rebuilding(self->participant)};
     for (size_t i = 0; i < self->member_count; i++)
-        if (self->members[i].link != NULL && self->members[i].known)
+        if (self->members[i].link != NULL && self->members[i].known && now < self->members[i].heard_ns + SILENT_NS)
             reach.nodes |= UINT64_C(1) << self->members[i].id;
     /* Every client connects to every node and subscribes to the map. */
     for (const struct node__subscriber *client = self->subscribers; client != NULL; client = client->next) {
@@ -73,7 +74,7 @@ void ready__look(struct node *self)
     uint64_t now = clock_monotonic_ns();
     if (now < self->ready_at_ns)
         return;
-    const struct node__reach reach = own_reach(self);
+    const struct node__reach reach = own_reach(self, now);
     tell_peers(self, &reach);
     const char *why = participant_unready(self->participant, node_ready(self));
     if (why == NULL && !self->reached) {
