@@ -297,7 +297,7 @@ fuzz: ## run the fuzzers: MINUTES=60 in all, or SECONDS=10 each (FUZZ="name ..."
 
 fuzzers: $(addprefix $(out)/,$(fuzzers))
 # The gateway is fuzzed in front of the store in memory of its unit tests.
-$(out)/fuzz_http: $(out)/tests/unit/gateway/fake_sluice.c.o $(out)/tests/unit/gateway/fake_store.c.o
+$(out)/fuzz_http: $(patsubst %,$(out)/%.o,$(wildcard tests/unit/gateway/fake_*.c))
 $(out)/fuzz_%: $(out)/tests/fuzz/fuzz_%.c.o $(libraries)
 	$(call say,LINK,$@)$(subst -no-link,,$(link))
 
