@@ -36,7 +36,9 @@ const char *__tsan_default_options(void)
 const char *__tsan_default_suppressions(void);
 const char *__tsan_default_suppressions(void)
 {
-    return "called_from_lib:librocksdb\ncalled_from_lib:libstdc++\nrace:librocksdb\nrace:libstdc++\n";
+    /* Only RocksDB calls LZ4. */
+    return "called_from_lib:librocksdb\ncalled_from_lib:liblz4\ncalled_from_lib:libstdc++\nrace:librocksdb\nrace:"
+           "libstdc++\n";
 }
 
 void criterion_send_assert(struct criterion_assert_stats *stats)
