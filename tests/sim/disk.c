@@ -269,7 +269,7 @@ static void lie(struct sim_node *node)
     enum sim_lie kind = sim_device_damage(&node->disk);
     if (kind == SIM_LIE_NONE)
         return;
-    node->disk.lied = true;
+    node->disk.lied = node->marks_in_doubt = true;
     if (node->copy.unread)
         sim_copy_free(node); /* this log no longer tells which marks the copy has */
     for (uint32_t group = 0; group <= sim.group_count; group++) {
@@ -320,7 +320,7 @@ void sim_disk_open(struct sim_node *node)
     sim_disk_opened(node);
     if (node->rebuild) {
         node->life = node->incarnation;
-        node->rebuild = node->rolled_back = false;
+        node->rebuild = node->rolled_back = node->marks_in_doubt = false;
     }
 }
 
