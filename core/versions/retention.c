@@ -431,6 +431,11 @@ enum sluice_status versions_sweep(struct versions *self, bool *more)
     enum sluice_status status =
         self->stored != NULL ? store__sweep(self->stored, &self->retention, upto, !self->sweeping, &self->sweeping)
                              : hot_sweep(&self->hot, &self->retention, upto, &self->swept, &self->sweeping);
+    /* A snapshot brings entries that made no version. The next compaction needs writes, which a full pool refuses. */
+    if (self->stored == NULL && self->compacted < upto) {
+        hot_compact(&self->hot, self->compacted + 1, upto);
+        self->compacted = upto;
+    }
     if (self->stored == NULL && status == SLUICE_OK)
         status = hot_settle(&self->hot, upto, HOT_SWEEP_VERSIONS);
     *more = self->sweeping || self->sweep_wanted;

@@ -446,3 +446,23 @@ Test(ingest, a_damaged_entry_is_written_back_and_only_by_what_fits)
     expect_state(twin.versions, 300);
     twin_close(&twin);
 }
+
+Test(ingest, in_memory_a_sweep_frees_the_entries_of_a_snapshot_that_made_no_version)
+{
+    const struct versions_options options = {.group = 7, .epoch = 3};
+    const struct versions_retention retention = {.rules = {{.time = time_of(5), .keep = 1}}, .rule_count = 1};
+    struct versions *versions;
+    struct entry entry;
+    uint64_t position;
+    cr_assert_eq(versions_create(&options, &versions), SLUICE_OK);
+    cr_assert_eq(versions_ingest_begin(versions, false, &position), SLUICE_OK);
+    ingest_until(versions, 1, 101);
+    cr_assert_eq(finish(versions, 101), SLUICE_OK);
+    versions_retain(versions, &retention);
+    for (bool more = true; more;)
+        cr_assert_eq(versions_sweep(versions, &more), SLUICE_OK);
+    cr_assert_eq(versions_entry(versions, 50, &entry), SLUICE_GONE);
+    cr_assert_eq(versions_entry(versions, 51, &entry), SLUICE_OK);
+    buf_unref(entry.body);
+    versions_destroy(versions);
+}
