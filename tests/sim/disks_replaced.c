@@ -105,8 +105,8 @@ bool sim_rollback_unnoticed(void)
 
 static bool compared_with_all(const struct sim_node *node)
 {
-    for (uint16_t id = 1; id <= sim.node_count; id++)
-        if (id != node->id && (!node->up || participant_checked(node->participant, id) == 0))
+    for (uint32_t id = 1; id <= sim.node_count; id++)
+        if (id != node->id && (!node->up || participant_checked(node->participant, (uint16_t)id) == 0))
             return false;
     return true;
 }
