@@ -291,10 +291,11 @@ void participant_follow(struct participant *self)
     const struct map *map = participant_map(self);
     if (map == NULL || self->failed || map->epoch <= self->map_epoch_seen)
         return;
+    /* A new cluster reaches its level when its nodes have registered, and the first writes should find it there. */
+    if (self->map_epoch_seen == 0 || self->register_at_ns == UINT64_MAX)
+        self->register_at_ns = 0;
     self->map_epoch_seen = map->epoch;
     self->settle_at_ns = 0;
-    if (self->register_at_ns == UINT64_MAX)
-        self->register_at_ns = 0;
     if (!self->erased_left) {
         self->erase_at_ns = 0;
         self->erase_from = 0;
