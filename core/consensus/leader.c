@@ -84,6 +84,19 @@ static bool removal_known(const struct paxos *self)
     return members__quorum(self, &self->members, known);
 }
 
+/* A replica that was once rebuilt, and that restarts after it has learned of its removal, calls itself a learner: the
+ * members no longer name it. A new leader that has yet to commit that removal still needs it for a quorum. If the
+ * replica has lost nothing since it was added, it counts for the entries that it knows to be committed. */
+static uint64_t known_committed(const struct paxos *self, uint16_t node)
+{
+    const struct paxos_follower *follower = &self->followers[node];
+    uint64_t added = paxos_members_instance(&self->members, node);
+    if (self->options.memory_only || !follower->acknowledged || follower->lost || follower->instance < added ||
+        follower->whole_from > added)
+        return 0;
+    return follower->match < follower->stable ? follower->match : follower->stable;
+}
+
 void leader__commit(struct step *step)
 {
     struct paxos *self = step->self;
@@ -97,6 +110,8 @@ void leader__commit(struct step *step)
                 reached[node] = self->match_durable;
             else if (leader__counts(self, node))
                 reached[node] = self->followers[node].match;
+            else
+                reached[node] = known_committed(self, node);
         }
         uint64_t index = members__reached(self, reached), pending = members__pending(self);
         if (index > self->match)

@@ -464,3 +464,28 @@ Test(removed, a_leader_is_followed_by_who_has_not_heard_yet_that_it_was_added)
     cr_assert_eq(receive(message), SLUICE_OK);
     cr_assert_eq(self.leader, 0, "this replica knows as much, and by that it was removed");
 }
+
+/* Node 2 calls itself a learner, and holds entry 1. */
+static void learner_accepts(uint64_t stable, uint64_t whole_from)
+{
+    struct paxos_message message = from(2, PAXOS_ACCEPTED, self.ballot);
+    message.received = message.persisted = 1;
+    message.learner = true;
+    message.stable = stable;
+    message.whole_from = whole_from;
+    cr_assert_eq(receive(message), SLUICE_OK);
+}
+
+Test(members, a_voter_that_has_learned_of_its_removal_counts_for_what_it_knows_to_be_committed)
+{
+    paxos_members_apply(&self.members, 0xa, 0, 0);
+    paxos_members_apply(&self.members, 0xe, process(1), 0); /* node 2 was added as its process 1 */
+    lead();
+    persist();
+    learner_accepts(0, process(1));
+    cr_assert_eq(self.stable, 0, "holding an entry is not enough");
+    learner_accepts(1, process(2));
+    cr_assert_eq(self.stable, 0, "it has lost data since it was added");
+    learner_accepts(1, process(1));
+    cr_assert_eq(self.stable, 1);
+}
