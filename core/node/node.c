@@ -366,7 +366,10 @@ static enum sluice_status open_host(struct node *self)
         .installed = groups__installed,
         .fatal = node__fail,
     };
-    return host_create(&options, &env, &self->host);
+    enum sluice_status status = host_create(&options, &env, &self->host);
+    if (status == SLUICE_OK && self->identity.format >= release_formats_at(MAP_LEVEL_IDENTITY)->node)
+        host_set_level(self->host, MAP_LEVEL_IDENTITY);
+    return status;
 }
 
 static enum sluice_status open_disk(struct node *self, char *error, size_t error_size)

@@ -353,7 +353,8 @@ void host_reply(struct host *self, void *link, const struct wire_header *request
 void host_reply_record(struct host *self, void *link, const struct wire_header *request,
                        const struct wire_record *record, const char *key, const char *type, struct buf *value);
 void host_set_map_epoch(struct host *self, uint64_t epoch);
-/* The cluster level of the map in force: it decides what a leader may propose and what may be sent to peers. */
+/* The cluster level decides what a leader may propose and what may be sent to peers. It never falls, so a lower one
+ * is ignored: after a restart, the first map can be older than the level that the data directory records. */
 void host_set_level(struct host *self, uint32_t level);
 
 struct host_figures {

@@ -148,6 +148,8 @@ static bool env_map_comes(void *arg, const struct map *map)
 {
     struct sim_node *node = arg;
     node->founders = map->group.founders;
+    if (map->level >= MAP_LEVEL_IDENTITY)
+        node->level_kept = MAP_LEVEL_IDENTITY;
     return true;
 }
 
@@ -327,6 +329,7 @@ void sim_node_start(struct sim_node *node)
     node->wake_set = false;
     sim_disk_open(node);
     sim_clocks_restore(node);
+    host_set_level(node->host, node->level_kept);
     host_start(node->host);
     for (uint32_t id = 1; id <= sim.node_count; id++) {
         host_peer_add(node->host, (uint16_t)id);

@@ -143,7 +143,8 @@ struct sim_node {
     bool rolled_back;                  /* and it has not been rebuilt since */
     bool marks_in_doubt;               /* its log was corrupted, and some peer has not compared marks with it since */
     struct sim_copy copy;
-    uint64_t map_seen; /* epoch of the newest map that it has shown */
+    uint64_t map_seen;   /* epoch of the newest map that it has shown */
+    uint32_t level_kept; /* as the format of node.json records it */
     struct sim_subscriber subscribers[SIM_SUBSCRIBERS_MAX];
     size_t subscriber_count;
     struct sim_disk disk;

@@ -92,6 +92,20 @@ Test(shard_clock, an_idempotency_key_outlives_a_step_and_downtime_and_expires_la
     cr_assert_not(still_remembered());
 }
 
+Test(shard_clock, a_stale_map_after_a_restart_does_not_expose_idempotency_keys_to_a_step)
+{
+    start(1, MAP_LEVEL_IDENTITY, 0, 0);
+    small.keyed = true;
+    small_put("key", "1", 1);
+    const struct timeline timeline = host_steady(small.nodes[1].host)->timeline;
+    small_stop(1);
+    small.wall += YEAR;
+    small.timeline = &timeline;
+    start_node(1, MAP_LEVEL_IDENTITY, 0, 0);
+    host_set_level(small.nodes[1].host, 1);
+    cr_assert(still_remembered());
+}
+
 Test(shard_clock, below_level_4_the_log_gets_no_entry_that_an_older_release_cannot_apply)
 {
     start(1, MAP_LEVEL_IDENTITY - 1, 0, 0);
