@@ -197,6 +197,7 @@ static enum sluice_status finish_in_memory(struct versions *self, uint64_t upto,
     free(self->next);
     self->next = NULL;
     self->gaps = upto;
+    self->compacted = 0; /* compactions during the transfer did not reach the copy */
     return SLUICE_OK;
 }
 

@@ -466,3 +466,20 @@ Test(ingest, in_memory_a_sweep_frees_the_entries_of_a_snapshot_that_made_no_vers
     buf_unref(entry.body);
     versions_destroy(versions);
 }
+
+Test(ingest, in_memory_a_compaction_during_a_snapshot_is_repeated_after_it)
+{
+    const struct versions_options options = {.group = 7, .epoch = 3};
+    struct versions *versions;
+    struct entry entry;
+    uint64_t position;
+    cr_assert_eq(versions_create(&options, &versions), SLUICE_OK);
+    apply_until(versions, 60);
+    cr_assert_eq(versions_ingest_begin(versions, false, &position), SLUICE_OK);
+    cr_assert_eq(versions_compact(versions, 60), SLUICE_OK);
+    ingest_until(versions, 61, 101);
+    cr_assert_eq(finish(versions, 101), SLUICE_OK);
+    cr_assert_eq(versions_compact(versions, 101), SLUICE_OK);
+    cr_assert_eq(versions_entry(versions, 50, &entry), SLUICE_GONE);
+    versions_destroy(versions);
+}
