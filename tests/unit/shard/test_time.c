@@ -183,3 +183,27 @@ Test(shard_time, what_was_before_a_lost_memory_is_never_told_as_if_nothing_had_b
     cr_assert_eq(status_at(before), SLUICE_EPOCH_LOST);
     cr_assert_eq(status_at(now_at(small_wait_leader())), SLUICE_OK);
 }
+
+static enum sluice_status status_for_a_client_ahead(void)
+{
+    uint16_t leader = small_wait_leader();
+    const struct wire_header header = {.magic = WIRE_MAGIC,
+                                       .version = WIRE_VERSION,
+                                       .type = WIRE_GET,
+                                       .request_id = 7,
+                                       .shard = 1,
+                                       .time = now_at(leader) + NS_PER_S};
+    memset(&first, 0, sizeof(first));
+    host_client_message(small.nodes[leader].host, &first, (const uint8_t *)&header, sizeof(header));
+    cr_assert(answered());
+    return (enum sluice_status)first.header.status;
+}
+
+Test(shard_time, while_timestamps_lead_the_wall_clocks_a_client_that_is_ahead_is_told_to_retry)
+{
+    small_run(2000 * SMALL_MS);
+    cr_assert_eq(status_for_a_client_ahead(), SLUICE_INVALID);
+    small.wall -= 3600 * NS_PER_S;
+    small_run(5000 * SMALL_MS);
+    cr_assert_eq(status_for_a_client_ahead(), SLUICE_AGAIN);
+}
