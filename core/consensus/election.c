@@ -15,14 +15,6 @@ static void governing(const struct paxos *self, struct paxos_members *out)
     members__governing(self, leader__end(self), out);
 }
 
-/* The vote of a replica that has forgotten something is as good as any where the members name a replica that came after
- * that: it need not know it. (An older log may name an older one; there its vote is none.) */
-static bool may_vote(const struct paxos_members *members, uint16_t node, uint64_t instance, uint64_t whole_from)
-{
-    uint64_t added = paxos_members_instance(members, node);
-    return instance >= added && whole_from <= added;
-}
-
 /* One's own vote must be among them: only once that is on disk can a later process of this node not use the ballot
  * again. And the vote of a process that was followed by one which lost its memory is none: it was added anew, as that
  * later process. */
@@ -35,7 +27,7 @@ static bool votes_suffice(const struct paxos *self)
         uint16_t node = (uint16_t)__builtin_ctzll(rest);
         const struct paxos_follower *voter = &self->followers[node];
         if (node == self->options.node ? self->options.instance >= paxos_members_instance(&members, node)
-                                       : may_vote(&members, node, voter->instance, voter->whole_from))
+                                       : members__may_vote(&members, node, voter->instance, voter->whole_from))
             votes |= paxos_mask(node);
     }
     return (self->votes & paxos_mask(self->options.node)) != 0 && members__quorum(self, &members, votes);
@@ -310,7 +302,7 @@ void election__prevote_reply(struct step *step, const struct paxos_message *mess
         return;
     struct paxos_members members;
     governing(self, &members);
-    if (!may_vote(&members, message->from, message->instance, message->whole_from))
+    if (!members__may_vote(&members, message->from, message->instance, message->whole_from))
         return;
     self->votes |= paxos_mask(message->from);
     if (members__quorum(self, &members, self->votes))

@@ -90,9 +90,8 @@ static bool removal_known(const struct paxos *self)
 static uint64_t known_committed(const struct paxos *self, uint16_t node)
 {
     const struct paxos_follower *follower = &self->followers[node];
-    uint64_t added = paxos_members_instance(&self->members, node);
-    if (self->options.memory_only || !follower->acknowledged || follower->lost || follower->instance < added ||
-        follower->whole_from > added)
+    if (self->options.memory_only || !follower->acknowledged || follower->lost ||
+        !members__may_vote(&self->members, node, follower->instance, follower->whole_from))
         return 0;
     return follower->match < follower->stable ? follower->match : follower->stable;
 }

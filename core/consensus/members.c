@@ -54,6 +54,14 @@ bool members__votes(const struct paxos *self, uint16_t node)
     return (self->members.voters & paxos_mask(node)) != 0;
 }
 
+/* The vote of a replica that has forgotten something is as good as any where the members name a replica that came after
+ * that: it need not know it. (An older log may name an older one; there its vote is none.) */
+bool members__may_vote(const struct paxos_members *members, uint16_t node, uint64_t instance, uint64_t whole_from)
+{
+    uint64_t added = paxos_members_instance(members, node);
+    return instance >= added && whole_from <= added;
+}
+
 void members__governing(const struct paxos *self, uint64_t end, struct paxos_members *out)
 {
     *out = self->members;

@@ -37,6 +37,7 @@ bool members__possible(uint64_t voters);
 /* May one set follow the other? */
 bool members__step(uint64_t from, uint64_t to);
 bool members__votes(const struct paxos *self, uint16_t node);
+bool members__may_vote(const struct paxos_members *members, uint16_t node, uint64_t instance, uint64_t whole_from);
 /* Leader: has the voter lost what it acknowledged, by its latest word or ours? Not one that was added after its loss:
  * its latest word may be of the time before it heard of that. */
 bool members__lacks(const struct paxos *self, uint16_t node);
