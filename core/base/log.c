@@ -19,6 +19,11 @@ void log_set_level(enum log_level level)
     atomic_store_explicit(&minimum, (int)level, memory_order_relaxed);
 }
 
+bool log_enabled(enum log_level level)
+{
+    return (int)level >= atomic_load_explicit(&minimum, memory_order_relaxed);
+}
+
 int log_level_parse(const char *text)
 {
     for (int i = 0; i <= LOG_LEVEL_NONE; i++)

@@ -2,10 +2,13 @@
 #ifndef BASE_LOG_H
 #define BASE_LOG_H
 
+#include <stdbool.h>
+
 enum log_level { LOG_LEVEL_DEBUG, LOG_LEVEL_INFO, LOG_LEVEL_WARN, LOG_LEVEL_ERROR, LOG_LEVEL_NONE };
 
 /* Lines below `level` are dropped. The default is INFO. */
 void log_set_level(enum log_level level);
+bool log_enabled(enum log_level level);
 /* Parses "debug", "info", "warn", "error", "none"; returns -1 for anything else. */
 int log_level_parse(const char *text);
 void log_write(enum log_level level, const char *component, const char *format, ...)

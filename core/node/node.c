@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/resource.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -14,6 +15,7 @@
 #include "core/versions/space.h"
 #include "protocol/generation.h"
 
+#define SLOW_ROUND_NS  NS_PER_MS
 #define POLL_BUDGET    512u
 #define TASKS_MAX      4096u
 #define SPACE_EVERY_NS NS_PER_S
@@ -639,12 +641,42 @@ static void doze(struct node *self, uint64_t timeout_ns)
     lambdas__rise(self);
 }
 
+struct thread_usage {
+    uint64_t wall_ns, cpu_ns;
+    long waits;
+};
+
+static struct thread_usage thread_usage(void)
+{
+    struct timespec cpu = {0};
+    struct rusage usage = {0};
+    (void)clock_gettime(CLOCK_THREAD_CPUTIME_ID, &cpu);
+    (void)getrusage(RUSAGE_THREAD, &usage);
+    return (struct thread_usage){clock_monotonic_ns(), (uint64_t)cpu.tv_sec * NS_PER_S + (uint64_t)cpu.tv_nsec,
+                                 usage.ru_nvcsw};
+}
+
+/* Logs a slow round. CPU time and waits tell the node's own stalls from those of a busy machine. */
+static void measured_round(struct node *self)
+{
+    const struct thread_usage before = thread_usage();
+    node__round(self);
+    const struct thread_usage after = thread_usage();
+    if (after.wall_ns - before.wall_ns >= SLOW_ROUND_NS)
+        LOG_DEBUG("node", "slow round: wall_us=%llu cpu_us=%llu waits=%ld",
+                  (unsigned long long)((after.wall_ns - before.wall_ns) / NS_PER_US),
+                  (unsigned long long)((after.cpu_ns - before.cpu_ns) / NS_PER_US), after.waits - before.waits);
+}
+
 static void *reactor(void *arg)
 {
     struct node *self = arg;
     pthread_setname_np(pthread_self(), "reactor");
     while (!atomic_load(&self->stopping)) {
-        node__round(self);
+        if (log_enabled(LOG_LEVEL_DEBUG))
+            measured_round(self);
+        else
+            node__round(self);
         hand_over(self);
         ready__look(self);
         uint64_t timeout = sleep_ns(self);
