@@ -53,7 +53,8 @@ def test_the_api_server_accepts_every_variant(kube):
         result = create(objects)
         assert result.returncode == 0, f"{name}: {result.stderr}"
         kinds |= {each["kind"] for each in objects}
-    assert kinds >= {"StatefulSet", "Deployment", "Job", "Role", "NetworkPolicy", "HorizontalPodAutoscaler"}
+    assert kinds >= {"StatefulSet", "Deployment", "Service", "Secret", "ServiceAccount", "PodDisruptionBudget",
+                     "Job", "Role", "NetworkPolicy", "HorizontalPodAutoscaler"}
     for spec in ({"port": []}, {"ports": [{"name": "x"}]}):  # an unknown field, and a missing one
         assert create([{"apiVersion": "v1", "kind": "Service", "metadata": {"name": "x"}, "spec": spec}]).returncode != 0
 
