@@ -30,7 +30,7 @@ def tree(tmp_path):
     """A repository whose first commit is the baseline and has two faulty files."""
     for folder in ("scripts", "tests"):
         (tmp_path / folder).mkdir()
-    for name in ("scripts/lint", ".clang-tidy", "ruff.toml"):
+    for name in ("scripts/lint", "scripts/files", ".clang-tidy", "ruff.toml"):
         shutil.copy(ROOT / name, tmp_path / name)
     (tmp_path / "old.h").write_text(BAD_HEADER)
     (tmp_path / "old").write_text(BAD_SCRIPT)
@@ -48,6 +48,15 @@ def test_old_files_are_exempt_after_moves_and_when_new_files_include_them(tree):
     git(tree, "mv", "moved.h", "again.h")
     git(tree, "mv", "old", "scripts/old")
     (tree / "new.c").write_text('#include "again.h"\nint one(void) { return number("1"); }\n')
+    git(tree, "add", "new.c")
+    assert lint(tree) == (0, "1 passed, 0 failed, 0 skipped\n")
+
+
+def test_what_a_reader_of_the_manual_leaves_in_the_checkout_is_not_checked(tree):
+    (tree / "welcome").mkdir()
+    for name in ("greet.h", "welcome/welcome.h"):
+        (tree / name).write_text(BAD_HEADER)
+    (tree / "scripts/new.h").write_text("int one(void);\n")
     assert lint(tree) == (0, "1 passed, 0 failed, 0 skipped\n")
 
 
@@ -56,6 +65,7 @@ def test_new_files_are_checked_and_only_source_needs_annotations(tree):
     (tree / "new.h").write_text(BAD_HEADER)
     (tree / "scripts/new").write_text(BAD_SCRIPT)
     (tree / "tests/new.py").write_text(BAD_SCRIPT)
+    git(tree, "add", "new.h", "tests/new.py")
     status, output = lint(tree)
     assert status == 1 and output.endswith("0 passed, 3 failed, 0 skipped\n")
     for finding in (r"new\.h:2:.*cert-err34-c", r"scripts/new:2:.*F401", r"tests/new\.py:2:.*F401", r"scripts/new:3:.*no-untyped-def"):
