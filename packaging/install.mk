@@ -52,7 +52,7 @@ program_names := $(notdir $(programs))
 unit_files := sluiced.service sluice-gateway.service
 configurations := sluiced.conf gateway.env
 example_files := $(filter-out lambdas/python/%,$(wildcard lambdas/*.md lambdas/*/*.* lambdas/*/*/*.*)) $(wildcard examples/*.*)
-documents := README.md openapi.yaml $(public_headers) $(wildcard docs/*.* docs/*/*.* api/proto/*.proto)
+documents := README.md openapi.yaml $(public_headers) $(wildcard CONTRIBUTING.md deploy/*.md docs/*.* docs/*/*.* api/proto/*.proto)
 # $(call fill,TEMPLATE,TARGET)
 fill = sed -e 's|@PREFIX@|$(PREFIX)|g; s|@LIBDIR@|$(LIBDIR)|g; s|@SYSCONFDIR@|$(SYSCONFDIR)|g; s|@VERSION@|$(version)|g' \
        $(1) | install -D -m 644 /dev/stdin $(call to,$(2))
