@@ -33,5 +33,8 @@ extern const struct release sluice_release;
 const struct release_formats *release_formats_at(uint32_t level);
 /* The latest formats that this release reads. */
 const struct release_formats *release_formats_latest(void);
+/* The cluster level that a node.json of this format proves: the lowest one at which the format is written. A level
+ * that must survive a restart therefore needs a node.json format of its own. */
+uint32_t release_level_of_node_format(uint32_t format);
 
 #endif

@@ -148,8 +148,9 @@ static bool env_map_comes(void *arg, const struct map *map)
 {
     struct sim_node *node = arg;
     node->founders = map->group.founders;
-    if (map->level >= MAP_LEVEL_IDENTITY)
-        node->level_kept = MAP_LEVEL_IDENTITY;
+    const uint32_t level = release_level_of_node_format(release_formats_at(map->level)->node);
+    if (level > node->level_kept)
+        node->level_kept = level;
     return true;
 }
 
