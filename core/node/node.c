@@ -369,8 +369,8 @@ static enum sluice_status open_host(struct node *self)
         .fatal = node__fail,
     };
     enum sluice_status status = host_create(&options, &env, &self->host);
-    if (status == SLUICE_OK && self->identity.format >= release_formats_at(MAP_LEVEL_IDENTITY)->node)
-        host_set_level(self->host, MAP_LEVEL_IDENTITY);
+    if (status == SLUICE_OK)
+        host_set_level(self->host, release_level_of_node_format(self->identity.format));
     return status;
 }
 
