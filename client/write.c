@@ -20,6 +20,7 @@ struct write_job {
     struct wire_command *command; /* all of it, or up to the value that is sent out of its own buffer */
     size_t command_size;          /* of what lies in `command` */
     struct buf *value;
+    struct buf *operations; /* of a large command without `value`: a copy, which is sent in bulk */
     size_t count;
     bool keyed;   /* an Idempotency-Key was given */
     bool patches; /* there is one among its operations */
@@ -36,6 +37,7 @@ static void write_deinit(struct job *job)
     if (self->order.next != NULL)
         list__remove(&self->order);
     buf_unref(self->value);
+    buf_unref(self->operations);
     free(self->command);
 }
 
@@ -507,6 +509,18 @@ static void leave_traces_out(struct write_job *self)
     command->size = (uint32_t)size;
 }
 
+/* A node receives a bulk message in slices, straight into the buffer that it keeps; any other it must copy in one step.
+ * The fabric may still be reading the previous copy, so each sealing makes a new one. */
+static void send_in_bulk(struct write_job *self)
+{
+    size_t size = self->command_size - sizeof(*self->command);
+    buf_unref(self->operations);
+    self->operations = size >= FABRIC_BULK_BYTES_MIN ? buf_dup(self->command + 1, (uint32_t)size) : NULL;
+    self->ask.payload = self->operations;
+    self->ask.payload_size = self->operations != NULL ? (uint32_t)size : 0;
+    self->ask.body_size = self->command_size - self->ask.payload_size;
+}
+
 /* Before it is sent for the first time, when nodes have told what time it is with them, and what they understand. */
 static void seal(struct ask *ask)
 {
@@ -528,6 +542,8 @@ static void seal(struct ask *ask)
     ask->body_crc = crc32c(self->command, self->command_size);
     if (self->value != NULL)
         ask->body_crc = crc32c_extend(ask->body_crc, self->value->data, ask->payload_size);
+    else
+        send_in_bulk(self);
 }
 
 static void write_start(struct write_job *self, const struct sluice_write *request)

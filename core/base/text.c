@@ -62,7 +62,10 @@ const char *text_key_error(const char *key, size_t len)
 
     size_t segment = 0;
     for (size_t at = 0, size; at < len; at += size) {
-        uint32_t point;
+        uint32_t point = (uint8_t)key[at];
+        size = 1;
+        if (point > '/' && point < 0x7f)
+            continue;
         size = utf8_decode(key + at, len - at, &point);
         if (size == 0)
             return "a key is valid UTF-8";

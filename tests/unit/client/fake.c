@@ -174,6 +174,7 @@ static void handle(void *arg, const struct fabric_event *event)
         size_t rest = event->payload ? event->payload->size : 0;
         cr_assert_eq(wire_header_read(event->data, event->size + rest, &header, &why), SLUICE_OK, "%s", why);
         self->asked[header->type]++;
+        self->in_bulk += event->payload != NULL;
         if (header->type == WIRE_MAP) {
             self->map_asked[index] = true;
             if (header->map_epoch < self->bed->epoch)

@@ -28,6 +28,7 @@ typedef void (*fake_script)(struct fake *node, struct fabric_link *link, const s
                             const uint8_t *body);
 
 struct fake {
+    unsigned in_bulk; /* requests that came so */
     struct bed *bed;
     struct fabric *fabric; /* NULL: the node is down */
     uint16_t id;

@@ -74,6 +74,33 @@ static void map_farm(struct bed *bed, unsigned level)
             ",{\"id\":5,\"epoch\":1,\"replicas\":[{\"node\":1,\"incarnation\":\"0\"}]}", 6);
 }
 
+static void applies_bulk(struct fake *node, struct fabric_link *link, const struct wire_header *header,
+                         const uint8_t *body)
+{
+    cr_assert_eq(node->in_bulk, 1, "the node would have to copy it in one step");
+    cr_assert_eq(crc32c(body, header->body_size), header->body_crc);
+    applies(node, link, header, body);
+}
+
+Test(write, a_large_batch_is_sent_in_bulk)
+{
+    static const char value[FABRIC_BULK_BYTES_MIN / 2] = "moo";
+    const struct sluice_operation operations[2] = {
+        {.kind = SLUICE_PUT, .key = "farm/a", .key_size = 6, .data = value, .data_size = sizeof(value)},
+        {.kind = SLUICE_PUT, .key = "farm/b", .key_size = 6, .data = value, .data_size = sizeof(value)}};
+    const struct sluice_write request = {.operations = operations, .operation_count = 2, .trace = &trace};
+    struct bed bed;
+    struct got got = {0};
+    bed_open(&bed, 3, applies_bulk);
+    map_farm(&bed, 1);
+    sluice_write(bed.client, &request, got_answer, &got);
+    bed_run(&bed, &got.done, 5000);
+    cr_assert_eq(got.status, SLUICE_OK, "%s", got.detail);
+    cr_assert_eq(got.count, 2);
+    bed_close(&bed);
+    got_free(&got);
+}
+
 /* Writes three objects at once. How many of them were sent with the trace context? */
 static unsigned sent_with(struct bed *bed, const struct sluice_trace *given)
 {
