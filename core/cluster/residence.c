@@ -5,7 +5,7 @@
 #include "core/cluster/participant__.h"
 #include "protocol/generation.h"
 
-#define ERASE_EVERY_NS    (50 * NS_PER_MS) /* a shard at a time, which may wait for the disk */
+#define ERASE_EVERY_NS    (50 * NS_PER_MS) /* a shard at a time */
 #define MEMBERS_MAP_LEVEL 3u               /* from it on members entries say which map they follow */
 
 /* A group begins with its founders, the preferred leader first. Whoever joins later begins there too: it is none of
@@ -80,7 +80,9 @@ enum sluice_status residence__open_map(struct participant *self, uint64_t founde
 {
     struct host_group group = {.group = MAP_GROUP, .epoch = 1};
     struct cluster *cluster = NULL;
-    enum sluice_status status = self->env.versions(self->env.arg, &group, &group.versions);
+    enum sluice_status status = erase_before(self, MAP_GROUP);
+    if (status == SLUICE_OK)
+        status = self->env.versions(self->env.arg, &group, &group.versions);
     if (status != SLUICE_OK)
         return status;
     status = cluster_create(group.versions, &cluster);
@@ -111,15 +113,22 @@ void residence__erase_left(struct participant *self, const struct map *map, uint
     const struct map_node *own = map_node_find(map, self->options.node);
     bool known = own != NULL && own->incarnation == self->options.incarnation, closed;
     uint32_t group;
+    self->erase_at_ns = now + ERASE_EVERY_NS;
+    if (host_erasing(self->host))
+        return;
+    if (self->erasing != 0)
+        LOG_INFO("cluster", "group=%u was left while this node was down; what is held of it is erased",
+                 self->erasing - 1);
+    self->erasing = 0;
     self->erase_at_ns = UINT64_MAX; /* until there is another map */
     while (host_next_left(self->host, self->erase_from, &group, &closed)) {
         const struct map_shard *shard = group == MAP_GROUP ? &map->group : map_shard_find(map, group);
         self->erase_from = group + 1;
         if ((!known && !closed) || (shard != NULL && map_replica_find(shard, self->options.node) != NULL))
             continue;
-        if (!closed)
-            LOG_INFO("cluster", "group=%u was left while this node was down; what is held of it is erased", group);
-        enum sluice_status status = host_erase_left(self->host, group);
+        enum sluice_status status = host_erase_left_later(self->host, group);
+        if (!closed && status == SLUICE_OK)
+            self->erasing = group + 1;
         if (status == SLUICE_STORAGE_FULL)
             self->erase_from = group; /* the word that it has gone finds no room */
         else if (status != SLUICE_OK)

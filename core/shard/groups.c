@@ -330,7 +330,7 @@ void group__destroy(struct replica *self)
         buf_unref(self->queued[i].body);
     host__load_drop(self, self->load_bytes);
     budget__release(self);
-    machine_destroy(self->machine);
+    machine_discard(self->machine, &host->trash);
     if (self->versions != NULL)
         versions_destroy(self->versions);
     free(self->queued);
@@ -368,6 +368,7 @@ static enum sluice_status open_versions(struct replica *self, const struct host_
         .store = group->memory_only ? NULL : host->options.store,
         .hot_bytes_max = group->memory_only ? host->options.volatile_bytes_max / 4 : host->options.cache_bytes / 8,
         .cache = &host->cache,
+        .trash = &host->trash,
     };
     enum sluice_status status = self->versions == NULL ? versions_create(&options, &self->versions) : SLUICE_OK;
     if (status == SLUICE_OK && group->group != MAP_GROUP)
@@ -455,6 +456,7 @@ fail:
 struct left {
     uint32_t group;
     bool memory_only;
+    bool later; /* nothing waits for the disk: group__erase_noted goes on */
     uint64_t epoch, promised;
     uint64_t since, instance; /* replicas before this instance are void */
 };
@@ -489,6 +491,14 @@ static enum sluice_status note_left(struct host *self, const struct left *left)
     if (status != SLUICE_OK)
         return status;
     self->noted = true;
+    if (self->erasing.group == left->group)
+        self->erasing.ticket = 0;
+    if (left->later) {
+        recovered->left = true;
+        self->erasing.group = left->group;
+        self->erasing.ticket = host__submit(self);
+        return SLUICE_OK;
+    }
     if (!left->memory_only) {
         host__submit(self);
         if (self->env.persist_wait != NULL)
@@ -574,21 +584,46 @@ void host_group_leave(struct host *self, uint32_t group)
     take_away(self, group, leave);
 }
 
-enum sluice_status host_erase_left(struct host *self, uint32_t group)
+static enum sluice_status note_erasure(struct host *self, uint32_t group, bool later)
 {
     ASSERT(host__replica(self, group) == NULL);
     const struct host__recovered *recovered = recovered_of(self, group, false);
-    struct left left = {.group = group, .epoch = 1, .instance = next_instance(self)};
+    struct left left = {.group = group, .later = later, .epoch = 1, .instance = next_instance(self)};
     if (recovered != NULL && recovered->epoch > left.epoch)
         left.epoch = recovered->epoch;
     if (recovered != NULL) {
         left.promised = recovered->promised;
         left.since = recovered->lost_since;
     }
-    enum sluice_status status = note_left(self, &left);
+    return note_left(self, &left);
+}
+
+enum sluice_status host_erase_left(struct host *self, uint32_t group)
+{
+    enum sluice_status status = note_erasure(self, group, false);
     if (status == SLUICE_OK && self->options.store != NULL)
         status = store_erase(self->options.store, group);
     return status;
+}
+
+bool host_erasing(const struct host *self)
+{
+    return self->erasing.ticket != 0 || (self->options.store != NULL && store_erasing(self->options.store));
+}
+
+enum sluice_status host_erase_left_later(struct host *self, uint32_t group)
+{
+    return host_erasing(self) ? SLUICE_BUSY : note_erasure(self, group, true);
+}
+
+void group__erase_noted(struct host *self)
+{
+    struct store *store = self->options.store;
+    self->erasing.ticket = 0;
+    recovered_of(self, self->erasing.group, false)->left = false;
+    enum sluice_status status = store == NULL ? SLUICE_OK : store_erase_later(store, self->erasing.group);
+    if (status != SLUICE_OK)
+        self->env.fatal(self->env.arg, status, "a group could not be erased");
 }
 
 bool host_next_left(const struct host *self, uint32_t from, uint32_t *group, bool *closed)

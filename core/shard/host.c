@@ -182,6 +182,7 @@ void host_destroy(struct host *self)
         free(self->recovered);
         self->recovered = next;
     }
+    trash_release_some(&self->trash, INT64_MAX);
     direct__destroy(self);
     bytes_free(&self->relay_own);
     free(self->table);
@@ -279,6 +280,8 @@ void host_persisted(struct host *self, uint64_t ticket)
     }
     if (self->marks.ticket != 0 && self->marks.ticket <= ticket)
         marks__persisted(self);
+    if (self->erasing.ticket != 0 && self->erasing.ticket <= ticket)
+        group__erase_noted(self);
     if (sequence != 0) {
         pairs_persisted(&self->pairs, sequence);
         self->next_tick_ns = 0; /* the acknowledgement of a ceiling is a beat's business */
@@ -369,7 +372,7 @@ static void note_stable(struct replica *self)
     self->stable_noted = stable;
 }
 
-void host__submit(struct host *self)
+uint64_t host__submit(struct host *self)
 {
     bool dirty = self->ceilings_dirty || self->noted;
     for (struct replica *replica = self->busy; replica != NULL; replica = replica->busy_next)
@@ -378,7 +381,7 @@ void host__submit(struct host *self)
             note_stable(replica);
         }
     if (!dirty)
-        return;
+        return 0;
     self->noted = false;
     uint64_t ticket = self->env.persist_submit(self->env.arg);
     if (self->marks.ticket == HOST_MARKS_UNSUBMITTED)
@@ -397,6 +400,7 @@ void host__submit(struct host *self)
             self->ceiling_tickets[at] = (struct host__ticket){.ticket = ticket, .sequence = self->ceiling_sequence};
         }
     }
+    return ticket;
 }
 
 void host_flush(struct host *self)
@@ -418,6 +422,8 @@ void host_flush(struct host *self)
             watch__pump(replica, now);
         if (replica->sendings != NULL)
             snapshot__pump(replica, now);
+        if (replica->install.asker != 0 || replica->install.owed != 0)
+            install__pump(replica);
         if (replica->repairs != NULL)
             repair__pump(replica, now);
         if (replica->gifts != NULL)
@@ -433,19 +439,23 @@ void host_flush(struct host *self)
         replica->busy = replica->queued_count > 0 || replica->waiting != NULL || replica->readers != NULL ||
                         replica->dirty || replica->ticket_count > 0 || replica->sendings != NULL ||
                         replica->repairs != NULL || replica->gifts != NULL || replica->late != NULL ||
-                        patch__waiting(replica) || retain__next_ns(replica) != UINT64_MAX;
+                        replica->install.asker != 0 || replica->install.owed != 0 || patch__waiting(replica) ||
+                        retain__next_ns(replica) != UINT64_MAX;
         if (replica->busy)
             at = &replica->busy_next;
         else
             *at = replica->busy_next;
     }
+    trash_release_some(&self->trash, HOST__TRASH_STEPS);
 }
 
 uint64_t host_next_ns(const struct host *self)
 {
-    uint64_t next = self->next_tick_ns;
+    uint64_t next = trash_is_empty(&self->trash) ? self->next_tick_ns : 0;
     for (const struct replica *replica = self->busy; replica != NULL; replica = replica->busy_next) {
         uint64_t watch = watch__next_ns(replica), snapshot = snapshot__next_ns(replica);
+        if (replica->install.asker != 0)
+            return 0;
         if (snapshot < next)
             next = snapshot;
         if (retain__next_ns(replica) < next)

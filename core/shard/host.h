@@ -179,6 +179,9 @@ bool host_next_left(const struct host *self, uint32_t from, uint32_t *group, boo
 /* Erases it. Where it was left by a former process, only where a map of a later time than that one says that the node
  * has no replica of the group. STORAGE_FULL: nothing is erased; ask again when there is room. */
 enum sluice_status host_erase_left(struct host *self, uint32_t group) SLUICE_MUST_CHECK;
+/* The same without waiting for the disk. One at a time: BUSY while host_erasing. */
+enum sluice_status host_erase_left_later(struct host *self, uint32_t group) SLUICE_MUST_CHECK;
+bool host_erasing(const struct host *self);
 bool host_group_has(const struct host *self, uint32_t group, uint64_t *epoch);
 /* host_group.since of one that is there. */
 uint64_t host_group_since(const struct host *self, uint32_t group);

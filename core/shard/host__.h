@@ -36,13 +36,14 @@ struct host__waiting {
     struct host__waiting *next;
     void *link;
     uint64_t deadline_ns;
-    uint32_t tries;               /* repairs that it has waited for */
-    uint64_t repair;              /* revision: it waits until that is whole again; 0 none */
-    struct versions_fetch *fetch; /* it waits for this value; NULL: none */
-    bool resumes;                 /* a listing that has yielded, and goes on in the next round */
-    bool leaves;                  /* it can't be read here: another one is to lead and answer it */
-    bool asks;                    /* for a round, where there is no lease */
-    uint64_t round;               /* of asking a quorum, in this leadership; 0: none */
+    uint32_t tries;                 /* repairs that it has waited for */
+    uint64_t repair;                /* revision: it waits until that is whole again; 0 none */
+    struct versions_fetch *fetch;   /* it waits for this value; NULL: none */
+    struct versions_search *search; /* how far a read by object time has come; NULL: none */
+    bool resumes;                   /* a read that has yielded, and goes on in the next round */
+    bool leaves;                    /* it can't be read here: another one is to lead and answer it */
+    bool asks;                      /* for a round, where there is no lease */
+    uint64_t round;                 /* of asking a quorum, in this leadership; 0: none */
     struct wire_header header;
     size_t body_size;
     uint8_t body[] __attribute__((aligned(8)));
@@ -51,6 +52,8 @@ struct host__waiting {
 /* So long a page of a list or a history may take before it ends early, and whoever asked goes on with the next one.
  * What memory does not hold takes up to 0.1 ms a version, and the node does nothing else meanwhile. */
 #define HOST__PAGE_NS (2 * NS_PER_MS)
+/* Of the trash, in one round. */
+#define HOST__TRASH_STEPS 4096
 
 /* A reader of stable entries: a client's watch, or a feed within the process. */
 struct host__reader {
@@ -145,6 +148,10 @@ struct replica {
         uint64_t alone;     /* all that is held came under this ballot; 0: or others */
         uint64_t position;  /* all that is kept up to here is held */
         struct bytes facts; /* that have come */
+        uint16_t asker;     /* whose BEGIN waits while the versions prepare; 0: nobody's */
+        struct peer_snapshot asked;
+        uint64_t asked_at; /* what was applied then */
+        uint16_t owed;     /* whose entries are acknowledged once the store has caught up; 0: nobody's */
     } install;
     uint64_t compacted;                 /* entries up to here that made no version were dropped */
     uint64_t installing, installing_ns; /* where the snapshot ends that comes in, and when it was heard of last */
@@ -240,6 +247,12 @@ struct host {
     struct replica *replicas;
     uint32_t volatile_count; /* of them */
     struct versions_cache cache;
+    struct versions_search search; /* of the read that is being served */
+    struct trash trash;            /* the memory of removed groups, and what snapshots have replaced */
+    struct {
+        uint32_t group;
+        uint64_t ticket; /* the group is erased once this commit is durable; 0: none waits */
+    } erasing;
     struct host__recovered *recovered;
     uint64_t ceilings_max;
     uint64_t next_tick_ns;
@@ -294,8 +307,8 @@ void host__busy(struct replica *replica);
 void host__due(struct host *self, uint64_t at_ns);
 /* Beats may have gone out with an answer: the node need not wake up for them. */
 void host__beats_sent(struct host *self);
-/* Hands what was appended for the disk over, and notes who waits for it. */
-void host__submit(struct host *self);
+/* Hands what was appended for the disk over, and notes who waits for it. Returns its ticket; 0: nothing. */
+uint64_t host__submit(struct host *self);
 /* Something was sent to a replica that lags: when the next may be, so that others' work goes first. */
 void host__pace(struct host *self, uint64_t began_ns, uint64_t bytes, uint64_t entries);
 uint64_t host__now(const struct host *self);
@@ -342,6 +355,8 @@ void group__recovered_clear(struct host__recovered *recovered);
 void group__destroy(struct replica *self);
 /* Durably: this replica has no vote until the members take it in anew, as this process or a later one. */
 enum sluice_status group__note_lost(struct replica *self) SLUICE_MUST_CHECK;
+/* The records of host_erase_left_later are durable. */
+void group__erase_noted(struct host *self);
 void group__tick_all(struct host *self);
 
 /* peers.c */
@@ -517,6 +532,8 @@ uint64_t snapshot__receivers(const struct replica *self);
 
 /* install.c */
 void install__message(struct replica *self, uint16_t from, const void *data, size_t size);
+/* Sends the answers that were put off, or goes on with what they wait for. */
+void install__pump(struct replica *self);
 /* Forgets about what was being taken in; what the versions have of it is found again. */
 void install__drop(struct replica *self);
 

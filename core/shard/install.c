@@ -11,6 +11,8 @@
 #include "core/shard/host__.h"
 #include "core/versions/dedup.h"
 
+#define PREPARE_STEPS 64u /* versions that are copied between two looks at the clock */
+
 static uint64_t position_of(const struct replica *self)
 {
     uint64_t applied = versions_applied(self->versions, NULL);
@@ -36,15 +38,34 @@ void install__drop(struct replica *self)
     bytes_free(&self->install.facts);
     self->install.facts = (struct bytes){0};
     self->install.begun = self->install.flushed = false;
+    self->install.owed = 0;
     self->install.id = self->install.position = self->install.alone = 0;
 }
 
-/* `alone`: see ask in snapshot.c. */
+/* Uses what is left of the round's time. */
+static enum sluice_status prepare(struct replica *self, bool anew)
+{
+    struct host *host = self->host;
+    uint32_t most = host->options.scan_keys_max, steps = most < PREPARE_STEPS ? most : PREPARE_STEPS;
+    enum sluice_status status = versions_ingest_prepare(self->versions, anew, steps);
+    for (uint32_t done = steps;
+         status == SLUICE_AGAIN && done < most && host__now(host) < host__turn(host) + HOST__PAGE_NS; done += steps)
+        status = versions_ingest_prepare(self->versions, false, steps);
+    return status;
+}
+
+/* `alone`: see ask in snapshot.c. AGAIN: the versions are not prepared yet. */
 static enum sluice_status begin(struct replica *self, uint64_t alone)
 {
     uint64_t position = 0;
     bool anew = alone != 0 && alone != self->install.alone;
-    enum sluice_status status = versions_ingest_begin(self->versions, anew, &position);
+    enum sluice_status status = prepare(self, anew);
+    if (status == SLUICE_AGAIN) {
+        self->install.begun = false;
+        self->install.alone = alone;
+    }
+    if (status == SLUICE_OK)
+        status = versions_ingest_begin(self->versions, false, &position);
     if (status != SLUICE_OK)
         return status;
     if (!self->install.begun || anew || position > self->install.position)
@@ -216,7 +237,7 @@ static enum sluice_status take_over(struct replica *self, const struct paxos_sna
         enum sluice_status status = machine_create(self->versions, &fresh);
         if (status != SLUICE_OK)
             return status;
-        machine_destroy(self->machine);
+        machine_discard(self->machine, &host->trash);
         self->machine = fresh;
         retain__count_anew(self);
     }
@@ -313,7 +334,8 @@ void install__message(struct replica *self, uint16_t from, const void *data, siz
     uint64_t applied = versions_applied(self->versions, NULL);
     bool over = snapshot.type == PEER_SNAPSHOT_FINISH && snapshot.upto <= applied;
     if (snapshot.type != PEER_SNAPSHOT_BEGIN && !self->install.begun && !over)
-        return; /* a former process of this node was asked whether what it held counts */
+        return;             /* a former process of this node was asked whether what it held counts */
+    self->install.owed = 0; /* the answer to this message stands for it */
     self->installing = snapshot.end > applied ? snapshot.end : 0;
     self->installing_ns = host__now(self->host);
     if (snapshot.id != self->install.id) {
@@ -321,8 +343,16 @@ void install__message(struct replica *self, uint16_t from, const void *data, siz
         self->install.facts.size = 0;
         self->install.flushed = false;
     }
-    if (snapshot.type == PEER_SNAPSHOT_BEGIN)
+    if (snapshot.type == PEER_SNAPSHOT_BEGIN) {
         status = begin(self, snapshot.first);
+        self->install.asker = status == SLUICE_AGAIN ? from : 0;
+        self->install.asked = snapshot;
+        self->install.asked_at = applied;
+    }
+    if (status == SLUICE_AGAIN) {
+        host__busy(self);
+        return;
+    }
     if (status == SLUICE_OK && !follows(self, &snapshot)) {
         acknowledge(self, from, snapshot.id, SLUICE_OK, PEER_SNAPSHOT_BEHIND);
         return;
@@ -343,6 +373,36 @@ void install__message(struct replica *self, uint16_t from, const void *data, siz
         LOG_WARN("shard", "group=%u a part of node %u's snapshot, revisions %llu to %llu, can't be taken: %s",
                  self->group, from, (unsigned long long)snapshot.first, (unsigned long long)snapshot.upto,
                  sluice_status_text(status));
+    /* Without the acknowledgement the sender pauses, and the reactor need not wait for the store. */
+    if (status == SLUICE_OK && snapshot.type == PEER_SNAPSHOT_ENTRIES && versions_ingest_crowded(self->versions)) {
+        self->install.owed = from;
+        host__busy(self);
+        return;
+    }
     acknowledge(self, from, snapshot.id, status,
                 snapshot.type == PEER_SNAPSHOT_FINISH ? PEER_SNAPSHOT_INSTALLED : PEER_SNAPSHOT_GOING);
+}
+
+static void resume_begin(struct replica *self)
+{
+    const struct peer_snapshot asked = self->install.asked;
+    uint16_t from = self->install.asker;
+    /* An entry that was applied meanwhile has undone the work, and shows that the log still reaches this replica. */
+    bool fed = versions_applied(self->versions, NULL) != self->install.asked_at;
+    enum sluice_status status = fed ? SLUICE_CONFLICT : prepare(self, false);
+    if (status == SLUICE_AGAIN)
+        return;
+    self->install.asker = 0;
+    if (status == SLUICE_OK) /* else the sender asks again */
+        install__message(self, from, &asked, sizeof(asked));
+}
+
+void install__pump(struct replica *self)
+{
+    if (self->install.asker != 0)
+        resume_begin(self);
+    if (self->install.owed == 0 || versions_ingest_crowded(self->versions))
+        return;
+    acknowledge(self, self->install.owed, self->install.id, SLUICE_OK, PEER_SNAPSHOT_GOING);
+    self->install.owed = 0;
 }

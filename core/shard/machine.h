@@ -22,6 +22,8 @@ struct machine;
 
 enum sluice_status machine_create(struct versions *versions, struct machine **out) SLUICE_MUST_CHECK;
 void machine_destroy(struct machine *self);
+/* The same through the trash. */
+void machine_discard(struct machine *self, struct trash *trash);
 
 /* What came of one entry. With AGAIN nothing did: another write came between a patch and the version that the leader
  * had settled it on, which is the leader's business and nobody's answer. */

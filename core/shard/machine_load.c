@@ -158,19 +158,22 @@ enum sluice_status machine_create(struct versions *versions, struct machine **ou
     return SLUICE_OK;
 }
 
-void machine_destroy(struct machine *self)
+static bool release(void *arg, int64_t *steps)
 {
-    if (self == NULL)
-        return;
+    struct machine *self = *(struct machine **)arg;
     struct answer *answer, *next_answer;
     HASH_ITER(hh, self->answers, answer, next_answer)
     {
+        if (--*steps < 0)
+            return false;
         HASH_DEL(self->answers, answer);
         free(answer);
     }
     struct session *session, *next_session;
     HASH_ITER(hh, self->sessions, session, next_session)
     {
+        if (--*steps < 0)
+            return false;
         HASH_DEL(self->sessions, session);
         free(session);
     }
@@ -184,4 +187,16 @@ void machine_destroy(struct machine *self)
         free(self->closed[i]);
     free(self->closed);
     free(self);
+    return true;
+}
+
+void machine_discard(struct machine *self, struct trash *trash)
+{
+    if (self != NULL)
+        trash_add(trash, release, (void *)&self, sizeof(struct machine *));
+}
+
+void machine_destroy(struct machine *self)
+{
+    machine_discard(self, NULL);
 }

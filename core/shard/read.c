@@ -6,6 +6,7 @@
 
 #define REPAIR_TRIES 3u             /* entries that one read may wait for */
 #define SKIPS_MIN    16u            /* keys that a listing skips between two looks at the clock */
+#define SEARCH_STEPS 4096u          /* versions that a read by object time skips in one round */
 #define LEAVE_NS     (2 * NS_PER_S) /* so long a read waits for another leader */
 
 /* One record with its value, or with the part of it that was asked for; the value goes out of the entry's own buffer.
@@ -85,7 +86,11 @@ static struct host__waiting *wait_for_it(struct replica *self, void *link, const
         return NULL;
     }
     struct host__waiting *waiting = calloc(1, size);
-    if (waiting == NULL) {
+    const struct versions_search *search = &self->host->search;
+    if (waiting != NULL && search->key_size > 0 && (waiting->search = malloc(sizeof(*search))) != NULL)
+        *waiting->search = *search;
+    if (waiting == NULL || (search->key_size > 0 && waiting->search == NULL)) {
+        free(waiting);
         serve__text(self->host, link, header, SLUICE_MEMORY, "the node is out of memory");
         return NULL;
     }
@@ -155,7 +160,14 @@ static void leave_it(struct replica *self, void *link, const struct wire_header 
     }
 }
 
-/* After AGAIN: the value is being read, and others are answered meanwhile. */
+static void resume_next_round(struct replica *self, struct host__waiting *waiting, uint32_t tries)
+{
+    waiting->resumes = true;
+    waiting->tries = tries;
+    self->host->next_tick_ns = 0;
+}
+
+/* After AGAIN: the value is being read, or a search has used up its steps; others are answered meanwhile. */
 static void wait_for_value(struct replica *self, void *link, const struct wire_header *header,
                            const struct wire_query *query, uint32_t tries)
 {
@@ -167,6 +179,8 @@ static void wait_for_value(struct replica *self, void *link, const struct wire_h
     }
     waiting->fetch = fetch;
     waiting->tries = tries;
+    if (self->host->search.stopped)
+        resume_next_round(self, waiting, tries);
 }
 
 /* What came back from a backup is all that there is from that one's time on; before, there may have been more. */
@@ -205,6 +219,7 @@ static void serve_get(struct replica *self, void *link, const struct wire_header
         wait_for_value(self, link, header, query, tries);
         return;
     }
+    versions_search_with(self->versions, NULL);
     /* The index says which entry it is, unless it is one that the version builds on. */
     bool found = status == SLUICE_CORRUPT && find_version(self, query, false, &version) == SLUICE_OK;
     if (found) {
@@ -239,7 +254,23 @@ struct page {
     uint32_t skipped;        /* keys */
     struct wire_query *rest; /* of a listing that has found nothing yet and yields: what is left to do */
     const struct wire_query *query;
+    char *passed; /* by object time: the last key that was skipped */
+    size_t passed_size;
 };
+
+/* The listing from behind a key on. */
+static void page_rest(struct page *page, struct slice key)
+{
+    size_t head = sizeof(*page->query) + page->query->key_size;
+    page->rest = calloc(1, wire_pad(head + key.size));
+    if (page->rest == NULL) {
+        page->status = SLUICE_MEMORY;
+        return;
+    }
+    memcpy(page->rest, page->query, head);
+    memcpy((char *)page->rest + head, key.data, key.size);
+    page->rest->after_size = (uint16_t)key.size;
+}
 
 static bool page_visit(void *arg, const struct version *version)
 {
@@ -263,6 +294,10 @@ static bool page_skipped(void *arg, struct slice key)
 {
     struct page *page = arg;
     struct host *host = page->replica->host;
+    if (page->passed != NULL) {
+        memcpy(page->passed, key.data, key.size);
+        page->passed_size = key.size;
+    }
     if (++page->skipped < host->options.scan_keys_max &&
         (page->skipped % SKIPS_MIN != 0 ||
          host__now(host) < (page->body.size > 0 ? page->until_ns : host__turn(host) + HOST__PAGE_NS)))
@@ -271,29 +306,22 @@ static bool page_skipped(void *arg, struct slice key)
         page->more = true;
         return false;
     }
-    size_t head = sizeof(*page->query) + page->query->key_size;
-    page->rest = calloc(1, wire_pad(head + key.size));
-    if (page->rest == NULL) {
-        page->status = SLUICE_MEMORY;
-        return false;
-    }
-    memcpy(page->rest, page->query, head);
-    memcpy((char *)page->rest + head, key.data, key.size);
-    page->rest->after_size = (uint16_t)key.size;
+    page_rest(page, key);
     return false;
 }
 
 static void yield(struct replica *self, void *link, const struct wire_header *header, const struct wire_query *rest,
-                  uint32_t tries)
+                  enum sluice_status status, uint32_t tries)
 {
     struct wire_header resumed = *header;
     resumed.body_size = (uint32_t)(sizeof(*rest) + rest->key_size + rest->after_size);
-    struct host__waiting *waiting = wait_for_it(self, link, &resumed, rest);
-    if (waiting == NULL)
+    if (status == SLUICE_AGAIN) {
+        wait_for_value(self, link, &resumed, rest, tries);
         return;
-    waiting->resumes = true;
-    waiting->tries = tries;
-    self->host->next_tick_ns = 0;
+    }
+    struct host__waiting *waiting = wait_for_it(self, link, &resumed, rest);
+    if (waiting != NULL)
+        resume_next_round(self, waiting, tries);
 }
 
 /* The first version that can't be read with its value. */
@@ -342,8 +370,10 @@ static void reply_page(struct page *page, void *link, const struct wire_header *
 static void serve_list(struct replica *self, void *link, const struct wire_header *header,
                        const struct wire_query *query, uint32_t tries)
 {
+    char passed[WIRE_KEY_BYTES_MAX];
     struct page page = {.replica = self,
                         .query = query,
+                        .passed = (query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0 ? passed : NULL,
                         .left = query->limit == 0 ? UINT32_MAX : query->limit,
                         .until_ns = host__now(self->host) + HOST__PAGE_NS,
                         .with_values = (query->flags & WIRE_QUERY_VALUES) != 0,
@@ -365,12 +395,16 @@ static void serve_list(struct replica *self, void *link, const struct wire_heade
     enum sluice_status status =
         before_restored(self, query) ? SLUICE_GONE : versions_list(self->versions, &range, page_visit, &page);
     versions_read_as(self->versions, NULL);
+    versions_search_with(self->versions, NULL);
+    /* A search holds the progress of one key, so the keys before that one must not be searched again. */
+    if (status == SLUICE_AGAIN && page.body.size == 0 && page.passed_size > 0)
+        page_rest(&page, (struct slice){passed, page.passed_size});
     range.values = false;
     range.skipped = NULL;
     if (status == SLUICE_CORRUPT && versions_list(self->versions, &range, damage_visit, &page) != SLUICE_OK)
         page.damaged = 0; /* the index itself: no peer can help */
-    if (status == SLUICE_OK && page.rest != NULL)
-        yield(self, link, header, page.rest, tries);
+    if ((status == SLUICE_OK || status == SLUICE_AGAIN) && page.rest != NULL)
+        yield(self, link, header, page.rest, status, tries);
     else
         reply_page(&page, link, header, query, status, tries);
     free(page.rest);
@@ -491,8 +525,20 @@ static bool is_lost(const struct replica *self, const struct wire_header *header
     return (query->flags & WIRE_QUERY_AT) != 0 && query->at < began;
 }
 
+/* Reads that search share a round's time: once that is used up, each takes a few steps only. */
+static void search_begin(struct replica *self, const struct versions_search *before)
+{
+    struct host *host = self->host;
+    uint32_t steps = host__now(host) < host__turn(host) + HOST__PAGE_NS ? SEARCH_STEPS : SKIPS_MIN;
+    if (before != NULL)
+        host->search = *before;
+    host->search.steps = steps < host->options.scan_keys_max ? steps : host->options.scan_keys_max;
+    host->search.stopped = false;
+    versions_search_with(self->versions, &host->search);
+}
+
 static void serve_read_now(struct replica *self, void *link, const struct wire_header *header,
-                           const struct wire_query *query, uint32_t tries)
+                           const struct wire_query *query, uint32_t tries, const struct versions_search *search)
 {
     self->host->figures.reads++;
     if (is_lost(self, header, query)) {
@@ -500,6 +546,8 @@ static void serve_read_now(struct replica *self, void *link, const struct wire_h
                     "the pool has lost its memory since that time; read at a later one");
         return;
     }
+    if (query != NULL && (query->flags & WIRE_QUERY_OBJECT_CLOCK) && (query->flags & WIRE_QUERY_AT))
+        search_begin(self, search);
     switch (header->type) {
     case WIRE_GET:
         serve_get(self, link, header, query, tries);
@@ -518,6 +566,9 @@ static void serve_read_now(struct replica *self, void *link, const struct wire_h
         host_reply(self->host, link, header, SLUICE_OK, 0, NULL, 0);
         break;
     }
+    versions_search_with(self->versions, NULL);
+    self->host->search.key_size = 0;
+    self->host->search.stopped = false;
 }
 
 static void waiting_free(struct replica *self, struct host__waiting *waiting)
@@ -526,6 +577,7 @@ static void waiting_free(struct replica *self, struct host__waiting *waiting)
     host__load_drop(self, sizeof(*waiting) + waiting->body_size);
     self->read_bytes -= sizeof(*waiting) + waiting->body_size;
     versions_fetch_release(waiting->fetch);
+    free(waiting->search);
     free(waiting);
 }
 
@@ -547,7 +599,7 @@ void read__serve(struct replica *self, void *link, const struct wire_header *hea
     }
     enum sluice_status gate = read_gate(self, header, query, 0);
     if (gate == SLUICE_OK)
-        serve_read_now(self, link, header, query, 0);
+        serve_read_now(self, link, header, query, 0, NULL);
     else if (gate == SLUICE_AGAIN)
         (void)wait_for_it(self, link, header, body);
     else
@@ -580,15 +632,18 @@ static void look_again(struct replica *self, uint64_t now)
             continue;
         }
         if (gate == SLUICE_OK && waiting->resumes && now >= waiting->deadline_ns) {
-            serve__text(self->host, waiting->link, &waiting->header, SLUICE_DEADLINE,
-                        "the listing did not get past the deleted keys before its deadline; allow more time, or use a "
-                        "longer prefix");
+            serve__text(
+                self->host, waiting->link, &waiting->header, SLUICE_DEADLINE,
+                waiting->search != NULL
+                    ? "the read did not get past the key's newer versions before its deadline; allow more time"
+                    : "the listing did not get past the deleted keys before its deadline; allow more time, or use a "
+                      "longer prefix");
         } else if (gate == SLUICE_OK) {
             struct host__waiting **again = self->waiting_tail;
             /* Should it come to wait again, that is for what is left of its time. */
             uint64_t left = waiting->deadline_ns > now ? (waiting->deadline_ns - now) / NS_PER_MS + 1 : 1;
             waiting->header.timeout_ms = (uint32_t)left;
-            serve_read_now(self, waiting->link, &waiting->header, query, waiting->tries);
+            serve_read_now(self, waiting->link, &waiting->header, query, waiting->tries, waiting->search);
             if (*again != NULL && (*again)->resumes)
                 (*again)->deadline_ns = waiting->deadline_ns;
         } else if (gate == SLUICE_CORRUPT)

@@ -22,13 +22,13 @@ void dedup__trim(struct versions *self)
     /* The log has overtaken a snapshot. */
     const struct dedup_record *newest = dedup_table_at(&dedup->ingested, dedup->ingested.end - 1);
     if (newest != NULL && newest->revision <= self->applied)
-        dedup_table_clear(&dedup->ingested);
+        dedup_table_discard(&dedup->ingested, self->trash);
 }
 
 void dedup__clear(struct versions *self)
 {
-    dedup_table_clear(&self->dedup.recent);
-    dedup_table_clear(&self->dedup.ingested);
+    dedup_table_discard(&self->dedup.recent, self->trash);
+    dedup_table_discard(&self->dedup.ingested, self->trash);
     self->dedup = (struct versions__dedup){0};
 }
 

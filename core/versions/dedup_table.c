@@ -29,13 +29,29 @@ static uint64_t chunk_count(const struct dedup_table *self)
     return (self->end + CHUNK_ITEMS - 1) / CHUNK_ITEMS - self->first / CHUNK_ITEMS;
 }
 
-void dedup_table_clear(struct dedup_table *self)
+static bool release(void *arg, int64_t *steps)
 {
-    for (uint64_t i = 0; i < chunk_count(self); i++)
-        free(*chunk_of(self, self->first + i * CHUNK_ITEMS));
+    struct dedup_table *self = arg;
+    for (; chunk_count(self) > 0; self->first += CHUNK_ITEMS) {
+        if (*steps <= 0)
+            return false;
+        free(*chunk_of(self, self->first));
+        *steps -= 1 + (int64_t)(CHUNK_ITEMS * sizeof(struct dedup_item) / TRASH_STEP_BYTES);
+    }
     free((void *)self->chunks);
     free(self->buckets);
+    return true;
+}
+
+void dedup_table_discard(struct dedup_table *self, struct trash *trash)
+{
+    trash_add(trash, release, self, sizeof(*self));
     *self = (struct dedup_table){0};
+}
+
+void dedup_table_clear(struct dedup_table *self)
+{
+    dedup_table_discard(self, NULL);
 }
 
 static uint64_t highest_bit(uint64_t value)

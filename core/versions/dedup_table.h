@@ -3,6 +3,7 @@
 #ifndef VERSIONS_DEDUP_TABLE_H
 #define VERSIONS_DEDUP_TABLE_H
 
+#include "core/base/trash.h"
 #include "core/versions/dedup.h"
 
 /* Zeroed when empty. Records are numbered as they are added; those in [first, end) are present. */
@@ -15,6 +16,8 @@ struct dedup_table {
 };
 
 void dedup_table_clear(struct dedup_table *self);
+/* The same through the trash. */
+void dedup_table_discard(struct dedup_table *self, struct trash *trash);
 /* Ignores a record whose revision is not later than the newest one's. */
 enum sluice_status dedup_table_push(struct dedup_table *self, const struct dedup_record *record) SLUICE_MUST_CHECK;
 /* Drops the oldest record. */

@@ -24,16 +24,34 @@ enum sluice_status facts_init(struct facts *self)
     return self->buckets == NULL ? SLUICE_MEMORY : SLUICE_OK;
 }
 
+/* Counts `mask` down to the first bucket. */
+static bool release(void *arg, int64_t *steps)
+{
+    struct facts *self = arg;
+    for (; self->count > 0 && *steps > 0; --*steps) {
+        struct fact *fact = self->buckets[self->mask];
+        if (fact == NULL) {
+            self->mask--;
+            continue;
+        }
+        self->buckets[self->mask] = fact->next;
+        self->count--;
+        free(fact);
+    }
+    if (self->count == 0)
+        free(self->buckets);
+    return self->count == 0;
+}
+
+void facts_discard_all(struct facts *self, struct trash *trash)
+{
+    trash_add(trash, release, self, sizeof(*self));
+    *self = (struct facts){0};
+}
+
 void facts_deinit(struct facts *self)
 {
-    for (uint64_t i = 0; self->buckets != NULL && i <= self->mask; i++)
-        while (self->buckets[i] != NULL) {
-            struct fact *fact = self->buckets[i];
-            self->buckets[i] = fact->next;
-            free(fact);
-        }
-    free(self->buckets);
-    *self = (struct facts){0};
+    facts_discard_all(self, NULL);
 }
 
 static uint64_t cost_of(const struct fact *fact)

@@ -17,6 +17,8 @@ struct facts {
 
 enum sluice_status facts_init(struct facts *self) SLUICE_MUST_CHECK;
 void facts_deinit(struct facts *self);
+/* The same through the trash. */
+void facts_discard_all(struct facts *self, struct trash *trash);
 /* In two steps, so that the caller can give up between them: prepare allocates (MEMORY changes nothing), commit cannot
  * fail. A fact with an empty value is forgotten. */
 enum sluice_status facts_prepare(const struct versions_fact *facts, uint32_t count,

@@ -36,36 +36,6 @@ enum sluice_status hot_init(struct hot *self, uint64_t applied)
     return SLUICE_OK;
 }
 
-void hot_deinit(struct hot *self)
-{
-    for (uint64_t revision = self->first; revision <= self->last; revision++) {
-        struct hot_slot *slot = hot_slot(self, revision);
-        buf_unref(slot->body);
-        if (slot->made_count > 1)
-            free(slot->made.many);
-    }
-    for (uint64_t i = 0; i < self->chunk_count; i++)
-        free(self->chunks[i]);
-    free(self->chunks);
-    hot__kept_deinit(self);
-    struct hot_object *object = self->head[0];
-    while (object != NULL) {
-        struct hot_object *next = hot_next(object);
-        for (uint32_t i = 0; i < object->count; i++)
-            buf_unref(object->versions[object->start + i].body);
-        for (uint32_t i = 0; i < object->aside_count; i++)
-            buf_unref(object->aside[i].version.body);
-        free(object->aside);
-        if (object->versions != &object->one)
-            free(object->versions);
-        free(object);
-        object = next;
-    }
-    free(self->table.buckets);
-    free(self->old.buckets);
-    *self = (struct hot){0};
-}
-
 static struct hot_object **bucket_of(const struct hot *self, uint64_t hash)
 {
     if (self->old.buckets != NULL && (hash & self->old.mask) >= self->moved)

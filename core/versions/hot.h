@@ -132,7 +132,9 @@ struct hot {
 };
 
 enum sluice_status hot_init(struct hot *self, uint64_t applied) SLUICE_MUST_CHECK;
+/* hot_release.c. Frees it at once, or through the trash. */
 void hot_deinit(struct hot *self);
+void hot_discard(struct hot *self, struct trash *trash);
 
 /* All or nothing: on failure (MEMORY, INVALID for a number that is not the next) nothing has changed. */
 enum sluice_status hot_apply(struct hot *self, const struct entry *entry, const struct version *made,
@@ -154,10 +156,15 @@ void hot_evict(struct hot *self, uint64_t indexed, uint64_t bytes_max, uint32_t 
 
 /* hot_ingest.c. Leaves the revisions up to `until` out. */
 enum sluice_status hot_skip(struct hot *self, uint64_t until) SLUICE_MUST_CHECK;
-/* Lets go of entries up to there that made no version. */
-void hot_compact(struct hot *self, uint64_t from, uint64_t upto);
-/* A second twin with the same content, which shares the bodies; of one without a store. */
-enum sluice_status hot_dup(const struct hot *from, uint32_t group, struct hot *out) SLUICE_MUST_CHECK;
+/* Lets go of entries up to there that made no version, looking at so many at most. Returns how far it came. */
+#define HOT_COMPACT_ENTRIES 32768u
+uint64_t hot_compact(struct hot *self, uint64_t from, uint64_t upto);
+/* As hot_apply, of any later revision. */
+enum sluice_status hot_append(struct hot *self, const struct entry *entry, const struct version *made,
+                              uint32_t made_count) SLUICE_MUST_CHECK;
+/* Copies what `out` lacks of a twin without a store; the two share the bodies. AGAIN: it has stopped after the entry
+ * that reached `steps` versions. No version may leave `from` until it is done. */
+enum sluice_status hot_copy(const struct hot *from, uint32_t group, uint64_t steps, struct hot *out) SLUICE_MUST_CHECK;
 
 /* hot_kept.c: entries of revisions before `first`. The first one from a revision on, or of a later time; NULL: none. */
 struct hot_kept *hot_kept_from(const struct hot *self, uint64_t revision);
@@ -233,7 +240,6 @@ void hot__ring_pop(struct hot *self); /* the oldest; its contents are gone alrea
 void hot__slot_clear(struct hot *self, struct hot_slot *slot, bool in_window);
 /* The version that the entry made of this object has gone. */
 void hot__slot_forget(struct hot *self, uint64_t revision, const struct hot_object *object);
-void hot__kept_deinit(struct hot *self);
 /* hot_retain.c: room for so many more; then all that the object has goes there, since what comes does not follow it. */
 enum sluice_status hot__aside_reserve(struct hot *self, struct hot_object *object, uint32_t extra) SLUICE_MUST_CHECK;
 void hot__set_all_aside(struct hot_object *object);

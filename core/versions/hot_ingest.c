@@ -6,6 +6,8 @@
 #include "core/versions/hot.h"
 #include "core/versions/memory.h"
 
+#define APPEND_DEQUE_MAX 4096u
+
 enum sluice_status hot_skip(struct hot *self, uint64_t until)
 {
     if (self->last >= until)
@@ -30,20 +32,38 @@ static void drop_idle(struct hot *self, struct hot_slot *slot, bool in_window)
     hot__slot_clear(self, slot, in_window);
 }
 
-void hot_compact(struct hot *self, uint64_t from, uint64_t upto)
+uint64_t hot_compact(struct hot *self, uint64_t from, uint64_t upto)
 {
+    uint32_t left = HOT_COMPACT_ENTRIES;
     if (upto > self->last)
         upto = self->last;
-    for (struct hot_kept *kept = hot_kept_from(self, from); kept != NULL && kept->revision <= upto;
-         kept = hot_kept_from(self, kept->revision + 1))
+    struct hot_kept *kept = hot_kept_from(self, from);
+    for (; kept != NULL && kept < self->kept + self->kept_count && kept->revision <= upto; kept++) {
         drop_idle(self, &kept->slot, false);
-    for (uint64_t revision = from > self->first ? from : self->first; revision <= upto; revision++)
+        if (--left == 0)
+            return kept->revision;
+    }
+    for (uint64_t revision = from > self->first ? from : self->first; revision <= upto; revision++) {
         drop_idle(self, hot_slot(self, revision), true);
+        if (--left == 0)
+            upto = revision;
+    }
     while (self->first <= upto && hot_slot(self, self->first)->kind == HOT_GAP) {
         self->bytes -= sizeof(struct hot_slot);
         self->window_bytes -= sizeof(struct hot_slot);
         hot__ring_pop(self);
     }
+    return upto;
+}
+
+enum sluice_status hot_append(struct hot *self, const struct entry *entry, const struct version *made,
+                              uint32_t made_count)
+{
+    enum sluice_status status = hot_skip(self, entry->index - 1);
+    /* The next gap moves the whole deque, so it is kept short. */
+    if (status == SLUICE_OK && self->last >= self->first + APPEND_DEQUE_MAX)
+        status = hot_settle(self, self->first, 1);
+    return status != SLUICE_OK ? status : hot_apply(self, entry, made, made_count);
 }
 
 /* The version that the entry at `revision` made of the object, if it is still there. */
@@ -97,30 +117,32 @@ static enum sluice_status dup_entry(const struct hot_slot *slot, uint64_t revisi
                                 .kind = slot->kind,
                                 .body_crc = slot->body_crc,
                                 .body = slot->body};
-    enum sluice_status status = hot_skip(out, revision - 1);
+    enum sluice_status status = made_again(slot, revision, &made, &count);
     if (status == SLUICE_OK)
-        status = made_again(slot, revision, &made, &count);
-    if (status == SLUICE_OK)
-        status = hot_apply(out, &entry, made, count);
+        status = hot_append(out, &entry, made, count);
     free(made);
     return status;
 }
 
-enum sluice_status hot_dup(const struct hot *from, uint32_t group, struct hot *out)
+enum sluice_status hot_copy(const struct hot *from, uint32_t group, uint64_t steps, struct hot *out)
 {
-    enum sluice_status status = hot_init(out, 0);
-    if (status != SLUICE_OK)
-        return status;
-    out->jumps = true;
-    for (struct hot_kept *kept = hot_kept_from(from, 0); kept != NULL && status == SLUICE_OK;
-         kept = hot_kept_from(from, kept->revision + 1))
-        status = dup_entry(&kept->slot, kept->revision, group, out);
-    for (uint64_t revision = from->first; revision <= from->last && status == SLUICE_OK; revision++)
-        if (hot_slot(from, revision)->kind != HOT_GAP)
-            status = dup_entry(hot_slot(from, revision), revision, group, out);
-    if (status == SLUICE_OK)
-        status = hot_skip(out, from->last);
-    if (status != SLUICE_OK)
-        hot_deinit(out);
-    return status;
+    enum sluice_status status = SLUICE_OK;
+    uint64_t revision = out->last + 1;
+    for (uint64_t done = 0; revision <= from->last && status == SLUICE_OK; revision++) {
+        const struct hot_kept *kept = revision < from->first ? hot_kept_from(from, revision) : NULL;
+        if (kept == NULL && revision < from->first)
+            revision = from->first;
+        if (kept != NULL)
+            revision = kept->revision;
+        if (revision > from->last)
+            break;
+        const struct hot_slot *slot = kept != NULL ? &kept->slot : hot_slot(from, revision);
+        if (slot->kind == HOT_GAP)
+            continue;
+        if (done >= steps)
+            return SLUICE_AGAIN;
+        done += slot->made_count > 0 ? slot->made_count : 1;
+        status = dup_entry(slot, revision, group, out);
+    }
+    return status != SLUICE_OK ? status : hot_skip(out, from->last);
 }

@@ -45,7 +45,7 @@ static enum sluice_status kept_reserve(struct hot *self)
 {
     if (self->kept_count < self->kept_capacity)
         return SLUICE_OK;
-    uint64_t capacity = self->kept_capacity == 0 ? 64 : self->kept_capacity * 2;
+    uint64_t capacity = self->kept_capacity + self->kept_capacity / 8 + 64; /* unused room counts against the budget */
     struct hot_kept *grown = memory__reallocate(self->kept, capacity * sizeof(*grown));
     if (grown == NULL)
         return SLUICE_MEMORY;
@@ -125,14 +125,4 @@ void hot__slot_forget(struct hot *self, uint64_t revision, const struct hot_obje
         free(slot->made.many);
     }
     hot__slot_clear(self, slot, in_window);
-}
-
-void hot__kept_deinit(struct hot *self)
-{
-    for (uint64_t i = 0; i < self->kept_count; i++) {
-        buf_unref(self->kept[i].slot.body);
-        if (self->kept[i].slot.made_count > 1)
-            free(self->kept[i].slot.made.many);
-    }
-    free(self->kept);
 }

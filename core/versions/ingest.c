@@ -58,8 +58,8 @@ enum sluice_status versions_compact(struct versions *self, uint64_t upto)
     if (upto > self->applied)
         upto = self->applied;
     if (self->stored == NULL) {
-        hot_compact(&self->hot, self->compacted + 1, upto);
-        self->compacted = upto > self->compacted ? upto : self->compacted;
+        if (upto > self->compacted)
+            self->compacted = hot_compact(&self->hot, self->compacted + 1, upto);
         self->gaps = upto > self->gaps ? upto : self->gaps;
         self->sweep_wanted = true;
         return SLUICE_OK;
@@ -80,9 +80,10 @@ static void drop_next(struct versions *self)
 {
     if (self->next == NULL)
         return;
-    hot_deinit(self->next);
+    hot_discard(self->next, self->trash);
     free(self->next);
     self->next = NULL;
+    self->copying = false;
 }
 
 void versions__ingest_drop(struct versions *self)
@@ -99,23 +100,44 @@ void versions__ingest_passed(struct versions *self)
     versions__see(self);
 }
 
-enum sluice_status versions_ingest_begin(struct versions *self, bool anew, uint64_t *position)
+static enum sluice_status create_next(struct versions *self)
+{
+    struct hot *next = memory__allocate(sizeof(*next));
+    enum sluice_status status = next == NULL ? SLUICE_MEMORY : hot_init(next, 0);
+    if (status != SLUICE_OK) {
+        free(next);
+        return status;
+    }
+    next->jumps = true;
+    self->next = next;
+    self->copying = true;
+    self->position = self->applied;
+    return SLUICE_OK;
+}
+
+enum sluice_status versions_ingest_prepare(struct versions *self, bool anew, uint64_t steps)
 {
     if (anew) {
         drop_next(self);
-        dedup_table_clear(&self->dedup.ingested);
+        dedup_table_discard(&self->dedup.ingested, self->trash);
         self->position = self->position_time = 0;
     }
-    if (self->stored == NULL && self->next == NULL) {
-        struct hot *next = memory__allocate(sizeof(*next));
-        enum sluice_status status = next == NULL ? SLUICE_MEMORY : hot_dup(&self->hot, self->group, next);
-        if (status != SLUICE_OK) {
-            free(next);
-            return status;
-        }
-        self->next = next;
-        self->position = self->applied;
-    }
+    enum sluice_status status = self->stored == NULL && self->next == NULL ? create_next(self) : SLUICE_OK;
+    if (status != SLUICE_OK || !self->copying)
+        return status;
+    status = hot_copy(&self->hot, self->group, steps, self->next);
+    if (status == SLUICE_OK)
+        self->copying = false;
+    else if (status != SLUICE_AGAIN)
+        drop_next(self);
+    return status;
+}
+
+enum sluice_status versions_ingest_begin(struct versions *self, bool anew, uint64_t *position)
+{
+    enum sluice_status status = versions_ingest_prepare(self, anew, UINT64_MAX);
+    if (status != SLUICE_OK)
+        return status;
     if (self->position < self->applied)
         self->position = self->applied;
     if (self->position_time < self->time)
@@ -142,7 +164,7 @@ enum sluice_status versions_ingest_entry(struct versions *self, const struct ent
                                          uint32_t made_count)
 {
     enum sluice_status status;
-    if (self->stored == NULL && self->next == NULL)
+    if (self->stored == NULL && (self->next == NULL || self->copying))
         return SLUICE_CONFLICT;
     if (!fits(self, entry, made, made_count)) {
         LOG_ERROR("versions", "group=%u revision %llu of a snapshot does not follow revision %llu", self->group,
@@ -150,9 +172,7 @@ enum sluice_status versions_ingest_entry(struct versions *self, const struct ent
         return SLUICE_INVALID;
     }
     if (self->stored == NULL) {
-        status = hot_skip(self->next, entry->index - 1);
-        if (status == SLUICE_OK)
-            status = hot_apply(self->next, entry, made, made_count);
+        status = hot_append(self->next, entry, made, made_count);
     } else {
         struct store_item *item = store__item_create(self->stored, entry, made, made_count, NULL, 0);
         if (item == NULL)
@@ -169,12 +189,17 @@ enum sluice_status versions_ingest_entry(struct versions *self, const struct ent
     return status;
 }
 
+bool versions_ingest_crowded(const struct versions *self)
+{
+    return self->stored != NULL && store__crowded(self->stored);
+}
+
 static enum sluice_status finish_in_memory(struct versions *self, uint64_t upto, const struct versions_fact *facts,
                                            uint32_t fact_count)
 {
     struct facts fresh;
     struct fact *prepared = NULL;
-    if (self->next == NULL)
+    if (self->next == NULL || self->copying)
         return SLUICE_CONFLICT;
     enum sluice_status status = facts_init(&fresh);
     if (status != SLUICE_OK)
@@ -190,8 +215,8 @@ static enum sluice_status finish_in_memory(struct versions *self, uint64_t upto,
         return status;
     }
     facts_commit(&fresh, facts, fact_count, prepared);
-    facts_deinit(&self->facts);
-    hot_deinit(&self->hot);
+    facts_discard_all(&self->facts, self->trash);
+    hot_discard(&self->hot, self->trash);
     self->facts = fresh;
     self->hot = *self->next;
     free(self->next);
@@ -213,7 +238,7 @@ static enum sluice_status finish_stored(struct versions *self, uint64_t upto, ui
         hot_deinit(&fresh);
         return status;
     }
-    hot_deinit(&self->hot);
+    hot_discard(&self->hot, self->trash);
     self->hot = fresh;
     self->indexed = upto;
     self->gaps = upto;

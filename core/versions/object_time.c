@@ -1,6 +1,8 @@
 /* Reads by object time. A key's versions stand on its object clock in two runs: those before the first that came with
  * an object time are in order by themselves, and from that one on an index holds them. A walk merges the first run, and
  * of the second what is in memory and what the store has; a read at a time is a walk of one step. */
+#include <string.h>
+
 #include "core/base/panic.h"
 #include "core/versions/versions__.h"
 
@@ -19,6 +21,9 @@ struct walk {
     uint64_t gone_until;             /* retention may have dropped versions with object times up to this one; 0: none */
     uint64_t indexed_from;           /* the first version that the index may hold */
     bool forward;
+    /* Of a read at one time: its runs may stop at a version that is not there. `search` NULL: steps are not limited. */
+    bool point;
+    struct versions_search *search;
     struct run plain, hot, cold;
 };
 
@@ -107,13 +112,31 @@ static enum sluice_status plain_open(struct walk *self, const struct hot_instant
 
 /* ---- The index: in memory, and in the store ---- */
 
+static bool is_there(const struct walk *self, const struct hot_instant *at)
+{
+    return at->number >= self->first && at->number <= self->last;
+}
+
+/* Does a run go on past this version? `skipped`: by that run so far. Each skips one at least, so that a read advances.
+ */
+static bool skips(struct walk *self, const struct hot_instant *at, uint64_t skipped)
+{
+    if (is_there(self, at) || (self->point && at->time < self->gone_until))
+        return false;
+    if (self->search == NULL || skipped == 0)
+        return true;
+    if (self->search->steps == 0)
+        return false;
+    self->search->steps--;
+    return true;
+}
+
 static void hot_stand(struct walk *self, const struct hot_instant *from)
 {
     struct hot_instant at = *from;
-    self->hot.here = false;
-    while (self->object != NULL && hot_clock_seek(self->object, &at, self->forward, &self->hot.at)) {
-        self->hot.here = self->hot.at.number >= self->first && self->hot.at.number <= self->last;
-        if (self->hot.here)
+    for (uint64_t skipped = 0;; skipped++) {
+        self->hot.here = self->object != NULL && hot_clock_seek(self->object, &at, self->forward, &self->hot.at);
+        if (!self->hot.here || !skips(self, &self->hot.at, skipped))
             break;
         at = (struct hot_instant){self->hot.at.time, self->forward ? self->hot.at.number + 1 : self->hot.at.number - 1};
     }
@@ -122,23 +145,38 @@ static void hot_stand(struct walk *self, const struct hot_instant *from)
 static void cold_stand(struct walk *self)
 {
     struct hot_instant *at = &self->cold.at;
-    while ((self->cold.here = cold_clock_current(self->store, &at->time, &at->number)) &&
-           (at->number < self->first || at->number > self->last))
+    for (uint64_t skipped = 0;; skipped++) {
+        self->cold.here = cold_clock_current(self->store, &at->time, &at->number);
+        if (!self->cold.here || !skips(self, at, skipped))
+            break;
         cold_clock_next(self->store);
+    }
 }
 
-static enum sluice_status walk_open(struct walk *self, struct versions *versions, struct slice key,
-                                    const struct hot_instant *from, uint64_t until, uint64_t known, bool forward)
+static bool resumes(const struct walk *self)
 {
+    const struct versions_search *search = self->search;
+    return search != NULL && search->key_size == self->key.size && search->last == self->last &&
+           memcmp(search->key, self->key.data, self->key.size) == 0;
+}
+
+/* `self` has its versions, key and manner of walking, and is zero otherwise. */
+static enum sluice_status walk_open(struct walk *self, struct hot_instant start, uint64_t until, uint64_t known)
+{
+    struct versions *versions = self->versions;
+    const struct slice key = self->key;
+    const struct hot_instant *from = &start;
     struct version last;
-    *self = (struct walk){.versions = versions, .key = key, .forward = forward, .first = 1};
+    self->first = 1;
     enum sluice_status status = known == UINT64_MAX ? versions_latest(versions, key, false, &last)
                                                     : versions_by_time(versions, key, known, false, &last);
     if (status != SLUICE_OK)
         return status;
     self->last = last.version;
     status = versions__kept_from(versions, key, until, &self->first, &self->gone_until);
-    if (status == SLUICE_OK && self->last < self->first)
+    if (resumes(self))
+        start = (struct hot_instant){self->search->object_time, self->search->number};
+    if (status == SLUICE_OK && (self->last < self->first || (self->point && start.time < self->gone_until)))
         status = SLUICE_GONE;
     if (status == SLUICE_OK)
         status = find_index(self, &last);
@@ -148,10 +186,17 @@ static enum sluice_status walk_open(struct walk *self, struct versions *versions
     if (status != SLUICE_OK || self->indexed_from > self->last)
         return status;
     self->object = hot_find(&versions->hot, key);
+    /* The two runs share the steps: a search gets only as far as the slower one. */
+    uint32_t spared = self->search == NULL ? 0 : self->search->steps / 2;
+    if (self->search != NULL)
+        self->search->steps -= spared;
     hot_stand(self, from);
+    if (self->search != NULL)
+        self->search->steps += spared;
     if (versions->cold == NULL || (self->object != NULL && self->object->first <= self->indexed_from))
         return SLUICE_OK;
-    status = cold_clock_open(versions->cold, versions->group, key, from->time, from->number, forward, &self->store);
+    status =
+        cold_clock_open(versions->cold, versions->group, key, from->time, from->number, self->forward, &self->store);
     if (status == SLUICE_OK)
         cold_stand(self);
     return status;
@@ -198,15 +243,35 @@ static enum sluice_status walk_version(const struct walk *self, const struct hot
 static enum sluice_status walk_close(const struct walk *self, enum sluice_status status)
 {
     enum sluice_status closed = cold_clock_close(self->store);
-    return status == SLUICE_OK || status == SLUICE_NOT_FOUND ? (closed == SLUICE_OK ? status : closed) : status;
+    bool rests_on_it = status == SLUICE_OK || status == SLUICE_NOT_FOUND ||
+                       (status == SLUICE_AGAIN && self->search != NULL && self->search->stopped);
+    return rests_on_it && closed != SLUICE_OK ? closed : status;
+}
+
+void versions_search_with(struct versions *self, struct versions_search *search)
+{
+    self->search = search;
+}
+
+/* No version that is there lies behind `at`, up to the time that was asked for. */
+static void note_progress(const struct walk *self, const struct hot_instant *at)
+{
+    struct versions_search *search = self->search;
+    search->stopped = !is_there(self, at);
+    search->last = self->last;
+    search->object_time = at->time;
+    search->number = at->number;
+    search->key_size = (uint16_t)self->key.size;
+    memcpy(search->key, self->key.data, self->key.size);
 }
 
 enum sluice_status versions_by_object_time(struct versions *self, struct slice key, uint64_t time, uint64_t known,
                                            bool with_value, struct version *out)
 {
     const struct hot_instant from = {time, UINT64_MAX};
-    struct walk walk;
-    enum sluice_status status = walk_open(&walk, self, key, &from, time, known, false);
+    struct walk walk = {
+        .versions = self, .key = key, .point = true, .search = known == UINT64_MAX ? NULL : self->search};
+    enum sluice_status status = walk_open(&walk, from, time, known);
     const struct run *current = walk_current(&walk);
     struct version version;
     if (status == SLUICE_NOT_FOUND && time < versions__purged_until(self))
@@ -214,8 +279,12 @@ enum sluice_status versions_by_object_time(struct versions *self, struct slice k
     /* One that has gone may have stood between this one and the time. */
     if (status == SLUICE_OK && walk.first > 1 && (current == NULL || current->at.time < walk.gone_until))
         status = SLUICE_GONE;
+    if (status == SLUICE_OK && current == NULL)
+        status = SLUICE_NOT_FOUND;
     if (status == SLUICE_OK)
-        status = current == NULL ? SLUICE_NOT_FOUND : walk_version(&walk, &current->at, with_value, &version);
+        status = is_there(&walk, &current->at) ? walk_version(&walk, &current->at, with_value, &version) : SLUICE_AGAIN;
+    if (status == SLUICE_AGAIN && current != NULL && walk.search != NULL)
+        note_progress(&walk, &current->at);
     bool found = status == SLUICE_OK;
     status = walk_close(&walk, status);
     if (status == SLUICE_OK)
@@ -228,12 +297,12 @@ enum sluice_status versions_by_object_time(struct versions *self, struct slice k
 enum sluice_status versions_object_history(struct versions *self, struct slice key,
                                            const struct versions_timeline *span, versions_visit visit, void *arg)
 {
-    struct walk walk;
     bool forward = !span->descending, more = span->from <= span->to;
+    struct walk walk = {.versions = self, .key = key, .forward = forward};
     struct hot_instant from = {forward ? span->from : span->to, forward ? 0 : UINT64_MAX};
     if (span->behind != 0)
         from.number = forward ? span->behind + 1 : span->behind - 1;
-    enum sluice_status status = walk_open(&walk, self, key, &from, span->to, UINT64_MAX, forward);
+    enum sluice_status status = walk_open(&walk, from, span->to, UINT64_MAX);
     const struct run *current;
     /* Whoever names where to begin, or goes on behind a version, hears it where something from there on has gone. */
     bool begins = span->from > 0 && (span->behind == 0 || span->descending);

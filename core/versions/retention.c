@@ -421,7 +421,14 @@ enum sluice_status versions_count(struct versions *self, struct slice prefix, ui
 enum sluice_status versions_sweep(struct versions *self, bool *more)
 {
     uint64_t upto = versions_gaps(self);
-    *more = false;
+    *more = self->copying;
+    if (self->copying)
+        return SLUICE_OK;
+    /* A snapshot brings entries that made no version. The next compaction needs writes, which a full pool refuses. */
+    if (self->stored == NULL && self->compacted < upto) {
+        self->compacted = hot_compact(&self->hot, self->compacted + 1, upto);
+        *more = self->compacted < upto;
+    }
     if (!self->sweeping) {
         if (!self->sweep_wanted || (self->retention.rule_count == 0 && self->whole_from <= 1))
             return SLUICE_OK;
@@ -431,13 +438,8 @@ enum sluice_status versions_sweep(struct versions *self, bool *more)
     enum sluice_status status =
         self->stored != NULL ? store__sweep(self->stored, &self->retention, upto, !self->sweeping, &self->sweeping)
                              : hot_sweep(&self->hot, &self->retention, upto, &self->swept, &self->sweeping);
-    /* A snapshot brings entries that made no version. The next compaction needs writes, which a full pool refuses. */
-    if (self->stored == NULL && self->compacted < upto) {
-        hot_compact(&self->hot, self->compacted + 1, upto);
-        self->compacted = upto;
-    }
     if (self->stored == NULL && status == SLUICE_OK)
         status = hot_settle(&self->hot, upto, HOT_SWEEP_VERSIONS);
-    *more = self->sweeping || self->sweep_wanted;
+    *more = *more || self->sweeping || self->sweep_wanted;
     return status;
 }

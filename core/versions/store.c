@@ -329,6 +329,68 @@ enum sluice_status store_erase(struct store *self, uint32_t group)
     return reach(self, &scratch, ITEM_ERASE);
 }
 
+void store__unlink_group(struct store_group **list, const struct store_group *group)
+{
+    while (*list != group)
+        list = &(*list)->next;
+    *list = group->next;
+}
+
+/* Hands a group that is on no list to the index thread, which frees it after its last item. Without memory or room in
+ * the queue, this waits for the thread instead. */
+static void close_later(struct store_group *group)
+{
+    struct store *self = group->store;
+    struct store_item *item = memory__allocate_zeroed(1, sizeof(*item));
+    if (item != NULL) {
+        item->type = ITEM_CLOSE;
+        item->group = group;
+        pthread_mutex_lock(&self->mutex);
+        bool pushed = queue_push(self->queue, item);
+        if (pushed) {
+            group->next = self->closing;
+            self->closing = group;
+        }
+        pthread_mutex_unlock(&self->mutex);
+        if (pushed)
+            return;
+        free(item);
+    }
+    (void)reach(self, group, group->erases ? ITEM_ERASE : ITEM_BARRIER); /* store_poll reports an error */
+    free(group);
+}
+
+enum sluice_status store_erase_later(struct store *self, uint32_t group)
+{
+    struct store_group *scratch = memory__allocate(sizeof(*scratch));
+    if (scratch == NULL)
+        return store_erase(self, group);
+    *scratch = (struct store_group){.store = self, .group = group, .erases = true};
+    close_later(scratch);
+    return SLUICE_OK;
+}
+
+bool store_erasing(struct store *self)
+{
+    bool erasing = false;
+    pthread_mutex_lock(&self->mutex);
+    for (const struct store_group *group = self->closing; group != NULL; group = group->next)
+        erasing = erasing || group->erases;
+    pthread_mutex_unlock(&self->mutex);
+    return erasing;
+}
+
+/* Waits until the index thread has finished with an earlier opening of the group. */
+static enum sluice_status await_closed(struct store *self, uint32_t number)
+{
+    bool closing = false;
+    pthread_mutex_lock(&self->mutex);
+    for (const struct store_group *group = self->closing; group != NULL; group = group->next)
+        closing = closing || group->group == number;
+    pthread_mutex_unlock(&self->mutex);
+    return closing ? reach(self, NULL, ITEM_BARRIER) : SLUICE_OK;
+}
+
 const struct cold *store__cold(const struct store_group *group)
 {
     return &group->store->cold;
@@ -386,7 +448,9 @@ enum sluice_status store__group_open(struct store *self, uint32_t group_number, 
     group->store = self;
     group->group = group_number;
     group->epoch = epoch;
-    enum sluice_status status = cold_state(&self->cold, group_number, state);
+    enum sluice_status status = await_closed(self, group_number);
+    if (status == SLUICE_OK)
+        status = cold_state(&self->cold, group_number, state);
     if (status == SLUICE_NOT_FOUND)
         *state = (struct cold_state){0};
     else if (status == SLUICE_OK)
@@ -417,22 +481,22 @@ enum sluice_status store__group_open(struct store *self, uint32_t group_number, 
 void store__group_close(struct store_group *group)
 {
     struct store *self = group->store;
-    enum sluice_status status = store__drain(group);
-    if (status != SLUICE_OK)
-        LOG_WARN("store", "group=%u closes behind its log: %s", group->group, sluice_status_text(status));
     pthread_mutex_lock(&self->mutex);
-    struct store_group **link = &self->groups;
-    while (*link != group)
-        link = &(*link)->next;
-    *link = group->next;
+    store__unlink_group(&self->groups, group);
     pthread_mutex_unlock(&self->mutex);
-    free(group);
+    close_later(group);
 }
 
 static bool has_room(struct store *self)
 {
     return atomic_load(&self->behind_bytes) < STORE_BEHIND_BYTES_MAX &&
            atomic_load(&self->behind_entries) < STORE_BEHIND_ENTRIES_MAX;
+}
+
+bool store__crowded(const struct store_group *group)
+{
+    return atomic_load(&group->store->behind_bytes) >= STORE_BEHIND_BYTES_MAX / 4 ||
+           atomic_load(&group->store->behind_entries) >= STORE_BEHIND_ENTRIES_MAX / 4;
 }
 
 static void wait_for_room(struct store *self)

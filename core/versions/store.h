@@ -22,7 +22,7 @@ struct store_found {
 /* Joins a group. What the store holds under an older epoch is erased; under a newer one: CONFLICT. */
 enum sluice_status store__group_open(struct store *self, uint32_t group, uint64_t epoch, struct store_group **out,
                                      struct store_found *found) SLUICE_MUST_CHECK;
-/* Waits until the index thread has done with the group. */
+/* Does not wait: the index thread still writes what is queued, and the next opening of the group waits for that. */
 void store__group_close(struct store_group *group);
 const struct cold *store__cold(const struct store_group *group);
 struct fetcher *store__fetcher(const struct store_group *group);
@@ -34,7 +34,9 @@ void store__item_destroy(struct store_item *item);
 /* Takes the item. Waits while the index thread is too far behind. The store's error when it can't go on (the item is
  * gone then, too). */
 enum sluice_status store__push(struct store_group *group, struct store_item *item) SLUICE_MUST_CHECK;
-/* The same for an entry of a snapshot. `held`: beyond this there is none of any. */
+/* Is the index thread behind by a quarter of what makes store__push wait? */
+bool store__crowded(const struct store_group *group);
+/* As store__push, for an entry of a snapshot. `held`: beyond this there is none of any. */
 enum sluice_status store__push_ingested(struct store_group *group, struct store_item *item,
                                         uint64_t held) SLUICE_MUST_CHECK;
 /* Ends a snapshot: its facts take the place of all others, and `upto` is what the store has. Durable on return. */

@@ -31,6 +31,7 @@ struct store_group {
     uint64_t flushing; /* the flush under way covers up to here */
     uint64_t durable;
     bool news;
+    bool erases; /* of a closing group: its data goes too */
     /* The index thread's. */
     uint64_t written, written_time; /* in the batch that is being built */
     uint64_t ingested;              /* of snapshots, up to here; 0: nothing since the last batch */
@@ -64,6 +65,7 @@ enum item_type {
     ITEM_FINISH,
     ITEM_REPAIR,
     ITEM_ERASE,
+    ITEM_CLOSE,
     ITEM_BARRIER,
     ITEM_FLUSH,
     ITEM_STOP
@@ -102,10 +104,11 @@ struct store {
     pthread_cond_t progress; /* the index thread got on, or a barrier was reached */
     pthread_cond_t flush_wanted;
     struct store_group *groups;
-    uint64_t waiters;       /* for room */
-    uint64_t since_flush;   /* bytes written */
-    uint64_t flush_bytes;   /* that the flush covers which runs */
-    uint64_t dropped_bytes; /* the index thread's: by sweeps, since space was given back last */
+    struct store_group *closing; /* the index thread frees them when it reaches their ITEM_CLOSE */
+    uint64_t waiters;            /* for room */
+    uint64_t since_flush;        /* bytes written */
+    uint64_t flush_bytes;        /* that the flush covers which runs */
+    uint64_t dropped_bytes;      /* the index thread's: by sweeps, since space was given back last */
     uint64_t (*free_bytes)(const char *path, uint64_t *total);
     atomic_bool damaged; /* see store_damaged */
     atomic_bool full;    /* the flush thread waits for room */
@@ -130,6 +133,8 @@ struct store {
     struct store_group *touched;
 };
 
+/* store.c. Under the mutex. */
+void store__unlink_group(struct store_group **list, const struct store_group *group);
 /* store_item.c */
 void store__item_encode(struct store *self, const struct store_item *item);
 void store__state_encode(struct store *self, struct store_group *group);

@@ -196,6 +196,16 @@ static void control(struct store *self, struct store_item *item)
     pthread_mutex_unlock(&self->mutex);
 }
 
+static void close_group(struct store *self, struct store_group *group)
+{
+    if (group->erases && !failed(self))
+        erase_group(self, group->group);
+    pthread_mutex_lock(&self->mutex);
+    store__unlink_group(&self->closing, group);
+    pthread_mutex_unlock(&self->mutex);
+    free(group);
+}
+
 static bool batch_full(const struct store *self, uint64_t entries, uint64_t bytes)
 {
     uint64_t wait = atomic_load_explicit(&self->behind_entries, memory_order_relaxed);
@@ -229,6 +239,9 @@ static bool drain(struct store *self)
                 store__run_compact(self, item);
             else if (!failed(self))
                 store__run_sweep(self, item);
+            store__item_destroy(item);
+        } else if (type == ITEM_CLOSE) {
+            close_group(self, item->group);
             store__item_destroy(item);
         } else if (!is_entry) {
             control(self, item);

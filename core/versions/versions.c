@@ -20,6 +20,7 @@ enum sluice_status versions_create(const struct versions_options *options, struc
         return SLUICE_MEMORY;
     self->group = options->group;
     self->epoch = options->epoch;
+    self->trash = options->trash;
     self->hot_bytes_max = options->hot_bytes_max;
     enum sluice_status status;
     if (options->store != NULL) {
@@ -74,8 +75,8 @@ void versions_destroy(struct versions *self)
     if (self->stored != NULL)
         store__group_close(self->stored);
     dedup__clear(self);
-    facts_deinit(&self->facts);
-    hot_deinit(&self->hot);
+    facts_discard_all(&self->facts, self->trash);
+    hot_discard(&self->hot, self->trash);
     free(self);
 }
 
@@ -91,7 +92,7 @@ enum sluice_status versions_erase(struct versions *self)
         struct facts none;
         status = facts_init(&none);
         if (status == SLUICE_OK) {
-            facts_deinit(&self->facts);
+            facts_discard_all(&self->facts, self->trash);
             self->facts = none;
         }
     }
@@ -99,7 +100,7 @@ enum sluice_status versions_erase(struct versions *self)
         hot_deinit(&fresh);
         return status;
     }
-    hot_deinit(&self->hot);
+    hot_discard(&self->hot, self->trash);
     versions__forget_built(self);
     fetches__forget(&self->fetches);
     dedup__clear(self);

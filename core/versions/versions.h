@@ -10,6 +10,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "core/base/text.h"
+#include "core/base/trash.h"
 #include "core/versions/entry.h"
 #include "protocol/wire.h"
 
@@ -89,6 +91,7 @@ struct versions_options {
     struct store *store;    /* NULL: memory alone (volatile pools, the simulator) */
     uint64_t hot_bytes_max; /* cache beyond what the store lacks; an eighth more is for values rebuilt from deltas */
     struct versions_cache *cache; /* with a store: takes the place of hot_bytes_max, and outlives this; NULL: none */
+    struct trash *trash;          /* takes what is dropped as a whole, and outlives this; NULL: that is freed at once */
 };
 
 /* CONFLICT: the store holds a later epoch of the group (the map is older than the data). What it holds of an earlier
@@ -234,6 +237,16 @@ enum sluice_status versions_history(struct versions *self, struct slice key, con
  * each version that came since and belongs before `time`. */
 enum sluice_status versions_by_object_time(struct versions *self, struct slice key, uint64_t time, uint64_t known,
                                            bool with_value, struct version *out) SLUICE_MUST_CHECK;
+/* Lets the reads by object time with a `known` that follow stop and go on later. Such a read answers AGAIN once it has
+ * used up `steps`, and when it is asked again with the same search, it continues where it was. */
+struct versions_search {
+    uint32_t steps;    /* versions that may still be skipped */
+    bool stopped;      /* AGAIN was for want of steps */
+    uint16_t key_size; /* 0: no read is under way */
+    uint64_t last, object_time, number;
+    char key[KEY_BYTES_MAX];
+};
+void versions_search_with(struct versions *self, struct versions_search *search);
 struct versions_timeline {
     uint64_t from, to; /* object times, inclusive */
     /* Goes on behind this version: the walk's first object time is its own (`from`, or descending `to`). 0: begins. */
@@ -277,11 +290,16 @@ uint64_t versions_gaps(const struct versions *self);
  * off, by a crash too, had brought (durably, before a crash). It may be called again at any time. `anew`: what attempts
  * have brought does not count, and is to come again. */
 enum sluice_status versions_ingest_begin(struct versions *self, bool anew, uint64_t *position) SLUICE_MUST_CHECK;
+/* Without a store, begin first copies the index of what is here. This does that copying, about `steps` versions at a
+ * time; AGAIN: there is more. Sweeps pause until it is done, or until an entry is applied, which undoes it. */
+enum sluice_status versions_ingest_prepare(struct versions *self, bool anew, uint64_t steps) SLUICE_MUST_CHECK;
 /* One entry beyond the position, with those of its versions that are retained (as in versions_apply, but a key's first
  * one may have any number). Waits while the store is more than its bound behind: memory is bounded. INVALID: it does
  * not follow; CONFLICT: no begin (memory alone). */
 enum sluice_status versions_ingest_entry(struct versions *self, const struct entry *entry, const struct version *made,
                                          uint32_t made_count) SLUICE_MUST_CHECK;
+/* Should the sender pause, before versions_ingest_entry comes to wait? store_fd rings as the store catches up. */
+bool versions_ingest_crowded(const struct versions *self);
 /* The end: `applied` becomes `upto`, its time `time`, and the facts these, instead of all others, in one atomic step
  * that is durable on return (the caller waits for one flush). INVALID: something held lies beyond `upto`, or `upto` was
  * applied already; nothing has changed then. */
@@ -335,6 +353,10 @@ bool store_empty(const struct store *self);
 bool store_next_group(const struct store *self, uint32_t from, uint32_t *group);
 /* Erases, durably, what it holds of a group that nobody has opened. */
 enum sluice_status store_erase(struct store *self, uint32_t group) SLUICE_MUST_CHECK;
+/* The same without waiting: the index thread does it. Opening the group meanwhile waits for that. */
+enum sluice_status store_erase_later(struct store *self, uint32_t group) SLUICE_MUST_CHECK;
+/* Is such an erasure still under way? */
+bool store_erasing(struct store *self);
 /* Waits for the index thread, flushes, closes. All versions must be destroyed before. */
 void store_close(struct store *self);
 /* Readable when store_poll has news. */

@@ -38,13 +38,16 @@ struct versions {
     uint64_t indexed;
     uint64_t hot_bytes_max;
     struct versions_cache *cache; /* NULL: hot_bytes_max holds */
-    uint64_t cached;              /* what of it this shard is known to have */
+    struct trash *trash;
+    struct versions_search *search; /* see versions_search_with; NULL: none */
+    uint64_t cached;                /* what of it this shard is known to have */
     uint64_t epoch;
     uint32_t group;
     /* A snapshot that is being taken in: everything up to `position` has come. Beyond `held` the store has nothing: an
      * attempt that did not count may have come further. 0: nothing. */
     uint64_t position, position_time, held;
     struct hot *next;   /* without a store: what will take the place of `hot` */
+    bool copying;       /* `next` lacks a part of `hot` yet */
     uint64_t gaps;      /* revisions up to here may be left out */
     uint64_t compacted; /* so far by this process */
     struct versions__built built[VERSIONS_BUILT_SLOTS];

@@ -31,14 +31,15 @@ BATCH = 1024
 
 
 @contextlib.contextmanager
-def measured(cluster: Cluster, what: str, node: int = 1, after_s: float = 0.3) -> Iterator[None]:
+def measured(cluster: Cluster, what: str, node: int = 1, after_s: float = 0.3, stopped: bool = False) -> Iterator[None]:
+    """`stopped`: the first slow round may have lasted for as long as the process was stopped."""
     log = cluster.nodes[node].log
     start = log.stat().st_size
     yield
     time.sleep(after_s)
     rounds = [[int(figure) for figure in found] for found in SLOW_ROUND.findall(log.read_bytes()[start:])]
     cpu = max((cpu for _, cpu, _ in rounds), default=0)
-    waiting = max((wall for wall, _, waits in rounds if waits > 0), default=0)
+    waiting = max((wall for wall, _, waits in rounds[stopped:] if waits > 0), default=0)
     print(f"{what:<64} {cpu / 1000:>8.1f} {waiting / 1000:>11.1f}", flush=True)
 
 
@@ -106,7 +107,7 @@ def snapshot(writes: int) -> None:
             start = node.log.stat().st_size
             node.kill(signal.SIGSTOP)
             fill(cluster, "p/b", 100_000, 10**7, tuple(other for other in cluster.nodes if other != behind))
-            with measured(cluster, f"snapshot, {kind}: sender", leader, 0), measured(cluster, f"snapshot, {kind}: receiver", behind, 2):
+            with measured(cluster, f"snapshot, {kind}: sender", leader, 0), measured(cluster, f"snapshot, {kind}: receiver", behind, 2, True):
                 node.kill(signal.SIGCONT)
                 cluster.wait_for(lambda log=node.log, start=start: b"is installed" in log.read_bytes()[start:], 120, "no snapshot")
 

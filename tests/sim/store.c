@@ -11,6 +11,8 @@ enum sluice_status __real_versions_erase(struct versions *self);
 void __wrap_versions_destroy(struct versions *self);
 enum sluice_status __wrap_versions_erase(struct versions *self);
 enum sluice_status __wrap_store_erase(struct store *store, uint32_t group);
+enum sluice_status __wrap_store_erase_later(struct store *store, uint32_t group);
+bool __wrap_store_erasing(struct store *store);
 bool __wrap_store_next_group(const struct store *store, uint32_t from, uint32_t *group);
 void __wrap_store_flush(struct store *store);
 
@@ -91,6 +93,17 @@ enum sluice_status __wrap_store_erase(struct store *store, uint32_t group)
         drop(kept->closed);
     *kept = (struct sim_kept){.open = kept->open};
     return SLUICE_OK;
+}
+
+enum sluice_status __wrap_store_erase_later(struct store *store, uint32_t group)
+{
+    return __wrap_store_erase(store, group);
+}
+
+bool __wrap_store_erasing(struct store *store)
+{
+    (void)store;
+    return false;
 }
 
 bool __wrap_store_next_group(const struct store *store, uint32_t from, uint32_t *group)

@@ -28,6 +28,7 @@ static void make(const char *path)
     cr_assert(store_empty(twin.store));
     for (uint64_t i = 1; i <= 50; i++)
         twin_put(&twin, "key", i, "value");
+    twin_drain(&twin);
     versions_destroy(twin.versions);
     cr_assert_not(store_empty(twin.store));
     store_close(twin.store);

@@ -1,0 +1,118 @@
+/* Work that grows with a shard's size is done in steps of a bounded count. */
+#include <stdio.h>
+
+#include "core/base/random.h"
+#include "core/versions/versions__.h"
+#include "tests/unit/versions/twin.h"
+
+#define STEPS 16u
+
+static void put_at(struct twin *twin, uint64_t version, uint64_t object_time)
+{
+    const struct twin_put put = {.key = "cam",
+                                 .type = "",
+                                 .value = "x",
+                                 .value_size = 1,
+                                 .version = version,
+                                 .object_time = object_time,
+                                 .flags = VERSION_OBJECT_TIME};
+    cr_assert_eq(twin_apply(twin, twin->time + 1, &put, 1, NULL, 0), SLUICE_OK);
+}
+
+/* The version's number, or 0; `*calls`: how many it took. */
+static uint64_t search_for(struct twin *twin, uint64_t time, uint64_t known, uint32_t *calls)
+{
+    struct versions_search search = {0};
+    struct version version;
+    enum sluice_status status = SLUICE_AGAIN;
+    versions_search_with(twin->versions, &search);
+    for (*calls = 0; status == SLUICE_AGAIN; ++*calls) {
+        cr_assert_lt(*calls, 1000, "the search does not advance");
+        search.steps = STEPS;
+        status = versions_by_object_time(twin->versions, slice_of("cam"), time, known, true, &version);
+    }
+    versions_search_with(twin->versions, NULL);
+    if (status == SLUICE_NOT_FOUND)
+        return 0;
+    cr_assert_eq(status, SLUICE_OK);
+    version_release(&version);
+    return version.version;
+}
+
+TWIN_TEST(steps, a_search_by_object_time_stops_and_finds_the_same)
+{
+    enum { KNOWN = 20, ALL = 600 };
+    uint64_t times[ALL + 1], known = 0;
+    struct random random;
+    random_seed(&random, test_seed("searches"));
+    for (uint64_t version = 1; version <= ALL; version++) {
+        times[version] = 1 + random_below(&random, 300);
+        put_at(twin, version, times[version]);
+        known = version == KNOWN ? twin->time : known;
+        if (version == ALL / 2)
+            twin_settle(twin);
+    }
+    for (uint64_t time = 1; time <= 300; time++) {
+        uint64_t best = 0, skipped = 0;
+        uint32_t calls = 0;
+        for (uint64_t version = 1; version <= KNOWN; version++)
+            if (times[version] <= time && (best == 0 || times[version] >= times[best]))
+                best = version;
+        for (uint64_t version = KNOWN + 1; version <= ALL; version++)
+            skipped += times[version] <= time && (best == 0 || times[version] >= times[best]);
+        cr_assert_eq(search_for(twin, time, known, &calls), best);
+        cr_assert_geq((uint64_t)calls * (STEPS + 2), skipped, "a call skipped more than its steps");
+    }
+}
+
+Test(steps, a_snapshot_in_memory_is_prepared_and_compacted_in_steps)
+{
+    enum { ENTRIES = 3 * HOT_COMPACT_ENTRIES };
+    struct twin twin;
+    twin_open(&twin, TWIN_MEMORY);
+    struct versions *versions = twin.versions;
+    for (uint64_t version = 1; version <= ENTRIES; version++)
+        twin_put(&twin, "key", version, "value");
+    enum sluice_status status = SLUICE_AGAIN;
+    for (uint64_t copied = 0; status == SLUICE_AGAIN; copied = versions->next->last) {
+        status = versions_ingest_prepare(versions, false, STEPS);
+        cr_assert_eq(versions->next->last, copied + STEPS);
+    }
+    cr_assert_eq(status, SLUICE_OK);
+    cr_assert_lt(versions->next->last - versions->next->first, 5000, "a gap would move all of these at once");
+    uint64_t position = 0;
+    cr_assert_eq(versions_ingest_begin(versions, false, &position), SLUICE_OK);
+    cr_assert_eq(position, ENTRIES);
+    cr_assert_eq(versions_ingest_finish(versions, ENTRIES + 10, twin.time + 1, NULL, 0), SLUICE_OK);
+    for (bool more = true; more;) {
+        uint64_t before = versions->compacted;
+        cr_assert_eq(versions_sweep(versions, &more), SLUICE_OK);
+        cr_assert_leq(versions->compacted, before + HOT_COMPACT_ENTRIES);
+    }
+    cr_assert_eq(versions->compacted, ENTRIES + 10);
+    for (uint64_t number = 1; number <= ENTRIES; number += 97) {
+        struct version version;
+        cr_assert_eq(versions_by_version(versions, slice_of("key"), number, true, &version), SLUICE_OK);
+        twin_expect(&version, "key", number, number, "value");
+    }
+    twin_close(&twin);
+}
+
+Test(steps, an_entry_undoes_a_half_made_copy)
+{
+    struct twin twin;
+    struct version version;
+    uint64_t position = 0;
+    twin_open(&twin, TWIN_MEMORY);
+    for (uint64_t number = 1; number <= 100; number++)
+        twin_put(&twin, "key", number, "old");
+    cr_assert_eq(versions_ingest_prepare(twin.versions, false, STEPS), SLUICE_AGAIN);
+    cr_assert_eq(versions_ingest_finish(twin.versions, 200, twin.time + 1, NULL, 0), SLUICE_CONFLICT);
+    twin_put(&twin, "key", 101, "new");
+    cr_assert_not(twin.versions->copying);
+    cr_assert_eq(versions_ingest_begin(twin.versions, false, &position), SLUICE_OK);
+    cr_assert_eq(versions_ingest_finish(twin.versions, 200, twin.time + 1, NULL, 0), SLUICE_OK);
+    cr_assert_eq(versions_latest(twin.versions, slice_of("key"), true, &version), SLUICE_OK);
+    twin_expect(&version, "key", 101, 101, "new");
+    twin_close(&twin);
+}
