@@ -1,4 +1,8 @@
 /* The deduplication table: its part in memory over its part in the storage engine. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/versions/memory.h"
 #include "core/versions/versions__.h"
 
 #define EXPIRE_STEPS 16384u /* records that one call drops from memory */
@@ -8,16 +12,25 @@ static bool expired(const struct dedup_record *record, uint32_t second)
     return (uint64_t)record->second + DEDUP_WINDOW_S <= second;
 }
 
+/* The tables in the order of revisions, from 0 to older_count. */
+static struct dedup_table *table_at(struct versions__dedup *self, uint32_t at)
+{
+    return at < self->older_count ? &self->older[at] : &self->recent;
+}
+
 void dedup__trim(struct versions *self)
 {
     struct versions__dedup *dedup = &self->dedup;
     uint64_t indexed = self->stored == NULL ? 0 : store__indexed(self->stored);
     for (uint32_t step = 0; step < EXPIRE_STEPS; step++) {
-        const struct dedup_record *oldest = dedup_table_at(&dedup->recent, dedup->recent.first);
+        struct dedup_table *table = table_at(dedup, 0);
+        const struct dedup_record *oldest = dedup_table_at(table, table->first);
         if (oldest == NULL || (self->stored != NULL ? oldest->revision > indexed : !expired(oldest, dedup->second)))
             break;
         dedup->dropped = *oldest;
-        dedup_table_pop(&dedup->recent);
+        dedup_table_pop(table);
+        if (dedup->older_count > 0 && table->first == table->end)
+            memmove(table, table + 1, --dedup->older_count * sizeof(*table));
     }
     /* The log has overtaken a snapshot. */
     const struct dedup_record *newest = dedup_table_at(&dedup->ingested, dedup->ingested.end - 1);
@@ -27,7 +40,9 @@ void dedup__trim(struct versions *self)
 
 void dedup__clear(struct versions *self)
 {
-    dedup_table_discard(&self->dedup.recent, self->trash);
+    for (uint32_t i = 0; i <= self->dedup.older_count; i++)
+        dedup_table_discard(table_at(&self->dedup, i), self->trash);
+    free(self->dedup.older);
     dedup_table_discard(&self->dedup.ingested, self->trash);
     self->dedup = (struct versions__dedup){0};
 }
@@ -46,7 +61,9 @@ enum sluice_status dedup_advance(struct versions *self, uint32_t second)
 
 enum sluice_status dedup_find(struct versions *self, const uint8_t key[DEDUP_KEY_BYTES], struct dedup_record *out)
 {
-    const struct dedup_record *recent = dedup_table_find(&self->dedup.recent, key, self->applied);
+    const struct dedup_record *recent = NULL;
+    for (uint32_t i = self->dedup.older_count + 1; recent == NULL && i > 0; i--)
+        recent = dedup_table_find(table_at(&self->dedup, i - 1), key, self->applied);
     enum sluice_status status = recent == NULL ? SLUICE_NOT_FOUND : SLUICE_OK;
     if (recent != NULL)
         *out = *recent;
@@ -63,7 +80,10 @@ enum sluice_status dedup_add(struct versions *self, const struct dedup_record *r
 
 uint64_t dedup_bytes(const struct versions *self)
 {
-    return dedup_table_bytes(&self->dedup.recent) + dedup_table_bytes(&self->dedup.ingested);
+    uint64_t bytes = dedup_table_bytes(&self->dedup.recent) + dedup_table_bytes(&self->dedup.ingested);
+    for (uint32_t i = 0; i < self->dedup.older_count; i++)
+        bytes += dedup_table_bytes(&self->dedup.older[i]);
+    return bytes;
 }
 
 enum sluice_status dedup_read(struct versions *self, uint64_t from, uint64_t upto, struct dedup_record *out,
@@ -79,11 +99,14 @@ enum sluice_status dedup_read(struct versions *self, uint64_t from, uint64_t upt
                               record != NULL && record->revision <= upto ? record->revision - 1 : upto, out, count);
     else
         *count = 0;
-    for (uint64_t number = dedup_table_seek(recent, from); status == SLUICE_OK && *count < room; number++) {
-        record = dedup_table_at(recent, number);
-        if (record == NULL || record->revision > upto)
-            break;
-        out[(*count)++] = *record;
+    for (uint32_t i = 0; i <= self->dedup.older_count && status == SLUICE_OK; i++) {
+        const struct dedup_table *table = table_at(&self->dedup, i);
+        for (uint64_t number = dedup_table_seek(table, from); *count < room; number++) {
+            record = dedup_table_at(table, number);
+            if (record == NULL || record->revision > upto)
+                break;
+            out[(*count)++] = *record;
+        }
     }
     return status;
 }
@@ -113,18 +136,24 @@ enum sluice_status dedup_ingest(struct versions *self, const struct dedup_record
 enum sluice_status dedup__ingest_finish(struct versions *self)
 {
     struct versions__dedup *dedup = &self->dedup;
-    if (dedup->recent.first == dedup->recent.end) {
-        dedup_table_clear(&dedup->recent);
-        dedup->recent = dedup->ingested;
-        dedup->ingested = (struct dedup_table){0};
-    }
-    /* Each chunk is freed once it has been copied. */
-    while (dedup->ingested.first < dedup->ingested.end) {
-        enum sluice_status status =
-            dedup_table_push(&dedup->recent, dedup_table_at(&dedup->ingested, dedup->ingested.first));
-        if (status != SLUICE_OK)
-            return status;
+    const struct dedup_record *newest = dedup_table_at(&dedup->recent, dedup->recent.end - 1);
+    /* The log may have brought the first ones too. */
+    for (uint64_t known =
+             newest == NULL ? 0 : dedup_table_seek(&dedup->ingested, newest->revision + 1) - dedup->ingested.first;
+         known > 0; known--)
         dedup_table_pop(&dedup->ingested);
+    if (dedup->ingested.first == dedup->ingested.end)
+        return SLUICE_OK;
+    if (newest != NULL) {
+        struct dedup_table *grown = memory__reallocate(dedup->older, (dedup->older_count + 1) * sizeof(*grown));
+        if (grown == NULL)
+            return SLUICE_MEMORY;
+        dedup->older = grown;
+        dedup->older[dedup->older_count++] = dedup->recent;
+    } else {
+        dedup_table_clear(&dedup->recent);
     }
+    dedup->recent = dedup->ingested;
+    dedup->ingested = (struct dedup_table){0};
     return SLUICE_OK;
 }

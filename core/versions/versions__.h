@@ -21,6 +21,9 @@ struct versions__built {
 struct versions__dedup {
     struct dedup_table recent;   /* with a store: the records that it lacks; else all */
     struct dedup_table ingested; /* without a store: those of a snapshot that is not complete */
+    /* Without a store: what `recent` was when snapshots replaced it, the oldest first. None is empty. */
+    struct dedup_table *older;
+    uint32_t older_count;
     struct dedup_record dropped; /* the last one that left `recent` */
     uint32_t second;
     bool used;

@@ -1,5 +1,5 @@
 /* Work that grows with a shard's size is done in steps of a bounded count. */
-#include <stdio.h>
+#include <string.h>
 
 #include "core/base/random.h"
 #include "core/versions/versions__.h"
@@ -114,5 +114,46 @@ Test(steps, an_entry_undoes_a_half_made_copy)
     cr_assert_eq(versions_ingest_finish(twin.versions, 200, twin.time + 1, NULL, 0), SLUICE_OK);
     cr_assert_eq(versions_latest(twin.versions, slice_of("key"), true, &version), SLUICE_OK);
     twin_expect(&version, "key", 101, 101, "new");
+    twin_close(&twin);
+}
+
+static struct dedup_record record_of(uint64_t revision)
+{
+    struct dedup_record record = {.revision = revision, .second = (uint32_t)revision};
+    memcpy(record.key, &revision, sizeof(revision));
+    return record;
+}
+
+Test(steps, a_snapshot_adds_its_idempotency_keys_without_copying_them)
+{
+    enum { EACH = 200, ALL = 3 * EACH };
+    static struct dedup_record records[ALL + 1];
+    struct twin twin;
+    twin_open(&twin, TWIN_MEMORY);
+    struct versions *versions = twin.versions;
+    for (uint64_t upto = EACH, position = 0; upto <= ALL; upto += EACH) {
+        cr_assert_eq(versions_ingest_begin(versions, false, &position), SLUICE_OK);
+        for (uint64_t revision = position > 0 ? position - 70 : 1; revision <= upto; revision++) {
+            const struct dedup_record record = record_of(revision);
+            cr_assert_eq(dedup_ingest(versions, &record, 1), SLUICE_OK);
+        }
+        const struct dedup_record *newest = dedup_table_at(&versions->dedup.ingested, versions->dedup.ingested.end - 1);
+        cr_assert_eq(versions_ingest_finish(versions, upto, ++twin.time, NULL, 0), SLUICE_OK);
+        cr_assert_eq(dedup_table_find(&versions->dedup.recent, record_of(upto).key, upto), newest, "it has moved");
+    }
+    for (uint32_t expired = 0; expired <= ALL; expired += 150) {
+        uint32_t count = ALL + 1;
+        cr_assert_eq(dedup_advance(versions, DEDUP_WINDOW_S + expired), SLUICE_OK);
+        cr_assert_eq(dedup_read(versions, 1, ALL, records, &count), SLUICE_OK);
+        cr_assert_eq(count, ALL - expired);
+        for (uint32_t i = 0; i < count; i++)
+            cr_assert_eq(records[i].revision, expired + 1 + i);
+        for (uint64_t revision = 1; revision <= ALL; revision++) {
+            struct dedup_record found;
+            cr_assert_eq(dedup_find(versions, record_of(revision).key, &found),
+                         revision > expired ? SLUICE_OK : SLUICE_NOT_FOUND);
+        }
+    }
+    cr_assert_eq(dedup_bytes(versions), 0);
     twin_close(&twin);
 }
