@@ -1780,7 +1780,21 @@ components:
         name: {type: string, maxLength: 64}
         public_key: {description: "The Ed25519 public key in PEM, without the BEGIN and END lines.", type: string}
     LambdaName: {type: string, pattern: "^[A-Za-z0-9_-][A-Za-z0-9_.-]{0,47}$"}
+    LambdaOptions:
+      description: How a lambda's events are delivered and committed. Values other than the defaults need cluster level 4.
+      type: object
+      properties:
+        deterministic: {description: "Every run of an event makes the same writes, so Sluice need not record them before it applies them.", type: boolean, default: false}
+        cut: {$ref: "#/components/schemas/Cut"}
+        batch: {description: "The most events that a batch handler gets in one run; 0 means 1.", type: integer, minimum: 0, maximum: 256, default: 0}
+        batch_ms: {description: How long an event waits for its batch to fill., type: integer, minimum: 0, maximum: 10000, default: 0}
+        max_hops: {description: "An event that a chain of this many lambda runs or more has caused is parked; 0 means no limit.", type: integer, minimum: 0, maximum: 1000000000, default: 0}
+    Cut:
+      description: "The time at which a run reads. `event`: its event's. `origin`: that of the write that started the pipeline."
+      enum: [event, origin]
+      default: event
     Manifest:
+      allOf: [{$ref: "#/components/schemas/LambdaOptions"}]
       type: object
       properties:
         name: {$ref: "#/components/schemas/LambdaName"}
@@ -1798,7 +1812,9 @@ components:
         config: {description: The configuration passed to the lambda.}
         placement: {description: "Which nodes run it. `leader`: the leader of the key's shard. `spread`: one replica of the shard, chosen by key; writes are still applied exactly once. `all`: every replica, with a cursor that is lost on restart; it cannot put or remove.", type: string, examples: [leader, spread, all], default: leader}
         isolation: {description: "`inprocess`: in the node's process, for trusted code. `process`: in a sandboxed process that cannot use the network, start programs or write files. The default is `inprocess` if the nodes allow it.", type: string, examples: [process, inprocess]}
-        order: {description: "`key`: the events of a key run one at a time, in order. `shard`: all events of a shard run in revision order, and a retry blocks later events. `free`: events run concurrently, in any order. A canary has the order of the current version.", type: string, examples: [key, shard, free], default: key}
+        order: {description: "`key`: the events of a key run one at a time, in order. `shard`: all events of a shard run in revision order, and a retry blocks later events. `free`: events run concurrently, in any order. `latest`: like `key`, but a waiting event is skipped when a newer one of its key arrives. A canary has the order of the current version.", type: string, examples: [key, shard, free, latest], default: key}
+        from: {description: "Backfill: handle the changes since this commit timestamp (RFC 3339 or nanoseconds), then continue with new ones. Each upload that has it starts the lambda's subscription again.", type: [string, integer]}
+        identity: {description: "For restores: the identity under which the lambda's state is filed. By default the name keeps the one it has, or gets a new one.", type: string, pattern: "^[0-9]{1,20}$"}
         canary: {description: "Run as a canary for this share of the keys. While a canary exists, only another canary can be uploaded; other uploads, configuration changes and rollbacks return 409.", allOf: [{$ref: "#/components/schemas/Share"}]}
         signature: {description: "The Ed25519 signature, in base64, of three newline-terminated lines: `sluice-lambda-1`, the name, and the file's SHA-256 in lower-case hexadecimal. Required while the cluster has a signing key.", type: string, minLength: 88, maxLength: 88}
         enabled: {description: "If false, the lambda runs only as a stage of a graph. Validation loads it without initializing it, so it needs no configuration.", type: boolean, default: true}
@@ -1808,11 +1824,15 @@ components:
       required: [vertices]
       properties:
         description: {type: string}
+        cut: {description: Overrides the `cut` of all its lambdas., allOf: [{$ref: "#/components/schemas/Cut"}]}
+        identities: {description: "For restores: the stages' identities by vertex. It is not stored, and it suppresses `from`.", type: object, additionalProperties: {type: string}}
         vertices:
           type: array
           minItems: 1
           maxItems: 64
           items:
+            description: A vertex's options override those of the graph and of its lambda.
+            allOf: [{$ref: "#/components/schemas/LambdaOptions"}]
             type: object
             required: [name, prefix]
             properties:
@@ -1820,6 +1840,8 @@ components:
               prefix: {description: The key prefix. The lambda must not watch keys outside it., type: string}
               lambda: {description: "An uploaded lambda, which can run at several vertices. Omit it for a vertex that only receives writes.", type: string}
               config: {description: The configuration passed to the lambda., type: object}
+              order: {description: See Manifest., type: string}
+              from: {description: "See Manifest. The backfill starts when the value changes, not each time the graph is applied.", type: [string, integer]}
               description: {type: string}
         edges:
           type: array
@@ -1932,6 +1954,7 @@ components:
         last_error: {description: "The error of the last failed run, or why the version cannot be loaded.", type: string}
         share: {$ref: "#/components/schemas/Share"}
     Lambda:
+      allOf: [{$ref: "#/components/schemas/LambdaOptions"}]
       type: object
       required: [name, version, state]
       properties:
@@ -1945,7 +1968,8 @@ components:
         signed_by: {description: The key that signed its file; absent if the cluster has no keys., type: string}
         skipped: {description: Revisions that retention removed before the lambda had processed them., type: integer}
         placement: {description: "See Manifest. With `all`, the counters are sums over all nodes.", enum: [leader, spread, all]}
-        order: {description: See Manifest., enum: [key, shard, free]}
+        order: {description: See Manifest., enum: [key, shard, free, latest]}
+        identity: {description: "Distinguishes the lambda from removed ones of the same name. Upgrades, rollbacks and restores keep it.", type: string}
         nodes:
           description: The lambda's state on each node.
           type: array

@@ -7,6 +7,7 @@
 #include "cli/http.h"
 #include "protocol/hex.h"
 #include "protocol/lambda_name.h"
+#include "protocol/lambda_options.h"
 
 #define SILENCE_SECONDS 45L /* the gateway keeps a silent stream alive every 15 to 20 */
 
@@ -22,7 +23,9 @@ enum {
     OPTION_OBJECT,
     OPTION_VERSION,
     OPTION_SHA256,
-    OPTION_FORCE
+    OPTION_FORCE,
+    OPTION_FROM,
+    OPTION_TABLE /* and the following ones: the rows of lambda_option_table */
 };
 
 /* To be compiled, and then to be tried: the store gives each 5 s, and says what was wrong when they are over. */
@@ -40,6 +43,8 @@ struct lambda {
     const char *object;                        /* --object, or NULL */
     uint64_t version;                          /* of that object, or 0 */
     char sha256[2 * SHA256_DIGEST_LENGTH + 1]; /* of that object, or "" */
+    char from[CLI_TIME_BYTES];                 /* --from, or "" */
+    struct lambda_options options;
     json_t *config;
     double canary; /* --canary, or 0 */
     bool for_graphs, force;
@@ -171,8 +176,12 @@ static const struct argp_option put_options[] = {
      "Run on the shard's leader, spread over its replicas, or on every replica; with all, the lambda cannot put or "
      "remove (default: leader)",
      0},
-    {"order", OPTION_ORDER, "key|shard|free", 0,
-     "Handle events in order per key, in order per shard, or in any order (default: key)", 0},
+    {"order", OPTION_ORDER, "key|shard|free|latest", 0,
+     "Handle events in order per key, in order per shard, in any order, or skip to the newest version of each key "
+     "(default: key)",
+     0},
+    {"from", OPTION_FROM, "TIME", 0,
+     "Backfill: handle the changes since TIME, such as -2h or 2026-11-23T02:40:00Z, then continue with new ones", 0},
     {"sign", OPTION_SIGN, "KEYFILE", 0, "Sign it with this Ed25519 private key (PEM); see sluice lambda key", 0},
     {"canary", OPTION_CANARY, "SHARE", 0,
      "Run as a canary for this share of the keys, such as 0.05; see sluice lambda canary", 0},
@@ -223,10 +232,32 @@ static void check_source(const struct argp_state *state, const struct lambda *se
         argp_error(state, "--sign with --object needs --sha256, the hash of the code that you sign");
 }
 
+static void read_option(const struct argp_state *state, struct lambda *self, const struct lambda_option *option,
+                        const char *arg)
+{
+    char flag[32], error[128];
+    snprintf(flag, sizeof(flag), "--%s", option->flag);
+    json_t *value = option->kind == LAMBDA_OPTION_FLAG ? json_true()
+                    : option->kind == LAMBDA_OPTION_NUMBER
+                        ? json_integer((json_int_t)cli_number(state, flag, arg, 0, option->max))
+                        : json_string_nocheck(arg);
+    json_t *object = cli_must(json_pack("{s:o}", option->name, value));
+    if (!lambda_options_read(&self->options, object, error, sizeof(error)))
+        argp_error(state, "%s%s; came: %s", flag, error + strlen(option->name), arg);
+    json_decref(object);
+}
+
 static error_t parse_put(int key, char *arg, struct argp_state *state)
 {
     struct lambda *self = state->input;
+    if (key >= OPTION_TABLE && key < OPTION_TABLE + (int)LAMBDA_OPTION_COUNT) {
+        read_option(state, self, &lambda_option_table[key - OPTION_TABLE], arg);
+        return 0;
+    }
     switch (key) {
+    case OPTION_FROM:
+        cli_store_time(state, arg, self->from);
+        return 0;
     case OPTION_NAME:
         self->name = arg;
         return 0;
@@ -335,6 +366,10 @@ static int upload(const struct lambda *self, const char *name, struct bytes *fil
         json_object_set_new(manifest, "placement", json_string(self->placement));
     if (self->order != NULL)
         json_object_set_new(manifest, "order", json_string(self->order));
+    if (self->from[0] != '\0')
+        json_object_set_new(manifest, "from", json_string(self->from));
+    if (!lambda_options_write(&self->options, false, manifest))
+        cli_must(NULL);
     if (self->canary > 0)
         json_object_set_new(manifest, "canary", json_real(self->canary));
     if (self->for_graphs)
@@ -359,8 +394,14 @@ static int upload(const struct lambda *self, const char *name, struct bytes *fil
 
 static int lambda_put(int argc, char **argv)
 {
-    static const struct argp argp = {
-        .options = put_options,
+    struct argp_option options[LAMBDA_OPTION_COUNT + sizeof(put_options) / sizeof(put_options[0])];
+    for (size_t i = 0; i < LAMBDA_OPTION_COUNT; i++) {
+        const struct lambda_option *option = &lambda_option_table[i];
+        options[i] = (struct argp_option){option->flag, OPTION_TABLE + (int)i, option->argument, 0, option->help, 0};
+    }
+    memcpy(options + LAMBDA_OPTION_COUNT, put_options, sizeof(put_options));
+    const struct argp argp = {
+        .options = options,
         .parser = parse_put,
         .children = cli_common_child,
         .args_doc = "FILE\n--object=KEY",
@@ -376,6 +417,8 @@ static int lambda_put(int argc, char **argv)
                "  sluice lambda put risky.so --isolation process\n"
                "  sluice lambda put alarm.py --placement all\n"
                "  sluice lambda put thumbnail.so --order free\n"
+               "  sluice lambda put model.py --order latest --batch 8 --batch-ms 20\n"
+               "  sluice lambda put report.py --from -2h\n"
                "  sluice lambda put shapes.so --sign release.key\n"
                "  sluice lambda put shapes.so --canary 0.05\n"
                "  sluice lambda put shapes.so --for-graphs\n" CLI_EXIT_DOC};

@@ -77,11 +77,24 @@ static bool same_text(const json_t *lambda, const json_t *other, const char *nam
     return strcmp(backup_text(lambda, name), backup_text(other, name)) == 0;
 }
 
+static struct lambda_options options_of(const json_t *lambda)
+{
+    struct lambda_options options = {0};
+    (void)lambda_options_read(&options, lambda, NULL, 0);
+    return options;
+}
+
+static bool same_options(const json_t *lambda, const json_t *other)
+{
+    struct lambda_options left = options_of(lambda), right = options_of(other);
+    return memcmp(&left, &right, sizeof(left)) == 0;
+}
+
 /* What a stage takes from the lambda that it is made of. */
 static bool same_code(const json_t *lambda, const json_t *other)
 {
     return same_text(lambda, other, "sha256") && same_text(lambda, other, "placement") &&
-           same_text(lambda, other, "isolation") && same_text(lambda, other, "order");
+           same_text(lambda, other, "isolation") && same_text(lambda, other, "order") && same_options(lambda, other);
 }
 
 static bool same_config(const json_t *lambda, const json_t *status)
@@ -96,7 +109,10 @@ static bool matches(const json_t *lambda, const json_t *status)
 {
     bool for_graphs =
         json_array_size(json_object_get(status, "watches")) == 0 && json_object_get(status, "deltas") == NULL;
-    return same_code(lambda, status) && same_config(lambda, status) && for_graphs == flag(lambda, "for_graphs");
+    /* The state of a lambda is filed under its identity. Backups of earlier releases have neither. */
+    bool same_identity = json_object_get(lambda, "identity") == NULL || same_text(lambda, status, "identity");
+    return same_identity && same_code(lambda, status) && same_config(lambda, status) &&
+           for_graphs == flag(lambda, "for_graphs");
 }
 
 static json_t *manifest_of(const json_t *lambda, const char *name, bool for_graphs)
@@ -105,6 +121,9 @@ static json_t *manifest_of(const json_t *lambda, const char *name, bool for_grap
     json_t *manifest = cli_must(
         json_pack("{s:s, s:o*, s:s, s:O*}", "name", name, "config", json_loads(backup_text(lambda, "config"), 0, NULL),
                   "isolation", backup_text(lambda, "isolation"), "signature", json_object_get(lambda, "signature")));
+    struct lambda_options options = options_of(lambda);
+    if (!lambda_options_write(&options, false, manifest))
+        cli_must(NULL);
     if (share != 0) {
         json_object_set_new(manifest, "canary", json_real((double)share / MAP_SHARE_WHOLE));
         return manifest;
@@ -112,6 +131,8 @@ static json_t *manifest_of(const json_t *lambda, const char *name, bool for_grap
     json_object_set(manifest, "placement", json_object_get(lambda, "placement"));
     json_object_set(manifest, "order", json_object_get(lambda, "order"));
     json_object_set_new(manifest, "enabled", json_boolean(!for_graphs));
+    if (json_object_get(lambda, "identity") != NULL && json_object_get(lambda, "image") == NULL)
+        json_object_set(manifest, "identity", json_object_get(lambda, "identity"));
     return manifest;
 }
 
@@ -151,7 +172,8 @@ static void install_lambda(struct installer *self, const json_t *lambda)
     bool there = matches(lambda, status);
     if (!there && !upload(self, lambda, name, flag(lambda, "for_graphs")))
         return;
-    if (canary != NULL && !(same_text(canary, canary_here, "sha256") && same_config(canary, canary_here)))
+    if (canary != NULL && !(same_text(canary, canary_here, "sha256") && same_options(canary, canary_here) &&
+                            same_config(canary, canary_here)))
         (void)upload(self, canary, name, false);
     set_enabled(self, lambda, !there || flag(status, "enabled"));
 }
@@ -181,6 +203,49 @@ static json_t *stages_of(const struct installer *self, const json_t *graph)
     return stages;
 }
 
+static bool apply_graph(struct installer *self, const json_t *graph, const json_t *stages)
+{
+    const char *name = backup_text(graph, "name");
+    json_t *document = cli_must(json_loads(backup_text(graph, "document"), 0, NULL));
+    json_t *identities = cli_must(json_object()), *stage;
+    size_t i;
+    json_array_foreach(stages, i, stage)
+    {
+        if (json_object_get(stage, "identity") != NULL)
+            json_object_set(identities, backup_text(stage, "name") + strlen(name) + 1,
+                            json_object_get(stage, "identity"));
+    }
+    if (json_object_size(identities) > 0)
+        json_object_set(document, "identities", identities);
+    char *text = cli_must(json_dumps(document, JSON_COMPACT));
+    bool good = ask(self, "PUT", "/v1/graphs/", name, "", text);
+    free(text);
+    json_decref(identities);
+    json_decref(document);
+    return good;
+}
+
+/* The stage without what vertices override: each such member comes from a stage whose vertex does not name it. */
+static json_t *image_of(const json_t *graph, const json_t *stages, const json_t *stage)
+{
+    json_t *document = json_loads(backup_text(graph, "document"), 0, NULL);
+    json_t *image = cli_must(json_deep_copy(stage)), *other;
+    size_t i;
+    json_array_foreach(stages, i, other)
+    {
+        const json_t *vertex = named(json_object_get(document, "vertices"),
+                                     backup_text(other, "name") + strlen(backup_text(graph, "name")) + 1);
+        for (size_t k = 0; same_text(stage, other, "image") && k <= LAMBDA_OPTION_COUNT; k++) {
+            const char *name = k < LAMBDA_OPTION_COUNT ? lambda_option_table[k].name : "order";
+            if (json_object_get(vertex, name) == NULL &&
+                json_object_set(image, name, json_object_get(other, name)) != 0)
+                json_object_del(image, name); /* it has the default */
+        }
+    }
+    json_decref(document);
+    return image;
+}
+
 /* A stage keeps the file that its lambda had when the graph was applied, so that file is uploaded first. */
 static void install_graph(struct installer *self, const json_t *graph)
 {
@@ -192,16 +257,16 @@ static void install_graph(struct installer *self, const json_t *graph)
     {
         const char *image = backup_text(stage, "image");
         const json_t *lambda = named(backup_lambdas_list(self->backup, "lambdas"), image);
-        if (!good || there || same_code(stage, named(json_object_get(self->here, "lambdas"), image)))
-            continue;
-        if (same_code(stage, lambda))
+        json_t *wanted = image_of(graph, stages, stage);
+        bool needed = good && !there && !same_code(wanted, named(json_object_get(self->here, "lambdas"), image));
+        if (needed && same_code(wanted, lambda))
             good = upload(self, lambda, image, flag(lambda, "for_graphs")) && refresh(self);
-        else
-            good = upload(self, stage, image, true) && refresh(self);
+        else if (needed)
+            good = upload(self, wanted, image, true) && refresh(self);
+        json_decref(wanted);
     }
     if (good && !there)
-        good = ask(self, "PUT", "/v1/graphs/", backup_text(graph, "name"), "", backup_text(graph, "document")) &&
-               refresh(self);
+        good = apply_graph(self, graph, stages) && refresh(self);
     json_array_foreach(stages, i, stage)
     {
         if (good)

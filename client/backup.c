@@ -28,20 +28,25 @@ static json_t *time_json(uint64_t time)
 
 /* --- Definitions. Backups store this JSON, so members may be added but not changed. --- */
 
-static json_t *version_json(const struct map_lambda *lambda, json_t *canary)
+static json_t *version_json(const struct map *map, const struct map_lambda *lambda, json_t *canary)
 {
-    return json_pack("{s:s, s:I, s:s, s:s, s:s, s:s, s:s, s:b, s:b, s:I, s:s*, s:s*, s:o*}", "name", lambda->name,
-                     "version", (json_int_t)lambda->version, "sha256", lambda->sha256, "config", lambda->config,
-                     "placement", lambda->placement, "isolation", lambda->isolation, "order", map_lambda_order(lambda),
-                     "enabled", lambda->enabled, "for_graphs", lambda->watch_count == 0, "share",
-                     (json_int_t)lambda->share, "signature", lambda->signature, "image", lambda->image, "canary",
-                     canary);
+    json_t *version =
+        json_pack("{s:s, s:I, s:s, s:s, s:s, s:s, s:s, s:b, s:b, s:I, s:s*, s:s*, s:o*}", "name", lambda->name,
+                  "version", (json_int_t)lambda->version, "sha256", lambda->sha256, "config", lambda->config,
+                  "placement", lambda->placement, "isolation", lambda->isolation, "order", map_lambda_order(lambda),
+                  "enabled", lambda->enabled, "for_graphs", lambda->watch_count == 0, "share",
+                  (json_int_t)lambda->share, "signature", lambda->signature, "image", lambda->image, "canary", canary);
+    if (lambda_options_write(&lambda->options, false, version) &&
+        (map->level < MAP_LEVEL_OPTIONS || json_object_set_new(version, "identity", time_json(lambda->identity)) == 0))
+        return version;
+    json_decref(version);
+    return NULL;
 }
 
-static json_t *lambda_json(const struct map_lambda *lambda)
+static json_t *lambda_json(const struct map *map, const struct map_lambda *lambda)
 {
-    json_t *canary = lambda->canary == NULL ? NULL : version_json(lambda->canary, NULL);
-    return canary == NULL && lambda->canary != NULL ? NULL : version_json(lambda, canary);
+    json_t *canary = lambda->canary == NULL ? NULL : version_json(map, lambda->canary, NULL);
+    return canary == NULL && lambda->canary != NULL ? NULL : version_json(map, lambda, canary);
 }
 
 static json_t *definitions_json(const struct map *map)
@@ -50,7 +55,7 @@ static json_t *definitions_json(const struct map *map)
     json_t *document = json_pack("{s:[], s:[], s:[]}", "lambdas", "graphs", "keys");
     bool good = document != NULL;
     for (size_t i = 0; good && i < map->lambda_count; i++)
-        good = json_array_append_new(json_object_get(document, "lambdas"), lambda_json(&map->lambdas[i])) == 0;
+        good = json_array_append_new(json_object_get(document, "lambdas"), lambda_json(map, &map->lambdas[i])) == 0;
     for (size_t i = 0; good && i < map->graph_count; i++)
         good = json_array_append_new(
                    json_object_get(document, "graphs"),

@@ -86,6 +86,7 @@ void canary__show(void *document, const struct gather *gather, const struct map_
                   "watches", lambda__watches_json(canary), "signed_by", canary->signed_by);
     json_object_update(trial, more);
     json_decref(more);
+    (void)lambda_options_write(&canary->options, true, trial);
     json_object_set_new(document, "canary", trial);
     json_object_set_new(document, "beside_canary", trial_json(gather, lambda->name, "beside_canary", lambda->version));
 }

@@ -604,9 +604,12 @@ void image__deinit(struct image *self);
 
 /* Tries the file of lambda `image` with another configuration and keeps it as that of lambda `name`, without naming it
  * in the map: the answer's json is the change that would. Whoever loses interest sets `done` to job__nothing. NULL: it
- * could not be started, and `done` is not called. */
+ * could not be started, and `done` is not called. The members of `overrides` replace those of the image's manifest. */
 struct job *lambda__prepare(struct sluice_client *client, const struct sluice_call *call, const char *image,
-                            const char *name, const char *config, sluice_done done, void *arg);
+                            const char *name, const char *config, struct json_t *overrides, sluice_done done,
+                            void *arg);
+/* Reads the "from" of a manifest: RFC 3339, or nanoseconds since 1970 as a string or a number. Never gives 0. */
+bool lambda__read_from(const struct json_t *value, uint64_t *out);
 /* Reads notes of parked events in key order: those of one lambda with what they say, or the keys alone of all. Whoever
  * loses interest sets `done` to job__nothing. NULL: it could not be started, and `done` is not called. */
 struct job *parked__list(struct job *job, const char *lambda, uint32_t timeout_ms, const char *cursor, sluice_done done,

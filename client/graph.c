@@ -18,8 +18,9 @@ struct graph_job {
     struct timer again;
     struct job *preparing; /* a stage, while that is under way */
     struct graph *graph;
-    size_t at;      /* the vertex that is looked at */
-    json_t *stages; /* of the change */
+    size_t at;          /* the vertex that is looked at */
+    json_t *stages;     /* of the change */
+    json_t *identities; /* of the stages by vertex, from a backup; NULL: the map chooses them */
     uint64_t settled_by_ns;
 };
 
@@ -33,6 +34,7 @@ static void graph_deinit(struct job *job)
     gather__deinit(&self->gather);
     graph_destroy(self->graph);
     json_decref(self->stages);
+    json_decref(self->identities);
 }
 
 /* --- What is there --- */
@@ -353,13 +355,46 @@ static void prepared(void *arg, const struct sluice_answer *answer)
     next_stage(self);
 }
 
+/* What the vertex changes in the manifest of its lambda. A backfill or an identity that the stage already has is left
+ * out, so that applying a graph again does not repeat the backfill. NULL: out of memory. */
+static json_t *overrides_of(const struct graph_job *self, const struct graph_vertex *vertex,
+                            const struct map_lambda *image, const struct map_lambda *stage)
+{
+    struct lambda_options options = image->options;
+    json_t *order = json_object_get(vertex->json, "order"), *from = json_object_get(vertex->json, "from");
+    json_t *identity = json_object_get(self->identities, vertex->name);
+    uint64_t from_ns = 0;
+    /* Restored versions are not events, so a restore does not start a backfill either. */
+    if (self->identities != NULL || (stage != NULL && lambda__read_from(from, &from_ns) && from_ns == stage->from_ns))
+        from = NULL;
+    if (stage != NULL && json_is_string(identity) && strtoull(json_string_value(identity), NULL, 10) == stage->identity)
+        identity = NULL;
+    json_t *overrides = json_pack("{s:o, s:O*, s:O*}", "order",
+                                  order != NULL ? json_incref(order) : json_string(map_lambda_order(image)), "from",
+                                  from, "identity", identity);
+    graph_stage_options(self->graph, vertex, &options);
+    if (lambda_options_write(&options, true, overrides))
+        return overrides;
+    json_decref(overrides);
+    return NULL;
+}
+
+static bool has_overrides(const struct map_lambda *stage, const json_t *overrides)
+{
+    json_t *present = json_pack("{s:s}", "order", map_lambda_order(stage));
+    bool same = lambda_options_write(&stage->options, true, present) && json_equal(present, overrides);
+    json_decref(present);
+    return same;
+}
+
 /* Does the vertex run already what the document says? */
-static bool runs(const struct map_lambda *stage, const struct map_lambda *image, const struct graph_vertex *vertex)
+static bool runs(const struct map_lambda *stage, const struct map_lambda *image, const struct graph_vertex *vertex,
+                 const json_t *overrides)
 {
     return stage != NULL && stage->image != NULL && strcmp(stage->image, vertex->lambda) == 0 &&
            strcmp(stage->sha256, image->sha256) == 0 && strcmp(stage->config, vertex->config) == 0 &&
            strcmp(stage->placement, image->placement) == 0 && strcmp(stage->isolation, image->isolation) == 0 &&
-           strcmp(map_lambda_order(stage), map_lambda_order(image)) == 0;
+           has_overrides(stage, overrides);
 }
 
 static void send_put(struct graph_job *self)
@@ -396,16 +431,23 @@ static void next_stage(struct graph_job *self)
             job__fail(&self->job, SLUICE_UNPROCESSABLE, words);
             return;
         }
-        if (!runs(stage, image, vertex)) {
+        json_t *overrides = overrides_of(self, vertex, image, stage);
+        if (overrides == NULL) {
+            job__fail(&self->job, SLUICE_MEMORY, "no memory; nothing was changed");
+            return;
+        }
+        if (!runs(stage, image, vertex, overrides)) {
             uint64_t now = clock_monotonic_ns();
             uint64_t left_ms = self->job.deadline_ns > now ? (self->job.deadline_ns - now) / NS_PER_MS : 0;
             const struct sluice_call call = {.timeout_ms = left_ms == 0 ? 1 : (uint32_t)left_ms, .admin = true};
-            self->preparing =
-                lambda__prepare(self->job.client, &call, vertex->lambda, name, vertex->config, prepared, self);
+            self->preparing = lambda__prepare(self->job.client, &call, vertex->lambda, name, vertex->config, overrides,
+                                              prepared, self);
+            json_decref(overrides);
             if (self->preparing == NULL)
                 job__fail(&self->job, SLUICE_BUSY, "too much is in flight; nothing was changed, try again");
             return;
         }
+        json_decref(overrides);
         for (size_t i = 0; i < stage->watch_count; i++)
             if (!check_watch(self, vertex, stage->watches[i].kind, stage->watches[i].pattern))
                 return;
@@ -418,25 +460,32 @@ static void next_stage(struct graph_job *self)
 static void put_go(struct job *job)
 {
     struct graph_job *self = (struct graph_job *)job;
-    if (!change__renew(&self->change, job, put_go))
+    char words[256];
+    if (change__renew(&self->change, job, put_go))
+        return;
+    if (map_option_admit(job->client->map, self->graph->needs_options, words, sizeof(words)) == SLUICE_OK)
         next_stage(self);
+    else if (!change__await_nodes(job, put_go))
+        job__fail(job, SLUICE_UNPROCESSABLE, words);
 }
 
 /* What was answered can be put again. Where there is nothing to be stripped the text stays as it came, so that words on
  * it name the right line. */
-static enum sluice_status read_graph(const char *name, const char *text, struct graph **out,
+static enum sluice_status read_graph(struct graph_job *self, const char *name, const char *text,
                                      char error[GRAPH_ERROR_BYTES])
 {
     json_t *answer = json_loads(text, JSON_REJECT_DUPLICATES, NULL);
     char *document = NULL;
-    if (json_object_get(answer, "stages") != NULL) {
+    self->identities = json_incref(json_object_get(answer, "identities"));
+    if (json_object_get(answer, "stages") != NULL || self->identities != NULL) {
+        json_object_del(answer, "identities");
         graph_strip(answer);
         document = json_dumps(answer, JSON_COMPACT);
     }
     json_decref(answer);
     if (document != NULL)
         text = document;
-    enum sluice_status status = graph_parse(name, text, strlen(text), out, error);
+    enum sluice_status status = graph_parse(name, text, strlen(text), &self->graph, error);
     free(document);
     return status;
 }
@@ -450,7 +499,7 @@ void sluice_graph_put(struct sluice_client *client, const struct sluice_call *ca
         return;
     self->again.fire = settle_again;
     self->stages = json_array();
-    enum sluice_status status = read_graph(name, document_json, &self->graph, error);
+    enum sluice_status status = read_graph(self, name, document_json, error);
     if (status != SLUICE_OK)
         job__refuse(&self->job, status, "%s", error);
     else if (self->stages == NULL)

@@ -27,6 +27,10 @@ struct lambda_job {
     char *check_body; /* u32 size of the configuration, the configuration, the signature */
     json_t *config;   /* its text */
     json_t *watches;
+    json_t *overrides; /* of the manifest of `made_of`; NULL: none */
+    struct lambda_options options;
+    uint64_t from_ns;  /* 0: no backfill */
+    char identity[24]; /* in decimal, from a backup; "": the map chooses it */
     char placement[32];
     char isolation[32];                       /* "": as the nodes have it */
     char order[32];                           /* of events; "": a canary's, as with the version in service */
@@ -61,6 +65,7 @@ static void lambda_deinit(struct job *job)
     gather__deinit(&self->gather);
     json_decref(self->config);
     json_decref(self->watches);
+    json_decref(self->overrides);
     sluice_value_unref(self->file);
     sluice_value_unref(self->former);
     free(self->check_body);
@@ -341,6 +346,10 @@ static void kept(void *arg, const struct sluice_answer *answer)
     bool again = self->made_of != NULL && !self->unnamed;
     if (json_object_set(document, "config", self->config) != 0 ||
         json_object_set(document, "watches", self->watches) != 0 ||
+        !lambda_options_write(&self->options, again, document) ||
+        (self->from_ns != 0 &&
+         json_object_set_new(document, "from", json_sprintf("%llu", (unsigned long long)self->from_ns)) != 0) ||
+        (self->identity[0] != '\0' && json_object_set_new(document, "identity", json_string(self->identity)) != 0) ||
         (self->idle && json_object_set_new(document, "enabled", json_false()) != 0) ||
         (self->share != 0 && json_object_set_new(document, "share", json_integer(self->share)) != 0) ||
         (self->signature[0] != '\0' && json_object_set_new(document, "signature", json_string(self->signature)) != 0) ||
@@ -574,10 +583,54 @@ static bool take_canary(struct lambda_job *self, const json_t *manifest)
     return false;
 }
 
+bool lambda__read_from(const json_t *value, uint64_t *out)
+{
+    *out = (uint64_t)json_integer_value(value);
+    bool good = json_is_string(value) ? clock_parse(json_string_value(value), json_string_length(value), out)
+                                      : json_is_integer(value) && json_integer_value(value) >= 0;
+    *out += *out == 0;
+    return good;
+}
+
+/* Only what a backup writes. */
+static bool is_identity(const char *text)
+{
+    char again[24];
+    snprintf(again, sizeof(again), "%llu", strtoull(text, NULL, 10));
+    return strcmp(again, text) == 0;
+}
+
+static bool take_options(struct lambda_job *self, const json_t *manifest)
+{
+    char error[128];
+    const json_t *from = json_object_get(manifest, "from"), *identity = json_object_get(manifest, "identity");
+    const char *why = NULL;
+    if (!take_text(self, manifest, "identity", "", self->identity, sizeof(self->identity)))
+        return false;
+    if (!lambda_options_read(&self->options, manifest, error, sizeof(error)))
+        why = error;
+    else if (identity != NULL && !is_identity(self->identity))
+        why = "identity must be a 64-bit number in decimal, as a backup has it";
+    else if (from != NULL && !lambda__read_from(from, &self->from_ns))
+        why = "from must be a time: RFC 3339, or nanoseconds since 1970";
+    else if ((from != NULL || identity != NULL) && self->share != 0)
+        why = "from and identity cannot be given for a canary, which shares the events and the state of the current "
+              "version";
+    else if (from != NULL && self->idle)
+        why = "from cannot be given for a lambda that runs only in graphs; give it at the vertex";
+    else if (from != NULL && strcmp(self->placement, "all") == 0)
+        why = "from needs a durable cursor, which the placement \"all\" does not have";
+    else if (self->options.batch_ms != 0 && self->options.batch < 2 && !self->idle)
+        why = "batch_ms needs a batch of 2 or more";
+    if (why != NULL)
+        job__refuse(&self->job, SLUICE_INVALID, "the manifest's %s", why);
+    return why == NULL;
+}
+
 static bool take_manifest(struct lambda_job *self, const char *manifest_json)
 {
-    static const char *const known[] = {"name",  "config",  "placement", "isolation",
-                                        "order", "enabled", "signature", "canary"};
+    static const char *const known[] = {"name",    "config",    "placement", "isolation", "order",
+                                        "enabled", "signature", "canary",    "from",      "identity"};
     json_error_t where;
     const char *name;
     json_t *value;
@@ -591,10 +644,10 @@ static bool take_manifest(struct lambda_job *self, const char *manifest_json)
         size_t i = 0;
         while (i < sizeof(known) / sizeof(known[0]) && strcmp(known[i], name) != 0)
             i++;
-        if (good && i == sizeof(known) / sizeof(known[0])) {
+        if (good && i == sizeof(known) / sizeof(known[0]) && lambda_option_find(name) == NULL) {
             job__refuse(&self->job, SLUICE_UNPROCESSABLE,
                         "this release knows no \"%.32s\" in a manifest; known are name, config, placement, isolation, "
-                        "order, enabled, signature, canary, object",
+                        "order, enabled, signature, canary, object, from, " LAMBDA_OPTION_NAMES,
                         name);
             good = false;
         }
@@ -610,7 +663,7 @@ static bool take_manifest(struct lambda_job *self, const char *manifest_json)
                      sizeof(self->placement)) &&
            take_text(self, manifest, "isolation", "", self->isolation, sizeof(self->isolation)) &&
            take_text(self, manifest, "order", self->share == 0 ? "key" : "", self->order, sizeof(self->order)) &&
-           take_signature(self, manifest) && take_config(self, manifest);
+           take_options(self, manifest) && take_signature(self, manifest) && take_config(self, manifest);
     json_decref(manifest);
     return good;
 }
@@ -625,7 +678,12 @@ static void try_out(struct lambda_job *self)
         map_upload_admit(self->job.client->map, self->job.name, self->share != 0, words, sizeof(words));
     if (status == SLUICE_OK && self->order[0] != '\0')
         status = map_order_admit(self->job.client->map, self->order, words, sizeof(words));
-    if (status != SLUICE_OK && self->job.client->map->level < MAP_LEVEL_ORDER &&
+    const char *used = self->from_ns != 0          ? "from"
+                       : self->identity[0] != '\0' ? "identity"
+                                                   : lambda_options_used(&self->options);
+    if (status == SLUICE_OK)
+        status = map_option_admit(self->job.client->map, used, words, sizeof(words));
+    if (status != SLUICE_OK && self->job.client->map->level < MAP_LEVEL_OPTIONS &&
         change__await_nodes(&self->job, upload_go))
         return;
     if (status == SLUICE_OK) {
@@ -712,10 +770,16 @@ static void fetched(struct image *image, const struct reply *failed, struct slui
 static json_t *adopted_manifest(const struct lambda_job *self, const struct map_lambda *lambda, uint64_t *version)
 {
     *version = lambda->version;
-    if (self->reconfig != NULL)
-        return json_pack("{s:o, s:s, s:s, s:s*, s:s*}", "config", json_loads(self->reconfig, 0, NULL), "placement",
-                         lambda->placement, "isolation", lambda->isolation, "signature", lambda->signature, "order",
-                         lambda->order);
+    if (self->reconfig != NULL) {
+        json_t *same = json_pack("{s:o, s:s, s:s, s:s*, s:s*}", "config", json_loads(self->reconfig, 0, NULL),
+                                 "placement", lambda->placement, "isolation", lambda->isolation, "signature",
+                                 lambda->signature, "order", lambda->order);
+        if (lambda_options_write(&lambda->options, true, same) &&
+            (self->overrides == NULL || json_object_update(same, self->overrides) == 0))
+            return same;
+        json_decref(same);
+        return NULL;
+    }
     json_t *before = lambda->before == NULL ? NULL : json_loads(lambda->before, 0, NULL);
     *version = (uint64_t)json_integer_value(json_object_get(before, "version"));
     json_t *manifest =
@@ -724,8 +788,13 @@ static json_t *adopted_manifest(const struct lambda_job *self, const struct map_
                   "placement", json_object_get(before, "placement"), "isolation", json_object_get(before, "isolation"),
                   "enabled", json_object_get(before, "enabled"), "signature", json_object_get(before, "signature"),
                   "order", json_object_get(before, "order"));
+    struct lambda_options options = {0};
+    bool good = lambda_options_read(&options, before, NULL, 0) && lambda_options_write(&options, true, manifest);
     json_decref(before);
-    return manifest;
+    if (good)
+        return manifest;
+    json_decref(manifest);
+    return NULL;
 }
 
 static void adopt_go(struct job *job)
@@ -792,12 +861,13 @@ void sluice_lambda_configure(struct sluice_client *client, const struct sluice_c
 }
 
 struct job *lambda__prepare(struct sluice_client *client, const struct sluice_call *call, const char *image,
-                            const char *name, const char *config, sluice_done done, void *arg)
+                            const char *name, const char *config, json_t *overrides, sluice_done done, void *arg)
 {
     struct lambda_job *self = lambda_create(client, call, name, job__nothing, NULL);
     if (self == NULL)
         return NULL;
     self->unnamed = true;
+    self->overrides = json_incref(overrides);
     if (!adopt(self, image, config)) {
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");
         return NULL;

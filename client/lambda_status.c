@@ -114,6 +114,8 @@ void *lambda__json(const struct gather *gather, const struct map_lambda *lambda)
                   "watches", lambda__watches_json(lambda), "counters", "error", "last_error", "cursors", "nodes");
     if (document == NULL)
         return NULL;
+    (void)lambda_options_write(&lambda->options, true, document);
+    json_object_set_new(document, "identity", json_sprintf("%llu", (unsigned long long)lambda->identity));
     json_t *deltas = deltas_json(lambda);
     if (deltas != NULL)
         json_object_set_new(document, "deltas", deltas);

@@ -38,9 +38,15 @@ static bool name_good(const char *name)
            strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-") == size;
 }
 
+/* Is it a member of a vertex that overrides or adds to the manifest of its lambda? */
+static bool is_stage_member(const char *name)
+{
+    return lambda_option_find(name) != NULL || strcmp(name, "order") == 0 || strcmp(name, "from") == 0;
+}
+
 /* Says which member nobody knows: a typing mistake must not go unseen. `known` ends with NULL. */
 static enum sluice_status members_known(const struct reading *reading, const char *place, const json_t *object,
-                                        const char *const *known, const char *words)
+                                        const char *const *known, bool stage, const char *words)
 {
     const char *name;
     json_t *value;
@@ -49,7 +55,9 @@ static enum sluice_status members_known(const struct reading *reading, const cha
         size_t i = 0;
         while (known[i] != NULL && strcmp(known[i], name) != 0)
             i++;
-        if (known[i] == NULL)
+        if (stage && is_stage_member(name))
+            reading->graph->needs_options = name;
+        else if (known[i] == NULL)
             return refuse(reading, "%s has no \"%.32s\"; known are %s", place, name, words);
     }
     return SLUICE_OK;
@@ -88,6 +96,17 @@ static enum sluice_status read_lambda(const struct reading *reading, const char 
         return refuse(reading, "%s.config is a JSON object, given to the lambda's initialize", place);
     if (config != NULL && lambda == NULL)
         return refuse(reading, "%s.config is for a lambda, and the vertex names none", place);
+    const char *name;
+    json_t *value;
+    json_object_foreach((json_t *)(uintptr_t)item, name, value)
+    {
+        if (lambda == NULL && is_stage_member(name))
+            return refuse(reading, "%s.%s is for a lambda, and the vertex names none", place, name);
+    }
+    char error[128];
+    if (!lambda_options_read(&(struct lambda_options){0}, item, error, sizeof(error)))
+        return refuse(reading, "%s.%s", place, error);
+    vertex->json = item;
     vertex->lambda = json_string_value(lambda);
     vertex->config = config == NULL ? strdup("{}") : json_dumps(config, JSON_COMPACT);
     return vertex->config == NULL ? no_memory(reading) : SLUICE_OK;
@@ -102,7 +121,9 @@ static enum sluice_status read_vertex(const struct reading *reading, const json_
     snprintf(place, sizeof(place), "vertices[%zu]", index);
     if (!json_is_object(item))
         return refuse(reading, "%s is a JSON object such as {\"name\": \"small\", \"prefix\": \"farm/\"}", place);
-    enum sluice_status status = members_known(reading, place, item, known, "name, prefix, lambda, config, description");
+    enum sluice_status status =
+        members_known(reading, place, item, known, true,
+                      "name, prefix, lambda, config, description, order, from, " LAMBDA_OPTION_NAMES);
     if (status != SLUICE_OK)
         return status;
     vertex->name = json_string_value(json_object_get(item, "name"));
@@ -155,7 +176,7 @@ static enum sluice_status read_edge(const struct reading *reading, const json_t 
     snprintf(place, sizeof(place), "edges[%zu]", index);
     if (!json_is_object(item))
         return refuse(reading, "%s is a JSON object such as {\"from\": \"small\", \"to\": \"shown\"}", place);
-    enum sluice_status status = members_known(reading, place, item, known, "from, to, loop, description");
+    enum sluice_status status = members_known(reading, place, item, known, false, "from, to, loop, description");
     if (status == SLUICE_OK)
         status = read_end(reading, place, item, "from", &edge->from);
     if (status == SLUICE_OK)
@@ -252,7 +273,8 @@ void graph_strip(json_t *answer)
 
 static enum sluice_status read_document(const struct reading *reading, const char *name, json_t *document)
 {
-    static const char *const known[] = {"vertices", "edges", "description", NULL};
+    static const char *const known[] = {"vertices", "edges", "description", "cut", NULL};
+    char error[128];
     if (!name_good(name))
         return refuse(reading, "a graph's name has 1 to %u of the characters a-z A-Z 0-9 _ -", GRAPH_NAME_BYTES_MAX);
     if (!json_is_object(document))
@@ -262,7 +284,12 @@ static enum sluice_status read_document(const struct reading *reading, const cha
         return refuse(reading, "name: the document is of another graph than \"%s\"", name);
     json_object_del(document, "name");
     graph_strip(document);
-    enum sluice_status status = members_known(reading, "a graph", document, known, "vertices, edges, description");
+    enum sluice_status status =
+        members_known(reading, "a graph", document, known, false, "vertices, edges, description, cut");
+    if (status == SLUICE_OK && !lambda_options_read(&(struct lambda_options){0}, document, error, sizeof(error)))
+        status = refuse(reading, "%s", error);
+    if (json_object_get(document, "cut") != NULL)
+        reading->graph->needs_options = "cut";
     if (status == SLUICE_OK)
         status = read_vertices(reading, document);
     if (status == SLUICE_OK)
@@ -310,6 +337,13 @@ void graph_destroy(struct graph *self)
 char *graph_text(const struct graph *self)
 {
     return json_dumps(self->document, JSON_COMPACT);
+}
+
+void graph_stage_options(const struct graph *self, const struct graph_vertex *vertex, struct lambda_options *options)
+{
+    /* graph_parse has checked both. */
+    (void)lambda_options_read(options, self->document, NULL, 0);
+    (void)lambda_options_read(options, vertex->json, NULL, 0);
 }
 
 void graph_stage_name(const char *graph, const char *vertex, char out[GRAPH_STAGE_BYTES_MAX + 1])

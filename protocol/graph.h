@@ -13,6 +13,7 @@
 #include <stddef.h>
 
 #include "api/sluice_status.h"
+#include "protocol/lambda_options.h"
 
 struct json_t;
 
@@ -26,8 +27,9 @@ struct json_t;
 
 struct graph_vertex {
     const char *name, *prefix;
-    const char *lambda; /* NULL: nothing runs there */
-    char *config;       /* JSON text, as the map keeps that of a lambda */
+    const char *lambda;        /* NULL: nothing runs there */
+    char *config;              /* JSON text, as the map keeps that of a lambda */
+    const struct json_t *json; /* the vertex in the document */
 };
 struct graph_edge {
     size_t from, to; /* index into vertices */
@@ -39,6 +41,7 @@ struct graph {
     size_t vertex_count;
     struct graph_edge edges[GRAPH_EDGES_MAX];
     size_t edge_count;
+    const char *needs_options; /* a member of the document that needs MAP_LEVEL_OPTIONS; NULL: none */
 };
 
 /* INVALID with a sentence in `error` that begins with the place in the document. What an answer has besides it (name,
@@ -50,6 +53,9 @@ void graph_destroy(struct graph *self);
 void graph_strip(struct json_t *answer);
 /* The document in the form in which the map keeps it (heap; free it). NULL when memory is out. */
 char *graph_text(const struct graph *self);
+/* Changes the options of a vertex's lambda into those of its stage: the graph overrides the lambda, and the vertex
+ * overrides both. */
+void graph_stage_options(const struct graph *self, const struct graph_vertex *vertex, struct lambda_options *options);
 /* The lambda as which a vertex runs. */
 void graph_stage_name(const char *graph, const char *vertex, char out[GRAPH_STAGE_BYTES_MAX + 1]);
 /* Does this lambda's name say that it is a stage of the graph? */

@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "api/sluice_status.h"
+#include "protocol/lambda_options.h"
 #include "protocol/map_history.h"
 #include "protocol/release.h"
 
@@ -34,6 +35,8 @@ struct json_t;
 #define MAP_LEVEL_DELTAS 3u
 /* From this level on no node of a release without data directory and history identities is a member. */
 #define MAP_LEVEL_IDENTITY 4u
+/* From this level on a lambda has options, an identity and a start in the past, and its order may be "latest". */
+#define MAP_LEVEL_OPTIONS MAP_LEVEL_IDENTITY
 /* Below this level a lambda that crashed a node is disabled without a word why. */
 #define MAP_LEVEL_CRASHED 3u
 
@@ -113,7 +116,7 @@ struct map_lambda {
     char *config;    /* JSON text, given to initialize */
     char *placement; /* "leader", "all", "spread" */
     char *isolation; /* "inprocess", "process" */
-    char *order;     /* of events: "shard", "free"; NULL: by key */
+    char *order;     /* of events: "shard", "free", "latest"; NULL: by key */
     char *crashed;   /* how it has crashed a node, for which it was disabled, or its canary dropped; NULL: it has not */
     bool enabled;
     uint64_t registered_ns; /* HLC: events with a later time run it */
@@ -126,6 +129,11 @@ struct map_lambda {
     char *signed_by;           /* the key that made it; NULL where the map has no keys */
     struct map_lambda *canary; /* a later version on trial, which has none itself; NULL: none */
     uint32_t share;            /* of a canary: its keys are those with a map_key_place below; else 0 */
+    struct lambda_options options;
+    /* Distinguishes the lambda from earlier ones of its name, and lasts until it is removed. 0: it was first uploaded
+     * below MAP_LEVEL_OPTIONS. */
+    uint64_t identity;
+    uint64_t from_ns; /* if not 0, events from this time on run it, including those before registered_ns */
 };
 
 #define MAP_KEYS_MAX  16u
@@ -211,11 +219,15 @@ struct map_lambda *map_lambda_find(const struct map *self, const char *name);
 /* May the file be named now as the lambda's next version, or as its canary? CONFLICT with a sentence in `words`. */
 enum sluice_status map_upload_admit(const struct map *self, const char *name, bool canary, char *words,
                                     size_t size) SLUICE_MUST_CHECK;
-/* "key", "shard" or "free". */
+/* "key", "shard", "free" or "latest". */
 const char *map_lambda_order(const struct map_lambda *self);
 /* May a lambda have this order now? UNPROCESSABLE with a sentence in `words`. */
 enum sluice_status map_order_admit(const struct map *self, const char *order, char *words,
                                    size_t size) SLUICE_MUST_CHECK;
+/* Is the cluster's level high enough for the manifest field `name`, which may be NULL? UNPROCESSABLE with a sentence in
+ * `words`. */
+enum sluice_status map_option_admit(const struct map *self, const char *name, char *words,
+                                    size_t size) SLUICE_MUST_CHECK;
 /* Frees what it points to. */
 void map_lambda_clear(struct map_lambda *self);
 /* Where a key stands on the scale of shares, from 0 to MAP_SHARE_WHOLE - 1: what a canary has it keeps when its share

@@ -182,7 +182,11 @@ static json_t *format_lambda(const struct map_lambda *lambda)
                              "size", small_number(lambda->size), "watches", format_watches(lambda), "image",
                              lambda->image, "before", lambda->before, "signature", lambda->signature, "signed_by",
                              lambda->signed_by, "order", lambda->order, "crashed", lambda->crashed);
-    bool good = item != NULL;
+    bool good = item != NULL && lambda_options_write(&lambda->options, false, item);
+    if (good && lambda->identity != 0)
+        good = set(item, "identity", number_text(lambda->identity));
+    if (good && lambda->from_ns != 0)
+        good = set(item, "from", number_text(lambda->from_ns));
     if (good && lambda->share != 0)
         good = set(item, "share", json_integer(lambda->share));
     if (good && lambda->canary != NULL)

@@ -71,6 +71,7 @@ static enum sluice_status read_canary(const struct map__reading *reading, const 
 
 static enum sluice_status read_lambda(const struct map__reading *reading, const json_t *item, struct map_lambda *lambda)
 {
+    char error[128];
     const json_t *enabled = json_object_get(item, "enabled");
     enum sluice_status status = map__text_of(reading, item, "a lambda", "name", MAP__NAME_BYTES_MAX, &lambda->name);
     if (status == SLUICE_OK && (lambda->name[0] == '\0' || !map__prefix_good(lambda->name)))
@@ -106,6 +107,12 @@ static enum sluice_status read_lambda(const struct map__reading *reading, const 
         status = map__text_of(reading, item, "a lambda", "signature", SIGNATURE_TEXT_BYTES, &lambda->signature);
     if (status == SLUICE_OK && json_object_get(item, "signed_by") != NULL)
         status = map__text_of(reading, item, "a lambda", "signed_by", MAP__NAME_BYTES_MAX, &lambda->signed_by);
+    if (status == SLUICE_OK && json_object_get(item, "identity") != NULL)
+        status = map__number_of(reading, item, "a lambda", "identity", 0, UINT64_MAX, &lambda->identity);
+    if (status == SLUICE_OK && json_object_get(item, "from") != NULL)
+        status = map__number_of(reading, item, "a lambda", "from", 0, UINT64_MAX, &lambda->from_ns);
+    if (status == SLUICE_OK && !lambda_options_read(&lambda->options, item, error, sizeof(error)))
+        status = map__refuse(reading, "cluster map: lambda %.64s: %s", lambda->name, error);
     if (status == SLUICE_OK && json_object_get(item, "canary") != NULL)
         status = read_canary(reading, json_object_get(item, "canary"), lambda);
     return status;

@@ -9,12 +9,25 @@ const char *map_lambda_order(const struct map_lambda *self)
     return self->order == NULL ? "key" : self->order;
 }
 
+enum sluice_status map_option_admit(const struct map *self, const char *name, char *words, size_t size)
+{
+    if (name == NULL || self->level >= MAP_LEVEL_OPTIONS)
+        return SLUICE_OK;
+    snprintf(words, size, "%s needs cluster level %u, but the cluster works at level %u; upgrade all nodes first", name,
+             MAP_LEVEL_OPTIONS, self->level);
+    return SLUICE_UNPROCESSABLE;
+}
+
 enum sluice_status map_order_admit(const struct map *self, const char *order, char *words, size_t size)
 {
     if (strcmp(order, "key") == 0)
         return SLUICE_OK;
+    if (strcmp(order, "latest") == 0)
+        return map_option_admit(self, "the order \"latest\"", words, size);
     if (strcmp(order, "shard") != 0 && strcmp(order, "free") != 0)
-        snprintf(words, size, "there is no order \"%.32s\" of events; \"key\", \"shard\" and \"free\" are", order);
+        snprintf(words, size,
+                 "there is no order \"%.32s\" of events; the orders are \"latest\", \"key\", \"shard\" and \"free\"",
+                 order);
     else if (self->level < MAP_LEVEL_ORDER)
         snprintf(words, size, "the order \"%s\" is offered once all nodes run a release that knows it; \"key\" is now",
                  order);

@@ -68,6 +68,8 @@ static enum sluice_status put(struct edit *edit, struct map_lambda *lambda)
         map_lambda_clear(canary);
     *canary = fresh;
     canary->share = share;
+    canary->identity = lambda->identity;
+    canary->from_ns = lambda->from_ns;
     lambda->canary = canary;
     return SLUICE_OK;
 

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/crc.h"
 #include "core/base/pattern.h"
 #include "core/base/text.h"
 #include "core/cluster/changes__.h"
@@ -415,7 +416,8 @@ char *change__lambda_text(const struct map_lambda *lambda)
         json_pack("{s:I, s:s, s:s, s:s, s:b, s:s*, s:s*}", "version", (json_int_t)lambda->version, "config",
                   lambda->config, "placement", lambda->placement, "isolation", lambda->isolation, "enabled",
                   lambda->watch_count > 0, "signature", lambda->signature, "order", lambda->order);
-    char *text = before == NULL ? NULL : json_dumps(before, JSON_COMPACT);
+    bool good = before != NULL && lambda_options_write(&lambda->options, false, before);
+    char *text = good ? json_dumps(before, JSON_COMPACT) : NULL;
     json_decref(before);
     return text;
 }
@@ -476,6 +478,28 @@ static enum sluice_status take_order(struct edit *edit, struct map_lambda *lambd
     return lambda->order == NULL ? SLUICE_MEMORY : SLUICE_OK;
 }
 
+/* Older releases ignore these members, so this one does too while they may be in the cluster. */
+static void take_options(struct edit *edit, struct map_lambda *lambda)
+{
+    char error[128];
+    if (edit->next->level < MAP_LEVEL_OPTIONS)
+        return;
+    const struct map_lambda *former = map_lambda_find(edit->next, lambda->name);
+    /* An older client that changes the configuration does not know the options, and must not reset them. */
+    if (former != NULL && json_object_get(edit->document, "after") != NULL)
+        lambda->options = former->options;
+    if (!lambda_options_read(&lambda->options, edit->document, error, sizeof(error)))
+        change__refuse(edit, SLUICE_INVALID, "%s", error);
+    (void)change__number(json_object_get(edit->document, "from"), &lambda->from_ns);
+    if (lambda->from_ns > edit->change->time)
+        change__refuse(edit, SLUICE_UNPROCESSABLE, "\"from\" is in the future; a backfill starts in the past");
+    /* The stages of a graph arrive in one change, so the time alone would not distinguish them. */
+    if (!change__number(json_object_get(edit->document, "identity"), &lambda->identity))
+        lambda->identity = former != NULL
+                               ? former->identity
+                               : edit->change->time ^ (uint64_t)crc32c(lambda->name, strlen(lambda->name)) << 32;
+}
+
 enum sluice_status change__lambda_fill(struct edit *edit, struct map_lambda *lambda)
 {
     uint64_t version = 0, size = 0;
@@ -508,6 +532,7 @@ enum sluice_status change__lambda_fill(struct edit *edit, struct map_lambda *lam
         (image != NULL && lambda->image == NULL) || (signature != NULL && lambda->signature == NULL))
         return SLUICE_MEMORY;
     judge_place(edit, lambda);
+    take_options(edit, lambda);
     enum sluice_status status = take_order(edit, lambda);
     if (status == SLUICE_OK)
         status = lambda_watches(lambda, json_object_get(edit->document, "watches"));
@@ -558,8 +583,10 @@ enum sluice_status change__lambda_put(struct edit *edit)
         } else if (lambda->image == NULL && (fresh.before = change__lambda_text(lambda)) == NULL) {
             status = SLUICE_MEMORY;
         } else {
-            if (runs_everywhere(lambda) == runs_everywhere(&fresh))
+            if (runs_everywhere(lambda) == runs_everywhere(&fresh) && fresh.from_ns == 0) {
                 fresh.registered_ns = lambda->registered_ns; /* its cursors go on */
+                fresh.from_ns = lambda->from_ns;
+            }
             map_lambda_clear(lambda);
             *lambda = fresh;
             return SLUICE_OK;

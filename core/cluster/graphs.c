@@ -112,6 +112,10 @@ enum sluice_status change__graph_put(struct edit *edit)
         return SLUICE_OK;
     }
     enum sluice_status status = graph_parse(name, document, strlen(document), &graph, error);
+    if (status == SLUICE_OK && map_option_admit(edit->next, graph->needs_options, error, sizeof(error)) != SLUICE_OK) {
+        graph_destroy(graph);
+        status = SLUICE_INVALID; /* as in releases that do not know the member */
+    }
     if (status != SLUICE_OK) {
         change__refuse(edit, status, "%s", error);
         return status == SLUICE_MEMORY ? status : SLUICE_OK;

@@ -1,0 +1,118 @@
+#include "protocol/lambda_options.h"
+
+#include <jansson.h>
+#include <stdio.h>
+#include <string.h>
+
+#define AT(member) offsetof(struct lambda_options, member)
+
+const struct lambda_option lambda_option_table[LAMBDA_OPTION_COUNT] = {
+    {"deterministic", "deterministic", LAMBDA_OPTION_FLAG, 1, NULL,
+     "Declare that every run of an event makes the same writes, which lets Sluice apply them with less work",
+     AT(deterministic)},
+    {"cut", "cut", LAMBDA_OPTION_CHOICE, 1, "event|origin",
+     "Read the store as of the event, or as of the write that started the pipeline (default: event)", AT(cut)},
+    {"batch", "batch", LAMBDA_OPTION_NUMBER, LAMBDA_BATCH_MAX, "N",
+     "Pass up to N events of a shard to a batch handler in one run (default: 1)", AT(batch)},
+    {"batch_ms", "batch-ms", LAMBDA_OPTION_NUMBER, 10000, "MS",
+     "With --batch: let an event wait this long for its batch to fill (default: 0)", AT(batch_ms)},
+    {"max_hops", "max-hops", LAMBDA_OPTION_NUMBER, 1000000000, "N",
+     "Park an event that a chain of N or more lambda runs has caused (default: no limit)", AT(max_hops)},
+};
+
+static uint32_t value_of(const struct lambda_options *self, const struct lambda_option *option)
+{
+    uint32_t value;
+    memcpy(&value, (const char *)self + option->offset, sizeof(value));
+    return value;
+}
+
+/* The text of a choice's value, which is not terminated. */
+static const char *choice(const struct lambda_option *option, uint32_t value, size_t *size)
+{
+    const char *text = option->argument;
+    for (; value > 0; value--)
+        text += strcspn(text, "|") + 1;
+    *size = strcspn(text, "|");
+    return text;
+}
+
+const struct lambda_option *lambda_option_find(const char *name)
+{
+    for (size_t i = 0; i < LAMBDA_OPTION_COUNT; i++)
+        if (strcmp(lambda_option_table[i].name, name) == 0)
+            return &lambda_option_table[i];
+    return NULL;
+}
+
+static bool read_value(const struct lambda_option *option, const json_t *json, uint32_t *out)
+{
+    if (option->kind == LAMBDA_OPTION_FLAG) {
+        *out = json_is_true(json);
+        return json_is_boolean(json);
+    }
+    if (option->kind == LAMBDA_OPTION_NUMBER) {
+        *out = (uint32_t)json_integer_value(json);
+        return json_is_integer(json) && json_integer_value(json) >= 0 && json_integer_value(json) <= option->max;
+    }
+    for (*out = 0; json_is_string(json) && *out <= option->max; (*out)++) {
+        size_t size;
+        const char *text = choice(option, *out, &size);
+        if (json_string_length(json) == size && memcmp(json_string_value(json), text, size) == 0)
+            return true;
+    }
+    return false;
+}
+
+bool lambda_options_read(struct lambda_options *self, const json_t *object, char *error, size_t size)
+{
+    for (size_t i = 0; i < LAMBDA_OPTION_COUNT; i++) {
+        const struct lambda_option *option = &lambda_option_table[i];
+        const json_t *json = json_object_get(object, option->name);
+        uint32_t value = 0;
+        if (json == NULL)
+            continue;
+        if (read_value(option, json, &value)) {
+            memcpy((char *)self + option->offset, &value, sizeof(value));
+            continue;
+        }
+        if (option->kind == LAMBDA_OPTION_FLAG)
+            (void)snprintf(error, size, "%s must be true or false", option->name);
+        else if (option->kind == LAMBDA_OPTION_NUMBER)
+            (void)snprintf(error, size, "%s must be a whole number from 0 to %u", option->name, option->max);
+        else
+            (void)snprintf(error, size, "%s must be one of %s", option->name, option->argument);
+        return false;
+    }
+    return true;
+}
+
+static json_t *value_json(const struct lambda_option *option, uint32_t value)
+{
+    size_t size;
+    if (option->kind == LAMBDA_OPTION_FLAG)
+        return json_boolean(value != 0);
+    if (option->kind == LAMBDA_OPTION_NUMBER)
+        return json_integer(value);
+    const char *text = choice(option, value, &size);
+    return json_stringn(text, size);
+}
+
+bool lambda_options_write(const struct lambda_options *self, bool all, json_t *object)
+{
+    for (size_t i = 0; i < LAMBDA_OPTION_COUNT; i++) {
+        const struct lambda_option *option = &lambda_option_table[i];
+        uint32_t value = value_of(self, option);
+        if ((all || value != 0) && json_object_set_new(object, option->name, value_json(option, value)) != 0)
+            return false;
+    }
+    return true;
+}
+
+const char *lambda_options_used(const struct lambda_options *self)
+{
+    for (size_t i = 0; i < LAMBDA_OPTION_COUNT; i++)
+        if (value_of(self, &lambda_option_table[i]) != 0)
+            return lambda_option_table[i].name;
+    return NULL;
+}

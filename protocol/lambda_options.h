@@ -1,0 +1,52 @@
+/* The options of a lambda that say how its events are delivered and committed. One table describes them. Manifests,
+ * graph vertices, the cluster map, backups and the status all have them as the same JSON members, and `sluice lambda
+ * put` derives its options from the table. They are used from MAP_LEVEL_OPTIONS on. */
+#ifndef SLUICE_LAMBDA_OPTIONS_H
+#define SLUICE_LAMBDA_OPTIONS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct json_t;
+
+#define LAMBDA_BATCH_MAX 256u
+
+enum lambda_cut { LAMBDA_CUT_EVENT, LAMBDA_CUT_ORIGIN };
+
+/* Every member is a uint32_t whose default is 0. */
+struct lambda_options {
+    uint32_t deterministic; /* 1: every run of an event has the same effects */
+    uint32_t cut;           /* enum lambda_cut: the time at which a run reads */
+    uint32_t batch;         /* the most events in one run; 0 means 1 */
+    uint32_t batch_ms;      /* how long an event waits for its batch to fill */
+    uint32_t max_hops;      /* an event with at least this many hops is parked; 0: no limit */
+};
+
+enum lambda_option_kind { LAMBDA_OPTION_FLAG, LAMBDA_OPTION_CHOICE, LAMBDA_OPTION_NUMBER };
+
+struct lambda_option {
+    const char *name; /* in JSON */
+    const char *flag; /* on the command line */
+    enum lambda_option_kind kind;
+    uint32_t max;         /* of a number */
+    const char *argument; /* in help texts; for a choice, its values in order, separated by | */
+    const char *help;
+    size_t offset;
+};
+#define LAMBDA_OPTION_COUNT (sizeof(struct lambda_options) / sizeof(uint32_t))
+extern const struct lambda_option lambda_option_table[LAMBDA_OPTION_COUNT];
+/* For messages that list what a document may contain. */
+#define LAMBDA_OPTION_NAMES "deterministic, cut, batch, batch_ms, max_hops"
+
+/* NULL if no option has this name. */
+const struct lambda_option *lambda_option_find(const char *name);
+/* Overwrites the options that the object names, and ignores its other members. False with a message in `error`, which
+ * begins with the name of the option. */
+bool lambda_options_read(struct lambda_options *self, const struct json_t *object, char *error, size_t size);
+/* Adds the options to the object: all of them, or those that differ from the default. False: out of memory. */
+bool lambda_options_write(const struct lambda_options *self, bool all, struct json_t *object);
+/* The name of the first option that differs from its default; NULL if none does. */
+const char *lambda_options_used(const struct lambda_options *self);
+
+#endif

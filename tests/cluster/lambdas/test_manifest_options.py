@@ -1,0 +1,162 @@
+"""The options of a manifest and a lambda's identity survive everything that makes a new version of it."""
+
+import json
+import os
+import subprocess
+
+import pytest
+from harness import BUILD, Empty
+from lambda_kit import sluice, value
+from mixed import RELEASED_LEVEL, Mixed
+
+SOURCE = """
+from sluice_lambda import config, on_prefix
+
+@on_prefix(config().get("watch", "in/"))
+def copy(event, context):
+    context.put("out/" + event.key, bytes(event.value))
+"""
+DEFAULTS = {"deterministic": False, "cut": "event", "batch": 0, "batch_ms": 0, "max_hops": 0, "order": "key"}
+CHOSEN = {"deterministic": True, "cut": "origin", "batch": 8, "batch_ms": 5, "max_hops": 40, "order": "latest"}
+FLAGS = "--deterministic", "--cut", "origin", "--batch", 8, "--batch-ms", 5, "--max-hops", 40, "--order", "latest"
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with Empty(nodes=1) as running:
+        yield running
+
+
+@pytest.fixture
+def source(tmp_path):
+    path = tmp_path / "copy.py"
+    path.write_text(SOURCE)
+    return path
+
+
+def works(cluster, *arguments):
+    done = sluice(cluster, *arguments)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+def status(cluster, name):
+    return cluster.http().call("GET", f"/v1/lambdas/{name}").json
+
+
+def options(document):
+    return {name: document.get(name) for name in DEFAULTS}
+
+
+def send(cluster, method, path, document):
+    return cluster.http().call(method, path, json.dumps(document), Content_Type="application/json")
+
+
+def graph(image, **vertex):
+    return {"cut": "origin", "vertices": [
+        {"name": "a", "prefix": "a/", "lambda": image, "config": {"watch": "a/"}},
+        {"name": "b", "prefix": "b/", "lambda": image, "config": {"watch": "b/"}, **vertex}]}
+
+
+def test_options_follow_versions_and_the_identity_follows_the_name(cluster, source):
+    works(cluster, "lambda", "put", source, *FLAGS)
+    identity = status(cluster, "copy")["identity"]
+    assert int(identity) != 0
+    for arguments, wanted in [
+        (("config", "copy", '{"watch": "other/"}'), CHOSEN),
+        (("put", source), DEFAULTS),
+        (("rollback", "copy"), CHOSEN),
+        (("put", source, "--canary", 0.5, "--max-hops", 7), CHOSEN),
+        (("canary", "copy", "promote"), {**DEFAULTS, "order": "latest", "max_hops": 7}),
+        (("rollback", "copy"), CHOSEN),
+    ]:
+        works(cluster, "lambda", *arguments)
+        now = status(cluster, "copy")
+        assert (options(now), now["identity"]) == (wanted, identity), arguments
+        assert "--canary" not in arguments or now["canary"]["max_hops"] == 7
+    works(cluster, "lambda", "rm", "copy")
+    works(cluster, "lambda", "put", source)
+    assert status(cluster, "copy")["identity"] not in ("0", identity)
+    works(cluster, "lambda", "rm", "copy")
+
+
+@pytest.mark.parametrize(("members", "code", "cause"), [
+    ({"deterministic": 1}, 400, "deterministic must be true or false"),
+    ({"cut": "orig"}, 400, "cut must be one of event|origin"),
+    ({"cut": "event|origin"}, 400, "cut must be one of"),
+    ({"batch": 257}, 400, "batch must be a whole number from 0 to 256"),
+    ({"batch": "8"}, 400, "batch must be a whole number"),
+    ({"max_hops": -1}, 400, "max_hops must be a whole number"),
+    ({"max_hops": 2**32 + 1}, 400, "max_hops must be a whole number"),
+    ({"batch_ms": 5}, 400, "batch_ms needs a batch"),
+    ({"from": "yesterday"}, 400, "from must be a time"),
+    ({"from": "2200-01-01T00:00:00Z"}, 422, "in the future"),
+    ({"from": 1, "placement": "all"}, 400, "durable cursor"),
+    ({"from": 1, "canary": 0.5}, 400, "canary"),
+    ({"from": 1, "enabled": False}, 400, "at the vertex"),
+    ({"identity": "-1"}, 400, "identity must be"),
+    ({"max-hops": 1}, 422, "max_hops"),
+])
+def test_a_wrong_option_is_refused_with_its_cause(cluster, members, code, cause):
+    cluster.http().put("code/copy.py", SOURCE.encode())
+    answer = send(cluster, "POST", "/v1/lambdas", {"name": "wrong", "object": "code/copy.py", **members})
+    assert (answer.status, cause in answer.json["detail"]) == (code, True), answer.body
+
+
+def test_a_vertex_overrides_its_graph_and_the_graph_its_lambda(cluster, source):
+    works(cluster, "lambda", "put", source, "--name", "tool", "--for-graphs", "--max-hops", 9)
+
+    def apply(**vertex):
+        answer = send(cluster, "PUT", "/v1/graphs/g", graph("tool", **vertex))
+        assert answer.status == 200, answer.body
+        return status(cluster, "g.a"), status(cluster, "g.b")
+
+    a, b = apply(cut="event", order="latest", batch=4)
+    assert options(a) == {**DEFAULTS, "cut": "origin", "max_hops": 9}
+    assert options(b) == {**DEFAULTS, "max_hops": 9, "order": "latest", "batch": 4}
+    assert a["identity"] != b["identity"]
+    later_a, later_b = apply(max_hops=0)
+    assert (later_a["version"], later_b["identity"]) == (a["version"], b["identity"])
+    assert options(later_b) == {**DEFAULTS, "cut": "origin"}
+    for vertex, cause in ({"batch": 1.5}, "vertices[1].batch must be"), ({"order": "newest"}, "no order"), ({"from": []}, "from must be"):
+        assert cause in send(cluster, "PUT", "/v1/graphs/g", graph("tool", **vertex)).json["detail"]
+
+
+@pytest.mark.deep
+def test_a_restore_keeps_options_and_identities_and_repeats_no_backfill(source, tmp_path):
+    def definitions(store):
+        return {each["name"]: (options(each), each["identity"]) for each in store.http().call("GET", "/v1/lambdas").json["lambdas"]}
+
+    with Empty(nodes=1) as store:
+        store.http().put("in/x", b"1")
+        works(store, "lambda", "put", source, *FLAGS, "--from", "-1h")
+        assert send(store, "PUT", "/v1/graphs/g", graph("copy", batch=3, **{"from": 1})).status == 200
+        works(store, "backup", tmp_path / "backups")
+        wanted = definitions(store)
+    with Empty(nodes=1) as target:
+        works(target, "restore", tmp_path / "backups")
+        assert definitions(target) == wanted
+        target.http().put("in/y", b"2")
+        assert value(target, "out/in/y") == b"2"
+        assert status(target, "copy")["events"] == 1
+
+
+@pytest.mark.deep
+def test_options_wait_for_the_cluster_level(released, source):
+    with Mixed(released) as mixed:
+        mixed.wait_level(RELEASED_LEVEL)
+        environment = {**os.environ, "SLUICE_URL": f"http://127.0.0.1:{mixed.http_port}"}
+        subprocess.run([released / "sluice", "lambda", "put", source], env=environment, check=True)
+        mixed.gateway.kill()
+        mixed.gateway.command[0] = str(BUILD / "sluice-gateway")
+        mixed.gateway.start()
+        mixed.wait_ready()
+        for flags in ("--cut", "origin"), ("--order", "latest"), ("--from", "1"), ("--deterministic",):
+            assert "needs cluster level 4" in sluice(mixed, "lambda", "put", source, *flags).stderr
+        assert "needs cluster level 4" in send(mixed, "PUT", "/v1/graphs/g", graph("copy")).json["detail"]
+        for node in mixed.nodes:
+            mixed.run(node, BUILD / "sluiced")
+            mixed.wait_ready()
+        mixed.wait_level(RELEASED_LEVEL + 1)
+        works(mixed, "lambda", "put", source, *FLAGS)
+        assert (options(status(mixed, "copy")), status(mixed, "copy")["identity"]) == (CHOSEN, "0")
