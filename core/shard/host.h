@@ -49,6 +49,8 @@ void host_coding_cut(struct host_coding *self, uint32_t count);
 /* With all that it has. Any thread. */
 void host_coding_free(struct host_coding *self);
 
+struct map;
+
 /* What the host asks of whoever drives it. `link` is the driver's name for a client's connection. */
 struct host_env {
     void *arg;
@@ -106,6 +108,8 @@ struct host_env {
     void (*installed)(void *arg, uint32_t group, uint64_t epoch);
     /* The replica can't go on: disk, memory or damaged data. The process must stop. */
     void (*fatal)(void *arg, enum sluice_status status, const char *what);
+    /* The current cluster map, or NULL; borrowed until the next call into the host. The hook may be NULL. */
+    const struct map *(*map)(void *arg);
 };
 #define HOST_LINK_PENDING_MAX (1u << 20)
 
@@ -309,6 +313,9 @@ struct host_feed_options {
     uint64_t (*settled)(void *arg);
     /* Retention did not wait any longer: of these revisions only what is left will be offered. NULL: nobody asks. */
     void (*behind)(void *arg, uint64_t from, uint64_t upto);
+    /* So many wanted versions were removed before they could be offered. Not `exact`: at most so many. May be NULL. */
+    void (*missed)(void *arg, uint64_t count, bool exact);
+    const char *lambda; /* its name, valid until the feed is stopped; NULL: missed versions are not counted exactly */
     void *arg;
 };
 enum sluice_status host_feed_start(struct host *self, const struct host_feed_options *options,
@@ -373,6 +380,7 @@ struct host_figures {
     uint64_t triggers;                 /* events of trigger pools that were dispatched here */
     uint64_t triggers_missed;          /* by readers that had no room, one for each of them */
     uint64_t cache_hits, cache_misses; /* see struct versions_cache */
+    uint64_t peer_timeout_ns;          /* the current one */
     uint64_t volatile_bytes;           /* that volatile groups hold now */
 };
 void host_figures(const struct host *self, struct host_figures *out);
