@@ -1984,6 +1984,7 @@ components:
         isolation: {description: See Manifest., enum: [inprocess, process]}
         deltas: {description: Its functions as a delta codec; absent if it is not one., enum: [apply, "apply, diff"]}
         parked: {description: "Events in its dead-letter queue. At most 1,000 are counted per lambda, and 10,000 in total.", type: integer}
+        parked_more: {description: "Present if counting stopped at a limit, so that more events may be parked than `parked` says.", const: true}
         parked_events:
           description: >-
             The first 1,000 parked events; only in the status of a single lambda. Absent while a shard does not respond;

@@ -622,6 +622,8 @@ static int lambda_parked(int argc, char **argv)
         show_parked(events);
     else if (code == CLI_OK)
         json_array_foreach(events, i, event) cli_print_json(event);
+    if (code == CLI_OK && json_is_true(json_object_get(json, "parked_more")))
+        cli_complain(&self.common, "more events are parked than this list shows; replay and skip cover all of them");
     json_decref(json);
     bytes_free(&path);
     return code;

@@ -51,6 +51,17 @@ static json_t *event_json(const struct sluice_object *note, const struct map_lam
     return event;
 }
 
+/* Does the listing end before it has passed all notes of the lambda? */
+static bool cut_short(const struct map_lambda *lambda, const struct sluice_answer *answer)
+{
+    char prefix[sizeof(PARKED_PREFIX) + MAP_LAMBDA_NAME_BYTES_MAX + 1];
+    if (answer->cursor == NULL)
+        return false;
+    const struct sluice_object *last = &answer->objects[answer->object_count - 1];
+    size_t size = (size_t)snprintf(prefix, sizeof(prefix), PARKED_PREFIX "%s/", lambda->name);
+    return memcmp(last->key, prefix, last->key_size < size ? last->key_size : size) <= 0;
+}
+
 void parked__show(void *document, const struct map_lambda *lambda, const struct sluice_answer *answer)
 {
     size_t name_size = strlen(lambda->name), at = strlen(PARKED_PREFIX);
@@ -69,7 +80,10 @@ void parked__show(void *document, const struct map_lambda *lambda, const struct 
             json_array_append_new(events, event);
     }
     json_object_set_new(document, "parked", json_integer(count));
-    if (values || count == 0)
+    bool more = cut_short(lambda, answer);
+    if (more)
+        json_object_set_new(document, "parked_more", json_true());
+    if (values || (count == 0 && !more))
         json_object_set(document, "parked_events", events);
     json_decref(events);
 }
