@@ -6,6 +6,7 @@ Under emulation a put may time out at any moment, so failed puts are counted and
 import base64
 import contextlib
 import threading
+import time
 
 import pytest
 from harness import BUILD
@@ -63,7 +64,10 @@ def probing(store):
 
     def probe():
         while not stop.wait(0.5):
-            statuses.append(store.call("GET", "/readyz")[0])
+            status, body = store.call("GET", "/readyz")
+            if status != 200 and statuses[-1:] != [status]:
+                print(f"{time.strftime('%T')} /readyz: {status} {body[:200]!r}", flush=True)
+            statuses.append(status)
 
     thread = threading.Thread(target=probe)
     thread.start()
@@ -125,7 +129,8 @@ def test_without_a_quorum_clients_get_503_and_follower_reads(kube, store):
 
 
 def test_helm_stops_a_node_only_after_it_was_removed(kube, store):
-    kube.release("upgrade", *SMALL, "--set", "core.replicas=4")
+    # The test before used `kubectl scale`, which took the field over from Helm.
+    kube.release("upgrade", *SMALL, "--set", "core.replicas=4", "--force-conflicts")
     wait_for(lambda: store.membership(4) == "up", 400, "node 4 to join", interval=2)
     shrink = ("upgrade", *SMALL, "--set", "core.allowScaleDown=true")
 
@@ -134,6 +139,8 @@ def test_helm_stops_a_node_only_after_it_was_removed(kube, store):
         assert attempt().returncode != 0
         assert "refused: core.replicas=3" in kube.kubectl("logs", "job/sluice-members-check").stdout
         assert kube.get(CORE)["spec"]["replicas"] == 4
+    # Helm leaves a refused rollback pending. The manual says how to clear that.
+    kube.helm("rollback", "sluice", "2")
 
     wait_for(lambda: store.call("DELETE", "/v1/cluster/nodes/4")[0] == 200, 120, "the removal to start")
     wait_for(lambda: store.membership(4) == "gone", 400, "node 4 to leave", interval=2)
