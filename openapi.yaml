@@ -1593,6 +1593,7 @@ components:
         kind: {enum: [persistent, volatile, trigger]}
         epoch: {type: integer}
         leader: {description: "The leader's node ID, or 0 if there is none.", type: integer}
+        ballot: {description: "The leader's ballot, which rises with every election and transfer of leadership. Absent without a leader.", type: string}
         moving: {description: A reconfiguration is in progress., type: boolean}
         stable: {type: string}
         replicas:

@@ -226,8 +226,10 @@ static json_t *shard_json(const struct map *map, const struct map_shard *shard, 
                                  "replicas", replicas_json(shard, self, entry));
     if (shard->pool < map->pool_count)
         json_object_set_new(document, "kind", json_string(map_pool_kind_name(map->pools[shard->pool].kind)));
-    if (entry != NULL)
+    if (entry != NULL) {
         json_object_set_new(document, "stable", number_text(number_of(entry, "stable")));
+        json_object_set_new(document, "ballot", number_text(number_of(entry, "ballot")));
+    }
     return document;
 }
 
