@@ -2,10 +2,24 @@
 
 #include <linux/sched/types.h>
 #include <stdint.h>
+#include <sys/resource.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #define SLICE_NS 100000u /* the shortest that the kernel gives */
+
+static int user_nice = 5;
+
+void thread_set_user_nice(int increment)
+{
+    user_nice = increment;
+}
+
+/* Linux keeps a nice value for each thread, and limits it to 19. */
+void thread_runs_user_code(void)
+{
+    (void)setpriority(PRIO_PROCESS, (id_t)gettid(), getpriority(PRIO_PROCESS, (id_t)getpid()) + user_nice);
+}
 
 void thread_prompt(void)
 {

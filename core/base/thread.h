@@ -7,4 +7,10 @@
  * 6.12 and later know this; older ones go on as before. */
 void thread_prompt(void);
 
+/* For a thread that runs user code: raises its nice value above that of the process's first thread. The threads and
+ * processes that it starts inherit the value. This cannot be undone, and calling it again changes nothing. */
+void thread_runs_user_code(void);
+/* Sets by how much, 0 to 19; the default is 5, about a third of the node's CPU weight. Call before threads start. */
+void thread_set_user_nice(int increment);
+
 #endif

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "core/base/log.h"
+#include "core/base/thread.h"
 #include "core/lambda/child__.h"
 #include "core/lambda/lambda__.h"
 
@@ -139,6 +140,7 @@ static void *check(void *arg)
     struct bytes text = {0};
     char words[LAMBDA__ERROR_BYTES];
     char *file = NULL, *config = NULL;
+    thread_runs_user_code();
     enum sluice_status status = SLUICE_MEMORY;
     const char *wrong = objection(self, words);
     if (wrong != NULL) {

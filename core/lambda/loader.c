@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "core/base/log.h"
+#include "core/base/thread.h"
 #include "core/lambda/crash__.h"
 #include "protocol/hex.h"
 
@@ -402,6 +403,7 @@ static void wait_until(struct lambda_host *self, uint64_t due)
 static void *loader(void *arg)
 {
     struct lambda_host *self = arg;
+    thread_runs_user_code();
     void *stack = lambda__crash_join(self);
     pthread_mutex_lock(&self->loader_lock);
     for (;;) {

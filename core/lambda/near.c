@@ -40,6 +40,12 @@ bool lambda__near_wake(struct lambda_host *self)
     return true;
 }
 
+static void keep_to(struct lambda__near *near, int processor)
+{
+    (void)lambda__keep_to(near->thread, processor);
+    atomic_store(&near->processor, processor);
+}
+
 void lambda__near_sleep(struct lambda_host *self)
 {
     struct lambda__near *near = &self->near;
@@ -47,7 +53,9 @@ void lambda__near_sleep(struct lambda_host *self)
     /* What came before is seen here; who brings something later sees that this thread sleeps. */
     if (atomic_load(&self->intake) == NULL || !claim(near))
         lambda__wait_wake(&near->wake);
-    atomic_store(&near->called, false);
+    /* Unless the reactor called it on its way to sleep, it would wait behind a busy reactor at its lower priority. */
+    if (!atomic_exchange(&near->called, false) && atomic_load(&near->processor) >= 0)
+        keep_to(near, -1);
 }
 
 bool lambda__keep_to(pid_t thread, int processor)
@@ -61,19 +69,13 @@ bool lambda__keep_to(pid_t thread, int processor)
     return sched_setaffinity(thread, sizeof(allowed), &allowed) == 0;
 }
 
-static void keep_to(struct lambda__near *near, int processor)
-{
-    (void)lambda__keep_to(near->thread, processor);
-    atomic_store(&near->processor, processor);
-}
-
 void lambda__near_begin(struct lambda_host *self, const struct lambda *lambda)
 {
     if (!lambda->isolated && !lambda->library.single_threaded && atomic_load(&self->near.processor) >= 0)
         keep_to(&self->near, -1);
 }
 
-void lambda_host_call(struct lambda_host *self)
+static void wake_owed(struct lambda_host *self)
 {
     if (!self->owed)
         return;
@@ -89,6 +91,22 @@ static bool watched(struct lambda__near *near)
     return near->called_ns != 0;
 }
 
+static void release_if_long(struct lambda__near *near)
+{
+    if (clock_monotonic_ns() < near->called_ns + LAMBDA__NEAR_NS)
+        return;
+    keep_to(near, -1);
+    near->called_ns = 0;
+}
+
+/* A reactor that never sleeps must release the pinned worker too. */
+void lambda_host_call(struct lambda_host *self)
+{
+    wake_owed(self);
+    if (watched(&self->near))
+        release_if_long(&self->near);
+}
+
 bool lambda_host_rest(struct lambda_host *self, uint64_t *timeout_ns)
 {
     struct lambda__near *near = &self->near;
@@ -102,7 +120,7 @@ bool lambda_host_rest(struct lambda_host *self, uint64_t *timeout_ns)
         atomic_store(&near->called, true);
         sem_post(&near->wake);
     }
-    lambda_host_call(self);
+    wake_owed(self);
     if (watched(near) && *timeout_ns > LAMBDA__NEAR_NS)
         *timeout_ns = LAMBDA__NEAR_NS;
     return called;
@@ -116,8 +134,5 @@ void lambda_host_rise(struct lambda_host *self)
     /* There was work for the reactor before it slept: another processor may be sooner. */
     if (atomic_exchange(&near->called, false))
         lambda__worker_wake(self);
-    if (clock_monotonic_ns() < near->called_ns + LAMBDA__NEAR_NS)
-        return;
-    keep_to(near, -1);
-    near->called_ns = 0;
+    release_if_long(near);
 }

@@ -9,6 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "core/base/thread.h"
 #include "core/lambda/child__.h"
 #include "core/lambda/lambda__.h"
 
@@ -126,6 +127,7 @@ struct lambda__spawn_job {
 static void *spawner(void *arg)
 {
     struct lambda_host *self = arg;
+    thread_runs_user_code();
     pthread_mutex_lock(&self->spawn_lock);
     while (!self->spawner_stop) {
         struct lambda__spawn_job *job = self->spawn_jobs;

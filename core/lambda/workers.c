@@ -3,6 +3,7 @@
 #include <errno.h>
 
 #include "core/base/log.h"
+#include "core/base/thread.h"
 #include "core/lambda/crash__.h"
 
 /* Takes back one's own announcement of sleep. False: somebody has promised a wake-up for it already. */
@@ -83,6 +84,7 @@ static void *worker(void *arg)
     struct lambda__run run;
     bool woken = true;
     uint64_t now = 0;
+    thread_runs_user_code();
     void *stack = lambda__crash_join(self);
     pthread_mutex_lock(&self->lock);
     const bool near = lambda__near_take(self);

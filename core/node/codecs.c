@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
+#include "core/base/thread.h"
 #include "core/node/lambda_env.h"
 #include "core/versions/delta.h"
 
@@ -74,6 +75,7 @@ static void *serve(void *arg)
 {
     struct codecs_thread *thread = arg;
     struct node__codecs *self = thread->codecs;
+    thread_runs_user_code();
     pthread_mutex_lock(&self->lock);
     while (!atomic_load(&self->stopping)) {
         struct node__coding *coding = take(self);

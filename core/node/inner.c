@@ -85,12 +85,10 @@ void inner_destroy(struct inner *self)
     atomic_store(&self->stopping, true);
     /* Wakes the thread; it ends after this round at the latest. */
     struct inner_call wake = {.start = nothing};
-    pthread_mutex_init(&wake.lock, NULL);
-    pthread_cond_init(&wake.changed, NULL);
+    sem_init(&wake.done, 0, 0);
     (void)queue_push(self->calls, &wake);
     pthread_join(self->thread, NULL);
-    pthread_cond_destroy(&wake.changed);
-    pthread_mutex_destroy(&wake.lock);
+    sem_destroy(&wake.done);
     struct inner_call *left;
     while ((left = queue_pop(self->calls)) != NULL)
         if (left != &wake)
@@ -106,15 +104,11 @@ bool inner_run(struct inner *self, void (*start)(struct sluice_client *client, s
     struct inner_call call = {.start = start, .arg = arg};
     if (atomic_load(&self->stopping))
         return false;
-    pthread_mutex_init(&call.lock, NULL);
-    pthread_cond_init(&call.changed, NULL);
+    sem_init(&call.done, 0, 0);
     bool taken = queue_push(self->calls, &call);
-    pthread_mutex_lock(&call.lock);
-    while (taken && !call.done)
-        pthread_cond_wait(&call.changed, &call.lock);
-    pthread_mutex_unlock(&call.lock);
-    pthread_cond_destroy(&call.changed);
-    pthread_mutex_destroy(&call.lock);
+    while (taken && sem_wait(&call.done) != 0)
+        continue; /* interrupted by a signal */
+    sem_destroy(&call.done);
     return taken;
 }
 
@@ -125,8 +119,5 @@ bool inner_post(struct inner *self, struct inner_call *call)
 
 void inner_done(struct inner_call *call)
 {
-    pthread_mutex_lock(&call->lock);
-    call->done = true;
-    pthread_cond_signal(&call->changed);
-    pthread_mutex_unlock(&call->lock);
+    sem_post(&call->done);
 }

@@ -4,6 +4,7 @@
 #define NODE_INNER_H
 
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdbool.h>
 
 #include "api/sluice.h"
@@ -14,9 +15,7 @@ struct inner;
 struct inner_call {
     void (*start)(struct sluice_client *client, struct inner_call *call);
     void *arg;
-    bool done;
-    pthread_mutex_t lock;
-    pthread_cond_t changed;
+    sem_t done; /* not a mutex: the client's thread must not wait for a caller of lower priority */
 };
 
 enum sluice_status inner_create(const struct sluice_options *options, struct inner **out) SLUICE_MUST_CHECK;
