@@ -210,6 +210,7 @@ void metrics_emit_nodes(const char *cluster_json, struct emit *out)
     emit_node_figure(out, nodes, "index_misses", "Looks into the store's index that went to its tables.");
     emit_node_figure(out, nodes, "background_errors", "Flushes and compactions of the storage engine that failed.");
     emit_node_series(out, nodes, "disk_reserve_bytes", false, "Free disk space that the node keeps for compaction.");
+    emit_node_series(out, nodes, "peer_timeout_ms", false, "How long the node now waits for a silent leader.");
     emit_node_series(out, nodes, "volatile_bytes", false, "Memory that the node's volatile replicas hold.");
     emit_node_series(out, nodes, "volatile_limit_bytes", false, "The node's --volatile-bytes.");
     json_decref(document);

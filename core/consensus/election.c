@@ -9,6 +9,12 @@ void election__timer(struct paxos *self, uint64_t now, uint64_t base)
     self->election_at_ns = now + base + paxos__random(self, base == 0 ? self->options.election_ns / 8 : base);
 }
 
+/* How long an election that is under way may take before another one starts. */
+static uint64_t voting_ns(const struct paxos *self)
+{
+    return self->pairs->timeout_ns > self->options.election_ns ? self->pairs->timeout_ns : self->options.election_ns;
+}
+
 /* Whom a candidate needs: see members.c. */
 static void governing(const struct paxos *self, struct paxos_members *out)
 {
@@ -196,7 +202,7 @@ void election__stand(struct step *step)
     self->votes = 0;
     self->asked = self->stalled = 0;
     ask_all(step);
-    election__timer(self, step->now, self->options.election_ns);
+    election__timer(self, step->now, voting_ns(self));
 }
 
 static void leader_lives(struct paxos *self)
@@ -367,7 +373,7 @@ void election__prepare(struct step *step, const struct paxos_message *message)
     self->promise_to = message->from;
     self->promise_first = message->first;
     self->promise_stable = message->stable;
-    election__timer(self, step->now, self->options.election_ns);
+    election__timer(self, step->now, voting_ns(self));
 }
 
 /* ---- Winning ---- */
@@ -465,7 +471,7 @@ void election__promise(struct step *step, const struct paxos_message *message)
     if (follower->vote_next <= message->last) {
         if (news) {
             ask(step, message->from);
-            election__timer(self, step->now, self->options.election_ns);
+            election__timer(self, step->now, voting_ns(self));
         } else if (message->entry_count > taken) {
             self->stalled |= mask; /* the ring is full of what is on its way to the disk */
         }

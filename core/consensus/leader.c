@@ -326,7 +326,7 @@ static bool quorum_heard(const struct paxos *self, uint64_t now)
     uint64_t heard = paxos_mask(self->options.node);
     for (uint64_t rest = self->members.voters & ~heard; rest != 0; rest &= rest - 1) {
         uint16_t node = (uint16_t)__builtin_ctzll(rest);
-        if (pairs_alive(self->pairs, node, 0, now) && now < self->pairs->peers[node].lease_until_ns)
+        if (pairs_alive(self->pairs, node, 0, now) && pairs_answers(self->pairs, node, now))
             heard |= paxos_mask(node);
     }
     return members__quorum(self, &self->members, heard);

@@ -4,6 +4,11 @@
 
 #include "core/base/panic.h"
 
+/* The peer timeout is this multiple of the estimated delay: stalls on a starved host have a long tail. */
+#define TIMEOUT_DELAYS 8U
+/* A delay beyond this and beyond twice the peer timeout is an outage, which should not slow down the next failover. */
+#define OUTAGE_NS UINT64_C(500000000)
+
 static uint64_t lease_max(const struct pairs *self)
 {
     return self->options.idle_lease_ns > self->options.lease_ns ? self->options.idle_lease_ns : self->options.lease_ns;
@@ -12,6 +17,40 @@ static uint64_t lease_max(const struct pairs *self)
 static bool busy(const struct pairs *self, uint64_t now_ns)
 {
     return self->work_ns != 0 && now_ns - self->work_ns < self->options.idle_after_ns;
+}
+
+static uint64_t higher(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static void adapt_timeout(struct pairs *self, uint64_t now_ns)
+{
+    uint64_t wanted = TIMEOUT_DELAYS * delays_estimate(&self->delays, now_ns);
+    if (wanted > self->options.timeout_max_ns)
+        wanted = self->options.timeout_max_ns;
+    self->timeout_ns = higher(wanted, higher(self->options.timeout_ns, self->options.lease_ns));
+}
+
+/* Something that began at `from_ns` and may take `intended_ns` has ended now. */
+static void note_delay(struct pairs *self, uint64_t from_ns, uint64_t intended_ns, uint64_t now_ns)
+{
+    if (now_ns < from_ns + intended_ns + self->options.beat_ns)
+        return;
+    uint64_t delay = now_ns - from_ns - intended_ns;
+    if (delay > higher(OUTAGE_NS, 2 * self->timeout_ns))
+        self->outage_ended_ns = now_ns;
+    if (from_ns < self->outage_ended_ns)
+        return;
+    delays_note(&self->delays, from_ns, delay, now_ns);
+    adapt_timeout(self, now_ns);
+}
+
+/* A lease between the two usual lengths would not help: an idle voter delays its acknowledgement of any long one. */
+static uint64_t lease_wanted(const struct pairs *self, bool is_busy)
+{
+    return is_busy && self->timeout_ns < self->options.idle_lease_ns ? self->options.lease_ns
+                                                                     : self->options.idle_lease_ns;
 }
 
 static struct pairs_effect *effect_add(struct pairs_effects *effects)
@@ -30,6 +69,7 @@ void pairs_init(struct pairs *self, const struct pairs_options *options, uint64_
     self->started_ns = now_ns;
     self->ceiling_highest = ceilings_max;
     self->ceiling_wanted = 0;
+    adapt_timeout(self, now_ns);
 }
 
 void pairs_set_member(struct pairs *self, uint16_t node, bool member)
@@ -77,10 +117,12 @@ static void beat(struct pairs *self, uint16_t node, uint64_t now_ns, uint64_t ti
         .incarnation = self->options.incarnation,
         .peer_incarnation = peer->incarnation,
         .sent_ns = now_ns,
-        .lease_ns = is_busy ? self->options.lease_ns : self->options.idle_lease_ns,
+        .lease_ns = lease_wanted(self, is_busy),
         .ceiling = self->ceiling_wanted,
         .time = time,
     };
+    if (!is_busy)
+        peer->idle_sent_ns = now_ns;
     peer->next_beat_ns = now_ns + (is_busy ? self->options.beat_ns : self->options.idle_beat_ns);
 }
 
@@ -95,6 +137,7 @@ uint64_t pairs_due_ns(const struct pairs *self)
 
 void pairs_tick(struct pairs *self, uint64_t now_ns, uint64_t time, struct pairs_effects *effects, uint64_t *next_ns)
 {
+    adapt_timeout(self, now_ns);
     if (self->ceiling_wanted > self->ceiling_own_pending) {
         struct pairs_effect *effect = effect_add(effects);
         effect->type = PAIRS_EFFECT_PERSIST_CEILING;
@@ -110,7 +153,9 @@ void pairs_tick(struct pairs *self, uint64_t now_ns, uint64_t time, struct pairs
         struct pairs_peer *peer = &self->peers[node];
         if (!peer->known)
             continue;
-        peer->silent = now_ns > peer->heard_ns + lease_max(self);
+        peer->silent = now_ns > peer->heard_ns + higher(lease_max(self), self->timeout_ns);
+        if (peer->next_beat_ns != 0)
+            note_delay(self, peer->next_beat_ns, 0, now_ns);
         if (now_ns >= peer->next_beat_ns)
             beat(self, node, now_ns, time, effects);
         if (peer->ceiling_news) {
@@ -130,6 +175,7 @@ static void meet(struct pairs_peer *peer, uint64_t incarnation)
     peer->granted_until_ns = 0;
     peer->owed_sent_ns = 0;
     peer->lease_until_ns = 0;
+    peer->granted_ns = peer->leased_ns = 0;
     peer->their_defections = 0;
     peer->their_ceiling = 0;
     peer->next_beat_ns = 0;
@@ -160,6 +206,8 @@ static void receive_beat(struct pairs *self, uint16_t from, const struct pairs_m
     bool can_wait = now_ns < peer->granted_until_ns && lease > self->options.lease_ns && !busy(self, now_ns);
     if (now_ns + lease > peer->granted_until_ns)
         peer->granted_until_ns = now_ns + lease;
+    if (lease > 0)
+        peer->granted_ns = now_ns;
     if (message->ceiling > peer->ceiling_pending) {
         struct pairs_effect *effect = effect_add(effects);
         effect->type = PAIRS_EFFECT_PERSIST_CEILING;
@@ -204,6 +252,20 @@ static void note_round_trip(struct pairs_peer *peer, uint64_t took_ns)
         peer->round_trip_ns += (took_ns - peer->round_trip_ns) / 16;
 }
 
+/* An idle voter may hold the acknowledgement of a long lease back, until this node's next heartbeat replaces it or its
+ * own is due (see join_in). */
+static void note_lease(struct pairs *self, struct pairs_peer *peer, const struct pairs_message *message,
+                       uint64_t now_ns)
+{
+    if (message->lease_ns == 0 || message->sent_ns <= peer->leased_ns)
+        return;
+    uint64_t held = message->sent_ns <= peer->idle_sent_ns ? self->options.idle_beat_ns / 4 * 5 : self->options.beat_ns;
+    /* The first heartbeat to a process may have waited for its start. */
+    if (peer->leased_ns != 0)
+        note_delay(self, message->sent_ns, message->lease_ns > self->options.lease_ns ? held : 0, now_ns);
+    peer->leased_ns = message->sent_ns;
+}
+
 enum sluice_status pairs_receive(struct pairs *self, uint16_t from, const struct pairs_message *message,
                                  uint64_t now_ns, uint64_t time, struct pairs_effects *effects)
 {
@@ -226,8 +288,10 @@ enum sluice_status pairs_receive(struct pairs *self, uint16_t from, const struct
     else
         receive_ack(self, from, message);
     if (message->type == PAIRS_BEAT_ACK && message->sent_ns != 0 &&
-        message->peer_incarnation == self->options.incarnation)
+        message->peer_incarnation == self->options.incarnation) {
         note_round_trip(peer, now_ns - message->sent_ns);
+        note_lease(self, peer, message, now_ns);
+    }
     return SLUICE_OK;
 }
 
@@ -300,6 +364,18 @@ bool pairs_fresh(const struct pairs *self, uint64_t now_ns)
     return now_ns < self->started_ns + lease_max(self);
 }
 
+/* With the shortest timeout, the lease alone decides. */
+static bool within_timeout(const struct pairs *self, uint64_t since_ns, uint64_t now_ns)
+{
+    return self->timeout_ns > self->options.lease_ns && since_ns != 0 && now_ns < since_ns + self->timeout_ns;
+}
+
+bool pairs_answers(const struct pairs *self, uint16_t node, uint64_t now_ns)
+{
+    const struct pairs_peer *peer = &self->peers[node];
+    return now_ns < peer->lease_until_ns || within_timeout(self, peer->leased_ns, now_ns);
+}
+
 bool pairs_alive(const struct pairs *self, uint16_t node, uint64_t incarnation, uint64_t now_ns)
 {
     if (node == self->options.node)
@@ -307,7 +383,8 @@ bool pairs_alive(const struct pairs *self, uint16_t node, uint64_t incarnation, 
     if (node == 0 || node >= PAIRS_NODES_MAX)
         return false;
     const struct pairs_peer *peer = &self->peers[node];
-    return peer->known && !peer->dead && !peer->suspected && now_ns < peer->granted_until_ns &&
+    return peer->known && !peer->dead && !peer->suspected &&
+           (now_ns < peer->granted_until_ns || within_timeout(self, peer->granted_ns, now_ns)) &&
            (incarnation == 0 || incarnation == peer->incarnation);
 }
 

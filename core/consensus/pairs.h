@@ -12,7 +12,11 @@
  * the voter's incarnation, so neither loss, doubling, reordering nor a restart can make an old one look new.
  *
  * The ceiling (closed time): a leader may close time only up to a ceiling that a quorum holds durably, under the same
- * rule. */
+ * rule.
+ *
+ * The peer timeout is how long a silent peer still counts as alive. It follows the delays that this node observes, and
+ * only decides when elections start. Safety rests on the leases alone, and no lease exceeds idle_lease_ns, which is the
+ * same in every release. Nodes may therefore use different timeouts. */
 #ifndef CONSENSUS_PAIRS_H
 #define CONSENSUS_PAIRS_H
 
@@ -20,6 +24,7 @@
 #include <stdint.h>
 
 #include "api/sluice_status.h"
+#include "core/consensus/delays.h"
 
 #define PAIRS_NODES_MAX 64 /* node identities are 1 … 63 */
 
@@ -33,6 +38,8 @@ struct pairs_options {
     uint64_t idle_after_ns;
     uint32_t drift_ppm;        /* bound on the difference between two nodes' monotonic clock rates */
     uint64_t ceiling_ahead_ns; /* 250 ms at most */
+    uint64_t timeout_ns;       /* the shortest peer timeout; 0: a peer is alive while its lease runs */
+    uint64_t timeout_max_ns;   /* delays raise the peer timeout up to this; 0: they do not */
 };
 
 /* One beat or its acknowledgement. Fixed layout on the wire is the caller's business. */
@@ -58,6 +65,7 @@ struct pairs_peer {
     uint64_t heard_ns;    /* monotonic time of its latest beat or acknowledgement */
     /* As voter for the peer. */
     uint64_t granted_until_ns;
+    uint64_t granted_ns;   /* when its latest heartbeat came; 0: none has */
     uint64_t owed_sent_ns; /* of the beat whose acknowledgement goes with this node's next one; 0 none */
     uint64_t owed_lease_ns;
     uint64_t defections;
@@ -67,6 +75,8 @@ struct pairs_peer {
     bool ceiling_news; /* it became durable since the last acknowledgement */
     /* As leader towards the peer. */
     uint64_t lease_until_ns;
+    uint64_t leased_ns;    /* when the latest acknowledged heartbeat was sent; 0: none was acknowledged */
+    uint64_t idle_sent_ns; /* when this node last sent it a heartbeat while idle */
     uint64_t their_defections;
     uint64_t their_ceiling; /* ours, durable there */
     uint64_t next_beat_ns;
@@ -91,6 +101,9 @@ struct pairs {
     uint64_t sequence;        /* of records handed to the disk */
     uint64_t ceiling_highest; /* of anyone's, durable or pending here: what a promise reports */
     bool abstains;            /* this node's clock is wrong or unconfirmed: the caller says so. See election.c */
+    uint64_t timeout_ns;      /* the current peer timeout; at least options.lease_ns */
+    uint64_t outage_ended_ns; /* delays that began earlier were part of an outage, and are ignored */
+    struct delays delays;
     struct pairs_peer peers[PAIRS_NODES_MAX];
 };
 
@@ -136,6 +149,8 @@ bool pairs_fresh(const struct pairs *self, uint64_t now_ns);
 /* Voter's side: is the owner of a ballot worth waiting for? `incarnation`: the one that led when last heard in the
  * group (0 any). */
 bool pairs_alive(const struct pairs *self, uint16_t node, uint64_t incarnation, uint64_t now_ns);
+/* Leader's side: has the node acknowledged a heartbeat within its lease or the peer timeout? This is no lease. */
+bool pairs_answers(const struct pairs *self, uint16_t node, uint64_t now_ns);
 /* Voter's side: called by paxos when it leaves a ballot of `holder` for another node's. */
 void pairs_defect(struct pairs *self, uint16_t holder);
 

@@ -138,6 +138,7 @@ static json_t *figures_json(struct node *self)
         {"index_bytes", store.index_bytes},
         {"background_errors", store_space(self->store).background_errors},
         {"disk_reserve_bytes", store_space(self->store).reserve_bytes},
+        {"peer_timeout_ms", host.peer_timeout_ns / NS_PER_MS},
         {"volatile_bytes", host.volatile_bytes},
         {"volatile_limit_bytes", self->options.volatile_bytes},
     };

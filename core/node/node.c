@@ -92,6 +92,8 @@ static enum sluice_status copy_options(struct node *self, const struct node_opti
         self->options.segment_bytes = 64u << 20;
     if (self->options.cache_bytes == 0)
         self->options.cache_bytes = 256u << 20;
+    if (self->options.peer_timeout_max_ms == 0)
+        self->options.peer_timeout_max_ms = 3000;
     if (self->options.volatile_bytes == 0)
         self->options.volatile_bytes = 1u << 30;
     long processors = sysconf(_SC_NPROCESSORS_ONLN);
@@ -304,6 +306,11 @@ struct recovery {
     enum sluice_status status;
 };
 
+static const struct map *env_map(void *arg)
+{
+    return node__map(arg);
+}
+
 static void replay(void *arg, const struct wal_record *record)
 {
     struct recovery *recovery = arg;
@@ -331,7 +338,9 @@ static enum sluice_status open_host(struct node *self)
                   .idle_beat_ns = 100 * NS_PER_MS,
                   .idle_after_ns = NS_PER_S,
                   .drift_ppm = 1000,
-                  .ceiling_ahead_ns = 250 * NS_PER_MS},
+                  .ceiling_ahead_ns = 250 * NS_PER_MS,
+                  .timeout_ns = self->options.peer_timeout_ms * NS_PER_MS,
+                  .timeout_max_ns = self->options.peer_timeout_max_ms * NS_PER_MS},
         .seed = random_os(),
         .store = self->store,
         .forgiven_below = self->identity.survivors == UINT64_C(1) << self->options.id
@@ -357,6 +366,7 @@ static enum sluice_status open_host(struct node *self)
         .persist_submit = env_persist_submit,
         .persist_wait = env_persist_wait,
         .owns = groups__owns,
+        .map = env_map,
         .storage_full = env_storage_full,
         .map_apply = groups__map_apply,
         .code = codecs__patch,

@@ -53,6 +53,8 @@ struct node_options {
     const char *bootstrap_marker; /* a file that is created once the cluster exists, and then means NEVER; or NULL */
     bool relays_off; /* large values go from their leader to every follower; else to every second, which passes them on
                       */
+    uint64_t peer_timeout_ms;     /* a silent peer counts as alive for at least this long; 0: 60 */
+    uint64_t peer_timeout_max_ms; /* observed delays raise the peer timeout up to this; 0: 3,000 */
 };
 
 /* A program that holds a node calls this before anything else in main: a node starts its own program once more to try

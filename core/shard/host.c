@@ -306,7 +306,7 @@ static uint64_t heard_nodes(const struct host *self, uint64_t now)
             continue;
         if (pairs_alive(&self->pairs, node, peer->incarnation, now))
             heard ^= UINT64_C(0x9e3779b97f4a7c15) * (2u * node);
-        if (now < peer->lease_until_ns)
+        if (pairs_answers(&self->pairs, node, now))
             heard ^= UINT64_C(0x9e3779b97f4a7c15) * (2u * node + 1);
     }
     return heard;
@@ -329,6 +329,18 @@ void host__beats_sent(struct host *self)
     self->next_tick_ns = self->beats_due_ns < due ? self->beats_due_ns : due;
 }
 
+static void log_timeout(struct host *self)
+{
+    uint64_t timeout = self->pairs.timeout_ns, logged = self->timeout_logged_ns;
+    if (logged != 0 && timeout < 2 * logged && 2 * timeout > logged)
+        return;
+    self->timeout_logged_ns = timeout;
+    if (logged != 0)
+        LOG_INFO("shard", "the peer timeout is now %llu ms; heartbeats were recently delayed by %llu ms",
+                 (unsigned long long)(timeout / NS_PER_MS),
+                 (unsigned long long)(self->pairs.delays.estimate_ns / NS_PER_MS));
+}
+
 void host_tick(struct host *self)
 {
     clock__tick(self);
@@ -337,6 +349,7 @@ void host_tick(struct host *self)
     uint64_t now = host__now(self), next = UINT64_MAX;
     pairs_tick(&self->pairs, now, host_time(self), &self->pairs_effects, &next);
     self->next_tick_ns = self->beats_due_ns = next;
+    log_timeout(self);
     peers__carry_out(self);
     /* Groups watch each other through the beats of their nodes, so that a thousand idle ones need no timers: all are
      * looked at when a node has fallen silent, spoken again, or its leases have changed, and otherwise seldom. */
@@ -520,5 +533,6 @@ void host_figures(const struct host *self, struct host_figures *out)
     *out = self->figures;
     out->cache_hits = self->cache.hits;
     out->cache_misses = self->cache.misses;
+    out->peer_timeout_ns = self->pairs.timeout_ns;
     out->volatile_bytes = self->budget.own.bytes;
 }

@@ -261,10 +261,11 @@ struct host {
     uint32_t level; /* see host_set_level */
     struct host__budget budget;
     bool started;
-    uint64_t heard;         /* which nodes were alive and granted leases at the last look, folded */
-    uint64_t beats_due_ns;  /* when the next beats are */
-    uint64_t all_due_ns;    /* when all groups are looked at next */
-    uint64_t groups_due_ns; /* no group's next tick is before this */
+    uint64_t timeout_logged_ns; /* the peer timeout that the log last named */
+    uint64_t heard;             /* which nodes were alive and granted leases at the last look, folded */
+    uint64_t beats_due_ns;      /* when the next beats are */
+    uint64_t all_due_ns;        /* when all groups are looked at next */
+    uint64_t groups_due_ns;     /* no group's next tick is before this */
     struct replica *busy;   /* something is queued, waits, is read or is on its way to the disk; a thousand idle groups
                                cost a round nothing */
     struct replica **table; /* by number */

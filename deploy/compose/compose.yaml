@@ -42,6 +42,9 @@ x-environment: &environment
   SLUICE_CLUSTER_NAME: compose
   # Written once the cluster exists. It outlives a data volume, so a node with a new volume never founds a second cluster.
   SLUICE_BOOTSTRAP_MARKER: /var/lib/sluice-state/founded
+  # How long a node waits for a silent leader. It starts at the first value, and delays raise it up to the second.
+  SLUICE_PEER_TIMEOUT_MS: ${SLUICE_PEER_TIMEOUT_MS:-} # default: 60
+  SLUICE_PEER_TIMEOUT_MAX_MS: ${SLUICE_PEER_TIMEOUT_MAX_MS:-} # default: 3000
   SLUICE_ALLOW_COMPILER: "yes" # lambdas may be uploaded as C source
   SLUICE_ALLOW_INPROCESS: "yes" # whoever may upload a lambda is trusted; "no": lambdas run in processes of their own
 

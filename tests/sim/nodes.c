@@ -283,7 +283,10 @@ void sim_node_start(struct sim_node *node)
                   .idle_beat_ns = 100 * NS_PER_MS,
                   .idle_after_ns = NS_PER_S,
                   .drift_ppm = 1000,
-                  .ceiling_ahead_ns = 250 * NS_PER_MS},
+                  .ceiling_ahead_ns = 250 * NS_PER_MS,
+                  /* In some runs the peer timeout adapts, and the nodes have different limits. */
+                  .timeout_ns = sim.seed % 6 == 1 && node->id == 2 ? 400 * NS_PER_MS : 0,
+                  .timeout_max_ns = sim.seed % 3 == 1 ? node->id % 3 * 500 * NS_PER_MS : 0},
         .seed = random_next(&sim.random),
         .store = (struct store *)node,
         .window = 64,

@@ -14,6 +14,7 @@
 #include "api/sluice_version.h"
 #include "core/base/files.h"
 #include "core/base/log.h"
+#include "core/base/thread.h"
 #include "core/node/node.h"
 
 #define LIST_MAX  126 /* two addresses for each node that there can be */
@@ -51,6 +52,9 @@ enum {
     OPTION_BOOTSTRAP_MARKER,
     OPTION_CATCH_UP,
     OPTION_RELAY,
+    OPTION_PEER_TIMEOUT,
+    OPTION_PEER_TIMEOUT_MAX,
+    OPTION_LAMBDA_NICE,
     OPTION_TLS_CA,
     OPTION_TLS_CERT,
     OPTION_TLS_KEY,
@@ -99,9 +103,15 @@ static const struct argp_option options[] = {
      "Bytes per second sent to lagging replicas while clients are active (default: 8388608 per CPU)", 0},
     {"relay", OPTION_RELAY, "yes|no", 0,
      "With four or more replicas, let followers forward large values to each other (default: yes)", 0},
+    {"peer-timeout-ms", OPTION_PEER_TIMEOUT, "N", 0,
+     "Wait at least this long for a silent leader before an election (default: 60)", 0},
+    {"peer-timeout-max-ms", OPTION_PEER_TIMEOUT_MAX, "N", 0,
+     "Raise the peer timeout up to this while heartbeats are delayed (default: 3000)", 0},
     {"free-percent", OPTION_FREE, "N", 0,
      "Refuse writes when less than this percentage of the disk is free (default: 5)", 0},
     {"lambda-workers", OPTION_WORKERS, "N", 0, "Threads that run lambdas (default: one per CPU, at most 4)", 0},
+    {"lambda-nice", OPTION_LAMBDA_NICE, "N", 0,
+     "Run user code with a nice value this much above the node's, 0 to 19 (default: 5)", 0},
     {"lambda-deadline-ms", OPTION_LAMBDA_DEADLINE, "N", 0, "Time limit of one lambda run (default: 5000)", 0},
     {"allow-inprocess", OPTION_INPROCESS, "yes|no", 0,
      "Let lambdas run in this process, without a sandbox (default: no)", 0},
@@ -120,6 +130,7 @@ static const char doc[] =
     "SLUICE_TRUST_VERBS_NETWORK, SLUICE_HEALTH, "
     "SLUICE_CACHE_BYTES, SLUICE_VOLATILE_BYTES, SLUICE_HISTORY_MS_MIN, "
     "SLUICE_SEGMENT_BYTES, SLUICE_CATCH_UP_RATE, SLUICE_RELAY, SLUICE_FREE_PERCENT, SLUICE_LAMBDA_WORKERS, "
+    "SLUICE_PEER_TIMEOUT_MS, SLUICE_PEER_TIMEOUT_MAX_MS, SLUICE_LAMBDA_NICE, "
     "SLUICE_LAMBDA_DEADLINE_MS, SLUICE_ALLOW_INPROCESS, SLUICE_ALLOW_COMPILER, SLUICE_LOG_LEVEL.\n\n"
     "Three nodes on one host:\n"
     "  export SLUICE_PEERS=1=shm:a,2=shm:b,3=shm:c\n"
@@ -253,6 +264,14 @@ static bool set(struct settings *settings, const char *name, const char *value)
         return number(settings, name, value, 1u << 20, UINT64_C(1) << 40, &node->cache_bytes);
     } else if (strcmp(name, "catch-up-rate") == 0) {
         return number(settings, name, value, 1u << 16, UINT64_C(1) << 40, &node->catch_up_rate);
+    } else if (strcmp(name, "peer-timeout-ms") == 0) {
+        return number(settings, name, value, 60, 60000, &node->peer_timeout_ms);
+    } else if (strcmp(name, "peer-timeout-max-ms") == 0) {
+        return number(settings, name, value, 60, 60000, &node->peer_timeout_max_ms);
+    } else if (strcmp(name, "lambda-nice") == 0) {
+        if (!number(settings, name, value, 0, 19, &parsed))
+            return false;
+        thread_set_user_nice((int)parsed);
     } else if (strcmp(name, "relay") == 0) {
         bool relay = true, known = yes_or_no(settings, name, value, &relay);
         node->relays_off = !relay;
@@ -333,6 +352,9 @@ static bool from_environment(struct settings *settings)
                  {"SLUICE_SEGMENT_BYTES", "segment-bytes"},
                  {"SLUICE_CATCH_UP_RATE", "catch-up-rate"},
                  {"SLUICE_RELAY", "relay"},
+                 {"SLUICE_PEER_TIMEOUT_MS", "peer-timeout-ms"},
+                 {"SLUICE_PEER_TIMEOUT_MAX_MS", "peer-timeout-max-ms"},
+                 {"SLUICE_LAMBDA_NICE", "lambda-nice"},
                  {"SLUICE_FREE_PERCENT", "free-percent"},
                  {"SLUICE_LAMBDA_WORKERS", "lambda-workers"},
                  {"SLUICE_LAMBDA_DEADLINE_MS", "lambda-deadline-ms"},
@@ -395,10 +417,20 @@ static int serve(struct node *node)
     return 0;
 }
 
+static bool timeouts_agree(struct settings *settings)
+{
+    const struct node_options *node = &settings->node;
+    if (node->peer_timeout_max_ms == 0 || node->peer_timeout_max_ms >= node->peer_timeout_ms)
+        return true;
+    snprintf(settings->error, sizeof(settings->error), "peer-timeout-max-ms (%llu) is less than peer-timeout-ms (%llu)",
+             (unsigned long long)node->peer_timeout_max_ms, (unsigned long long)node->peer_timeout_ms);
+    return false;
+}
+
 static int run(struct settings *settings)
 {
     char error[512];
-    if (!from_environment(settings)) {
+    if (!from_environment(settings) || !timeouts_agree(settings)) {
         fprintf(stderr, "sluiced: %s\n", settings->error);
         return 64;
     }

@@ -43,6 +43,9 @@ core:
   extraEnv: []
   cacheBytes: 268435456 # recent versions kept in memory; older ones and the index take as much again
   volatileBytes: 1073741824 # memory of volatile pools
+  # How long a node waits for a silent leader. It starts at the first value, and delays raise it up to the second.
+  peerTimeoutMs: 60
+  peerTimeoutMaxMs: 3000
   ports:
     fabric: 7000
     health: 7080

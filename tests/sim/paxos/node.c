@@ -768,6 +768,9 @@ void node_start(struct sim_node *node)
         .idle_after_ns = sim->idle_after_ns,
         .drift_ppm = 1000,
         .ceiling_ahead_ns = 250 * NS_PER_MS,
+        /* In some runs the peer timeout adapts, and the nodes have different limits. */
+        .timeout_ns = sim->world.seed % 10 == 1 && node->id == 2 ? 400 * NS_PER_MS : 0,
+        .timeout_max_ns = sim->world.seed % 5 == 1 ? node->id % 3 * 500 * NS_PER_MS : 0,
     };
     ASSERT(!node->up);
     node->up = true;

@@ -84,6 +84,10 @@ spec:
               value: {{ int64 .cacheBytes | toString | quote }}
             - name: SLUICE_VOLATILE_BYTES
               value: {{ int64 .volatileBytes | toString | quote }}
+            - name: SLUICE_PEER_TIMEOUT_MS
+              value: {{ .peerTimeoutMs | default 60 | int64 | toString | quote }}
+            - name: SLUICE_PEER_TIMEOUT_MAX_MS
+              value: {{ max (.peerTimeoutMs | default 60) (.peerTimeoutMaxMs | default 3000) | toString | quote }}
             - name: SLUICE_ALLOW_INPROCESS
               value: {{ ternary "yes" "no" .allowInprocess | quote }}
             - name: SLUICE_ALLOW_COMPILER
@@ -98,7 +102,7 @@ spec:
             - name: SLUICE_TLS_KEY
               value: /etc/sluice/fabric-tls/tls.key
             {{- end }}
-            {{- $own := splitList " " "SLUICE_ID SLUICE_DATA SLUICE_LISTEN SLUICE_PEERS POD_NAME SLUICE_ADVERTISE SLUICE_HEALTH SLUICE_CLUSTER_NAME SLUICE_BOOTSTRAP SLUICE_CACHE_BYTES SLUICE_VOLATILE_BYTES SLUICE_ALLOW_INPROCESS SLUICE_ALLOW_COMPILER SLUICE_LOG_LEVEL SLUICE_TLS_CA SLUICE_TLS_CERT SLUICE_TLS_KEY" }}
+            {{- $own := splitList " " "SLUICE_ID SLUICE_DATA SLUICE_LISTEN SLUICE_PEERS POD_NAME SLUICE_ADVERTISE SLUICE_HEALTH SLUICE_CLUSTER_NAME SLUICE_BOOTSTRAP SLUICE_CACHE_BYTES SLUICE_VOLATILE_BYTES SLUICE_PEER_TIMEOUT_MS SLUICE_PEER_TIMEOUT_MAX_MS SLUICE_ALLOW_INPROCESS SLUICE_ALLOW_COMPILER SLUICE_LOG_LEVEL SLUICE_TLS_CA SLUICE_TLS_CERT SLUICE_TLS_KEY" }}
             {{- include "sluice.extraEnv" (dict "own" $own "extra" .extraEnv "path" "core.extraEnv") | nindent 12 }}
           ports:
             - name: fabric

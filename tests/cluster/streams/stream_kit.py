@@ -1,0 +1,68 @@
+"""What the tests and benchmarks of streams share: pools, Python lambdas, and the figures of a cluster."""
+
+import json
+import pathlib
+import time
+from typing import Any
+
+from harness import Cluster
+
+MIB = 1 << 20
+PATIENCE_S = 60
+
+HAND_ON = """
+from sluice_lambda import on_prefix
+
+@on_prefix({source!r})
+def hand_on(event, context):
+    context.put({target!r}, event.value, "application/octet-stream")
+"""
+
+
+def make_pool(cluster: Cluster, name: str, **policy: object) -> None:
+    answer = cluster.http().call("PUT", f"/v1/pools/{name}", json.dumps(policy), Content_Type="application/json")
+    assert answer.status in (200, 201), answer.body
+
+
+def lambda_status(cluster: Cluster, name: str) -> dict[str, Any]:
+    return dict(cluster.http().call("GET", f"/v1/lambdas/{name}").json)
+
+
+def install(cluster: Cluster, name: str, source: str, isolation: str = "process") -> None:
+    """Uploads a Python lambda and waits until it is active."""
+    body = (f'--mark\r\nContent-Disposition: form-data; name="manifest"\r\n\r\n{{"isolation":"{isolation}"}}\r\n'
+            f'--mark\r\nContent-Disposition: form-data; name="file"; filename="{name}.py"\r\n\r\n{source}\r\n--mark--\r\n')
+    answer = cluster.http().call("POST", "/v1/lambdas", body.encode(), Content_Type="multipart/form-data; boundary=mark", Sluice_Timeout="30s")
+    assert answer.status == 201, answer.body
+    cluster.wait_for(lambda: lambda_status(cluster, name)["state"] == "active", PATIENCE_S, f"{name} is not active")
+
+
+def figures(cluster: Cluster, name: str) -> list[int]:
+    """One figure of every node."""
+    return [int(node["figures"][name]) for node in cluster.status()["nodes"]]
+
+
+def ballots(cluster: Cluster) -> dict[int, str | None]:
+    """The ballot of each shard's leader. Every election and every transfer of leadership raises it."""
+    return {shard["id"]: shard.get("ballot") for shard in cluster.status()["shards"]}
+
+
+def leaders_stay(cluster: Cluster, seconds: float) -> bool:
+    before = ballots(cluster)
+    time.sleep(seconds)
+    return None not in before.values() and ballots(cluster) == before
+
+
+def threads_of(pid: int) -> list[pathlib.Path]:
+    return list(pathlib.Path(f"/proc/{pid}/task").iterdir())
+
+
+def children_of(pid: int) -> list[int]:
+    found = []
+    for stat in pathlib.Path("/proc").glob("[0-9]*/stat"):
+        try:
+            if int(stat.read_text().rsplit(")", 1)[1].split()[1]) == pid:
+                found.append(int(stat.parent.name))
+        except OSError:  # the process has exited
+            continue
+    return found
