@@ -68,6 +68,10 @@ struct sluice_event {
      * carries on, and calls to the outside can. NULL: the change came without one. */
     const char *traceparent;
     const char *run_traceparent;
+    /* The two times of the write from outside that started this event's pipeline, and how many lambda runs lie between
+     * the two. With no hops, the event is its own origin. */
+    uint64_t origin_time_ns, origin_object_time_ns;
+    uint64_t hops;
 };
 
 struct sluice_context; /* one run; valid until the callback returns, on its thread alone */
@@ -95,6 +99,28 @@ struct sluice_delta {
  * why, which the client is told), or there is no patch that leads from one value to the other. A function of what it is
  * given alone: there are no reads of the store, no put and no remove. Any thread. */
 typedef int (*sluice_delta_function)(struct sluice_context *context, const struct sluice_delta *delta, void *closure);
+
+/* Flags of a write. */
+#define SLUICE_LAMBDA_IF_ABSENT  1u
+#define SLUICE_LAMBDA_IF_PRESENT 2u
+#define SLUICE_LAMBDA_REMOVE     4u
+/* Patch formats. */
+#define SLUICE_LAMBDA_APPEND 1u
+#define SLUICE_LAMBDA_MERGE  2u /* JSON merge patch */
+#define SLUICE_LAMBDA_ZSTD   3u
+#define SLUICE_LAMBDA_CUSTOM 4u /* that of the pool's delta codec */
+
+/* A put, patch or remove with options. Fields that are zero have no effect. */
+struct sluice_lambda_write {
+    const char *key;
+    const void *value;
+    uint64_t size;
+    const char *content_type; /* a patch leaves the object's as it is */
+    uint64_t object_time_ns;  /* the event time */
+    uint64_t if_version;      /* the object's latest version must be this one */
+    uint32_t flags;
+    uint32_t patch; /* the value is a patch in this format */
+};
 
 /* What the store offers. A field beyond `size` does not exist in that store. */
 struct sluice_host {
@@ -163,6 +189,16 @@ struct sluice_host {
     int (*give)(struct sluice_context *context, const void *bytes, uint64_t size);
     /* Like log, but without a run: from any thread, from initialize until shutdown returns. */
     void (*print)(const struct sluice_host *host, const char *format, ...) SLUICE_LAMBDA_PRINTF;
+    /* An effect, like put. Its shard evaluates the conditions when it applies it, after the run. If they fail, the
+     * store skips this effect alone, logs that and counts it as refused. */
+    int (*write)(struct sluice_context *context, const struct sluice_lambda_write *write);
+    /* The lambda's state: durable values of at most 1 MiB, under names of 1 to 1,024 bytes, shared by all of its runs.
+     * A run sees the latest values and its own changes, which are committed with its effects. If another run changes a
+     * name first, this one is discarded and repeated. A run may use 256 names. `*value` has a NUL behind it and is
+     * valid until the callback returns; with SLUICE_LAMBDA_NOT_FOUND it is NULL. */
+    int (*state_get)(struct sluice_context *context, const char *name, const void **value, uint64_t *size);
+    int (*state_put)(struct sluice_context *context, const char *name, const void *value, uint64_t size);
+    int (*state_remove)(struct sluice_context *context, const char *name);
 };
 
 /* Exported by every lambda. `config_json` is the manifest's `config` ("{}" without one). `*state` is handed to

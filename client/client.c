@@ -141,6 +141,7 @@ void sluice_close(struct sluice_client *client)
     }
     /* Routes first: they may be asking a peer who leads. */
     route__drop_map(client);
+    run_feeds__drop(client);
     link__close_all(client);
     fabric_destroy(client->fabric);
     free(client->slots);

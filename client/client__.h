@@ -15,6 +15,7 @@
 #include "core/base/random.h"
 #include "core/rdma/fabric.h"
 #include "protocol/map.h"
+#include "protocol/run.h"
 #include "protocol/wire.h"
 
 #define CLIENT_TIMEOUT_MS_DEFAULT 5000u
@@ -167,6 +168,8 @@ struct sluice_client {
     uint32_t in_flight;    /* jobs */
     uint64_t sequence;     /* of the last write */
     struct list sequences; /* writes that are not answered yet, lowest first */
+
+    struct run_past *run_pasts; /* of lambdas' feeds: see runs__.h */
 
     uint64_t seen_time;     /* the highest HLC that any message carried */
     uint64_t restored_time; /* that, when a shard last took a part of our restore: no call is answered from before */
@@ -438,6 +441,19 @@ enum sluice_status pages__take(struct pages *self, const void *bytes, size_t siz
 struct job *write__start(struct sluice_client *client, const struct sluice_write *request, sluice_done done, void *arg);
 /* The same for sluice_list. */
 struct job *list__start(struct sluice_client *client, const struct sluice_list *request, sluice_done done, void *arg);
+/* sluice_write under another identity than the client's own: whoever repeats it under that identity, in whatever
+ * process, has it applied once. */
+struct write__identity {
+    uint64_t client, sequence, watermark; /* as in wire_command */
+    uint64_t origin_time;                 /* of the pipeline that it belongs to; 0: it begins one */
+    const struct wire_run *run;           /* with all that follows it; copied. NULL: a command of version 1 */
+    uint32_t shard;                       /* that it must go to; 0: that of its keys */
+    uint8_t kind;                         /* enum wire_command_kind; 0: a write */
+};
+void write__as(struct sluice_client *client, const struct sluice_write *request, const struct write__identity *as,
+               sluice_done done, void *arg);
+/* run_feeds.c: frees client->run_pasts. */
+void run_feeds__drop(struct sluice_client *client);
 /* A command of one operation without a value: CLOSE_PREFIX, OPEN_PREFIX, CURSOR. Heap; NULL without memory. */
 struct wire_command *write__command(enum wire_command_kind kind, const char *key, size_t key_size, uint64_t if_version);
 /* Fills a job's ask that was set up with job__ask: it sends the command to a shard. */

@@ -357,6 +357,10 @@ void sluice_pool_delete(struct sluice_client *client, const struct sluice_call *
         job__refuse(&self->job, SLUICE_CONFLICT, "the root pool cannot be removed");
         return;
     }
+    if (strcmp(self->prefix, RUN_STATE_POOL) == 0) {
+        job__refuse(&self->job, SLUICE_CONFLICT, "the pool of the lambdas' state cannot be removed");
+        return;
+    }
     self->force = force;
     job__later(&self->job, delete_go);
 }

@@ -22,9 +22,10 @@ struct write_job {
     struct buf *value;
     struct buf *operations; /* of a large command without `value`: a copy, which is sent in bulk */
     size_t count;
-    bool keyed;   /* an Idempotency-Key was given */
-    bool patches; /* there is one among its operations */
-    bool traced;  /* with a trace context, which not all nodes may understand */
+    uint32_t shard; /* that it must go to; 0: that of its keys */
+    bool keyed;     /* an Idempotency-Key was given */
+    bool patches;   /* there is one among its operations */
+    bool traced;    /* with a trace context, which not all nodes may understand */
     enum sluice_write_into into;
     bool epochs;                    /* a condition names one */
     struct sluice_object objects[]; /* one per operation; room for the answer, until then the epoch of its condition */
@@ -103,7 +104,9 @@ static void written(struct ask *ask, const struct reply *reply)
         .replayed = (reply->flags & WIRE_FLAG_REPLAYED) != 0 && self->keyed && !ask->maybe_applied,
         .durable = (reply->flags & WIRE_FLAG_DELIVERED) == 0,
     };
-    if (reply->status == SLUICE_OK && self->command->kind == WIRE_COMMAND_WRITE) {
+    /* The repetition of a run's write is answered without records. */
+    bool bare = wire_run_of(self->command) != NULL && reply->body_size == 0;
+    if (reply->status == SLUICE_OK && self->command->kind == WIRE_COMMAND_WRITE && !bare) {
         answer.object_count = self->count;
         if (!written_objects(self, reply)) {
             job__fail(&self->job, SLUICE_INTERNAL,
@@ -221,11 +224,11 @@ static bool goes_uncopied(const struct sluice_write *request)
     return true;
 }
 
-static bool build(struct write_job *self, const struct sluice_write *request)
+static bool build(struct write_job *self, const struct sluice_write *request, const struct wire_run *run)
 {
     bool uncopied = goes_uncopied(request);
     const struct sluice_trace *trace = request->trace;
-    size_t total = sizeof(struct wire_command), held = total;
+    size_t total = sizeof(struct wire_command) + (run == NULL ? 0 : run->size), held = total;
     for (size_t i = 0; i < request->operation_count; i++) {
         const struct sluice_operation *operation = &request->operations[i];
         size_t size = operation_bytes(operation, trace);
@@ -242,12 +245,14 @@ static bool build(struct write_job *self, const struct sluice_write *request)
         return false;
     }
     *self->command = (struct wire_command){
-        .version = 1,
+        .version = run == NULL ? 1 : RUN_COMMAND_VERSION,
         .kind = WIRE_COMMAND_WRITE,
         .operation_count = (uint16_t)request->operation_count,
         .size = (uint32_t)total,
     };
-    uint8_t *at = (uint8_t *)(self->command + 1);
+    if (run != NULL)
+        memcpy(self->command + 1, run, run->size);
+    uint8_t *at = (uint8_t *)self->command + wire_command_head_size(self->command);
     for (size_t i = 0; i < request->operation_count; i++)
         at += put_operation(at, &request->operations[i], trace, !uncopied);
     self->command_size = held;
@@ -455,7 +460,7 @@ static void go(struct job *job)
 }
 
 static struct write_job *write_create(struct sluice_client *client, const struct sluice_write *request,
-                                      sluice_done done, void *arg)
+                                      const struct wire_run *run, sluice_done done, void *arg)
 {
     size_t room = request->operation_count * sizeof(struct sluice_object);
     struct write_job *self = job__create(client, sizeof(*self) + room, &request->call, done, arg, write_deinit);
@@ -480,14 +485,14 @@ static struct write_job *write_create(struct sluice_client *client, const struct
         self->objects[i].epoch = request->operations[i].if_match ? request->operations[i].if_epoch : 0;
         self->epochs = self->epochs || self->objects[i].epoch != 0;
     }
-    return build(self, request) ? self : NULL;
+    return build(self, request, run) ? self : NULL;
 }
 
 /* Moves everything up over the trace contexts, which older nodes would take for parts of the content types. */
 static void leave_traces_out(struct write_job *self)
 {
     struct wire_command *command = self->command;
-    uint8_t *at = (uint8_t *)(command + 1);
+    uint8_t *at = (uint8_t *)command + wire_command_head_size(command);
     struct wire_operation_view view;
     size_t offset = 0;
     while (wire_operation_next(command, &offset, &view)) {
@@ -560,7 +565,8 @@ static void write_start(struct write_job *self, const struct sluice_write *reque
     size_t offset = 0;
     (void)wire_operation_next(command, &offset, &view);
     job__ask(&self->job, &self->ask, WIRE_WRITE, written);
-    self->ask.target = ASK_KEY;
+    self->ask.target = self->shard != 0 ? ASK_SHARD : ASK_KEY;
+    self->ask.shard = self->shard;
     self->ask.writes = true;
     self->ask.flags |= request->ack_delivered ? WIRE_FLAG_DELIVERED : 0;
     self->ask.key = view.key;
@@ -592,14 +598,14 @@ static void write_own(struct write_job *self, const struct sluice_write *request
 
 void sluice_write(struct sluice_client *client, const struct sluice_write *request, sluice_done done, void *arg)
 {
-    struct write_job *self = write_create(client, request, done, arg);
+    struct write_job *self = write_create(client, request, NULL, done, arg);
     if (self != NULL)
         write_own(self, request);
 }
 
 struct job *write__start(struct sluice_client *client, const struct sluice_write *request, sluice_done done, void *arg)
 {
-    struct write_job *self = write_create(client, request, job__nothing, NULL);
+    struct write_job *self = write_create(client, request, NULL, job__nothing, NULL);
     if (self == NULL)
         return NULL;
     self->job.done = done;
@@ -608,16 +614,19 @@ struct job *write__start(struct sluice_client *client, const struct sluice_write
     return &self->job;
 }
 
-void sluice__write_as(struct sluice_client *client, const struct sluice_write *request, uint64_t client_id,
-                      uint64_t sequence, uint64_t watermark, uint64_t origin, sluice_done done, void *arg)
+void write__as(struct sluice_client *client, const struct sluice_write *request, const struct write__identity *as,
+               sluice_done done, void *arg)
 {
-    struct write_job *self = write_create(client, request, done, arg);
+    struct write_job *self = write_create(client, request, as->run, done, arg);
     if (self == NULL)
         return;
-    self->command->client = client_id;
-    self->command->sequence = sequence;
-    self->command->watermark = watermark;
-    self->command->request_digest = origin; /* of no use without an idempotency key, whose digest replaces it */
+    if (as->kind != 0)
+        self->command->kind = as->kind;
+    self->command->client = as->client;
+    self->command->sequence = as->sequence;
+    self->command->watermark = as->watermark;
+    self->command->request_digest = as->origin_time; /* of no use without an idempotency key */
+    self->shard = as->shard;
     write_start(self, request);
 }
 
@@ -645,29 +654,4 @@ void write__ask(struct ask *ask, const struct wire_command *command, uint32_t sh
     ask->body = command;
     ask->body_size = command->size;
     ask->body_crc = crc32c(command, command->size);
-}
-
-void sluice__cursor(struct sluice_client *client, const char *lambda_name, uint32_t shard, uint64_t revision,
-                    sluice_done done, void *arg)
-{
-    const struct sluice_call call = {.admin = true};
-    size_t size = strlen(lambda_name);
-    struct write_job *self =
-        job__create(client, sizeof(*self) + sizeof(struct sluice_object), &call, done, arg, write_deinit);
-    if (self == NULL)
-        return;
-    list__init(&self->order);
-    self->job.closed = write_closed;
-    self->count = 1;
-    self->command = size == 0 || size > WIRE_KEY_BYTES_MAX
-                        ? NULL
-                        : write__command(WIRE_COMMAND_CURSOR, lambda_name, size, revision);
-    if (self->command == NULL) {
-        job__refuse(&self->job, size == 0 || size > WIRE_KEY_BYTES_MAX ? SLUICE_INVALID : SLUICE_MEMORY,
-                    "a cursor needs the name of a lambda");
-        return;
-    }
-    job__ask(&self->job, &self->ask, WIRE_WRITE, written);
-    write__ask(&self->ask, self->command, shard);
-    ask__start(&self->ask);
 }

@@ -328,6 +328,9 @@ void metrics_emit_lambdas(const char *lambdas_json, struct emit *out)
         {"failures", "failures_total", "counter", "Runs that failed."},
         {"crashes", "crashes_total", "counter", "Processes of its own that died while they handled an event."},
         {"effects", "effects_total", "counter", "Puts and deletes that were applied."},
+        {"conflicts", "conflicts_total", "counter", "Runs that were repeated because another run changed their state."},
+        {"stale_writes", "stale_writes_total", "counter", "Puts over a newer version than their run had read."},
+        {"stalled", "stalled", "gauge", "Events that have been unable to proceed for over 3 seconds."},
         {"refused", "refused_total", "counter", "Puts and deletes that their target refused."},
     };
     json_t *document = json_loads(lambdas_json, 0, NULL);

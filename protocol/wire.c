@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/run.h"
+
 /* The smallest form of each: what a reader may look at before it has checked anything. */
 _Static_assert(sizeof(struct wire_header) % 8 == 0, "a body begins aligned");
 _Static_assert(sizeof(struct wire_command) % 8 == 0, "operations begin aligned");
@@ -148,9 +150,9 @@ enum sluice_status wire_command_read(const void *data, size_t size, const struct
         return refuse(SLUICE_INVALID, "a command has at least 64 bytes; fewer came", why);
     if (!aligned(data))
         return refuse(SLUICE_INVALID, "a command begins at a multiple of 8 bytes", why);
-    if (command->version != 1)
-        return refuse(SLUICE_VERSION, "the command is of another version; this side reads version 1", why);
-    if (command->kind < WIRE_COMMAND_WRITE || command->kind > WIRE_COMMAND_CLOCK)
+    if (command->version != 1 && command->version != RUN_COMMAND_VERSION)
+        return refuse(SLUICE_VERSION, "the command is of another version; this side reads versions 1 and 2", why);
+    if (command->kind < WIRE_COMMAND_WRITE || command->kind > WIRE_COMMAND_FENCE)
         return refuse(SLUICE_INVALID, "this kind of command is not known here", why);
     if (size > WIRE_BODY_BYTES_MAX)
         return refuse(SLUICE_TOO_LARGE, "a command has at most 65 MiB", why);
@@ -158,7 +160,10 @@ enum sluice_status wire_command_read(const void *data, size_t size, const struct
         return refuse(SLUICE_INVALID, "the command is not as long as it says", why);
     if (command->operation_count == 0 || command->operation_count > WIRE_OPERATIONS_MAX)
         return refuse(SLUICE_INVALID, "a command has 1 to 1,024 operations", why);
-    size_t offset = sizeof(*command);
+    const char *run_error = wire_run_error(command);
+    if (run_error != NULL)
+        return refuse(SLUICE_INVALID, run_error, why);
+    size_t offset = wire_command_head_size(command);
     uint32_t head = command->kind == WIRE_COMMAND_RESTORE ? sizeof(struct wire_restored) : 0;
     for (uint16_t i = 0; i < command->operation_count; i++) {
         const struct wire_operation *operation =
@@ -210,7 +215,7 @@ void wire_traced_put(uint8_t *at, const char *type, size_t type_size, const stru
 int wire_operation_next(const struct wire_command *command, size_t *offset, struct wire_operation_view *out)
 {
     if (*offset == 0)
-        *offset = sizeof(*command);
+        *offset = wire_command_head_size(command);
     if (*offset >= command->size)
         return 0;
     const uint8_t *at = (const uint8_t *)command + *offset;

@@ -56,6 +56,7 @@ enum wire_type {
     WIRE_DIFFERENCE = 16, /* body: wire_query of a get, `from`: the version that the client has. Any node. Reply: OK and
                              a wire_record whose value is a patch of that version, with the flag PATCH, or without a
                              value where that is still the version; anything else: get it whole */
+    WIRE_OUTBOX = 17,     /* body: u64 revision. Reply: the outbox that the entry left, or NOT_FOUND; see run.h */
     WIRE_RECOVER = 24,    /* body: JSON {"keep": [nodes], "generation"}; to one of those nodes, which starts a forced
                              recovery. Reply: JSON {"generation"} */
     /* node → client */
@@ -152,6 +153,10 @@ enum wire_command_kind {
     WIRE_COMMAND_CLOCK = 9, /* the leader's own, from cluster level 4: operation[0].if_version nanoseconds of the recent
                                past were clock steps or downtime, and do not age idempotency records. The first one
                                also makes the shard track future object times per key */
+    WIRE_COMMAND_COMMIT = 10, /* from cluster level 4: a run's commit that writes nothing. operation[0]: any key */
+    WIRE_COMMAND_FENCE = 11,  /* from cluster level 4: the shard refuses commits and cursors of the feed's earlier
+                                 generations from here on. operation[0]: the key is the cursor's name; if_version is a
+                                 shard to add to the feed's targets, or 0 */
 };
 
 /* What a shard keeps of its history from here on. Followed by the rules, then the times of holds (rising). */
@@ -178,7 +183,7 @@ _Static_assert(sizeof(struct wire_retain_rule) == 16, "frozen layout");
 
 /* A write, then `operation_count` operations, 8-byte aligned. Origin: HLC of the first put of its pipeline, or 0. */
 struct wire_command {
-    uint8_t version;          /* 1 */
+    uint8_t version;          /* 1, or 2 with a run header: see run.h */
     uint8_t kind;             /* enum wire_command_kind */
     uint16_t operation_count; /* 1 … WIRE_OPERATIONS_MAX */
     uint32_t size;            /* of the whole command, this struct included */

@@ -10,6 +10,7 @@
 #include "core/base/text.h"
 #include "core/cluster/changes__.h"
 #include "core/cluster/cluster.h"
+#include "protocol/run.h"
 
 #define MAP_TEXT_BYTES_MAX (14u << 20)
 #define LAMBDAS_MAX        256u
@@ -293,6 +294,13 @@ static enum sluice_status pool_again(struct edit *edit, struct map_pool *pool, c
     return status != SLUICE_OK ? status : pool_reply(edit, pool, false);
 }
 
+/* The one pool that may lie below _sluice/. Its affinity keeps each lambda's state in one shard. */
+static bool is_state_pool(const struct map *map, const char *prefix, const struct policy *policy)
+{
+    return map->level >= RUN_LEVEL && strcmp(prefix, RUN_STATE_POOL) == 0 && policy->kind == MAP_POOL_PERSISTENT &&
+           policy->affinity != NULL && strcmp(policy->affinity, RUN_STATE_AFFINITY) == 0;
+}
+
 static enum sluice_status apply_pool_begin(struct edit *edit)
 {
     const char *prefix = text_of(edit, "prefix");
@@ -312,7 +320,8 @@ static enum sluice_status apply_pool_begin(struct edit *edit)
         return SLUICE_OK;
     if (pool != NULL)
         return pool_again(edit, pool, &policy);
-    if (strncmp(prefix, "_sluice", 7) == 0 && (prefix[7] == '/' || prefix[7] == '\0')) {
+    if (strncmp(prefix, "_sluice", 7) == 0 && !is_state_pool(map, prefix, &policy) &&
+        (prefix[7] == '/' || prefix[7] == '\0')) {
         change__refuse(edit, SLUICE_FORBIDDEN, "keys below _sluice/ are the store's own");
         return SLUICE_OK;
     }
@@ -397,6 +406,10 @@ static enum sluice_status apply_pool_remove(struct edit *edit, bool abort_only)
         return SLUICE_OK;
     if (pool->prefix[0] == '\0') {
         change__refuse(edit, SLUICE_CONFLICT, "the root pool cannot be removed");
+        return SLUICE_OK;
+    }
+    if (!abort_only && strcmp(pool->prefix, RUN_STATE_POOL) == 0) {
+        change__refuse(edit, SLUICE_CONFLICT, "the pool of the lambdas' state cannot be removed");
         return SLUICE_OK;
     }
     if (abort_only && pool->state == MAP_POOL_LIVE) {

@@ -88,7 +88,7 @@ static void note(struct graph_time *time, uint64_t since, uint64_t now)
 void lambda__arrived(struct lambda__slot *slot, const struct lambda__event *event)
 {
     if (slot->arrival_count > 0)
-        note(&slot->arrivals[0].time, event->origin, clock_realtime_ns());
+        note(&slot->arrivals[0].time, event->origin.time, clock_realtime_ns());
 }
 
 void lambda__effects_arrived(struct lambda__slot *slot, const struct lambda__event *event,
@@ -102,7 +102,7 @@ void lambda__effects_arrived(struct lambda__slot *slot, const struct lambda__eve
                 continue;
             note(&arrival->step, event->time, each->arrived_ns);
             if (arrival->ends)
-                note(&arrival->time, event->origin, each->arrived_ns);
+                note(&arrival->time, event->origin.time, each->arrived_ns);
         }
     }
 }

@@ -125,7 +125,9 @@ static uint8_t *request_make(const struct lambda__event *event, size_t *size)
 {
     const struct lambda_feed *feed = event->item.feed;
     const char *name = feed->slot->name;
+    size_t origin_size = atomic_load(&feed->host->level) >= RUN_LEVEL ? sizeof(event->origin) : 0;
     const struct wire_lambda_run head = {
+        .reserved = origin_size > 0 ? WIRE_LAMBDA_RUN_ORIGIN : 0,
         .lambda = event->lambda->version,
         .epoch = feed->epoch,
         .revision = feed->triggers ? 0 : event->revision,
@@ -138,7 +140,7 @@ static uint8_t *request_make(const struct lambda__event *event, size_t *size)
         .key_size = (uint16_t)event->key_size,
         .content_type_size = feed->triggers ? (uint16_t)event->content_type_size : 0,
     };
-    *size = sizeof(head) + head.name_size + head.key_size + head.content_type_size + head.value_size;
+    *size = sizeof(head) + head.name_size + head.key_size + head.content_type_size + head.value_size + origin_size;
     uint8_t *body = malloc(*size), *at = body;
     if (body == NULL)
         return NULL;
@@ -152,6 +154,7 @@ static uint8_t *request_make(const struct lambda__event *event, size_t *size)
     at += head.content_type_size;
     if (head.value_size > 0)
         memcpy(at, event->value, head.value_size);
+    memcpy(at + head.value_size, &event->origin, origin_size);
     return body;
 }
 

@@ -4,11 +4,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/crc.h"
 #include "core/base/text.h"
-#include "core/lambda/lambda__.h"
+#include "core/lambda/effects__.h"
 #include "protocol/wire.h"
 
-static int code_of(enum sluice_status status)
+int lambda__code_of(enum sluice_status status)
 {
     switch (status) {
     case SLUICE_OK:
@@ -111,7 +112,7 @@ static int read_one(struct sluice_context *self, const char *key, uint64_t versi
     struct lambda_call call = self->call;
     struct lambda_object object = {0};
     call.at = at;
-    int result = code_of(env->get(env->arg, &call, key, size, version, &object));
+    int result = lambda__code_of(env->get(env->arg, &call, key, size, version, &object));
     if (result == 0 && version != 0 && object.time > at) {
         release(self, object.owner);
         result = SLUICE_LAMBDA_NOT_FOUND;
@@ -122,9 +123,34 @@ static int read_one(struct sluice_context *self, const char *key, uint64_t versi
     return result == 0 && out->deleted ? SLUICE_LAMBDA_NOT_FOUND : result;
 }
 
+static uint64_t key_hash(const char *key)
+{
+    size_t size = strlen(key);
+    return (uint64_t)size << 32 | crc32c(key, size);
+}
+
+void lambda__effects_match_reads(struct sluice_context *self)
+{
+    unsigned count = self->read_count < LAMBDA__READS ? self->read_count : LAMBDA__READS;
+    for (struct lambda__effect *effect = self->outbox.first; effect != NULL; effect = effect->next) {
+        uint64_t hash = key_hash(effect->key);
+        for (unsigned i = 0; i < count; i++) {
+            if (self->reads[i].key_hash != hash)
+                continue;
+            effect->was_read = !effect->remove && effect->codec == 0 && (effect->flags & ~WIRE_OBJECT_TIME) == 0;
+            effect->read_version = self->reads[i].version;
+            self->reads[i].key_hash = 0; /* a later put of the run follows its own */
+        }
+    }
+}
+
 static int context_get(struct sluice_context *self, const char *key, struct sluice_lambda_object *out)
 {
-    return read_one(self, key, 0, self->call.at, out);
+    int result = read_one(self, key, 0, self->call.at, out);
+    if (result == 0 || result == SLUICE_LAMBDA_NOT_FOUND)
+        self->reads[self->read_count++ % LAMBDA__READS] =
+            (struct lambda__read){.key_hash = key_hash(key + (*key == '/')), .version = out->version};
+    return result;
 }
 
 static int context_get_version(struct sluice_context *self, const char *key, uint64_t version,
@@ -184,7 +210,7 @@ static bool gather(void *arg, const struct lambda_object *object)
 static int show(const struct gathering *self, enum sluice_status status, sluice_visit visit, void *arg)
 {
     if (self->result != 0 || status != SLUICE_OK)
-        return self->result != 0 ? self->result : code_of(status);
+        return self->result != 0 ? self->result : lambda__code_of(status);
     for (const struct found *found = self->first; found != NULL && visit(arg, &found->object) == 0;)
         found = found->next;
     return 0;
@@ -264,38 +290,60 @@ static int context_snapshot(struct sluice_context *self, const char *const *keys
     return context_snapshot_at(self, keys, count, self->call.at, visit, arg);
 }
 
-static int effect_add(struct sluice_context *self, const char *key, const void *value, uint64_t value_size,
-                      const char *content_type, bool removes, bool triggers)
+/* Words for those who do not look at what a call returns. */
+static int forbid(struct sluice_context *self, const struct lambda__effect *effect)
+{
+    self->refused = true;
+    snprintf(self->error, sizeof(self->error),
+             "%s %.200s: a lambda with the placement \"all\" may not change the store, since each replica would do it",
+             effect->remove ? "remove" : "put", effect->key == NULL ? "" : effect->key);
+    return SLUICE_LAMBDA_FORBIDDEN;
+}
+
+static bool options_good(const struct lambda__effect *effect)
+{
+    const uint8_t conditions = WIRE_IF_VERSION | WIRE_IF_ABSENT | WIRE_IF_PRESENT;
+    return (effect->flags & ~(conditions | WIRE_OBJECT_TIME)) == 0 && effect->codec <= WIRE_CODEC_LAMBDA &&
+           ((effect->flags & WIRE_OBJECT_TIME) == 0 || effect->object_time != 0) &&
+           (!effect->remove || (effect->codec == 0 && effect->value_size == 0 && !effect->trigger)) &&
+           (!effect->trigger || (effect->codec == 0 && (effect->flags & conditions) == 0));
+}
+
+int lambda__effect_add(struct sluice_context *self, const struct lambda__effect *given)
 {
     struct lambda__outbox *outbox = &self->outbox;
+    const char *key = given->key, *content_type = given->content_type;
     size_t key_size, type_size;
-    if (!key_good(&key, &key_size) || text_prefix_holds("_sluice", 7, key, key_size) ||
-        (value == NULL && value_size > 0) || value_size > WIRE_VALUE_BYTES_MAX)
+    if (self->reads_only && !given->trigger)
+        return forbid(self, given);
+    if (!key_good(&key, &key_size) || text_prefix_holds("_sluice", 7, key, key_size) || !options_good(given) ||
+        (given->value == NULL && given->value_size > 0) || given->value_size > WIRE_VALUE_BYTES_MAX)
         return SLUICE_LAMBDA_INVALID;
-    if (content_type == NULL)
-        content_type = removes ? "" : "application/octet-stream";
+    if (given->remove || given->codec != 0)
+        content_type = "";
+    else if (content_type == NULL)
+        content_type = "application/octet-stream";
     type_size = strlen(content_type);
     if (type_size > WIRE_CONTENT_TYPE_BYTES_MAX || outbox->count == LAMBDA_EFFECTS_MAX)
         return SLUICE_LAMBDA_INVALID;
-    if (outbox->arena.bytes + value_size > LAMBDA_RUN_BYTES_MAX)
+    if (outbox->arena.bytes + given->value_size > LAMBDA_RUN_BYTES_MAX)
         return SLUICE_LAMBDA_MEMORY;
 
     struct lambda__effect *effect = lambda__arena_take(&outbox->arena, sizeof(*effect));
     char *own_key = lambda__arena_text(&outbox->arena, key, key_size);
     char *own_type = lambda__arena_text(&outbox->arena, content_type, type_size);
-    void *own_value = lambda__arena_take(&outbox->arena, value_size);
+    void *own_value = lambda__arena_take(&outbox->arena, given->value_size);
     if (effect == NULL || own_key == NULL || own_type == NULL || own_value == NULL)
         return SLUICE_LAMBDA_MEMORY;
-    if (value_size > 0)
-        memcpy(own_value, value, value_size);
-    *effect = (struct lambda__effect){.remove = removes,
-                                      .trigger = triggers,
-                                      .key_size = key_size,
-                                      .content_type_size = type_size,
-                                      .value_size = value_size,
-                                      .key = own_key,
-                                      .content_type = own_type,
-                                      .value = own_value};
+    if (given->value_size > 0)
+        memcpy(own_value, given->value, given->value_size);
+    *effect = *given;
+    effect->next = NULL;
+    effect->key = own_key;
+    effect->key_size = key_size;
+    effect->content_type = own_type;
+    effect->content_type_size = type_size;
+    effect->value = own_value;
     if (outbox->last != NULL)
         outbox->last->next = effect;
     else
@@ -305,31 +353,49 @@ static int effect_add(struct sluice_context *self, const char *key, const void *
     return 0;
 }
 
-/* Words for those who do not look at what a call returns. */
-static int forbid(struct sluice_context *self, const char *call, const char *key)
-{
-    self->refused = true;
-    snprintf(self->error, sizeof(self->error),
-             "%s %.200s: a lambda with the placement \"all\" may not change the store, since each replica would do it",
-             call, key == NULL ? "" : key);
-    return SLUICE_LAMBDA_FORBIDDEN;
-}
-
 static int context_put(struct sluice_context *self, const char *key, const void *value, uint64_t size,
                        const char *content_type)
 {
-    return self->reads_only ? forbid(self, "put", key) : effect_add(self, key, value, size, content_type, false, false);
+    return lambda__effect_add(
+        self, &(struct lambda__effect){.key = key, .value = value, .value_size = size, .content_type = content_type});
 }
 
 static int context_remove(struct sluice_context *self, const char *key)
 {
-    return self->reads_only ? forbid(self, "remove", key) : effect_add(self, key, NULL, 0, NULL, true, false);
+    return lambda__effect_add(self, &(struct lambda__effect){.key = key, .remove = true});
 }
 
 static int context_trigger(struct sluice_context *self, const char *key, const void *value, uint64_t size,
                            const char *content_type)
 {
-    return effect_add(self, key, value, size, content_type, false, true);
+    return lambda__effect_add(
+        self, &(struct lambda__effect){
+                  .key = key, .value = value, .value_size = size, .content_type = content_type, .trigger = true});
+}
+
+static int context_write(struct sluice_context *self, const struct sluice_lambda_write *write)
+{
+    _Static_assert(SLUICE_LAMBDA_APPEND == WIRE_CODEC_APPEND && SLUICE_LAMBDA_MERGE == WIRE_CODEC_MERGE &&
+                       SLUICE_LAMBDA_ZSTD == WIRE_CODEC_ZSTD && SLUICE_LAMBDA_CUSTOM == WIRE_CODEC_LAMBDA,
+                   "the same numbers");
+    const uint32_t known = SLUICE_LAMBDA_IF_ABSENT | SLUICE_LAMBDA_IF_PRESENT | SLUICE_LAMBDA_REMOVE;
+    if (write == NULL || (write->flags & ~known) != 0 || write->patch > SLUICE_LAMBDA_CUSTOM)
+        return SLUICE_LAMBDA_INVALID;
+    const struct lambda__effect effect = {
+        .key = write->key,
+        .value = write->value,
+        .value_size = write->size,
+        .content_type = write->content_type,
+        .remove = (write->flags & SLUICE_LAMBDA_REMOVE) != 0,
+        .codec = (uint8_t)write->patch,
+        .flags = (uint8_t)((write->if_version != 0 ? WIRE_IF_VERSION : 0) |
+                           ((write->flags & SLUICE_LAMBDA_IF_ABSENT) != 0 ? WIRE_IF_ABSENT : 0) |
+                           ((write->flags & SLUICE_LAMBDA_IF_PRESENT) != 0 ? WIRE_IF_PRESENT : 0) |
+                           (write->object_time_ns != 0 ? WIRE_OBJECT_TIME : 0)),
+        .if_version = write->if_version,
+        .object_time = write->object_time_ns,
+    };
+    return lambda__effect_add(self, &effect);
 }
 
 static void context_log(struct sluice_context *self, const char *format, ...)
@@ -424,6 +490,10 @@ const struct sluice_host lambda__host_interface = {
     .keep = context_keep,
     .let_go = context_let_go,
     .give = context_give,
+    .write = context_write,
+    .state_get = lambda__state_get,
+    .state_put = lambda__state_put,
+    .state_remove = lambda__state_remove,
 };
 
 void lambda__context_forget(struct sluice_context *self)

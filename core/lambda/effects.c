@@ -3,56 +3,110 @@
 #include <string.h>
 
 #include "core/lambda/channel__.h"
-#include "core/lambda/lambda__.h"
+#include "core/lambda/effects__.h"
+
+static uint8_t *append(uint8_t *at, const void *bytes, size_t size)
+{
+    if (size > 0)
+        memcpy(at, bytes, size);
+    return at + size;
+}
+
+static uint64_t effect_lay(const struct lambda__effect *effect, uint8_t *out)
+{
+    const struct wire_effect_more more = {.if_version = effect->if_version,
+                                          .object_time = effect->object_time,
+                                          .read_version = effect->read_version,
+                                          .codec = effect->codec,
+                                          .flags = effect->flags,
+                                          .was_read = effect->was_read,
+                                          .state = effect->purpose == LAMBDA__STATE,
+                                          .was_live = effect->was_live,
+                                          .changed = effect->changed};
+    size_t more_size = more.codec != 0 || more.flags != 0 || more.was_read || more.state ? sizeof(more) : 0;
+    const struct wire_lambda_effect head = {.key_size = (uint32_t)effect->key_size | (more_size ? WIRE_EFFECT_MORE : 0),
+                                            .content_type_size = (uint32_t)effect->content_type_size,
+                                            .value_size = effect->value_size,
+                                            .remove = effect->remove,
+                                            .trigger = effect->trigger};
+    if (out != NULL) {
+        out = append(out, &head, sizeof(head));
+        out = append(out, &more, more_size);
+        out = append(out, effect->key, effect->key_size);
+        out = append(out, effect->content_type, effect->content_type_size);
+        (void)append(out, effect->value, effect->value_size);
+    }
+    return sizeof(head) + more_size +
+           CHANNEL_ALIGNED(effect->key_size + effect->content_type_size + effect->value_size);
+}
 
 uint64_t lambda__effects_lay(const struct lambda__outbox *outbox, uint8_t *out)
 {
     uint64_t size = 0;
-    for (const struct lambda__effect *each = outbox->first; each != NULL; each = each->next) {
-        const struct wire_lambda_effect head = {.key_size = (uint32_t)each->key_size,
-                                                .content_type_size = (uint32_t)each->content_type_size,
-                                                .value_size = each->value_size,
-                                                .remove = each->remove,
-                                                .trigger = each->trigger};
-        if (out != NULL) {
-            uint8_t *at = out + size;
-            memcpy(at, &head, sizeof(head));
-            at += sizeof(head);
-            memcpy(at, each->key, each->key_size);
-            at += each->key_size;
-            memcpy(at, each->content_type, each->content_type_size);
-            at += each->content_type_size;
-            if (each->value_size > 0)
-                memcpy(at, each->value, each->value_size);
-        }
-        size += sizeof(head) + CHANNEL_ALIGNED(each->key_size + each->content_type_size + each->value_size);
-    }
+    for (const struct lambda__effect *each = outbox->first; each != NULL; each = each->next)
+        size += effect_lay(each, out == NULL ? NULL : out + size);
+    for (const struct lambda__effect *each = outbox->states; each != NULL; each = each->next)
+        size += effect_lay(each, out == NULL ? NULL : out + size);
     return size;
+}
+
+static int state_take(struct sluice_context *context, const struct lambda__effect *given)
+{
+    const struct sluice_lambda_object none = {.version = given->read_version, .deleted = 1};
+    struct lambda__effect *entry = NULL;
+    if (context->reads_only || given->key[0] < 'a' || given->key[0] > 'z' || given->key[1] == '\0' ||
+        (given->remove && given->changed && !given->was_live))
+        return SLUICE_LAMBDA_INVALID;
+    for (entry = context->outbox.states; entry != NULL; entry = entry->next)
+        if (strcmp(entry->key, given->key) == 0)
+            return SLUICE_LAMBDA_INVALID;
+    int result = lambda__state_add(context, given->key, &none, &entry);
+    if (result == 0 && !given->remove)
+        result = lambda__state_set(context, entry, given->value, given->value_size, given->content_type);
+    if (result == 0)
+        entry->changed = given->changed;
+    return result;
 }
 
 int lambda__effect_take(struct sluice_context *context, const uint8_t *at, uint64_t size, uint64_t *used)
 {
-    const struct sluice_host *host = &lambda__host_interface;
-    struct wire_lambda_effect effect;
-    if (size < sizeof(effect))
+    struct wire_lambda_effect head;
+    struct wire_effect_more more = {0};
+    if (size < sizeof(head))
         return SLUICE_LAMBDA_INVALID;
-    memcpy(&effect, at, sizeof(effect));
+    memcpy(&head, at, sizeof(head));
     __asm__ volatile("" ::: "memory"); /* from here on the copy alone */
-    if (effect.key_size > WIRE_KEY_BYTES_MAX || effect.content_type_size > WIRE_CONTENT_TYPE_BYTES_MAX ||
-        effect.value_size > WIRE_VALUE_BYTES_MAX)
+    size_t head_size = sizeof(head) + ((head.key_size & WIRE_EFFECT_MORE) != 0 ? sizeof(more) : 0);
+    if (size < head_size)
         return SLUICE_LAMBDA_INVALID;
-    uint64_t bytes = effect.key_size + effect.content_type_size + effect.value_size;
-    if (bytes > size - sizeof(effect))
+    memcpy(&more, at + sizeof(head), head_size - sizeof(head));
+    __asm__ volatile("" ::: "memory");
+    head.key_size &= ~WIRE_EFFECT_MORE;
+    if (head.key_size > (more.state ? LAMBDA__STATE_NAME_BYTES_MAX : WIRE_KEY_BYTES_MAX) ||
+        head.content_type_size > WIRE_CONTENT_TYPE_BYTES_MAX || head.value_size > WIRE_VALUE_BYTES_MAX)
         return SLUICE_LAMBDA_INVALID;
-    *used = sizeof(effect) + CHANNEL_ALIGNED(bytes);
-    at += sizeof(effect);
-    const char *key = lambda__arena_text(&context->arena, (const char *)at, effect.key_size);
-    at += effect.key_size;
-    const char *type = lambda__arena_text(&context->arena, (const char *)at, effect.content_type_size);
-    at += effect.content_type_size;
-    if (key == NULL || type == NULL)
+    uint64_t bytes = head.key_size + head.content_type_size + head.value_size;
+    if (bytes > size - head_size)
+        return SLUICE_LAMBDA_INVALID;
+    *used = head_size + CHANNEL_ALIGNED(bytes);
+    const char *key = (const char *)at + head_size, *type = key + head.key_size;
+    const struct lambda__effect effect = {
+        .key = lambda__arena_text(&context->arena, key, head.key_size),
+        .content_type = lambda__arena_text(&context->arena, type, head.content_type_size),
+        .value = type + head.content_type_size,
+        .value_size = head.remove != 0 ? 0 : head.value_size,
+        .remove = head.remove != 0,
+        .trigger = head.remove == 0 && head.trigger != 0,
+        .codec = more.codec,
+        .flags = more.flags,
+        .if_version = more.if_version,
+        .object_time = more.object_time,
+        .was_read = more.was_read != 0,
+        .read_version = more.read_version,
+        .was_live = more.was_live != 0,
+        .changed = more.changed != 0,
+    };
+    if (effect.key == NULL || effect.content_type == NULL)
         return SLUICE_LAMBDA_MEMORY;
-    if (effect.remove != 0)
-        return host->remove(context, key);
-    return (effect.trigger != 0 ? host->trigger : host->put)(context, key, at, effect.value_size, type);
+    return more.state ? state_take(context, &effect) : lambda__effect_add(context, &effect);
 }

@@ -60,7 +60,7 @@ void lambda__spares_free(struct lambda_host *host)
 }
 
 struct lambda__event *lambda__event_create(struct lambda_feed *feed, struct lambda *lambda,
-                                           const struct version *version, uint64_t origin)
+                                           const struct version *version, const struct run_origin *origin)
 {
     size_t size = sizeof(struct lambda__event) + version->key_size + version->content_type_size + 2;
     struct lambda__event *event = take(feed->host, size, feed->guest == NULL);
@@ -84,7 +84,7 @@ struct lambda__event *lambda__event_create(struct lambda_feed *feed, struct lamb
     event->revision = version->revision;
     event->time = version->time;
     event->object_time = version->object_time;
-    event->origin = origin;
+    event->origin = *origin;
     event->operation = version->operation;
     event->deleted = (version->flags & VERSION_TOMBSTONE) != 0;
     event->hash = crc32c(version->key, version->key_size);

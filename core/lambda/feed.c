@@ -82,6 +82,11 @@ void lambda_feed_inherits(struct lambda_feed *feed, uint64_t time)
     feed->inherited = time;
 }
 
+void lambda_feed_generation(struct lambda_feed *feed, uint64_t generation)
+{
+    feed->generation = generation;
+}
+
 void lambda__event_push(struct lambda__event *event)
 {
     intake_push(event->item.feed->host, &event->item);
@@ -108,7 +113,7 @@ static struct lambda *whose(const struct lambda_feed *feed, const struct version
     return replays || lambda__watched(lambda, version->key, version->key_size) ? lambda : NULL;
 }
 
-bool lambda_feed_offer(struct lambda_feed *feed, const struct version *version, uint64_t origin)
+bool lambda_feed_offer(struct lambda_feed *feed, const struct version *version, const struct run_origin *origin)
 {
     ASSERT(!atomic_load(&feed->stopped));
     bool internal = wire_key_internal(version->key, version->key_size);

@@ -29,7 +29,8 @@ static struct lambda *find(struct lambda_host *self, const char *name, uint64_t 
 }
 
 enum sluice_status lambda_host_run(struct lambda_host *self, const char *name, uint64_t version, uint32_t shard,
-                                   uint64_t epoch, const struct version *event, lambda_guest_done done, void *arg)
+                                   uint64_t epoch, const struct version *event, const struct run_origin *origin,
+                                   lambda_guest_done done, void *arg)
 {
     struct lambda__guest *guest = calloc(1, sizeof(*guest));
     if (guest == NULL)
@@ -54,7 +55,7 @@ enum sluice_status lambda_host_run(struct lambda_host *self, const char *name, u
     guest->feed.forgetful = true;
     guest->feed.guest = guest;
     status = SLUICE_MEMORY;
-    struct lambda__event *own = lambda__event_create(&guest->feed, lambda, event, event->time);
+    struct lambda__event *own = lambda__event_create(&guest->feed, lambda, event, origin);
     if (own == NULL)
         goto fail;
     atomic_store(&guest->feed.queued_events, 1);

@@ -1,4 +1,5 @@
 /* The host itself: which lambdas there are by the map, its start and its end. */
+#include "core/lambda/effects__.h"
 #include "core/lambda/lambda.h"
 
 #include <errno.h>
@@ -247,6 +248,7 @@ enum sluice_status lambda_host_apply_map(struct lambda_host *self, const struct 
 {
     enum sluice_status status = SLUICE_OK;
     bool changed = false;
+    atomic_store(&self->level, map->level);
     pthread_mutex_lock(&self->lock);
     for (struct lambda__slot *slot = self->slots; slot != NULL; slot = slot->next) {
         bool kept = false;
@@ -347,6 +349,8 @@ static void host_free(struct lambda_host *self)
     pthread_mutex_destroy(&self->spawn_lock);
     pthread_mutex_destroy(&self->loader_lock);
     pthread_mutex_destroy(&self->report_lock);
+    lambda__state_cache_free(self);
+    pthread_mutex_destroy(&self->state_lock);
     pthread_mutex_destroy(&self->lock);
     sem_destroy(&self->keeper_wake);
     sem_destroy(&self->near.wake);
@@ -394,6 +398,7 @@ enum sluice_status lambda_host_create(const struct lambda_host_options *options,
     ASSERT(self->options.watermark_ns >= LAMBDA__WRITE_MS * NS_PER_MS + LAMBDA__ALIVE_NS);
     pthread_mutex_init(&self->lock, NULL);
     pthread_mutex_init(&self->report_lock, NULL);
+    pthread_mutex_init(&self->state_lock, NULL);
     pthread_mutex_init(&self->loader_lock, NULL);
     pthread_mutex_init(&self->spawn_lock, NULL);
     pthread_cond_init(&self->gone, NULL);

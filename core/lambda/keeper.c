@@ -133,7 +133,8 @@ static void report(struct lambda_host *self, struct lambda_feed *feed, uint64_t 
     enum sluice_status status = feed->forgetful ? SLUICE_OK : SLUICE_CLOSED;
     pthread_mutex_unlock(&self->lock);
     if (!feed->forgetful && lambda__env_enter(self)) {
-        status = self->options.env.cursor(self->options.env.arg, feed->slot->name, feed->shard, feed->epoch, cursor);
+        const struct run_feed moved = lambda__feed_of(feed, cursor);
+        status = self->options.env.cursor(self->options.env.arg, &moved);
         lambda__env_leave(self);
     }
     pthread_mutex_lock(&self->lock);

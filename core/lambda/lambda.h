@@ -2,9 +2,9 @@
  *
  * The node's reactor feeds it: a feed is one lambda on one shard, as long as this replica leads the shard. Events of a
  * key run in revision order, different keys at the same time, on worker threads. A run is a transaction: what it puts
- * and removes is held back until its callbacks returned 0, then sent in order, each with an identity that is the same
- * when the run is repeated by another leader, so that the shard that it goes to applies it once. A run that fails is
- * tried again with growing pauses, then parked: its error stays visible and the cursor moves on.
+ * and removes is held back until its callbacks returned 0. Then the run is committed, which only one run of an event
+ * can be, and its effects are sent in order, each with an identity under which its shard applies it once. A run that
+ * fails is tried again with growing pauses, then parked: its error stays visible and the cursor moves on.
  *
  * The reactor never waits here: what it hands over goes through a list without locks; loading, user code, effects and
  * cursors have threads of their own. */
@@ -21,16 +21,18 @@
 #include "core/base/pattern.h"
 #include "core/versions/versions.h"
 #include "protocol/map.h"
+#include "protocol/run.h"
 #include "protocol/signature.h"
 
-#define LAMBDA_NAME_BYTES_MAX MAP_LAMBDA_NAME_BYTES_MAX
-#define LAMBDA_FILE_BYTES_MAX (64u << 20)
-#define LAMBDA_EFFECTS_MAX    1024u       /* of one run */
-#define LAMBDA_RUN_BYTES_MAX  (64u << 20) /* of one run: its effects together, and what it lists together */
-#define LAMBDA_LOG_LINES      256u        /* kept per lambda */
-#define LAMBDA_LOG_LINE_BYTES 1024u
-#define LAMBDA_WATCHES_MAX    64u
-#define LAMBDA_COUNTERS_MAX   64u
+#define LAMBDA_NAME_BYTES_MAX  MAP_LAMBDA_NAME_BYTES_MAX
+#define LAMBDA_FILE_BYTES_MAX  (64u << 20)
+#define LAMBDA_EFFECTS_MAX     1024u       /* of one run */
+#define LAMBDA_RUN_BYTES_MAX   (64u << 20) /* of one run: its effects together, and what it lists together */
+#define LAMBDA_STATE_BYTES_MAX (1u << 20)  /* of one name */
+#define LAMBDA_LOG_LINES       256u        /* kept per lambda */
+#define LAMBDA_LOG_LINE_BYTES  1024u
+#define LAMBDA_WATCHES_MAX     64u
+#define LAMBDA_COUNTERS_MAX    64u
 
 struct lambda_host;
 struct lambda;      /* one loaded version of a lambda; counted references */
@@ -63,27 +65,6 @@ struct lambda_call {
     uint64_t epoch;
     uint64_t at;          /* reads: as of this platform time. It waits until the shard asked has closed it */
     uint64_t deadline_ns; /* clock_monotonic_ns: answer DEADLINE rather than later */
-};
-
-/* One effect. */
-struct lambda_write {
-    uint64_t client;    /* wire_command.client: the same on every node that handles this lambda, shard and epoch */
-    uint64_t sequence;  /* of the effect: the same when the run is repeated */
-    uint64_t watermark; /* wire_command.watermark */
-    uint64_t origin;    /* of the event that it is an effect of */
-    const struct sluice_trace *trace; /* of the run; NULL: none */
-    uint32_t timeout_ms; /* wire_command.deadline is the present HLC and this: a write that is held up for longer than
-                            the watermark stays behind could otherwise apply again what its shard has forgotten */
-    bool remove;
-    bool trigger;  /* dispatch only, at most once: never sent again */
-    bool internal; /* the key is below _sluice/ */
-    bool probe;    /* with `remove`: changes nothing. CONDITION_FAILED, or what the first write of this identity got */
-    const char *key;
-    size_t key_size;
-    const char *content_type;
-    size_t content_type_size;
-    const void *value;
-    uint64_t value_size;
 };
 
 /* The object's owner passes to the visitor, where there is one; without one all is borrowed during the call. False
@@ -120,8 +101,15 @@ struct lambda_env {
     /* OK: applied, now or earlier. What its shard refuses is final; UNAVAILABLE, BUSY, OUTCOME_UNKNOWN, DEADLINE and
      * what is inside (NOT_LEADER, STALE_MAP …) is asked again with the same sequence. */
     enum sluice_status (*write)(void *arg, const struct lambda_call *call, const struct lambda_write *write);
-    /* OK: it is durable in the shard that events of this lambda up to `revision` were handled. */
-    enum sluice_status (*cursor)(void *arg, const char *lambda, uint32_t shard, uint64_t epoch, uint64_t revision);
+    /* As sluice__run_commit and sluice__run_outbox in client/runs.h. */
+    enum sluice_status (*commit)(void *arg, const struct lambda_call *call, struct run_commit *commit);
+    enum sluice_status (*outbox)(void *arg, const struct lambda_call *call, uint32_t shard, uint64_t revision,
+                                 struct lambda_object *out);
+    /* Like get, for the latest version of a key in RUN_STATE_POOL. It creates that pool if need be. */
+    enum sluice_status (*state)(void *arg, const struct lambda_call *call, const char *key, size_t key_size,
+                                struct lambda_object *out);
+    /* OK: it is durable in the shard that the feed's events up to `feed->settled` were handled. */
+    enum sluice_status (*cursor)(void *arg, const struct run_feed *feed);
     /* The uploaded file: object _sluice/lambdas/NAME, that version. */
     enum sluice_status (*fetch)(void *arg, const char *name, uint64_t version, struct lambda_object *out);
     void (*release)(void *arg, void *owner);
@@ -247,11 +235,13 @@ void lambda_feed_peers(struct lambda_feed *feed, uint16_t own, const uint16_t *n
 /* Events up to this platform time may have been in the hands of a former leader, which may have parked them. Before the
  * first offer. */
 void lambda_feed_inherits(struct lambda_feed *feed, uint64_t time);
+/* From RUN_LEVEL on, before the first offer: a number above that of every earlier feed of this lambda and shard. */
+void lambda_feed_generation(struct lambda_feed *feed, uint64_t generation);
 /* In order of (revision, operation). What is below _sluice/ and asks for no replay is passed over, and with a canary
- * what the version that has the key does not watch. Takes a reference on version->owner (copies without one). `origin`:
- * when the first put of the pipeline was that it belongs to. False: no room; offer the same again after env.room, or
- * lambda_feed_serve. */
-bool lambda_feed_offer(struct lambda_feed *feed, const struct version *version, uint64_t origin) SLUICE_MUST_CHECK;
+ * what the version that has the key does not watch. Takes a reference on version->owner (copies without one). False:
+ * no room; offer the same again after env.room, or lambda_feed_serve. */
+bool lambda_feed_offer(struct lambda_feed *feed, const struct version *version,
+                       const struct run_origin *origin) SLUICE_MUST_CHECK;
 /* Everything up to `revision` that matches was offered: lets the cursor pass revisions without events. */
 void lambda_feed_passed(struct lambda_feed *feed, uint64_t revision);
 /* Up to which revision all is done and the shard's cursor says so; asks that the cursor follow what is done by now. */
@@ -283,8 +273,8 @@ typedef void (*lambda_guest_done)(void *arg, enum sluice_status status, const vo
  * is called once, unless the host is destroyed before. NOT_FOUND: this version is not in service here; BUSY: enough of
  * the lambda's events wait here as it is. */
 enum sluice_status lambda_host_run(struct lambda_host *self, const char *name, uint64_t version, uint32_t shard,
-                                   uint64_t epoch, const struct version *event, lambda_guest_done done,
-                                   void *arg) SLUICE_MUST_CHECK;
+                                   uint64_t epoch, const struct version *event, const struct run_origin *origin,
+                                   lambda_guest_done done, void *arg) SLUICE_MUST_CHECK;
 
 /* --- Delta codecs ---------------------------------------------------------------------------------------------------
  */

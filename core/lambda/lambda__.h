@@ -31,6 +31,8 @@
     (1 * NS_PER_S) /* how long the reactor's word counts; with LAMBDA__WRITE_MS below watermark_ns */
 #define LAMBDA__SEND_FIRST_NS (10 * NS_PER_MS) /* pause before an effect is sent again, doubling */
 #define LAMBDA__SEND_LAST_NS  (1 * NS_PER_S)
+#define LAMBDA__STALL_NS      (3 * NS_PER_S) /* an event that cannot go on for so long shows in the status */
+#define LAMBDA__READS         32u            /* of a run: the latest so many are compared with its puts */
 #define LAMBDA__MARKS         8u
 #define LAMBDA__PASSED_REPORT 4096u /* revisions without events before the cursor moves for them alone */
 #define LAMBDA__CHECKS_MAX    4u
@@ -241,6 +243,8 @@ struct lambda {
     bool isolated; /* runs in processes of its own; `library` has patterns and no code then */
     enum lambda_placement placement;
     enum lambda__order order;
+    struct lambda_options options;
+    uint64_t identity; /* under which its state is filed */
     /* host->lock */
     struct lambda__process *idle; /* the one that was at work last is the first */
     enum lambda__state state;
@@ -259,8 +263,10 @@ struct lambda {
 
 struct lambda__statistics {
     uint64_t events, runs, failures, parked, effects, refused, skipped;
-    uint64_t crashes; /* processes that died over an event */
-    uint64_t run_ns;  /* what runs that did not fail took together */
+    uint64_t conflicts;    /* runs that were repeated because their state had changed */
+    uint64_t stale_writes; /* puts over a version that was newer than the one that their run had read */
+    uint64_t crashes;      /* processes that died over an event */
+    uint64_t run_ns;       /* what runs that did not fail took together */
 };
 
 struct lambda__counter {
@@ -331,12 +337,19 @@ enum lambda__purpose {
                       identity as the note, so that one of the two counts */
     LAMBDA__PARK_AFTER_ALL, /* a former leader had claimed it, and got no further */
     LAMBDA__SETTLED,        /* what was parked is handled: the note goes */
+    LAMBDA__STATE,          /* no effect: a name of the lambda's state that the run has used, see state.c */
 };
 
 struct lambda__effect {
     struct lambda__effect *next;
     enum lambda__purpose purpose;
     bool remove, trigger;
+    uint8_t codec, flags; /* these and the next four as in struct lambda_write */
+    uint64_t if_version, object_time;
+    uint64_t client, sequence;
+    bool was_read;          /* the run has read the key ... */
+    uint64_t read_version;  /* ... or the state, at this version; 0: there was none */
+    bool was_live, changed; /* of state, where `remove` says that it has no value now */
     size_t key_size, content_type_size;
     uint64_t value_size;
     const char *key, *content_type;
@@ -349,7 +362,12 @@ struct lambda__outbox {
     struct lambda__arena arena;
     struct lambda__effect *first, *last;
     unsigned count;
+    struct lambda__effect *states;
+    unsigned state_count;
+    unsigned lost;                    /* effects of an earlier run's outbox that can no longer be sent */
+    bool committed;                   /* or it needs no commit */
     const struct sluice_trace *trace; /* of the run, in the arena; NULL: none */
+    struct run_origin origin;         /* that its effects carry */
 };
 
 enum lambda__event_state {
@@ -373,13 +391,14 @@ struct lambda__event {
     const void *value;
     uint64_t value_size;
     uint64_t version, revision, time, object_time;
-    uint64_t origin; /* the time of the first put of its pipeline */
+    struct run_origin origin;
     uint64_t due_ns;
-    uint64_t pause_ns; /* before an effect is sent again */
+    uint64_t pause_ns;   /* before an effect is sent again */
+    uint64_t stalled_ns; /* since when it has been unable to go on; 0: it is not */
     uint32_t operation;
     uint32_t hash; /* of the key */
     uint32_t attempts;
-    uint32_t sent; /* effects of the outbox that are dealt with */
+    uint32_t conflicts;
     bool deleted;
     bool replays;    /* asks that a parked event be handled again; its value is the note */
     bool parked;     /* now, or by a former leader */
@@ -426,7 +445,8 @@ struct lambda_feed {
     uint64_t registered_ns; /* of the lambda, as in struct lambda */
     uint64_t epoch, tag, client;
     uint64_t parked_client; /* who sends words on events */
-    uint64_t inherited;     /* events up to this time may have been parked by a former leader */
+    uint64_t inherited;     /* events up to this time may have been run by a former leader */
+    uint64_t generation;    /* as in struct run_feed */
     bool triggers;          /* of a trigger pool */
     bool forgetful;         /* its cursor is this process's alone: of a trigger pool, or on every replica */
     /* Between the reactor and the workers. */
@@ -460,11 +480,21 @@ struct lambda_feed {
     uint64_t sent, sent_confirmed;         /* effects; those that may be forgotten */
     _Atomic uint64_t confirmed;            /* what the watermark is made of; 0 none */
     uint64_t passed_seen;                  /* before the intake was last drained */
+    char stall[WIRE_KEY_BYTES_MAX + 256];  /* why the event that stalled last did so */
     bool starved;                          /* refused for want of memory */
     uint16_t own, peers[LAMBDA_PEERS_MAX]; /* nodes that may be asked to run an event */
     unsigned peer_count;
     struct lambda__guest *guest; /* it has one event, for another node; NULL: it is a shard's */
 };
+
+static inline struct run_feed lambda__feed_of(const struct lambda_feed *feed, uint64_t settled)
+{
+    return (struct run_feed){.name = feed->slot->name,
+                             .shard = feed->shard,
+                             .id = feed->client,
+                             .generation = feed->generation,
+                             .settled = settled};
+}
 
 /* Has it nothing to wait for that its order puts before it? */
 static inline bool lambda__event_may_begin(const struct lambda__event *event)
@@ -548,6 +578,11 @@ struct lambda_host {
 
     pthread_mutex_t report_lock;
 
+    atomic_uint level;          /* of the cluster */
+    pthread_mutex_t state_lock; /* held alone */
+    struct lambda__cached *cached;
+    size_t cached_bytes;
+
     pthread_mutex_t spawn_lock;
     pthread_cond_t spawn_wake;
     pthread_t spawner;
@@ -594,7 +629,7 @@ enum sluice_status lambda__file_write(const char *path, const void *data, size_t
 
 /* event.c: views of the caller's become the event's own, with the bytes that they point to. NULL: no memory. */
 struct lambda__event *lambda__event_create(struct lambda_feed *feed, struct lambda *lambda,
-                                           const struct version *version, uint64_t origin);
+                                           const struct version *version, const struct run_origin *origin);
 void lambda__event_free(struct lambda__event *event);
 void lambda__garbage_free(struct lambda__event *garbage);
 /* All events are free. */
@@ -782,6 +817,7 @@ struct lambda__kept {
 struct sluice_context {
     struct lambda_host *host;
     struct lambda_feed *feed;
+    const struct lambda *lambda;
     const struct sluice_event *event;
     struct lambda_call call;
     struct lambda__arena arena;
@@ -789,6 +825,13 @@ struct sluice_context {
     struct buf *event_value; /* borrowed */
     struct lambda__kept *kept;
     struct lambda__outbox outbox;
+    /* The latest version of a name of state, or version 0; valid until the next read. */
+    int (*load_state)(struct sluice_context *self, const char *name, struct sluice_lambda_object *out);
+    bool reloads_state; /* from the store, not from the node's cache */
+    struct lambda__read {
+        uint64_t key_hash, version;
+    } reads[LAMBDA__READS]; /* round */
+    unsigned read_count;
     bool reads_only; /* put and remove are refused … */
     bool refused;    /* … and were: the run has failed, whatever its callback makes of that */
     char error[LAMBDA__ERROR_BYTES];

@@ -48,6 +48,8 @@ struct lambda *lambda__create(struct lambda_host *host, struct lambda__slot *slo
     self->isolated = lambda__isolated(entry);
     self->placement = lambda__placed(entry);
     self->order = lambda__ordered(entry);
+    self->options = entry->options;
+    self->identity = entry->identity;
     self->config = strdup(entry->config == NULL ? "{}" : entry->config);
     self->wanted = calloc(entry->watch_count + 1, sizeof(*self->wanted));
     if (self->config == NULL || self->wanted == NULL || lambda__parked_pattern(slot->name, &self->replays) != SLUICE_OK)

@@ -136,7 +136,8 @@ bool lambda__outbox_finish(struct lambda__event *event)
     const struct lambda_feed *feed = event->item.feed;
     struct lambda__outbox *outbox = &event->outbox;
     char key[NOTE_KEY_BYTES];
-    bool claims = event->time <= feed->inherited && (outbox->first != NULL || event->replays);
+    /* With a generation, a note is a commit like any other. */
+    bool claims = feed->generation == 0 && event->time <= feed->inherited && (outbox->first != NULL || event->replays);
     if (!claims && !event->replays)
         return true;
     note_key(event, key);

@@ -205,6 +205,19 @@ static const struct lambda_feed *behind_of(const struct lambda__slot *slot)
     return feed;
 }
 
+/* Counts the events that have been unable to go on for a while, and describes one of them. */
+static uint64_t stalled_of(const struct lambda__slot *slot, char error[LAMBDA__ERROR_BYTES])
+{
+    uint64_t count = 0, now = clock_monotonic_ns();
+    for (const struct lambda_feed *feed = slot->host->feeds; feed != NULL; feed = feed->next)
+        for (const struct lambda__event *event = feed->slot == slot && !feed->stop_seen ? feed->oldest : NULL;
+             event != NULL; event = event->newer)
+            if (event->stalled_ns != 0 && now > event->stalled_ns + LAMBDA__STALL_NS && count++ == 0)
+                snprintf(error, LAMBDA__ERROR_BYTES, "stalled for %llu s on shard %u, and still trying: %s",
+                         (unsigned long long)((now - event->stalled_ns) / NS_PER_S), feed->shard, feed->stall);
+    return count;
+}
+
 static const char *state_name(const struct lambda__slot *slot)
 {
     if (!slot->enabled)
@@ -251,6 +264,7 @@ static json_t *slot_json(struct lambda__slot *slot)
                  "too slow for what is written: of revisions %llu to %llu of shard %u it gets what retention has left. "
                  "Make its runs shorter, give the nodes more lambda-workers, or the pool a longer retention",
                  (unsigned long long)behind->behind_from, (unsigned long long)behind->behind_upto, behind->shard);
+    uint64_t stalled = stalled_of(slot, error);
     if (lambda != NULL && lambda->overdue > 0)
         snprintf(error, sizeof(error),
                  "%u run%s past the deadline and not returned; code in this process can't be stopped%s",
@@ -275,6 +289,9 @@ static json_t *slot_json(struct lambda__slot *slot)
     json_object_set_new(out, "effects", number(slot->statistics.effects));
     json_object_set_new(out, "refused", number(slot->statistics.refused));
     json_object_set_new(out, "skipped", number(slot->statistics.skipped));
+    json_object_set_new(out, "conflicts", number(slot->statistics.conflicts));
+    json_object_set_new(out, "stale_writes", number(slot->statistics.stale_writes));
+    json_object_set_new(out, "stalled", number(stalled));
     json_object_set_new(out, "queued", number(queued));
     json_object_set_new(out, "lag_ns", number(lag_ns));
     json_object_set_new(out, "run_ns", number(slot->statistics.run_ns));

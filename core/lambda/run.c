@@ -4,13 +4,10 @@
 #include <string.h>
 
 #include "core/lambda/crash__.h"
+#include "core/lambda/effects__.h"
 
-enum outcome {
-    OUTCOME_DONE,
-    OUTCOME_FAILED,  /* the callbacks; to be tried again, or parked */
-    OUTCOME_UNSENT,  /* an effect; to be sent again */
-    OUTCOME_DISCARD, /* the feed was stopped */
-};
+#define CONFLICT_PAUSE_NS  (250 * NS_PER_US) /* at most, before a run is repeated for the second time; doubling */
+#define CONFLICT_DOUBLINGS 7u
 
 uint64_t lambda__mix(uint64_t hash)
 {
@@ -105,11 +102,19 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
                 .deleted = event->deleted,
             },
         .timeout_ns = host->options.deadline_ns,
+        .origin_time_ns = event->origin.time,
+        .origin_object_time_ns = event->origin.object_time,
+        .hops = event->origin.hops,
     };
     /* Field by field: its error buffer need not be cleared for each event. */
     context->host = host;
     context->feed = feed;
+    context->lambda = event->lambda;
     context->event = &view;
+    context->load_state = lambda__state_load;
+    /* Stale state may be why an earlier run failed. A guest's cache does not learn of its commits. */
+    context->reloads_state = event->attempts > 1 || event->conflicts > 0 || feed->guest != NULL;
+    context->read_count = 0;
     context->call = (struct lambda_call){.lambda = feed->slot->name,
                                          .shard = feed->shard,
                                          .epoch = feed->epoch,
@@ -129,6 +134,8 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
         return false;
     if (!call_where(event->lambda, process, context))
         return false;
+    if (context->read_count > 0)
+        lambda__effects_match_reads(context);
     run->ended_ns = clock_monotonic_ns();
     uint64_t took = run->ended_ns - run->started_ns;
     if (took <= host->options.deadline_ns)
@@ -200,162 +207,6 @@ void lambda__run_abandon(struct lambda_host *host, struct lambda__run *run)
     lambda__feed_settle(feed);
 }
 
-/* --- Effects --------------------------------------------------------------------------------------------------------
- */
-
-/* Would the same request be refused for ever? Then it is reported; anything else is a matter of time. */
-static bool refused(enum sluice_status status)
-{
-    switch (status) {
-    case SLUICE_INVALID:
-    case SLUICE_UNAUTHENTICATED:
-    case SLUICE_FORBIDDEN:
-    case SLUICE_NOT_FOUND:
-    case SLUICE_DELETED:
-    case SLUICE_METHOD_NOT_ALLOWED:
-    case SLUICE_CONFLICT:
-    case SLUICE_GONE:
-    case SLUICE_CONDITION_FAILED:
-    case SLUICE_TOO_LARGE:
-    case SLUICE_UNSUPPORTED_MEDIA:
-    case SLUICE_RANGE:
-    case SLUICE_UNPROCESSABLE:
-    case SLUICE_IDEMPOTENCY_MISMATCH:
-    case SLUICE_TRIGGER_POOL:
-        return true;
-    default:
-        return false;
-    }
-}
-
-/* Words on the event have an identity apart from that of what the lambda wrote; a note and the claim that there is none
- * have the same one. */
-static uint64_t sequence_of(const struct lambda__event *event, const struct lambda__effect *effect)
-{
-    uint64_t first = event->revision << 20 | (uint64_t)event->operation << 10;
-    ASSERT(event->operation < 1024 && event->revision >> 44 == 0);
-    switch (effect->purpose) {
-    case LAMBDA__PARK:
-    case LAMBDA__CLAIM:
-        return first;
-    case LAMBDA__SETTLED:
-        return first | 1;
-    case LAMBDA__PARK_AFTER_ALL:
-        return first | 2;
-    case LAMBDA__EFFECT:
-        break;
-    }
-    ASSERT(event->sent < LAMBDA_EFFECTS_MAX);
-    return first | event->sent;
-}
-
-static enum sluice_status send_one(struct lambda_host *host, const struct lambda__event *event,
-                                   const struct lambda__effect *effect)
-{
-    const struct lambda_feed *feed = event->item.feed;
-    uint64_t confirmed = atomic_load(&feed->confirmed);
-    const struct lambda_write write = {
-        .client = effect->purpose == LAMBDA__EFFECT ? feed->client : feed->parked_client,
-        .sequence = sequence_of(event, effect),
-        .watermark = confirmed == 0 ? 0 : (confirmed + 1) << 20,
-        .origin = event->origin,
-        .trace = effect->purpose == LAMBDA__EFFECT ? event->outbox.trace : NULL,
-        .timeout_ms = LAMBDA__WRITE_MS,
-        .remove = effect->remove,
-        .trigger = effect->trigger,
-        .internal = effect->purpose != LAMBDA__EFFECT,
-        .probe = effect->purpose == LAMBDA__CLAIM,
-        .key = effect->key,
-        .key_size = effect->key_size,
-        .content_type = effect->content_type,
-        .content_type_size = effect->content_type_size,
-        .value = effect->value,
-        .value_size = effect->value_size,
-    };
-    /* The deadline first: a halt from here on ends behind it. */
-    uint64_t now = clock_monotonic_ns(), alive = atomic_load(&host->alive_ns);
-    const struct lambda_call call = {.lambda = feed->slot->name,
-                                     .shard = feed->shard,
-                                     .epoch = feed->epoch,
-                                     .at = event->time,
-                                     .deadline_ns = now + LAMBDA__WRITE_MS * NS_PER_MS};
-    if (!lambda__env_enter(host))
-        return SLUICE_CLOSED;
-    enum sluice_status status = SLUICE_AGAIN;
-    if (alive == 0 || now < alive + LAMBDA__ALIVE_NS)
-        status = host->options.env.write(host->options.env.arg, &call, &write);
-    else
-        host->options.env.changed(host->options.env.arg);
-    lambda__env_leave(host);
-    return status;
-}
-
-static void lengthen(struct lambda__event *event)
-{
-    event->pause_ns = event->pause_ns == 0 ? LAMBDA__SEND_FIRST_NS : event->pause_ns * 2;
-    if (event->pause_ns > LAMBDA__SEND_LAST_NS)
-        event->pause_ns = LAMBDA__SEND_LAST_NS;
-}
-
-/* A shard has answered for good. Returns what is to be sent next. */
-static struct lambda__effect *answered(const struct lambda__event *event, const struct lambda__effect *effect,
-                                       enum sluice_status status, struct lambda__statistics *statistics)
-{
-    struct lambda__slot *slot = event->item.feed->slot;
-    if (effect->purpose == LAMBDA__CLAIM && status == SLUICE_OK) {
-        lambda__print(slot, "%s was parked by the leader before, and stays so", lambda__event_label(event).text);
-        return NULL;
-    }
-    if (effect->purpose != LAMBDA__EFFECT) {
-        statistics->parked += effect->purpose == LAMBDA__PARK || effect->purpose == LAMBDA__PARK_AFTER_ALL;
-    } else if (status == SLUICE_OK) {
-        statistics->effects++;
-    } else {
-        statistics->refused++;
-        lambda__print(slot, "%s %s, an effect of %s, was refused: %s",
-                      effect->remove    ? "remove"
-                      : effect->trigger ? "trigger"
-                                        : "put",
-                      effect->key, lambda__event_label(event).text, sluice_status_text(status));
-    }
-    return effect->next;
-}
-
-/* In order; an effect that can't be sent now holds back those after it. */
-static enum outcome send_all(struct lambda_host *host, struct lambda__event *event,
-                             struct lambda__statistics *statistics)
-{
-    struct lambda_feed *feed = event->item.feed;
-    struct lambda__slot *slot = feed->slot;
-    while (event->outbox.first != NULL) {
-        if (atomic_load(&feed->stopped))
-            return OUTCOME_DISCARD;
-        struct lambda__effect *effect = event->outbox.first;
-        enum sluice_status status = send_one(host, event, effect);
-        if (status != SLUICE_OK && !effect->trigger && !refused(status)) {
-            if (event->pause_ns == 0 && status != SLUICE_AGAIN)
-                lambda__print(slot, "%s, an effect of %s, is sent again: %s",
-                              effect->purpose == LAMBDA__EFFECT ? effect->key : "a note",
-                              lambda__event_label(event).text, sluice_status_text(status));
-            lengthen(event);
-            return OUTCOME_UNSENT;
-        }
-        event->pause_ns = 0;
-        if (effect->purpose == LAMBDA__EFFECT && status == SLUICE_OK)
-            effect->arrived_ns = clock_realtime_ns();
-        event->parked |= effect->purpose == LAMBDA__CLAIM && status == SLUICE_OK;
-        if (effect->purpose == LAMBDA__PARK && status == SLUICE_CONDITION_FAILED) {
-            if (event->time > feed->inherited)
-                return OUTCOME_DISCARD; /* claimed by a later leader, which has it in hand */
-            effect->purpose = LAMBDA__PARK_AFTER_ALL;
-            continue;
-        }
-        event->sent += effect->purpose == LAMBDA__EFFECT;
-        event->outbox.first = answered(event, effect, status, statistics);
-    }
-    return OUTCOME_DONE;
-}
-
 /* --- What becomes of it ---------------------------------------------------------------------------------------------
  */
 
@@ -398,14 +249,60 @@ void lambda__run_failed(struct lambda_host *host, struct lambda__event *event, c
         try_later(host, event);
 }
 
+/* Under the lock. The pause is random, so that the runs that share a name do not meet again. */
+static void run_again(struct lambda_host *host, struct lambda__event *event)
+{
+    uint64_t now = clock_monotonic_ns();
+    uint32_t doublings = event->conflicts < CONFLICT_DOUBLINGS ? event->conflicts : CONFLICT_DOUBLINGS;
+    lambda__arena_free(&event->outbox.arena);
+    memset(&event->outbox, 0, sizeof(event->outbox));
+    event->sending = false;
+    event->stays = true;
+    event->attempts--;
+    event->pause_ns = 0;
+    event->item.feed->slot->statistics.conflicts++;
+    if (event->conflicts++ == 0)
+        lambda__event_ready(event);
+    else
+        lambda__wait(host, event, now + lambda__mix(now) % (CONFLICT_PAUSE_NS << doublings));
+}
+
 /* Under the lock. */
-static void settle(struct lambda_host *host, const struct lambda__run *run, enum outcome outcome)
+static void note_sent(struct lambda__event *event, const struct lambda__sent *sent)
+{
+    struct lambda_feed *feed = event->item.feed;
+    struct lambda__slot *slot = feed->slot;
+    slot->statistics.effects += sent->statistics.effects;
+    slot->statistics.refused += sent->statistics.refused;
+    slot->statistics.parked += sent->statistics.parked;
+    slot->statistics.stale_writes += sent->statistics.stale_writes;
+    event->lambda->trial.parked += sent->statistics.parked;
+    lambda__effects_arrived(slot, event, sent->first);
+    if (sent->overwritten != NULL)
+        snprintf(slot->last_failure, sizeof(slot->last_failure),
+                 "a run read %s as of its event and then overwrote a newer version, so an update may be lost; keep "
+                 "counters and other running values in context.state",
+                 sent->overwritten);
+    if (sent->status != SLUICE_OK)
+        snprintf(feed->stall, sizeof(feed->stall), "%s cannot be written: %s",
+                 event->outbox.first != NULL && (event->outbox.committed || event->outbox.states == NULL)
+                     ? event->outbox.first->key
+                     : "the commit of its run",
+                 sluice_status_text(sent->status));
+}
+
+/* Under the lock. */
+static void settle(struct lambda_host *host, const struct lambda__run *run, enum lambda__outcome outcome)
 {
     struct lambda__event *event = run->event;
     struct lambda_feed *feed = run->feed;
     feed->held--;
     event->lambda->running--;
     host->held--;
+    if (outcome != OUTCOME_UNSENT)
+        event->stalled_ns = 0;
+    else if (event->stalled_ns == 0)
+        event->stalled_ns = run->started_ns;
     if (outcome == OUTCOME_DISCARD || (outcome != OUTCOME_DONE && atomic_load(&feed->stopped))) {
         lambda__event_discard(event);
     } else if (outcome == OUTCOME_UNSENT) {
@@ -413,6 +310,9 @@ static void settle(struct lambda_host *host, const struct lambda__run *run, enum
         return;
     } else if (outcome == OUTCOME_FAILED) {
         try_later(host, event);
+        return;
+    } else if (outcome == OUTCOME_CONFLICT) {
+        run_again(host, event);
         return;
     } else {
         if (!event->parked)
@@ -445,18 +345,19 @@ static bool run_end(struct lambda_host *host, struct lambda__run *run)
 }
 
 /* Nothing has run: the event waits, and this was no try. Takes the lock. */
-static enum outcome run_nowhere(struct lambda_host *host, struct lambda__run *run, const char *error)
+static enum lambda__outcome run_nowhere(struct lambda_host *host, struct lambda__run *run, const char *error)
 {
     struct lambda__event *event = run->event;
     struct lambda__slot *slot = run->feed->slot;
     if (event->pause_ns == 0)
         lambda__print(slot, "%s waits: %s", lambda__event_label(event).text, error);
-    lengthen(event);
+    lambda__pause_longer(event);
     pthread_mutex_lock(&host->lock);
     event->attempts--;
     slot->statistics.runs--;
     event->lambda->trial.runs--;
     snprintf(slot->last_failure, sizeof(slot->last_failure), "%s", error);
+    snprintf(run->feed->stall, sizeof(run->feed->stall), "%.1000s", error);
     (void)run_end(host, run);
     return OUTCOME_UNSENT;
 }
@@ -471,8 +372,8 @@ static void note_took(struct lambda *lambda, uint64_t ns)
 }
 
 /* Runs the callbacks; takes the lock. The outbox is the event's then, if they returned 0 in time. */
-static enum outcome run_callbacks(struct lambda_host *host, struct lambda__run *run, struct sluice_context *context,
-                                  bool *abandoned)
+static enum lambda__outcome run_callbacks(struct lambda_host *host, struct lambda__run *run,
+                                          struct sluice_context *context, bool *abandoned)
 {
     struct lambda__event *event = run->event;
     struct lambda *lambda = run->event->lambda;
@@ -515,7 +416,7 @@ static enum outcome run_callbacks(struct lambda_host *host, struct lambda__run *
 }
 
 /* What whoever asked for the run is told. */
-static enum sluice_status status_of(enum outcome outcome)
+static enum sluice_status status_of(enum lambda__outcome outcome)
 {
     return outcome == OUTCOME_DONE     ? SLUICE_OK
            : outcome == OUTCOME_FAILED ? SLUICE_UNPROCESSABLE
@@ -528,7 +429,7 @@ void lambda__run_work(struct lambda_host *host, struct lambda__run *run)
     struct lambda__event *event = run->event;
     struct lambda_feed *feed = run->feed;
     struct sluice_context context;
-    enum outcome outcome = OUTCOME_DISCARD;
+    enum lambda__outcome outcome = OUTCOME_DISCARD;
     bool abandoned = false, locked = run->listed;
     if (event->node != 0) {
         lambda__away_go(host, event);
@@ -549,22 +450,17 @@ void lambda__run_work(struct lambda_host *host, struct lambda__run *run)
     }
     if (outcome == OUTCOME_FAILED)
         run_failed(host, event, context.error);
-    if (event->sending && event->outbox.first == NULL)
+    if (event->sending && lambda__all_sent(event)) {
         outcome = OUTCOME_DONE;
-    if (event->sending && event->outbox.first != NULL) {
-        const struct lambda__effect *first = event->outbox.first;
-        struct lambda__statistics statistics = {0};
+    } else if (event->sending) {
+        struct lambda__sent sent = {0};
         if (locked)
             pthread_mutex_unlock(&host->lock);
-        outcome = send_all(host, event, &statistics);
+        outcome = lambda__send(host, event, &sent);
         run->ended_ns = 0;
         pthread_mutex_lock(&host->lock);
         locked = true;
-        feed->slot->statistics.effects += statistics.effects;
-        feed->slot->statistics.refused += statistics.refused;
-        feed->slot->statistics.parked += statistics.parked;
-        event->lambda->trial.parked += statistics.parked;
-        lambda__effects_arrived(feed->slot, event, first);
+        note_sent(event, &sent);
     }
     if (!locked)
         pthread_mutex_lock(&host->lock);

@@ -156,6 +156,12 @@ static int child_get_at(struct sluice_context *context, const char *key, uint64_
     return read_one(CHANNEL_GET_AT, time_ns, key, out);
 }
 
+static int child_load_state(struct sluice_context *context, const char *name, struct sluice_lambda_object *out)
+{
+    (void)context;
+    return read_one(CHANNEL_STATE, 0, name, out);
+}
+
 /* A visitor may read on: the list stays until the run is over. */
 static int visit_all(int result, sluice_visit visit, void *arg)
 {
@@ -315,6 +321,7 @@ static void begin(struct sluice_context *context)
     context->error[0] = '\0';
     context->reads_only = self.channel->reads_only != 0;
     context->refused = false;
+    context->load_state = child_load_state;
     atomic_store(&notes.running, true);
     pthread_mutex_lock(&notes.lock);
     note_dropped();
@@ -356,7 +363,7 @@ static void run(void)
     context->event = (const struct sluice_event *)(uintptr_t)self.channel->answer;
     int result = lambda__library_call(&self.library, context, context->event);
     atomic_store(&notes.running, false);
-    uint32_t count = context->outbox.count;
+    uint32_t count = context->outbox.count + context->outbox.state_count;
     uint64_t size = result == 0 ? lambda__effects_lay(&context->outbox, channel_taken(self.channel)) : 0;
     lambda__arena_free(&context->outbox.arena);
     if (result == 0)

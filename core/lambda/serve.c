@@ -117,6 +117,16 @@ static int read_one(struct serving *self, const struct channel_request *request,
     return found.full ? SLUICE_LAMBDA_MEMORY : result;
 }
 
+static int read_state(struct serving *self, const char *name)
+{
+    struct sluice_lambda_object object = {0};
+    struct found found = {.serving = self, .link = &self->process->channel->answer};
+    int result = self->context->load_state(self->context, name, &object);
+    if (result == 0)
+        (void)add_found(&found, &object);
+    return found.full ? SLUICE_LAMBDA_MEMORY : result;
+}
+
 static int snapshot(struct serving *self, const struct channel_request *request, const char *text, struct found *found)
 {
     const char *keys[WIRE_OPERATIONS_MAX], *end = text + request->size;
@@ -160,6 +170,8 @@ static int serve(struct serving *self, const struct channel_request *request)
     case CHANNEL_HISTORY:
     case CHANNEL_SNAPSHOT:
         return read_many(self, request, text);
+    case CHANNEL_STATE:
+        return read_state(self, text);
     default:
         return SLUICE_LAMBDA_INVALID;
     }

@@ -1,5 +1,5 @@
-/* What the lambda host asks of the node, answered through the inner client: reads at the event's time, effects,
- * cursors. Called from worker threads. */
+/* What the lambda host asks of the node, answered through the inner client: reads at the event's time, and news.
+ * Writes are in lambda_writes.c. Called from worker threads. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,7 +19,7 @@ struct kept {
     char strings[];
 };
 
-static enum sluice_status keep(const struct sluice_object *object, struct lambda_object *out)
+enum sluice_status lambda_env__keep(const struct sluice_object *object, struct lambda_object *out)
 {
     size_t copied = object->value == NULL ? object->data_size : 0;
     struct kept *kept = malloc(sizeof(*kept) + object->key_size + object->content_type_size + 2 + copied);
@@ -82,7 +82,7 @@ static void release(void *arg, void *owner)
     free(kept);
 }
 
-static uint32_t timeout_of(const struct lambda_call *call)
+uint32_t lambda_env__timeout(const struct lambda_call *call)
 {
     uint64_t now = clock_monotonic_ns();
     uint64_t left = call->deadline_ns > now ? (call->deadline_ns - now) / NS_PER_MS : 0;
@@ -103,7 +103,7 @@ static void got(void *arg, const struct sluice_answer *answer)
     struct getting *getting = arg;
     getting->status = answer->status;
     if ((answer->status == SLUICE_OK || answer->status == SLUICE_DELETED) && answer->object_count == 1) {
-        getting->status = keep(&answer->objects[0], getting->out);
+        getting->status = lambda_env__keep(&answer->objects[0], getting->out);
         if (getting->status == SLUICE_OK && answer->status == SLUICE_DELETED)
             getting->out->deleted = true;
     }
@@ -122,11 +122,25 @@ static enum sluice_status get(void *arg, const struct lambda_call *call, const c
 {
     struct node__lambdas *self = arg;
     struct getting getting = {.out = out,
-                              .request = {.call = {.timeout_ms = timeout_of(call)},
+                              .request = {.call = {.timeout_ms = lambda_env__timeout(call)},
                                           .key = key,
                                           .key_size = key_size,
                                           .version = version,
                                           .at_ns = version == 0 ? call->at : 0}};
+    return inner_run(self->inner, start_get, &getting) ? getting.status : SLUICE_CLOSED;
+}
+
+static enum sluice_status get_state(void *arg, const struct lambda_call *call, const char *key, size_t key_size,
+                                    struct lambda_object *out)
+{
+    struct node__lambdas *self = arg;
+    enum sluice_status status = lambda_writes__state_pool(self, call);
+    if (status != SLUICE_OK)
+        return status;
+    struct getting getting = {.out = out,
+                              .request = {.call = {.timeout_ms = lambda_env__timeout(call), .admin = true},
+                                          .key = key,
+                                          .key_size = key_size}};
     return inner_run(self->inner, start_get, &getting) ? getting.status : SLUICE_CLOSED;
 }
 
@@ -197,7 +211,7 @@ static enum sluice_status list(void *arg, const struct lambda_call *call, const 
                                 .visit_arg = visit_arg,
                                 .list = {.prefix = prefix, .prefix_size = prefix_size, .at_ns = call->at}};
     do {
-        scanning.list.call.timeout_ms = timeout_of(call);
+        scanning.list.call.timeout_ms = lambda_env__timeout(call);
         scanning.list.cursor = scanning.cursor;
         if (!inner_run(self->inner, start_list, &scanning))
             scanning.status = SLUICE_CLOSED;
@@ -219,7 +233,7 @@ static enum sluice_status history(void *arg, const struct lambda_call *call, con
     struct node__lambdas *self = arg;
     struct scanning scanning = {.visit = visit,
                                 .visit_arg = visit_arg,
-                                .history = {.call = {.timeout_ms = timeout_of(call)},
+                                .history = {.call = {.timeout_ms = lambda_env__timeout(call)},
                                             .key = key,
                                             .key_size = key_size,
                                             .time_to_ns = call->at,
@@ -245,7 +259,7 @@ static enum sluice_status snapshot(void *arg, const struct lambda_call *call, co
     struct node__lambdas *self = arg;
     struct scanning scanning = {.visit = visit,
                                 .visit_arg = visit_arg,
-                                .snapshot = {.call = {.timeout_ms = timeout_of(call)},
+                                .snapshot = {.call = {.timeout_ms = lambda_env__timeout(call)},
                                              .keys = keys,
                                              .key_sizes = key_sizes,
                                              .key_count = count,
@@ -254,78 +268,6 @@ static enum sluice_status snapshot(void *arg, const struct lambda_call *call, co
         return SLUICE_CLOSED;
     free(scanning.cursor);
     return scanning.status;
-}
-
-/* ---- effects and cursors ---- */
-
-struct writing {
-    const struct lambda_write *write;
-    struct sluice_operation operation;
-    struct sluice_write request;
-    const char *lambda;
-    uint32_t shard;
-    uint64_t revision;
-    enum sluice_status status;
-    struct inner_call *call;
-};
-
-static void written(void *arg, const struct sluice_answer *answer)
-{
-    struct writing *writing = arg;
-    writing->status = answer->status;
-    inner_done(writing->call);
-}
-
-static void start_write(struct sluice_client *client, struct inner_call *call)
-{
-    struct writing *writing = call->arg;
-    writing->call = call;
-    sluice__write_as(client, &writing->request, writing->write->client, writing->write->sequence,
-                     writing->write->watermark, writing->write->origin, written, writing);
-}
-
-static enum sluice_status write_effect(void *arg, const struct lambda_call *call, const struct lambda_write *write)
-{
-    struct node__lambdas *self = arg;
-    /* The deadline was set before the host made sure that this node leads; a fresh time-out would outlast that. */
-    uint32_t left = timeout_of(call);
-    struct writing writing = {
-        .write = write,
-        .operation = {.kind = write->remove ? SLUICE_DELETE : SLUICE_PUT,
-                      .key = write->key,
-                      .key_size = write->key_size,
-                      .content_type = write->content_type,
-                      .content_type_size = write->content_type_size,
-                      .data = write->value,
-                      .data_size = write->value_size,
-                      /* No version has this number. */
-                      .if_match = write->probe,
-                      .if_version = write->probe ? UINT64_MAX : 0},
-        /* Whoever sees the effect in a cut sees its cause. */
-        .request = {.call = {.timeout_ms = left < write->timeout_ms ? left : write->timeout_ms,
-                             .after_ns = call->at,
-                             .admin = write->internal},
-                    .operation_count = 1,
-                    .into = write->trigger ? SLUICE_INTO_TRIGGER : SLUICE_INTO_STORED,
-                    .trace = write->trace},
-    };
-    writing.request.operations = &writing.operation;
-    return inner_run(self->inner, start_write, &writing) ? writing.status : SLUICE_CLOSED;
-}
-
-static void start_cursor(struct sluice_client *client, struct inner_call *call)
-{
-    struct writing *writing = call->arg;
-    writing->call = call;
-    sluice__cursor(client, writing->lambda, writing->shard, writing->revision, written, writing);
-}
-
-static enum sluice_status move_cursor(void *arg, const char *lambda, uint32_t shard, uint64_t epoch, uint64_t revision)
-{
-    struct node__lambdas *self = arg;
-    struct writing writing = {.lambda = lambda, .shard = shard, .revision = revision};
-    (void)epoch;
-    return inner_run(self->inner, start_cursor, &writing) ? writing.status : SLUICE_CLOSED;
 }
 
 /* ---- the end ---- */
@@ -401,14 +343,13 @@ static void changed(void *arg)
 
 struct lambda_env lambda_env__make(struct node__lambdas *self)
 {
-    return (struct lambda_env){
+    struct lambda_env env = {
         .arg = self,
         .get = get,
         .list = list,
         .history = history,
         .snapshot = snapshot,
-        .write = write_effect,
-        .cursor = move_cursor,
+        .state = get_state,
         .fetch = fetch,
         .release = release,
         .run = spread__run,
@@ -417,4 +358,6 @@ struct lambda_env lambda_env__make(struct node__lambdas *self)
         .room = room,
         .changed = changed,
     };
+    lambda_writes__offer(&env);
+    return env;
 }

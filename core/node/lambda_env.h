@@ -19,6 +19,7 @@ struct node__feed {
     uint32_t group;
     uint64_t epoch;
     bool triggers;   /* of a trigger pool */
+    bool fenced;     /* it has a generation */
     bool everywhere; /* the lambda runs on every replica */
     uint64_t events; /* then: so many were taken, which numbers them */
 };
@@ -26,6 +27,7 @@ struct node__feed {
 struct node__led {
     uint32_t group;
     uint64_t epoch;
+    uint64_t generation; /* of the feed that began last */
 };
 
 /* replicas.c: a replica that is here, whoever leads, and what lambdas on it begin with. */
@@ -82,9 +84,19 @@ struct node__lambdas {
     bool host_open;
     bool closed; /* no feeds, checks or tails any more */
     atomic_bool room, changed;
+    atomic_bool state_pool; /* RUN_STATE_POOL is known to be live */
 };
 
 struct lambda_env lambda_env__make(struct node__lambdas *self);
+/* What is left until the call's deadline, as a timeout of libsluice. */
+uint32_t lambda_env__timeout(const struct lambda_call *call);
+/* The answer's object, kept until lambda_env.release. */
+enum sluice_status lambda_env__keep(const struct sluice_object *object, struct lambda_object *out) SLUICE_MUST_CHECK;
+/* lambda_writes.c: fills in write, commit, outbox and cursor. */
+void lambda_writes__offer(struct lambda_env *env);
+/* Creates RUN_STATE_POOL unless it is there. */
+enum sluice_status lambda_writes__state_pool(struct node__lambdas *self,
+                                             const struct lambda_call *call) SLUICE_MUST_CHECK;
 /* Any thread: the reactor has a round. */
 void lambda_env__wake(struct node__lambdas *self);
 

@@ -99,13 +99,13 @@ static const struct pattern *feed_pattern(void *arg, size_t number)
     return pattern;
 }
 
-static bool feed_offer(void *arg, const struct version *version, uint64_t origin)
+static bool feed_offer(void *arg, const struct version *version, const struct run_origin *origin)
 {
     const struct node__feed *feed = arg;
     return lambda_feed_offer(feed->sink, version, origin);
 }
 
-static bool feed_offer_trigger(void *arg, const struct version *event, uint64_t origin)
+static bool feed_offer_trigger(void *arg, const struct version *event, const struct run_origin *origin)
 {
     struct node__feed *feed = arg;
     struct version numbered = *event;
@@ -190,6 +190,18 @@ static bool is_trigger_shard(const struct node *node, uint32_t group)
     return shard != NULL && map->pools[shard->pool].kind == MAP_POOL_TRIGGER;
 }
 
+/* The time of the shard's last entry, or just after it: a later leader starts with an entry of its own. */
+static uint64_t next_generation(struct node__lambdas *self, uint32_t group)
+{
+    struct node__led *led = self->led;
+    uint64_t time = 0;
+    while (led->group != group)
+        led++;
+    (void)versions_applied(host_group_versions(self->node->host, group), &time);
+    led->generation = time > led->generation ? time : led->generation + 1;
+    return led->generation;
+}
+
 static enum sluice_status sink_start(struct node__lambdas *self, struct node__feed *feed, uint64_t from)
 {
     uint64_t tag = (uint64_t)(uintptr_t)feed;
@@ -198,8 +210,12 @@ static enum sluice_status sink_start(struct node__lambdas *self, struct node__fe
                                           &feed->sink);
     enum sluice_status status =
         lambda_feed_start(self->host, feed->lambda, feed->group, feed->epoch, from, tag, &feed->sink);
-    if (status == SLUICE_OK && !feed->everywhere)
-        lambda_feed_inherits(feed->sink, host_time(self->node->host));
+    if (status != SLUICE_OK || feed->everywhere)
+        return status;
+    lambda_feed_inherits(feed->sink, host_time(self->node->host));
+    feed->fenced = node__map(self->node)->level >= RUN_LEVEL;
+    if (feed->fenced)
+        lambda_feed_generation(feed->sink, next_generation(self, feed->group));
     return status;
 }
 
@@ -338,7 +354,9 @@ static void sync_feeds(struct node__lambdas *self)
     while (*at != NULL) {
         struct node__feed *feed = *at;
         bool there = feed->everywhere ? !self->closed : led_find(self, feed->group, feed->epoch) != NULL;
-        if (feed->wanted && there) {
+        bool outdated =
+            !feed->fenced && !feed->everywhere && !feed->triggers && node__map(self->node)->level >= RUN_LEVEL;
+        if (feed->wanted && there && !outdated) {
             at = &feed->next;
         } else {
             *at = feed->next;

@@ -236,7 +236,9 @@ bool answers__replay(const struct machine *self, const struct wire_command *comm
         }
         const struct session *session = session_find(self, command->client);
         if (session != NULL && command->sequence < session->watermark) {
-            outcome->status = SLUICE_OUTCOME_UNKNOWN;
+            /* Anybody may send a committed run's effects, and needs to know only that they are done with. */
+            outcome->replayed = wire_run_of(command) != NULL;
+            outcome->status = outcome->replayed ? SLUICE_OK : SLUICE_OUTCOME_UNKNOWN;
             outcome->detail =
                 "this request was answered before, and its sender has confirmed that; it was not applied again";
             return true;
@@ -290,7 +292,9 @@ enum sluice_status answers__keep(struct machine *self, const struct wire_command
     enum sluice_status status = SLUICE_OK;
     if (command->client != 0) {
         answer_name_client(name, command->client, command->sequence);
-        status = answer_keep(self, facts, name, outcome, 0);
+        const struct wire_run *run = wire_run_of(command);
+        bool commits = run != NULL && (run->flags & WIRE_RUN_COMMITS) != 0;
+        status = answer_keep(self, facts, name, outcome, commits ? ANSWER_COMMITS : 0);
     }
     if (status == SLUICE_OK && answers__keyed(command) && self->dedup.time != 0) {
         status = idempotency__keep(self, command, outcome);

@@ -13,6 +13,7 @@
 #include "core/versions/versions.h"
 #include "core/versions/wal.h"
 #include "protocol/map.h"
+#include "protocol/run.h"
 #include "protocol/wire.h"
 
 struct host;
@@ -304,9 +305,8 @@ struct host_feed_options {
     /* What keys it wants: the patterns by number, NULL behind the last one. They stay until the feed is stopped, or
      * host_feed_rewatch has returned. */
     const struct pattern *(*pattern)(void *arg, size_t number);
-    /* `origin`: the time of the first put of the pipeline that it belongs to; its own where that was this one. False:
-     * full; host_feed_kick when there is room. */
-    bool (*offer)(void *arg, const struct version *version, uint64_t origin);
+    /* False: full; host_feed_kick when there is room. */
+    bool (*offer)(void *arg, const struct version *version, const struct run_origin *origin);
     void (*passed)(void *arg, uint64_t revision); /* everything up to here was offered */
     /* Up to which revision all is done for good, whoever leads next; asks that it become more, since history is to go
      * that comes after it. NULL: what was offered is done. */

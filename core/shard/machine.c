@@ -219,6 +219,7 @@ static enum sluice_status apply_write(struct machine *self, const struct entry *
                                       const struct wire_command *command, struct version **made, uint32_t *made_count,
                                       struct facts *facts, struct machine_outcome *outcome)
 {
+    bool of_run = wire_run_of(command) != NULL;
     if (answers__replay(self, command, outcome))
         return SLUICE_OK;
     enum sluice_status replayed = idempotency__replay(self, command, outcome);
@@ -235,6 +236,11 @@ static enum sluice_status apply_write(struct machine *self, const struct entry *
         outcome->status = SLUICE_BUSY;
         outcome->detail = "the shard remembers as many answers as it may; nothing was applied, try again later";
         return SLUICE_OK;
+    }
+    if (of_run) {
+        enum sluice_status status = runs__admit(self, command, outcome);
+        if (status != SLUICE_OK || outcome->status != SLUICE_OK)
+            return status;
     }
     if (command->kind == WIRE_COMMAND_WRITE) {
         *made = calloc(command->operation_count, sizeof(**made));
@@ -266,13 +272,20 @@ static enum sluice_status apply_write(struct machine *self, const struct entry *
         enum sluice_status status = machine__apply_retain(self, entry, command, facts, outcome);
         if (status != SLUICE_OK)
             return status;
-    } else {
+    } else if (!of_run) {
         enum sluice_status status = apply_prefix(self, command, facts, outcome);
         if (status != SLUICE_OK)
             return status;
     }
     /* The leader settles the patch anew: this was no answer. */
-    return outcome->status == SLUICE_AGAIN ? SLUICE_OK : answers__keep(self, command, facts, outcome);
+    if (outcome->status == SLUICE_AGAIN)
+        return SLUICE_OK;
+    if (of_run && outcome->status != SLUICE_STALE_MAP) {
+        enum sluice_status status = runs__apply(self, entry, command, &facts->runs);
+        if (status != SLUICE_OK)
+            return status;
+    }
+    return answers__keep(self, command, facts, outcome);
 }
 
 enum sluice_status machine_apply(struct machine *self, const struct entry *entry, struct machine_outcome *outcome)
@@ -302,6 +315,8 @@ enum sluice_status machine_apply(struct machine *self, const struct entry *entry
                 status = answers__advance(self, &facts, command, entry->time);
             if (status == SLUICE_OK)
                 answers__expire(self, &facts, machine__expiry_time(self, entry->time));
+            if (status == SLUICE_OK && self->runs.outboxes != NULL)
+                status = runs__expire(&self->runs, machine__expiry_time(self, entry->time), &facts.runs);
         } else {
             outcome->status = SLUICE_INVALID;
             outcome->detail = why;
@@ -313,8 +328,14 @@ enum sluice_status machine_apply(struct machine *self, const struct entry *entry
         self->superseded = superseded;
     if (self->superseded != superseded)
         machine__grown(self, entry->time, &facts);
+    const struct versions_fact *items = facts.items;
+    bool more_facts = facts.runs.changes.size > 0;
+    if (status == SLUICE_OK && more_facts)
+        status = runs__facts_merge(&facts.runs, &items, &facts.count);
     if (status == SLUICE_OK)
-        status = versions_apply(self->versions, entry, made, made_count, facts.items, facts.count);
+        status = versions_apply(self->versions, entry, made, made_count, items, facts.count);
+    if (more_facts)
+        runs__facts_free(&facts.runs);
     if (status == SLUICE_OK && self->retention_changed)
         machine__retain(self);
     bytes_free(&facts.text);

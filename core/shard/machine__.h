@@ -7,6 +7,7 @@
 #include "core/base/panic.h"
 #include "core/shard/idempotency.h"
 #include "core/shard/machine.h"
+#include "core/shard/machine_runs.h"
 
 #include <uthash.h>
 
@@ -18,11 +19,13 @@ struct answer {
     uint64_t version;
     uint64_t revision;
     uint64_t time;
-    uint64_t digest;
+    uint64_t digest;               /* of the request, or in an answer to a client: 0 or ANSWER_COMMITS */
     struct answer *older, *newer;  /* all answers, in log order */
     struct answer *next_of_client; /* a client's answers, in log order */
     UT_hash_handle hh;
 };
+
+#define ANSWER_COMMITS 1u /* the command had WIRE_RUN_COMMITS */
 
 /* What is known of a client: its answers that it has not confirmed, and up to where it has. A request below the
  * watermark was answered before: it is a late double, and must not be applied again now that its answer is forgotten.
@@ -102,6 +105,7 @@ struct machine {
     struct answer *answers;
     struct session *sessions;
     struct cursor *cursors;
+    struct runs runs;
     struct answer *oldest, *newest;
     struct session *idlest, *busiest;
     uint32_t keyed_count, answer_count, session_count;
@@ -135,6 +139,7 @@ struct facts {
     struct machine_restored restored;
     uint64_t revision;
     struct bytes text;
+    struct runs_facts runs;
 };
 
 /* One more fact that the entry changes. The name is copied, the value is not; none: the fact is forgotten. */

@@ -78,7 +78,8 @@ static void load_fact(void *arg, struct slice name, struct slice value)
     if (loading->status != SLUICE_OK || name.size == 0)
         return;
     if (machine__load_retention(loading->self, name, value, &loading->status) ||
-        machine__clock_load(loading->self, name, value, &loading->status))
+        machine__clock_load(loading->self, name, value, &loading->status) ||
+        runs__load(&loading->self->runs, name, value, &loading->status))
         return;
     if ((bytes[0] == 'c' || bytes[0] == 'i') && name.size == 17) {
         load_answer(loading, bytes, value);
@@ -136,6 +137,8 @@ enum sluice_status machine_create(struct versions *versions, struct machine **ou
     enum sluice_status status = versions_facts(versions, load_fact, &loading);
     if (status == SLUICE_OK)
         status = loading.status;
+    if (status == SLUICE_OK)
+        status = runs__loaded(&self->runs);
     if (loading.count > 0)
         qsort(loading.answers, loading.count, sizeof(*loading.answers), answer_order);
     for (size_t i = 0; i < loading.count; i++) {
@@ -186,6 +189,7 @@ static bool release(void *arg, int64_t *steps)
     for (size_t i = 0; i < self->closed_count; i++)
         free(self->closed[i]);
     free(self->closed);
+    runs__deinit(&self->runs);
     free(self);
     return true;
 }

@@ -7,6 +7,7 @@
 #include "core/base/text.h"
 #include "core/shard/host__.h"
 #include "core/shard/idempotency.h"
+#include "core/shard/machine_runs.h"
 #include "core/versions/delta.h"
 
 void serve__send(struct host *self, void *link, const struct wire_header *header, const struct slice *parts,
@@ -176,7 +177,12 @@ static enum sluice_status written_records(struct replica *self, const struct ent
     enum sluice_status status = wire_command_read(entry->body->data, entry->body->size, &command, &why);
     struct wire_operation_view view;
     size_t offset = 0;
-    if (status != SLUICE_OK || command->kind != WIRE_COMMAND_WRITE)
+    if (status != SLUICE_OK)
+        return status;
+    const struct wire_run *run = wire_run_of(command);
+    if (command->kind == WIRE_COMMAND_FENCE && (run->flags & WIRE_RUN_LISTS) != 0)
+        return machine_fenced(self->machine, command, out);
+    if (command->kind != WIRE_COMMAND_WRITE || (run != NULL && outcome->replayed))
         return status;
     while (wire_operation_next(command, &offset, &view)) {
         struct version version;
@@ -263,7 +269,12 @@ static const char *write_error(struct host *self, const struct wire_header *head
         return "only a shard's leader starts its deduplication table";
     if (command->kind != WIRE_COMMAND_WRITE && (header->flags & WIRE_FLAG_ADMIN) == 0)
         return "this kind of command needs admin";
+    if (wire_run_of(command) != NULL && wire_run_of(command)->feed != 0 && (header->flags & WIRE_FLAG_ADMIN) == 0)
+        return "the commit of a run needs admin";
+    if (command->kind == WIRE_COMMAND_FENCE && command->client != 0)
+        return "a fence has no client ID";
     if (command->kind == WIRE_COMMAND_CURSOR || command->kind == WIRE_COMMAND_OPEN_PREFIX ||
+        command->kind == WIRE_COMMAND_COMMIT || command->kind == WIRE_COMMAND_FENCE ||
         command->kind == WIRE_COMMAND_CLOSE_PREFIX || command->kind == WIRE_COMMAND_RETAIN)
         return command->operation_count == 1 ? NULL : "one operation was expected";
     const char *why = NULL;
@@ -436,6 +447,24 @@ static void serve_write(struct replica *self, void *link, const struct wire_head
     host->figures.writes++;
 }
 
+static void serve_outbox(struct replica *self, void *link, const struct wire_header *header, const uint8_t *body)
+{
+    uint64_t revision;
+    if (header->body_size != sizeof(revision) || (header->flags & WIRE_FLAG_ADMIN) == 0) {
+        serve__text(self->host, link, header, SLUICE_INVALID, "a request for an outbox is a revision, and needs admin");
+        return;
+    }
+    memcpy(&revision, body, sizeof(revision));
+    const struct slice outbox = machine_outbox(self->machine, revision);
+    if (self->paxos.role != PAXOS_LEADER)
+        serve__elsewhere(self, link, header->request_id);
+    else if (versions_applied(self->versions, NULL) < revision)
+        serve__text(self->host, link, header, SLUICE_AGAIN, "this replica has not applied that revision yet");
+    else
+        host_reply(self->host, link, header, outbox.size > 0 ? SLUICE_OK : SLUICE_NOT_FOUND, 0, outbox.data,
+                   outbox.size);
+}
+
 static void serve_map_change(struct replica *self, void *link, const struct wire_header *header, const uint8_t *body)
 {
     if (self->paxos.role != PAXOS_LEADER) {
@@ -510,6 +539,9 @@ void serve__message(struct host *self, void *link, const struct wire_header *hea
     switch (header->type) {
     case WIRE_WRITE:
         serve_write(replica, link, header, body);
+        break;
+    case WIRE_OUTBOX:
+        serve_outbox(replica, link, header, body);
         break;
     case WIRE_MAP_CHANGE:
         serve_map_change(replica, link, header, body);

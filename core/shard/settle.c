@@ -270,7 +270,7 @@ static void write_operation(uint8_t *at, const struct wire_operation_view *view,
 static enum sluice_status compose(const struct wire_command *command, const struct settled *settled, struct buf **out)
 {
     struct wire_operation_view view;
-    size_t offset = 0, size = sizeof(*command), at = sizeof(*command);
+    size_t offset = 0, size = wire_command_head_size(command), at = size;
     for (uint32_t i = 0; wire_operation_next(command, &offset, &view); i++)
         size += operation_bytes(view.operation, &settled[i]);
     if (size > WIRE_BODY_BYTES_MAX)
@@ -278,9 +278,8 @@ static enum sluice_status compose(const struct wire_command *command, const stru
     struct buf *body = buf_create((uint32_t)size);
     if (body == NULL)
         return SLUICE_MEMORY;
-    struct wire_command head = *command;
-    head.size = (uint32_t)size;
-    memcpy(body->data, &head, sizeof(head));
+    memcpy(body->data, command, at);
+    ((struct wire_command *)(void *)body->data)->size = (uint32_t)size;
     offset = 0;
     for (uint32_t i = 0; wire_operation_next(command, &offset, &view); i++) {
         write_operation(body->data + at, &view, &settled[i]);

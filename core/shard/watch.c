@@ -75,22 +75,16 @@ static void send_event(struct host__reader *reader, uint32_t flags, uint64_t tim
     host->env.send_client(host->env.arg, reader->link, parts, header.body_size > 0 ? 2 : 1, NULL, 0, 0);
 }
 
-/* Effects of lambdas say when their pipeline began, where a digest would lie that they do not need. */
-static uint64_t origin(const struct wire_command *command, uint64_t time)
-{
-    static const uint8_t none[sizeof(command->idempotency)];
-    bool keyed = memcmp(command->idempotency, none, sizeof(none)) != 0;
-    bool given = !keyed && command->request_digest != 0 && command->request_digest < time;
-    return given ? command->request_digest : time;
-}
-
 /* Hands one version to the sink; false when a feed is full. */
 static bool deliver(struct host__reader *reader, const struct wire_command *command, const struct version *version,
                     struct bytes *body)
 {
     struct replica *replica = reader->replica;
-    if (reader->is_feed)
-        return reader->feed.offer(reader->feed.arg, version, origin(command, version->time));
+    if (reader->is_feed) {
+        const struct run_place place = {replica->group, version->operation, version->time, version->object_time};
+        const struct run_origin origin = run_origin_of(command, &place);
+        return reader->feed.offer(reader->feed.arg, version, &origin);
+    }
     if (!sluice_filter_wants(&reader->filter, (version->flags & VERSION_TOMBSTONE) != 0, version->value_size,
                              version->content_type, version->content_type_size))
         return true;

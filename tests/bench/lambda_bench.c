@@ -52,9 +52,9 @@ static enum sluice_status env_write(void *arg, const struct lambda_call *call, c
     return SLUICE_OK;
 }
 
-static enum sluice_status env_cursor(void *arg, const char *lambda, uint32_t shard, uint64_t epoch, uint64_t revision)
+static enum sluice_status env_cursor(void *arg, const struct run_feed *feed)
 {
-    (void)arg, (void)lambda, (void)shard, (void)epoch, (void)revision;
+    (void)arg, (void)feed;
     return SLUICE_OK;
 }
 
@@ -189,7 +189,7 @@ static void measure_start(const char *isolation, size_t events, unsigned pause_u
                                         .time = i + 1};
         usleep(pause_us);
         uint64_t start = now_ns();
-        ASSERT(lambda_feed_offer(bench.feed, &version, version.time));
+        ASSERT(lambda_feed_offer(bench.feed, &version, &(struct run_origin){.time = version.time}));
         rest(&bench, &written);
         effect[i] = now_ns() - start;
         first[i] = began_ns - start;
@@ -234,7 +234,7 @@ static void measure_rate(uint64_t events)
                                         .version = i / KEYS + 1,
                                         .revision = i + 1,
                                         .time = i + 1};
-        while (!lambda_feed_offer(bench.feed, &version, version.time))
+        while (!lambda_feed_offer(bench.feed, &version, &(struct run_origin){.time = version.time}))
             rest(&bench, &room);
     }
     lambda_feed_passed(bench.feed, events);
@@ -265,7 +265,7 @@ static void offer_batches(struct bench *self, struct buf *value, uint64_t *revis
                                         .version = 1,
                                         .revision = ++*revision,
                                         .time = *revision};
-        ASSERT(lambda_feed_offer(self->feed, &version, version.time));
+        ASSERT(lambda_feed_offer(self->feed, &version, &(struct run_origin){.time = version.time}));
         if ((i + 1) % batch == 0)
             rest(self, NULL);
     }

@@ -1,14 +1,13 @@
-/* Lambdas as the node runs them, without threads: the real feeds, cursors and identities of effects. Whoever leads a
- * shard hands its events, one after the other or several at a time, to a callback that puts one object for each; the
- * put's identity is the event's, and the cursor moves behind what was handled. After any number of failovers each event
- * must have had its effect once, in the order of revisions where there is one; where retention drops versions, each
- * that is still there. */
+/* Lambdas as the node runs them, without threads: the real feeds, commits, cursors and identities of effects. Whoever
+ * leads a shard runs its events (lambda_runs.c), one after the other or several at a time, and the cursor moves behind
+ * what was handled. After any number of failovers each event must have had its effects once, in the order of revisions
+ * where there is one; where retention drops versions, each that is still there. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/client.h"
-#include "tests/sim/sim.h"
+#include "client/runs.h"
+#include "tests/sim/lambdas.h"
 
 #define NAME         "counter"
 #define QUEUE_MAX    8u
@@ -18,14 +17,17 @@
 struct item {
     uint64_t revision;
     uint32_t operation;
-    bool writing; /* its effect is on its way */
+    bool inherited;
+    bool writing; /* a request for it is on its way */
+    struct sim_run run;
 };
 
 /* One shard's feed on the node that leads it. */
 struct sim_feed {
     struct sim_node *node;
     uint32_t group;
-    uint64_t generation; /* of the lead; answers to older ones' requests say nothing */
+    uint64_t generation;       /* of the lead; answers to older ones' requests say nothing */
+    uint64_t fence, inherited; /* as lambda_feed_generation and lambda_feed_inherits are told */
     struct host_feed *source;
     struct item queue[QUEUE_MAX];
     uint32_t count;
@@ -43,14 +45,14 @@ struct flight {
     struct sim_feed *feed;
     uint64_t generation, revision;
     uint32_t operation;
+    struct sim_run run;
+    struct lambda_write writes[RUN_EFFECTS_MAX];
+    struct run_commit commit;
+    struct run_state state;
+    char counter[24];
 };
 
 static void pump(struct sim_feed *feed);
-
-static size_t output_name(uint32_t group, char out[16])
-{
-    return (size_t)snprintf(out, 16, "out%u", group);
-}
 
 /* Which keys' events are handled. */
 static bool handled_key(const char *key, size_t size)
@@ -69,7 +71,7 @@ static const struct pattern *pattern(void *arg, size_t number)
     return number == 0 ? handled : NULL;
 }
 
-static bool offer(void *arg, const struct version *version, uint64_t origin)
+static bool offer(void *arg, const struct version *version, const struct run_origin *origin)
 {
     struct sim_feed *feed = arg;
     (void)origin;
@@ -77,7 +79,8 @@ static bool offer(void *arg, const struct version *version, uint64_t origin)
         feed->refused = true;
         return false;
     }
-    feed->queue[feed->count++] = (struct item){.revision = version->revision, .operation = version->operation};
+    feed->queue[feed->count++] = (struct item){
+        .revision = version->revision, .operation = version->operation, .inherited = version->time <= feed->inherited};
     feed->wanted = true;
     return true;
 }
@@ -112,36 +115,94 @@ static void again_later(struct sim_feed *feed, uint64_t delay)
     sim_after(delay, retry, NULL)->data = (void *)flight_of(feed, 0, 0);
 }
 
-static void written(void *arg, const struct sluice_answer *answer)
+static struct run_feed feed_of(const struct sim_feed *feed, uint64_t settled)
+{
+    return (struct run_feed){.name = NAME,
+                             .shard = feed->group,
+                             .id = 1000 + 2 * feed->group,
+                             .generation = feed->fence,
+                             .settled = settled};
+}
+
+/* The event that the answer is for; NULL: the feed has stopped. */
+static struct item *landed(const struct flight *flight)
+{
+    struct sim_feed *feed = flight->feed;
+    struct item *item = feed->queue;
+    if (feed->source == NULL || feed->generation != flight->generation)
+        return NULL;
+    while (item->revision != flight->revision || item->operation != flight->operation)
+        item++;
+    ASSERT(item < feed->queue + feed->count);
+    item->writing = false;
+    return item;
+}
+
+static void handled(struct sim_feed *feed, struct item *item)
+{
+    uint64_t revision = item->revision;
+    feed->handled = revision > feed->handled ? revision : feed->handled;
+    memmove(item, item + 1, (size_t)(feed->queue + --feed->count - item) * sizeof(*item));
+    sim.totals.effects++;
+    sim.totals.effects_again += !sim.disorder && revision <= sim.handled[feed->group];
+    if (feed->handled > sim.handled[feed->group])
+        sim.handled[feed->group] = feed->handled;
+    if (feed->refused) {
+        feed->refused = false;
+        host_feed_kick(feed->source);
+    }
+}
+
+static void go_on(struct flight *flight, struct item *item, bool at_once)
+{
+    struct sim_feed *feed = flight->feed;
+    free(flight->commit.outbox);
+    free(flight);
+    if (item == NULL)
+        return;
+    if (item->run.committed && item->run.sent == item->run.count)
+        handled(feed, item);
+    again_later(feed, 1 + random_below(&sim.random, at_once ? 100 * NS_PER_US : 50 * NS_PER_MS));
+}
+
+static void counter_read(void *arg, const struct sluice_answer *answer)
 {
     struct flight *flight = arg;
-    struct sim_feed *feed = flight->feed;
-    bool mine = feed->source != NULL && feed->generation == flight->generation;
-    uint32_t at = 0;
-    while (mine && at < feed->count &&
-           (feed->queue[at].revision != flight->revision || feed->queue[at].operation != flight->operation))
-        at++;
-    free(flight);
-    if (!mine)
-        return;
-    ASSERT(at < feed->count);
-    feed->queue[at].writing = false;
-    if (answer->status == SLUICE_OK) {
-        uint64_t revision = feed->queue[at].revision;
-        feed->handled = revision > feed->handled ? revision : feed->handled;
-        memmove(feed->queue + at, feed->queue + at + 1, (--feed->count - at) * sizeof(*feed->queue));
-        sim.totals.effects++;
-        sim.totals.effects_again += !sim.disorder && revision <= sim.handled[feed->group];
-        if (feed->handled > sim.handled[feed->group])
-            sim.handled[feed->group] = feed->handled;
-        if (feed->refused) {
-            feed->refused = false;
-            host_feed_kick(feed->source);
-        }
-        again_later(feed, 1 + random_below(&sim.random, 100 * NS_PER_US));
-    } else {
-        again_later(feed, random_below(&sim.random, 50 * NS_PER_MS));
+    struct item *item = landed(flight);
+    bool known = answer->status == SLUICE_OK || answer->status == SLUICE_NOT_FOUND;
+    if (item != NULL && known) {
+        /* Each commit adds one version and counts one. */
+        item->run.counter_version = answer->status == SLUICE_OK ? answer->objects[0].version : 0;
+        item->run.counter = item->run.counter_version + 1;
+        sim_run_draw(&item->run, flight->feed->group, item->revision, item->operation);
     }
+    go_on(flight, item, known);
+}
+
+static void committed(void *arg, const struct sluice_answer *answer)
+{
+    struct flight *flight = arg;
+    const struct run_commit *commit = &flight->commit;
+    struct item *item = landed(flight);
+    if (item != NULL && answer->status == SLUICE_CONFLICT) {
+        item->run.drawn = false;
+        sim.totals.conflicts++;
+    } else if (item != NULL && answer->status == SLUICE_OK) {
+        item->run.committed = true;
+        item->run.sent = commit->first_sent && commit->first_status == SLUICE_OK;
+        if (commit->preceded)
+            sim_run_adopt(&item->run, commit->outbox, commit->outbox_size);
+        sim.totals.outboxes += commit->outbox != NULL;
+    }
+    go_on(flight, item, answer->status == SLUICE_OK);
+}
+
+static void written(void *arg, const struct sluice_answer *answer)
+{
+    struct item *item = landed(arg);
+    if (item != NULL && answer->status == SLUICE_OK)
+        item->run.sent++;
+    go_on(arg, item, answer->status == SLUICE_OK);
 }
 
 static void moved(void *arg, const struct sluice_answer *answer)
@@ -159,23 +220,59 @@ static void moved(void *arg, const struct sluice_answer *answer)
     free(flight);
 }
 
-static void write_effect(struct sim_feed *feed, struct item *item, struct sluice_client *client)
+static void describe(struct flight *flight, const struct item *item)
 {
-    char key[16], value[48];
-    const struct sluice_operation operation = {
-        .kind = SLUICE_PUT,
-        .key = key,
-        .key_size = output_name(feed->group, key),
-        .data = value,
-        .data_size =
-            (size_t)snprintf(value, sizeof(value), "%llu.%u", (unsigned long long)item->revision, item->operation),
-    };
-    const struct sluice_write write = {.call = {.timeout_ms = 1000}, .operations = &operation, .operation_count = 1};
-    item->writing = true;
+    const struct sim_feed *feed = flight->feed;
+    struct run_commit *commit = &flight->commit;
+    flight->run = item->run;
     /* A watermark lets the target forget effects: only of a cursor that is older than any effect on its way. */
-    sluice__write_as(client, &write, 1000 + feed->group, item->revision << 20 | (uint64_t)item->operation << 10,
-                     feed->aged == 0 ? 0 : (feed->aged + 1) << 20, 0, written,
-                     flight_of(feed, item->revision, item->operation));
+    *commit = (struct run_commit){.feed = feed_of(feed, feed->durable),
+                                  .event = run_event(item->revision, item->operation),
+                                  .watermark = feed->aged == 0 ? 0 : run_sequence(run_event(feed->aged + 1, 0), 0),
+                                  .inherited = item->inherited,
+                                  .deterministic = sim_runs_deterministic(),
+                                  .states = &flight->state,
+                                  .state_count = sim_runs_count(),
+                                  .writes = flight->writes,
+                                  .write_count = item->run.count};
+    flight->state = (struct run_state){.key = RUN_COUNTER_KEY,
+                                       .key_size = strlen(RUN_COUNTER_KEY),
+                                       .version = item->run.counter_version,
+                                       .changed = true,
+                                       .content_type = "",
+                                       .value = flight->counter,
+                                       .value_size = (size_t)snprintf(flight->counter, sizeof(flight->counter), "%llu",
+                                                                      (unsigned long long)item->run.counter)};
+    for (uint32_t i = 0; i < item->run.count; i++) {
+        const struct sim_effect *effect = &flight->run.effects[i];
+        flight->writes[i] = (struct lambda_write){.client = commit->feed.id,
+                                                  .sequence = run_sequence(commit->event, effect->index),
+                                                  .watermark = commit->watermark,
+                                                  .key = effect->key,
+                                                  .key_size = strlen(effect->key),
+                                                  .content_type = "",
+                                                  .value = effect->value,
+                                                  .value_size = strlen(effect->value)};
+    }
+}
+
+static void take_step(struct sim_feed *feed, struct item *item, struct sluice_client *client)
+{
+    const struct sluice_call call = {.timeout_ms = 1000};
+    const struct sluice_get counter = {.call = call, .key = RUN_COUNTER_KEY, .key_size = strlen(RUN_COUNTER_KEY)};
+    struct flight *flight = flight_of(feed, item->revision, item->operation);
+    item->writing = true;
+    if (!item->run.drawn && sim_runs_count()) {
+        sluice_get(client, &counter, counter_read, flight);
+        return;
+    }
+    if (!item->run.drawn)
+        sim_run_draw(&item->run, feed->group, item->revision, item->operation);
+    describe(flight, item);
+    if (item->run.committed)
+        sluice__run_write(client, &call, &flight->writes[item->run.sent], written, flight);
+    else
+        sluice__run_commit(client, &call, &flight->commit, committed, flight);
 }
 
 static void move_cursor(struct sim_feed *feed, struct sluice_client *client)
@@ -188,7 +285,8 @@ static void move_cursor(struct sim_feed *feed, struct sluice_client *client)
     if (feed->moving || feed->handled <= feed->durable || cursor <= feed->durable)
         return;
     feed->moving = true;
-    sluice__cursor(client, NAME, feed->group, cursor, moved, flight_of(feed, cursor, 0));
+    const struct run_feed moving = feed_of(feed, cursor);
+    sluice__run_cursor(client, &moving, moved, flight_of(feed, cursor, 0));
 }
 
 static void pump(struct sim_feed *feed)
@@ -203,7 +301,7 @@ static void pump(struct sim_feed *feed)
     sim.user = user;
     uint32_t next = sim.disorder && feed->count > 0 ? (uint32_t)random_below(&sim.random, feed->count) : 0;
     if (next < feed->count && !feed->queue[next].writing)
-        write_effect(feed, &feed->queue[next], user->client);
+        take_step(feed, &feed->queue[next], user->client);
     move_cursor(feed, user->client);
     sim.user = NULL;
     sim_user_turn(user);
@@ -232,10 +330,13 @@ void sim_lambda_round(struct sim_node *node)
             continue;
         feed->wanted = false;
         if (feed->source == NULL) {
-            uint64_t cursor = host_cursor(node->host, group, NAME);
+            uint64_t cursor = host_cursor(node->host, group, NAME), time = 0;
+            (void)versions_applied(host_group_versions(node->host, group), &time);
             *feed = (struct sim_feed){.node = node,
                                       .group = group,
                                       .generation = feed->generation,
+                                      .fence = sim_runs_deterministic() ? 0 : time,
+                                      .inherited = host_time(node->host),
                                       .passed = cursor,
                                       .handled = cursor,
                                       .durable = cursor,
@@ -291,13 +392,18 @@ void sim_lambda_stop(struct sim_node *node)
 
 /* ---- Checks ---- */
 
+struct event {
+    uint64_t revision;
+    uint32_t operation;
+};
+
 struct outputs {
-    struct item *items;
+    struct event *items;
     size_t count, capacity;
     uint64_t last; /* version of the output */
 };
 
-static void add(struct outputs *outputs, struct item item)
+static void add(struct outputs *outputs, struct event item)
 {
     if (outputs->count == outputs->capacity) {
         outputs->capacity = outputs->capacity == 0 ? 256 : 2 * outputs->capacity;
@@ -311,7 +417,7 @@ static bool collect(void *arg, const struct version *version)
 {
     struct outputs *outputs = arg;
     char text[48] = "";
-    struct item item = {0};
+    struct event item = {0};
     if ((version->flags & VERSION_TOMBSTONE) != 0)
         return true;
     /* A hold may have kept one that others followed: what lies between is not known any more. */
@@ -329,29 +435,16 @@ static bool collect(void *arg, const struct version *version)
 
 static bool collect_event(void *arg, const struct version *version)
 {
-    add(arg, (struct item){.revision = version->revision, .operation = version->operation});
+    add(arg, (struct event){.revision = version->revision, .operation = version->operation});
     return true;
 }
 
 static int by_revision(const void *a, const void *b)
 {
-    const struct item *left = a, *right = b;
+    const struct event *left = a, *right = b;
     if (left->revision != right->revision)
         return left->revision < right->revision ? -1 : 1;
     return left->operation < right->operation ? -1 : left->operation > right->operation;
-}
-
-/* As any node that holds it shows it. */
-static void history_of(const char *key, size_t size, versions_visit visit, struct outputs *outputs)
-{
-    uint32_t group = sim_group_of(key, size), node = (uint32_t)__builtin_ctzll(sim_wanted(group));
-    const struct versions_span span = {.version_to = UINT64_MAX, .time_to = UINT64_MAX, .values = true};
-    struct versions *versions = host_group_versions(sim.nodes[node].host, group);
-    if (versions == NULL)
-        sim_fail("liveness: node %u does not hold group %u, long after it was to", node, group);
-    enum sluice_status status = versions_history(versions, (struct slice){key, size}, &span, visit, outputs);
-    if (status != SLUICE_OK && status != SLUICE_NOT_FOUND)
-        sim_fail("the history of %s cannot be read: %s", key, sluice_status_text(status));
 }
 
 /* Versions are missing on both sides. What is left of the effects must rise, and pass no event that is still there
@@ -362,7 +455,7 @@ static bool check_kept(uint32_t group, const struct outputs *events, const struc
     while (next < events->count && outputs->count > 0 && by_revision(&events->items[next], &outputs->items[0]) < 0)
         next++;
     for (size_t i = 0; i < outputs->count; i++) {
-        const struct item *output = &outputs->items[i];
+        const struct event *output = &outputs->items[i];
         if (i > 0 && by_revision(&outputs->items[i - 1], output) >= 0)
             sim_fail("a lambda's effect of event %llu.%u in shard %u comes twice, or after a later one's",
                      (unsigned long long)output->revision, output->operation, group);
@@ -380,7 +473,7 @@ static bool check_each(uint32_t group, const struct outputs *events, const struc
 {
     size_t next = 0;
     for (size_t i = 0; i < outputs->count; i++, next++) {
-        const struct item *output = &outputs->items[i], *event = &events->items[next];
+        const struct event *output = &outputs->items[i], *event = &events->items[next];
         for (; gaps && next < events->count && by_revision(event, output) < 0; event++)
             next++;
         if (next >= events->count || by_revision(event, output) != 0)
@@ -400,11 +493,11 @@ static bool check_group(uint32_t group, bool complete)
     for (uint32_t number = 0; number < SIM_KEYS; number++) {
         size_t size = sim_key_name(number, key);
         if (sim_group_of(key, size) == group && handled_key(key, size))
-            history_of(key, size, collect_event, &events);
+            sim_run_history(key, size, collect_event, &events);
     }
     if (events.count > 0)
         qsort(events.items, events.count, sizeof(*events.items), by_revision);
-    history_of(key, output_name(group, key), collect, &outputs);
+    sim_run_history(key, sim_run_output(group, key), collect, &outputs);
     if (sim.disorder && outputs.count > 0)
         qsort(outputs.items, outputs.count, sizeof(*outputs.items), by_revision);
     bool gaps = sim.disorder && !complete;
@@ -422,5 +515,5 @@ bool sim_check_lambdas(bool complete)
     bool all = true;
     for (uint32_t group = 1; sim.lambdas && group <= sim.group_count; group++)
         all = check_group(group, complete) && all;
-    return all;
+    return (!sim.lambdas || sim_check_runs(complete)) && all;
 }

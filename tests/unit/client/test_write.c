@@ -772,17 +772,22 @@ Test(write, more_than_may_be_in_flight_is_busy_and_closing_answers_all)
     }
 }
 
-#include "client/client.h"
+#include "client/runs.h"
 
 Test(write, effects_and_cursors_carry_the_identity_that_they_are_given)
 {
     struct bed bed;
     struct got got = {0};
     bed_open(&bed, 3, applies);
-    const struct sluice_operation operation = {
-        .kind = SLUICE_PUT, .key = "a", .key_size = 1, .data = "x", .data_size = 1};
-    const struct sluice_write request = {.operations = &operation, .operation_count = 1};
-    sluice__write_as(bed.client, &request, 77, 12, 10, 5, got_answer, &got);
+    const struct lambda_write write = {.client = 77,
+                                       .sequence = 12,
+                                       .watermark = 10,
+                                       .origin.time = 5,
+                                       .key = "a",
+                                       .key_size = 1,
+                                       .value = "x",
+                                       .value_size = 1};
+    sluice__run_write(bed.client, &(struct sluice_call){0}, &write, got_answer, &got);
     bed_run(&bed, &got.done, 2000);
     cr_assert_eq(got.status, SLUICE_OK);
     cr_assert_eq(seen.command[0].client, 77);
@@ -790,7 +795,7 @@ Test(write, effects_and_cursors_carry_the_identity_that_they_are_given)
     cr_assert_eq(seen.command[0].watermark, 10);
     cr_assert_eq(seen.command[0].request_digest, 5, "its origin, since there is no idempotency key");
     got.done = false;
-    sluice__cursor(bed.client, "thumb", 3, 41, got_answer, &got);
+    sluice__run_cursor(bed.client, &(struct run_feed){.name = "thumb", .shard = 3, .settled = 41}, got_answer, &got);
     bed_run(&bed, &got.done, 2000);
     cr_assert_eq(got.status, SLUICE_OK);
     cr_assert_eq(seen.command[1].kind, WIRE_COMMAND_CURSOR);

@@ -198,7 +198,7 @@ static void apply(struct fake *self, const struct lambda_write *write)
     *fresh = (struct fake_write){.client = write->client,
                                  .sequence = write->sequence,
                                  .watermark = write->watermark,
-                                 .origin = write->origin,
+                                 .origin = write->origin.time,
                                  .ns = clock_monotonic_ns(),
                                  .times = 1,
                                  .remove = write->remove,
@@ -282,11 +282,11 @@ static enum sluice_status env_write(void *arg, const struct lambda_call *call, c
     return status;
 }
 
-static enum sluice_status env_cursor(void *arg, const char *lambda, uint32_t shard, uint64_t epoch, uint64_t revision)
+static enum sluice_status env_cursor(void *arg, const struct run_feed *feed)
 {
     struct fake *self = arg;
-    (void)lambda;
-    (void)epoch;
+    uint32_t shard = feed->shard;
+    uint64_t revision = feed->settled;
     if (atomic_load(&self->no_cursor))
         return SLUICE_UNAVAILABLE;
     pthread_mutex_lock(&self->lock);
@@ -546,7 +546,7 @@ static bool offer(struct lambda_feed *feed, const char *key, uint64_t revision, 
                                     .object_time = revision * 10,
                                     .operation = operation,
                                     .owner = body};
-    bool taken = lambda_feed_offer(feed, &version, version.time);
+    bool taken = lambda_feed_offer(feed, &version, &(struct run_origin){.time = version.time});
     buf_unref(body);
     return taken;
 }
@@ -574,7 +574,7 @@ bool fake_replay(struct lambda_feed *feed, const char *key, uint64_t revision, c
                                     .revision = revision,
                                     .time = revision * 10,
                                     .object_time = revision * 10};
-    return lambda_feed_offer(feed, &version, version.time);
+    return lambda_feed_offer(feed, &version, &(struct run_origin){.time = version.time});
 }
 
 static json_t *status_of(struct lambda_host *host, const char *name)

@@ -314,7 +314,7 @@ static bool offer_event(struct lambda_feed *feed, uint64_t number)
                                   .value_size = 4,
                                   .revision = number,
                                   .time = 1000 + number};
-    bool taken = lambda_feed_offer(feed, &event, event.time);
+    bool taken = lambda_feed_offer(feed, &event, &(struct run_origin){.time = event.time});
     if (taken)
         lambda_feed_passed(feed, number);
     return taken;
@@ -411,7 +411,7 @@ Test(effects, carry_the_origin_of_their_event_and_a_stage_counts_how_long_it_too
     struct version event = {.key = "in/a", .key_size = 4, .content_type = "", .value = "2", .value_size = 2};
     event.version = event.revision = 1;
     event.time = now - second;
-    cr_assert(lambda_feed_offer(feed, &event, now - 5 * second));
+    cr_assert(lambda_feed_offer(feed, &event, &(struct run_origin){.time = now - 5 * second}));
     EVENTUALLY(arrived(host, "first", &sum) == 1, "done");
     cr_assert_eq(fake_write_count(fake), 3u);
     for (unsigned i = 0; i < 3; i++)
@@ -436,7 +436,7 @@ Test(effects, carry_the_origin_of_their_event_and_a_stage_counts_how_long_it_too
     event.version = event.revision = 2;
     strcpy(fake->refused_key, "out/1");
     fake->refused_status = SLUICE_TOO_LARGE;
-    cr_assert(lambda_feed_offer(feed, &event, now));
+    cr_assert(lambda_feed_offer(feed, &event, &(struct run_origin){.time = now}));
     EVENTUALLY(arrived(host, "first", &sum) == 2, "done");
     cr_assert_eq(arrived(host, "shown", &sum), 0);
     cr_assert_eq(arrived(host, "rare", &sum), 3, "what was refused got nowhere");

@@ -217,7 +217,7 @@ static const struct pattern *chain(void *arg, size_t number)
     return number == 0 ? small_key_pattern("chain") : NULL;
 }
 
-static bool take_offer(void *arg, const struct version *version, uint64_t origin)
+static bool take_offer(void *arg, const struct version *version, const struct run_origin *origin)
 {
     uint64_t *seen = arg;
     (void)origin;
@@ -434,7 +434,7 @@ static const struct pattern *film(void *arg, size_t number)
     return number == 0 ? small_key_pattern("film") : NULL;
 }
 
-static bool take_film(void *arg, const struct version *version, uint64_t origin)
+static bool take_film(void *arg, const struct version *version, const struct run_origin *origin)
 {
     struct film_reader *reader = arg;
     (void)origin;

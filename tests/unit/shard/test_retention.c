@@ -21,7 +21,7 @@ static const struct pattern *pattern(void *arg, size_t number)
     return number == 0 ? small_key_pattern("cow") : NULL;
 }
 
-static bool offer(void *arg, const struct version *version, uint64_t origin)
+static bool offer(void *arg, const struct version *version, const struct run_origin *origin)
 {
     (void)arg;
     (void)origin;

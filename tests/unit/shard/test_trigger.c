@@ -137,7 +137,7 @@ static const struct pattern *pattern(void *arg, size_t number)
     return number == 0 ? door : NULL;
 }
 
-static bool offer(void *arg, const struct version *version, uint64_t origin)
+static bool offer(void *arg, const struct version *version, const struct run_origin *origin)
 {
     (void)arg;
     cr_assert_eq(version->value_size, 4);
@@ -146,7 +146,7 @@ static bool offer(void *arg, const struct version *version, uint64_t origin)
         return false;
     offered.count++;
     offered.time = version->time;
-    offered.origin = origin;
+    offered.origin = origin->time;
     return true;
 }
 

@@ -161,10 +161,10 @@ static const struct pattern *cow(void *arg, size_t number)
     return number == 0 ? small_key_pattern("cow") : NULL;
 }
 
-static bool note_origin(void *arg, const struct version *version, uint64_t origin)
+static bool note_origin(void *arg, const struct version *version, const struct run_origin *origin)
 {
     uint64_t *origins = arg;
-    origins[version->version - 1] = origin == version->time ? 0 : origin;
+    origins[version->version - 1] = origin->time == version->time ? 0 : origin->time;
     return true;
 }
 
@@ -205,7 +205,7 @@ static const struct pattern *liked(void *arg, size_t number)
     return number == 0 ? taste->pattern : NULL;
 }
 
-static bool count_offer(void *arg, const struct version *version, uint64_t origin)
+static bool count_offer(void *arg, const struct version *version, const struct run_origin *origin)
 {
     struct taste *taste = arg;
     (void)origin;

@@ -1,0 +1,420 @@
+#include "core/shard/machine_runs.h"
+
+#include <stdlib.h>
+
+#include "core/shard/machine__.h"
+
+#define FEED_FACT    'g'
+#define OUTBOX_FACT  'o'
+#define CHUNK_BYTES  (60u << 10) /* of an outbox in one fact */
+#define RELEASES_MAX 256u        /* outboxes that one entry drops */
+
+/* The frozen value of a feed's fact, whose name is FEED_FACT and the ID. */
+struct feed_fact {
+    uint64_t generation;
+    uint32_t targets[];
+};
+_Static_assert(sizeof(struct feed_fact) + RUN_TARGETS_MAX * sizeof(uint32_t) <= 65536, "fits in a fact");
+
+/* The frozen name, after OUTBOX_FACT, of a fact whose value is a chunk of an outbox. */
+struct chunk_name {
+    uint64_t revision, feed, event, time;
+    uint32_t size; /* of the whole outbox */
+    uint32_t offset;
+};
+_Static_assert(sizeof(struct chunk_name) == 40, "frozen layout");
+
+struct runs_outbox {
+    struct chunk_name name; /* with offset 0 */
+    struct buf *owner;
+    const uint8_t *data;
+    uint32_t loaded;          /* bytes, while facts are read */
+    struct runs_outbox *next; /* of the feed, in log order */
+    UT_hash_handle hh;
+};
+
+struct runs_feed {
+    uint64_t id;
+    struct feed_fact *fact; /* NULL: the feed has never been fenced here */
+    uint32_t target_count;
+    struct runs_outbox *first, *last;
+    UT_hash_handle hh;
+};
+
+struct change {
+    uint8_t name[1 + sizeof(struct chunk_name)];
+    uint8_t name_size;
+    struct slice value;
+};
+
+static struct runs_feed *feed_find(const struct runs *self, uint64_t id)
+{
+    struct runs_feed *feed = NULL;
+    HASH_FIND(hh, self->feeds, &id, sizeof(id), feed);
+    return feed;
+}
+
+static struct runs_feed *feed_get(struct runs *self, uint64_t id)
+{
+    struct runs_feed *feed = feed_find(self, id);
+    if (feed != NULL)
+        return feed;
+    feed = calloc(1, sizeof(*feed));
+    if (feed == NULL)
+        return NULL;
+    feed->id = id;
+    HASH_ADD(hh, self->feeds, id, sizeof(id), feed);
+    return feed;
+}
+
+static struct runs_outbox *outbox_find(const struct runs *self, uint64_t revision)
+{
+    struct runs_outbox *outbox = NULL;
+    HASH_FIND(hh, self->outboxes, &revision, sizeof(revision), outbox);
+    return outbox;
+}
+
+/* ---- Facts ---- */
+
+static enum sluice_status change_add(struct runs_facts *facts, uint8_t kind, struct slice name, struct slice value)
+{
+    struct change change = {.name = {kind}, .name_size = (uint8_t)(1 + name.size), .value = value};
+    memcpy(change.name + 1, name.data, name.size);
+    return bytes_append(&facts->changes, &change, sizeof(change));
+}
+
+static enum sluice_status change_chunks(struct runs_facts *facts, const struct runs_outbox *outbox, bool keeps)
+{
+    enum sluice_status status = SLUICE_OK;
+    for (struct chunk_name name = outbox->name; name.offset < name.size && status == SLUICE_OK;
+         name.offset += CHUNK_BYTES) {
+        uint32_t left = name.size - name.offset;
+        const struct slice chunk = {outbox->data + name.offset, left < CHUNK_BYTES ? left : CHUNK_BYTES};
+        status = change_add(facts, OUTBOX_FACT, (struct slice){&name, sizeof(name)}, keeps ? chunk : (struct slice){0});
+    }
+    return status;
+}
+
+enum sluice_status runs__facts_merge(struct runs_facts *self, const struct versions_fact **items, uint32_t *count)
+{
+    const struct change *changes = (const void *)self->changes.data;
+    size_t more = self->changes.size / sizeof(*changes);
+    self->merged = calloc(*count + more, sizeof(*self->merged));
+    if (self->merged == NULL)
+        return SLUICE_MEMORY;
+    memcpy(self->merged, *items, *count * sizeof(**items));
+    for (size_t i = 0; i < more; i++)
+        self->merged[(*count)++] =
+            (struct versions_fact){.name = {changes[i].name, changes[i].name_size}, .value = changes[i].value};
+    *items = self->merged;
+    return SLUICE_OK;
+}
+
+void runs__facts_free(struct runs_facts *self)
+{
+    bytes_free(&self->changes);
+    free(self->merged);
+}
+
+/* ---- Admitting a command ---- */
+
+static enum sluice_status refuse(struct machine_outcome *outcome, enum sluice_status status, const char *detail)
+{
+    outcome->status = status;
+    outcome->detail = detail;
+    return SLUICE_OK;
+}
+
+static enum sluice_status admit_checks(struct machine *self, const struct wire_run *run,
+                                       struct machine_outcome *outcome)
+{
+    const struct wire_check *check = wire_run_checks(run);
+    for (uint32_t i = 0; i < run->check_count; i++, check = wire_check_next(check)) {
+        struct version latest = {0};
+        enum sluice_status status =
+            versions_latest(self->versions, (struct slice){wire_check_key(check), check->key_size}, false, &latest);
+        if (status != SLUICE_OK && status != SLUICE_NOT_FOUND)
+            return status;
+        uint64_t version = status == SLUICE_OK ? latest.version : 0;
+        if (status == SLUICE_OK)
+            version_release(&latest);
+        if (version != check->version)
+            return refuse(outcome, SLUICE_CONFLICT, "another run has changed state that this run has read");
+    }
+    return SLUICE_OK;
+}
+
+static bool outbox_fits(const struct runs *self, const struct wire_command *command, const struct wire_run *run)
+{
+    return run->outbox_size == 0 || run_event_revision(run_sequence_event(command->sequence)) <= run->settled + 1 ||
+           (HASH_COUNT(self->outboxes) < RUNS_OUTBOXES_MAX &&
+            self->outbox_bytes + run->outbox_size <= RUNS_OUTBOX_BYTES_MAX);
+}
+
+enum sluice_status runs__admit(struct machine *self, const struct wire_command *command,
+                               struct machine_outcome *outcome)
+{
+    const struct wire_run *run = wire_run_of(command);
+    /* A plain effect belongs to a run that has committed, or that is deterministic: anybody may send it. */
+    if (command->kind == WIRE_COMMAND_WRITE && (run->flags & WIRE_RUN_COMMITS) == 0)
+        return SLUICE_OK;
+    const struct runs_feed *feed = feed_find(&self->runs, run->feed);
+    if (feed != NULL && feed->fact != NULL && run->generation < feed->fact->generation)
+        return refuse(outcome, SLUICE_EPOCH_LOST, "a later leader runs this lambda's events");
+    if (!outbox_fits(&self->runs, command, run))
+        return refuse(outcome, SLUICE_BUSY, "too many committed effects of lambdas have yet to be sent");
+    return admit_checks(self, run, outcome);
+}
+
+/* ---- Applying it ---- */
+
+static enum sluice_status drop_first(struct runs *self, struct runs_feed *feed, struct runs_facts *facts)
+{
+    struct runs_outbox *outbox = feed->first;
+    enum sluice_status status = change_chunks(facts, outbox, false);
+    feed->first = outbox->next;
+    self->outbox_bytes -= outbox->name.size;
+    HASH_DEL(self->outboxes, outbox); // NOLINT(clang-analyzer-core.NullDereference): the table holds it
+    buf_unref(outbox->owner);
+    free(outbox);
+    return status;
+}
+
+static enum sluice_status release(struct runs *self, const struct wire_run *run, struct runs_facts *facts)
+{
+    struct runs_feed *feed = self->outboxes == NULL ? NULL : feed_find(self, run->feed);
+    enum sluice_status status = SLUICE_OK;
+    for (uint32_t i = 0; feed != NULL && i < RELEASES_MAX && status == SLUICE_OK && feed->first != NULL &&
+                         run_event_revision(feed->first->name.event) <= run->settled;
+         i++)
+        status = drop_first(self, feed, facts);
+    return status;
+}
+
+enum sluice_status runs__expire(struct runs *self, uint64_t now, struct runs_facts *facts)
+{
+    const struct runs_outbox *oldest = self->outboxes;
+    if (oldest == NULL || oldest->name.time + RUNS_OUTBOX_KEPT_NS >= now)
+        return SLUICE_OK;
+    return drop_first(self, feed_find(self, oldest->name.feed), facts);
+}
+
+static enum sluice_status feed_append(struct runs *self, struct runs_outbox *outbox)
+{
+    struct runs_feed *feed = feed_get(self, outbox->name.feed);
+    if (feed == NULL)
+        return SLUICE_MEMORY;
+    *(feed->first != NULL ? &feed->last->next : &feed->first) = outbox;
+    feed->last = outbox;
+    return SLUICE_OK;
+}
+
+/* Takes over the reference to `owner`. */
+static struct runs_outbox *outbox_add(struct runs *self, const struct chunk_name *name, struct buf *owner,
+                                      const uint8_t *data)
+{
+    struct runs_outbox *outbox = calloc(1, sizeof(*outbox));
+    if (outbox == NULL) {
+        buf_unref(owner);
+        return NULL;
+    }
+    *outbox = (struct runs_outbox){.name = *name, .owner = owner, .data = data};
+    outbox->name.offset = 0;
+    HASH_ADD(hh, self->outboxes, name.revision, sizeof(name->revision), outbox);
+    self->outbox_bytes += name->size;
+    return outbox;
+}
+
+static enum sluice_status keep_outbox(struct runs *self, const struct entry *entry, const struct wire_command *command,
+                                      struct runs_facts *facts)
+{
+    const struct wire_run *run = wire_run_of(command);
+    const struct chunk_name name = {.revision = entry->index,
+                                    .feed = run->feed,
+                                    .event = run_sequence_event(command->sequence),
+                                    .time = entry->time,
+                                    .size = run->outbox_size};
+    struct runs_outbox *outbox = outbox_add(self, &name, buf_ref(entry->body), wire_run_outbox(run));
+    enum sluice_status status = outbox == NULL ? SLUICE_MEMORY : feed_append(self, outbox);
+    return status != SLUICE_OK ? status : change_chunks(facts, outbox, true);
+}
+
+static bool has_target(const struct runs_feed *feed, uint64_t shard)
+{
+    for (uint32_t i = 0; i < feed->target_count; i++)
+        if (feed->fact->targets[i] == shard)
+            return true;
+    return false;
+}
+
+static enum sluice_status fence(struct runs *self, const struct wire_command *command, struct runs_facts *facts)
+{
+    const struct wire_run *run = wire_run_of(command);
+    struct wire_operation_view view;
+    size_t offset = 0;
+    (void)wire_operation_next(command, &offset, &view);
+    struct runs_feed *feed = feed_get(self, run->feed);
+    if (feed == NULL)
+        return SLUICE_MEMORY;
+    uint64_t target = view.operation->if_version;
+    bool adds =
+        target != 0 && target <= UINT32_MAX && feed->target_count < RUN_TARGETS_MAX && !has_target(feed, target);
+    if (!adds && feed->fact != NULL && feed->fact->generation == run->generation)
+        return SLUICE_OK;
+    size_t size = sizeof(*feed->fact) + (feed->target_count + adds) * sizeof(uint32_t);
+    struct feed_fact *fact = realloc(feed->fact, size);
+    if (fact == NULL)
+        return SLUICE_MEMORY;
+    feed->fact = fact;
+    fact->generation = run->generation;
+    if (adds)
+        fact->targets[feed->target_count++] = (uint32_t)target;
+    return change_add(facts, FEED_FACT, (struct slice){&feed->id, sizeof(feed->id)}, (struct slice){fact, size});
+}
+
+enum sluice_status runs__apply(struct machine *self, const struct entry *entry, const struct wire_command *command,
+                               struct runs_facts *facts)
+{
+    const struct wire_run *run = wire_run_of(command);
+    enum sluice_status status = release(&self->runs, run, facts);
+    if (status == SLUICE_OK && command->kind == WIRE_COMMAND_FENCE)
+        return fence(&self->runs, command, facts);
+    if (status == SLUICE_OK && run->outbox_size > 0)
+        return keep_outbox(&self->runs, entry, command, facts);
+    return status;
+}
+
+/* ---- Loading ---- */
+
+static enum sluice_status load_feed(struct runs *self, const uint8_t *name, struct slice value)
+{
+    uint64_t id;
+    memcpy(&id, name, sizeof(id));
+    if (value.size < sizeof(struct feed_fact) || value.size % sizeof(uint32_t) != 0)
+        return SLUICE_CORRUPT;
+    struct runs_feed *feed = feed_get(self, id);
+    if (feed == NULL)
+        return SLUICE_MEMORY;
+    feed->fact = malloc(value.size);
+    if (feed->fact == NULL)
+        return SLUICE_MEMORY;
+    memcpy(feed->fact, value.data, value.size);
+    feed->target_count = (uint32_t)((value.size - sizeof(struct feed_fact)) / sizeof(uint32_t));
+    return SLUICE_OK;
+}
+
+static enum sluice_status load_chunk(struct runs *self, const uint8_t *bytes, struct slice value)
+{
+    struct chunk_name name;
+    memcpy(&name, bytes, sizeof(name));
+    if (name.size > WIRE_BODY_BYTES_MAX || (uint64_t)name.offset + value.size > name.size)
+        return SLUICE_CORRUPT;
+    struct runs_outbox *outbox = outbox_find(self, name.revision);
+    if (outbox == NULL) {
+        struct buf *owner = buf_create(name.size);
+        outbox = owner == NULL ? NULL : outbox_add(self, &name, owner, owner->data);
+    }
+    if (outbox == NULL)
+        return SLUICE_MEMORY;
+    if (outbox->name.size != name.size)
+        return SLUICE_CORRUPT;
+    memcpy(outbox->owner->data + name.offset, value.data, value.size);
+    outbox->loaded += (uint32_t)value.size;
+    return SLUICE_OK;
+}
+
+bool runs__load(struct runs *self, struct slice name, struct slice value, enum sluice_status *status)
+{
+    const uint8_t *bytes = name.data;
+    if (bytes[0] == FEED_FACT && name.size == 1 + sizeof(uint64_t))
+        *status = load_feed(self, bytes + 1, value);
+    else if (bytes[0] == OUTBOX_FACT && name.size == 1 + sizeof(struct chunk_name))
+        *status = load_chunk(self, bytes + 1, value);
+    else
+        return false;
+    return true;
+}
+
+static int log_order(const struct runs_outbox *a, const struct runs_outbox *b)
+{
+    return a->name.revision < b->name.revision ? -1 : a->name.revision > b->name.revision;
+}
+
+enum sluice_status runs__loaded(struct runs *self)
+{
+    enum sluice_status status = SLUICE_OK;
+    HASH_SORT(self->outboxes, log_order);
+    for (struct runs_outbox *outbox = self->outboxes; outbox != NULL && status == SLUICE_OK; outbox = outbox->hh.next)
+        status = outbox->loaded == outbox->name.size ? feed_append(self, outbox) : SLUICE_CORRUPT;
+    return status;
+}
+
+void runs__deinit(struct runs *self)
+{
+    struct runs_outbox *outbox = self->outboxes;
+    struct runs_feed *feed = self->feeds;
+    HASH_CLEAR(hh, self->outboxes);
+    HASH_CLEAR(hh, self->feeds);
+    while (outbox != NULL) {
+        struct runs_outbox *next = outbox->hh.next;
+        buf_unref(outbox->owner);
+        free(outbox);
+        outbox = next;
+    }
+    while (feed != NULL) {
+        struct runs_feed *next = feed->hh.next;
+        free(feed->fact);
+        free(feed);
+        feed = next;
+    }
+}
+
+/* ---- Answers ---- */
+
+static enum sluice_status list_commits(const struct machine *self, uint64_t client, uint64_t settled, struct bytes *out)
+{
+    const struct session *session = NULL;
+    enum sluice_status status = SLUICE_OK;
+    HASH_FIND(hh, self->sessions, &client, sizeof(client), session);
+    for (const struct answer *answer = session == NULL ? NULL : session->first; answer != NULL && status == SLUICE_OK;
+         answer = answer->next_of_client) {
+        uint64_t sequence;
+        memcpy(&sequence, answer->name + 9, sizeof(sequence));
+        const struct wire_commit commit = {.event = run_sequence_event(sequence)};
+        if (answer->digest == ANSWER_COMMITS && run_event_revision(commit.event) > settled)
+            status = bytes_append(out, &commit, sizeof(commit));
+    }
+    return status;
+}
+
+enum sluice_status machine_fenced(const struct machine *self, const struct wire_command *command, struct bytes *out)
+{
+    const struct wire_run *run = wire_run_of(command);
+    const struct runs_feed *feed = feed_find(&self->runs, run->feed);
+    struct wire_operation_view view;
+    size_t offset = 0;
+    (void)wire_operation_next(command, &offset, &view);
+    struct wire_fenced head = {.cursor = machine_cursor(self, view.key, view.operation->key_size),
+                               .target_count = feed->target_count};
+    enum sluice_status status = bytes_append(out, &head, sizeof(head));
+    if (status == SLUICE_OK)
+        status = list_commits(self, run->feed, run->settled, out);
+    if (status == SLUICE_OK)
+        status = list_commits(self, run_own_client(run->feed), run->settled, out);
+    /* An outbox outlives the answer to its commit, so an event may be listed twice. */
+    for (const struct runs_outbox *outbox = feed->first; outbox != NULL && status == SLUICE_OK; outbox = outbox->next) {
+        const struct wire_commit commit = {.event = outbox->name.event, .outbox = outbox->name.revision};
+        status = bytes_append(out, &commit, sizeof(commit));
+    }
+    if (status != SLUICE_OK)
+        return status;
+    head.commit_count = (uint32_t)((out->size - sizeof(head)) / sizeof(struct wire_commit));
+    memcpy(out->data, &head, sizeof(head));
+    return bytes_append(out, feed->fact->targets, feed->target_count * sizeof(uint32_t));
+}
+
+struct slice machine_outbox(const struct machine *self, uint64_t revision)
+{
+    const struct runs_outbox *outbox = outbox_find(&self->runs, revision);
+    return outbox == NULL ? (struct slice){0} : (struct slice){outbox->data, outbox->name.size};
+}
