@@ -310,6 +310,11 @@ class event : public object
             traceparent_ = raw.traceparent;
             run_traceparent_ = raw.run_traceparent;
         }
+        if (raw.size > offsetof(sluice_event, hops)) {
+            origin_ns_ = raw.origin_time_ns;
+            origin_object_ns_ = raw.origin_object_time_ns;
+            hops_ = raw.hops;
+        }
     }
     /* 1, and more when an earlier run failed. */
     unsigned attempt() const { return attempt_; }
@@ -317,8 +322,13 @@ class event : public object
      * carries on. Empty: the change came without one. */
     std::string_view traceparent() const { return traceparent_; }
     std::string_view run_traceparent() const { return run_traceparent_; }
+    /* The two times of the write that started this event's pipeline, and the lambda runs since then. */
+    instant origin_time() const { return instant(std::chrono::nanoseconds(origin_ns_)); }
+    instant origin_object_time() const { return instant(std::chrono::nanoseconds(origin_object_ns_)); }
+    uint64_t hops() const { return hops_; }
 
   private:
+    uint64_t origin_ns_ = 0, origin_object_ns_ = 0, hops_ = 0;
     unsigned attempt_;
     std::string_view traceparent_, run_traceparent_;
 };
@@ -512,6 +522,58 @@ template <class T> auto from(const std::vector<T> &items)
 /* --- A run ----------------------------------------------------------------------------------------------------------
  */
 
+/* Options of a write. If a condition fails when the write is applied, the store skips that write alone. */
+class options
+{
+  public:
+    options &event_time(instant time) { return raw_.object_time_ns = detail::ns_of(time), *this; }
+    options &if_version(uint64_t version) { return raw_.if_version = version, *this; }
+    options &if_absent() { return raw_.flags |= SLUICE_LAMBDA_IF_ABSENT, *this; }
+    const sluice_lambda_write &raw() const { return raw_; }
+
+  private:
+    sluice_lambda_write raw_{};
+};
+
+/* The lambda's durable state; see state_get in sluice_lambda.h. Values are bytes, or have a codec:
+ *     context.state().put("count", context.state().get<long>("count").value_or(0) + 1); */
+class state
+{
+  public:
+    state(const sluice_host *host, sluice_context *raw) : host_(host), raw_(raw) {}
+    template <class T = std::string_view> std::optional<T> get(const std::string &name) const
+    {
+        const void *value;
+        uint64_t size;
+        int result = host_->state_get(raw_, name.c_str(), &value, &size);
+        if (result == SLUICE_LAMBDA_NOT_FOUND)
+            return std::nullopt;
+        detail::check(result, "state.get", name);
+        const std::string_view bytes(static_cast<const char *>(value), size);
+        if constexpr (std::is_same_v<T, std::string_view>)
+            return bytes;
+        else
+            return codec<T>::decode(bytes);
+    }
+    template <class T> void put(const std::string &name, const T &value)
+    {
+        if constexpr (std::is_convertible_v<const T &, std::string_view>) {
+            const std::string_view bytes = value;
+            detail::check(host_->state_put(raw_, name.c_str(), bytes.data(), bytes.size()), "state.put", name);
+        } else {
+            put(name, std::string_view(codec<T>::encode(value)));
+        }
+    }
+    void remove(const std::string &name)
+    {
+        detail::check(host_->state_remove(raw_, name.c_str()), "state.remove", name);
+    }
+
+  private:
+    const sluice_host *host_;
+    sluice_context *raw_;
+};
+
 /* What a closure sees of the store. Reads answer as of the event's time; what is put, removed or triggered happens once
  * the closure has returned. All throw sluice::error where the store refuses. */
 class context
@@ -605,6 +667,26 @@ class context
     {
         write(host_->put, "put", key, value, content_type);
     }
+    /* The same with an event time or a condition: context.put(key, value, sluice::options().if_absent()). */
+    template <class T>
+    void put(const std::string &key, const T &value, const options &with, const char *content_type = nullptr)
+    {
+        write(writer(with.raw()), "put", key, value, content_type);
+    }
+    /* `format` is SLUICE_LAMBDA_APPEND, _MERGE, _ZSTD or _CUSTOM. */
+    void patch(const std::string &key, std::string_view patch, uint32_t format, const options &with = {})
+    {
+        sluice_lambda_write raw = with.raw();
+        raw.patch = format;
+        write(writer(raw), "patch", key, patch, nullptr);
+    }
+    void remove(const std::string &key, const options &with)
+    {
+        sluice_lambda_write raw = with.raw();
+        raw.flags |= SLUICE_LAMBDA_REMOVE;
+        write(writer(raw), "remove", key, std::string_view(), nullptr);
+    }
+    sluice::state state() { return {with_state(), raw_}; }
     void remove(const std::string &key) { detail::check(host_->remove(raw_, key.c_str()), "remove", key); }
     template <class T> void trigger(const std::string &key, const T &value, const char *content_type = nullptr)
     {
@@ -624,6 +706,25 @@ class context
     sluice_context *raw() const { return raw_; }
 
   private:
+    const sluice_host *with_state() const
+    {
+        if (host_->size <= offsetof(sluice_host, state_remove))
+            throw error(SLUICE_LAMBDA_UNAVAILABLE, "this store is older than state and write options: upgrade it");
+        return host_;
+    }
+    struct write_with {
+        const sluice_host *host;
+        sluice_lambda_write raw;
+        int operator()(sluice_context *context, const char *key, const void *value, uint64_t size, const char *type)
+        {
+            raw.key = key;
+            raw.value = value;
+            raw.size = size;
+            raw.content_type = type;
+            return host->write(context, &raw);
+        }
+    };
+    write_with writer(const sluice_lambda_write &raw) const { return {with_state(), raw}; }
     static std::optional<object> there(int result, const sluice_lambda_object &found, const std::string &key)
     {
         if (result == SLUICE_LAMBDA_NOT_FOUND)

@@ -6,8 +6,6 @@
 #include <string.h>
 #include <structmember.h>
 
-#define LARGE_BYTES 65536u /* to copy less takes no longer than to let others run Python meanwhile */
-
 /* --- Memory of a run ------------------------------------------------------------------------------------------------
  */
 
@@ -57,6 +55,7 @@ struct object {
     PyObject *key, *content_type;
     struct sluice_lambda_object raw; /* its texts are gone with the run */
     uint32_t attempt;
+    unsigned long long origin_time_ns, origin_object_time_ns, hops;
     PyObject *traceparent, *run_traceparent; /* NULL: none */
 };
 
@@ -69,6 +68,7 @@ PyObject *python_object_create(const struct sluice_lambda_object *object, uint32
     memory->refs++;
     self->raw = *object;
     self->attempt = attempt;
+    self->origin_time_ns = self->origin_object_time_ns = self->hops = 0;
     self->traceparent = self->run_traceparent = NULL;
     self->key = PyUnicode_FromString(object->key);
     self->content_type =
@@ -83,6 +83,11 @@ PyObject *python_event_create(const struct sluice_event *event, struct memory *m
 {
     PyObject *object = python_object_create(&event->object, event->attempt, memory);
     struct object *self = (struct object *)object;
+    if (object != NULL && event->size > offsetof(struct sluice_event, hops)) {
+        self->origin_time_ns = event->origin_time_ns;
+        self->origin_object_time_ns = event->origin_object_time_ns;
+        self->hops = event->hops;
+    }
     if (object == NULL || event->size <= offsetof(struct sluice_event, run_traceparent) || event->traceparent == NULL)
         return object;
     self->traceparent = PyUnicode_FromString(event->traceparent);
@@ -202,6 +207,11 @@ static PyMemberDef object_members[] = {
     {"object_time_ns", T_ULONGLONG, RAW(object_time_ns), READONLY, "the sensor's own time"},
     {"shard", T_UINT, RAW(shard), READONLY, NULL},
     {"attempt", T_UINT, offsetof(struct object, attempt), READONLY, "of an event: 1, and more after a failure"},
+    {"origin_time_ns", T_ULONGLONG, offsetof(struct object, origin_time_ns), READONLY,
+     "of an event: the timestamp of the write that started its pipeline"},
+    {"origin_object_time_ns", T_ULONGLONG, offsetof(struct object, origin_object_time_ns), READONLY,
+     "of an event: the event time of that write"},
+    {"hops", T_ULONGLONG, offsetof(struct object, hops), READONLY, "of an event: lambda runs since that write"},
     {"traceparent", T_OBJECT, offsetof(struct object, traceparent), READONLY,
      "of an event: its trace context, or None"},
     {"run_traceparent", T_OBJECT, offsetof(struct object, run_traceparent), READONLY,
@@ -231,13 +241,6 @@ PyTypeObject python_object_type = {
 /* --- Context --------------------------------------------------------------------------------------------------------
  */
 
-struct context {
-    PyObject_HEAD const struct sluice_host *host;
-    struct sluice_context *raw; /* NULL: the run is over */
-    struct memory *memory;
-    unsigned long thread;
-};
-
 PyObject *python_context_create(const struct sluice_host *host, struct sluice_context *context, struct memory *memory)
 {
     struct context *self = PyObject_New(struct context, &python_context_type);
@@ -255,7 +258,7 @@ void python_context_end(PyObject *context)
     ((struct context *)context)->raw = NULL;
 }
 
-static bool usable(const struct context *self)
+bool python_usable(const struct context *self)
 {
     if (self->raw != NULL && self->thread == PyThread_get_thread_ident())
         return true;
@@ -265,7 +268,7 @@ static bool usable(const struct context *self)
 }
 
 /* Sets the exception that says what the store refused. */
-static PyObject *refuse(int result, const char *call, const char *key)
+PyObject *python_refuse(int result, const char *call, const char *key)
 {
     static const struct {
         int result;
@@ -294,13 +297,13 @@ static PyObject *context_get(PyObject *object, PyObject *arguments, PyObject *na
     unsigned long long version = 0, at = 0;
     struct sluice_lambda_object found;
     int result;
-    if (!PyArg_ParseTupleAndKeywords(arguments, names, "s|$KK", keywords, &key, &version, &at) || !usable(self))
+    if (!PyArg_ParseTupleAndKeywords(arguments, names, "s|$KK", keywords, &key, &version, &at) || !python_usable(self))
         return NULL;
     Py_BEGIN_ALLOW_THREADS result = version != 0 ? self->host->get_version(self->raw, key, version, &found)
                                     : at != 0    ? self->host->get_at(self->raw, key, at, &found)
                                                  : self->host->get(self->raw, key, &found);
     Py_END_ALLOW_THREADS if (result == SLUICE_LAMBDA_NOT_FOUND) Py_RETURN_NONE;
-    return result == 0 ? python_object_create(&found, 0, self->memory) : refuse(result, "get", key);
+    return result == 0 ? python_object_create(&found, 0, self->memory) : python_refuse(result, "get", key);
 }
 
 /* What the store shows while other threads may run Python. */
@@ -333,7 +336,7 @@ static PyObject *to_list(const struct context *self, struct gathered *gathered, 
 {
     PyObject *list = NULL;
     if (result != 0 || gathered->failed)
-        refuse(result != 0 ? result : SLUICE_LAMBDA_MEMORY, call, key);
+        python_refuse(result != 0 ? result : SLUICE_LAMBDA_MEMORY, call, key);
     else
         list = PyList_New((Py_ssize_t)gathered->count);
     for (size_t i = 0; list != NULL && i < gathered->count; i++) {
@@ -357,7 +360,7 @@ static PyObject *context_list(PyObject *object, PyObject *arguments, PyObject *n
     const char *prefix;
     unsigned long long at = 0;
     int result = SLUICE_LAMBDA_INVALID;
-    if (!PyArg_ParseTupleAndKeywords(arguments, names, "s|$K", keywords, &prefix, &at) || !usable(self))
+    if (!PyArg_ParseTupleAndKeywords(arguments, names, "s|$K", keywords, &prefix, &at) || !python_usable(self))
         return NULL;
     if (at != 0 && (self->host->size <= offsetof(struct sluice_host, list_at) || self->host->list_at == NULL))
         return PyErr_Format(PyExc_NotImplementedError, "this store lists as of the event's time alone");
@@ -374,7 +377,8 @@ static PyObject *context_history(PyObject *object, PyObject *arguments, PyObject
     const char *key;
     unsigned limit = 100;
     int values = 0, result;
-    if (!PyArg_ParseTupleAndKeywords(arguments, names, "s|I$p", keywords, &key, &limit, &values) || !usable(self))
+    if (!PyArg_ParseTupleAndKeywords(arguments, names, "s|I$p", keywords, &key, &limit, &values) ||
+        !python_usable(self))
         return NULL;
     Py_BEGIN_ALLOW_THREADS result = self->host->history(self->raw, key, limit, values, gather, &gathered);
     Py_END_ALLOW_THREADS return to_list(self, &gathered, result, "history", key);
@@ -388,7 +392,7 @@ static PyObject *context_snapshot(PyObject *object, PyObject *arguments, PyObjec
     PyObject *given, *out = NULL;
     unsigned long long at = 0;
     int result = 0;
-    if (!PyArg_ParseTupleAndKeywords(arguments, names, "O|$K", keywords, &given, &at) || !usable(self))
+    if (!PyArg_ParseTupleAndKeywords(arguments, names, "O|$K", keywords, &given, &at) || !python_usable(self))
         return NULL;
     if (at != 0 && (self->host->size <= offsetof(struct sluice_host, snapshot_at) || self->host->snapshot_at == NULL))
         return PyErr_Format(PyExc_NotImplementedError, "this store takes snapshots as of the event's time alone");
@@ -413,86 +417,12 @@ done:
     return out;
 }
 
-bool python_bytes_borrow(PyObject *value, Py_buffer *view)
-{
-    if (!PyUnicode_Check(value))
-        return PyObject_GetBuffer(value, view, PyBUF_SIMPLE) == 0;
-    Py_ssize_t size;
-    const char *text = PyUnicode_AsUTF8AndSize(value, &size);
-    return text != NULL && PyBuffer_FillInfo(view, value, (void *)(uintptr_t)text, size, 1, PyBUF_SIMPLE) == 0;
-}
-
-static PyObject *write_bytes(const struct context *self, const char *key, PyObject *value, const char *type,
-                             const char *call, bool triggers)
-{
-    Py_buffer view;
-    if (!python_bytes_borrow(value, &view))
-        return NULL;
-    if (type == NULL && PyUnicode_Check(value))
-        type = "text/plain";
-    int (*write)(struct sluice_context *, const char *, const void *, uint64_t, const char *) =
-        triggers ? self->host->trigger : self->host->put;
-    int result;
-    if (view.len < LARGE_BYTES) {
-        result = write(self->raw, key, view.buf, (uint64_t)view.len, type);
-    } else {
-        Py_BEGIN_ALLOW_THREADS result = write(self->raw, key, view.buf, (uint64_t)view.len, type);
-        Py_END_ALLOW_THREADS
-    }
-    PyBuffer_Release(&view);
-    if (result != 0)
-        return refuse(result, call, key);
-    Py_RETURN_NONE;
-}
-
-/* The same, or a value of a class that is a codec. */
-static PyObject *write_with(PyObject *object, PyObject *arguments, PyObject *names, const char *call, bool triggers)
-{
-    static char *keywords[] = {"key", "value", "content_type", NULL};
-    const struct context *self = (const struct context *)object;
-    const char *key, *type = NULL;
-    PyObject *value;
-    if (!PyArg_ParseTupleAndKeywords(arguments, names, "sO|z", keywords, &key, &value, &type) || !usable(self))
-        return NULL;
-    if (PyUnicode_Check(value) || PyObject_CheckBuffer(value) || !PyObject_HasAttrString(value, "encode"))
-        return write_bytes(self, key, value, type, call, triggers);
-    PyObject *kind = PyObject_GetAttrString(value, "type"), *result = NULL;
-    PyObject *bytes = kind == NULL ? NULL : PyObject_CallMethod(value, "encode", NULL);
-    if (bytes != NULL && (type != NULL || (type = PyUnicode_AsUTF8(kind)) != NULL))
-        result = write_bytes(self, key, bytes, type, call, triggers);
-    Py_XDECREF(bytes);
-    Py_XDECREF(kind);
-    return result;
-}
-
-static PyObject *context_put(PyObject *self, PyObject *arguments, PyObject *names)
-{
-    return write_with(self, arguments, names, "put", false);
-}
-
-static PyObject *context_trigger(PyObject *self, PyObject *arguments, PyObject *names)
-{
-    return write_with(self, arguments, names, "trigger", true);
-}
-
-static PyObject *context_remove(PyObject *object, PyObject *key_object)
-{
-    const struct context *self = (const struct context *)object;
-    const char *key = PyUnicode_AsUTF8(key_object);
-    if (key == NULL || !usable(self))
-        return NULL;
-    int result = self->host->remove(self->raw, key);
-    if (result != 0)
-        return refuse(result, "remove", key);
-    Py_RETURN_NONE;
-}
-
 static PyObject *context_log(PyObject *object, PyObject *text_object)
 {
     const struct context *self = (const struct context *)object;
     PyObject *text = PyObject_Str(text_object);
     const char *line = text == NULL ? NULL : PyUnicode_AsUTF8(text);
-    if (line != NULL && usable(self))
+    if (line != NULL && python_usable(self))
         self->host->log(self->raw, "%s", line);
     Py_XDECREF(text);
     if (PyErr_Occurred())
@@ -505,13 +435,12 @@ static PyObject *context_count(PyObject *object, PyObject *arguments)
     const struct context *self = (const struct context *)object;
     const char *name;
     long long delta = 1;
-    if (!PyArg_ParseTuple(arguments, "s|L", &name, &delta) || !usable(self))
+    if (!PyArg_ParseTuple(arguments, "s|L", &name, &delta) || !python_usable(self))
         return NULL;
     self->host->counter(self->raw, name, delta);
     Py_RETURN_NONE;
 }
 
-#define WITH_NAMES(function) ((PyCFunction)(void (*)(void))(function)), METH_VARARGS | METH_KEYWORDS
 static PyMethodDef context_methods[] = {
     {"get", WITH_NAMES(context_get),
      "get(key, *, version=0, at=0): the object as of the event's time, that version, or as of an earlier time; None if "
@@ -522,12 +451,19 @@ static PyMethodDef context_methods[] = {
      "history(key, limit=100, *, values=False): the key's versions, the newest first, deletions too."},
     {"snapshot", WITH_NAMES(context_snapshot),
      "snapshot(keys, *, at=0): an object for each key, at one instant; None where there is none."},
-    {"put", WITH_NAMES(context_put),
-     "put(key, value, content_type=None): text, bytes, anything that has a buffer, or a value with a codec."},
-    {"remove", context_remove, METH_O, "remove(key)"},
-    {"trigger", WITH_NAMES(context_trigger), "trigger(key, value, content_type=None): like put, for a trigger pool."},
+    {"put", WITH_NAMES(python_put),
+     "put(key, value, content_type=None, *, event_time=None, if_version=None, if_absent=False): text, bytes, anything "
+     "that has a buffer, or a value with a codec."},
+    {"patch", WITH_NAMES(python_patch),
+     "patch(key, patch, format, *, event_time=None, if_version=None): the format is append, merge, zstd or custom."},
+    {"remove", WITH_NAMES(python_remove), "remove(key, *, if_version=None)"},
+    {"trigger", WITH_NAMES(python_trigger), "trigger(key, value, content_type=None): like put, for a trigger pool."},
     {"log", context_log, METH_O, "log(text): a line of the lambda's log, as print gives one."},
     {"count", context_count, METH_VARARGS, "count(name, delta=1): adds to a counter."},
+    {0},
+};
+static PyGetSetDef context_getters[] = {
+    {"state", python_state_create, NULL, "the lambda's durable state: get(name), put(name, value), remove(name)", NULL},
     {0},
 };
 PyTypeObject python_context_type = {
@@ -536,9 +472,11 @@ PyTypeObject python_context_type = {
     .tp_flags = Py_TPFLAGS_DEFAULT,
     .tp_doc = "What a run sees of the store. Reads answer as of the event's time.",
     .tp_methods = context_methods,
+    .tp_getset = context_getters,
 };
 
 bool python_types_ready(void)
 {
-    return PyType_Ready(&python_object_type) == 0 && PyType_Ready(&python_context_type) == 0;
+    return PyType_Ready(&python_object_type) == 0 && PyType_Ready(&python_context_type) == 0 &&
+           PyType_Ready(&python_state_type) == 0;
 }

@@ -48,6 +48,19 @@ struct memory *memory_create(const struct sluice_host *host, struct sluice_conte
 /* The run is over. */
 void memory_end(struct memory *self);
 
+struct context {
+    PyObject_HEAD const struct sluice_host *host;
+    struct sluice_context *raw; /* NULL: the run is over */
+    struct memory *memory;
+    unsigned long thread;
+};
+
+/* False with an exception set: the run is over, or this is another thread. */
+bool python_usable(const struct context *self);
+/* Sets the exception for a result of the store's, and returns NULL. */
+PyObject *python_refuse(int result, const char *call, const char *key);
+#define WITH_NAMES(function) ((PyCFunction)(void (*)(void))(function)), METH_VARARGS | METH_KEYWORDS
+
 extern PyTypeObject python_object_type, python_context_type;
 /* Fill in what a static type can't have. */
 bool python_types_ready(void);
@@ -59,6 +72,16 @@ PyObject *python_context_create(const struct sluice_host *host, struct sluice_co
 void python_context_end(PyObject *context);
 /* A memoryview of a copy; NULL with an exception set. */
 PyObject *python_view_create(const void *bytes, uint64_t size);
+
+/* --- writes.c, state.c: methods of Context -------------------------------------------------------------------------
+ */
+
+PyObject *python_put(PyObject *context, PyObject *arguments, PyObject *names);
+PyObject *python_patch(PyObject *context, PyObject *arguments, PyObject *names);
+PyObject *python_remove(PyObject *context, PyObject *arguments, PyObject *names);
+PyObject *python_trigger(PyObject *context, PyObject *arguments, PyObject *names);
+extern PyTypeObject python_state_type;
+PyObject *python_state_create(PyObject *context, void *closure);
 /* The bytes of a text, or of anything with a buffer: bytes, memoryview, a NumPy array. False with an exception set. */
 bool python_bytes_borrow(PyObject *value, Py_buffer *view);
 

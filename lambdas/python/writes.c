@@ -1,0 +1,133 @@
+/* The methods of Context that write. */
+#include "lambdas/python/python__.h"
+
+#define LARGE_BYTES 65536u /* to copy less takes no longer than to let others run Python meanwhile */
+
+bool python_bytes_borrow(PyObject *value, Py_buffer *view)
+{
+    if (!PyUnicode_Check(value))
+        return PyObject_GetBuffer(value, view, PyBUF_SIMPLE) == 0;
+    Py_ssize_t size;
+    const char *text = PyUnicode_AsUTF8AndSize(value, &size);
+    return text != NULL && PyBuffer_FillInfo(view, value, (void *)(uintptr_t)text, size, 1, PyBUF_SIMPLE) == 0;
+}
+
+/* For "O&": None is 0, and any other value must be a positive integer. */
+static int positive(PyObject *given, void *out)
+{
+    if (given == Py_None)
+        return 1;
+    PyObject *index = PyNumber_Index(given);
+    long long number = index == NULL ? -1 : PyLong_AsLongLong(index);
+    Py_XDECREF(index);
+    if (number <= 0 && !PyErr_Occurred())
+        PyErr_SetString(PyExc_ValueError, "a version, or a time in nanoseconds since 1970, is above 0");
+    *(uint64_t *)out = (uint64_t)number;
+    return number > 0;
+}
+
+static int send(const struct context *self, const struct sluice_lambda_write *write, bool triggers)
+{
+    return triggers ? self->host->trigger(self->raw, write->key, write->value, write->size, write->content_type)
+                    : self->host->write(self->raw, write);
+}
+
+static PyObject *write_bytes(const struct context *self, struct sluice_lambda_write *write, PyObject *value,
+                             const char *call)
+{
+    bool triggers = strcmp(call, "trigger") == 0;
+    Py_buffer view;
+    int result;
+    if (!python_bytes_borrow(value, &view))
+        return NULL;
+    if (write->content_type == NULL && PyUnicode_Check(value))
+        write->content_type = "text/plain";
+    write->value = view.buf;
+    write->size = (uint64_t)view.len;
+    if (view.len < LARGE_BYTES) {
+        result = send(self, write, triggers);
+    } else {
+        PyThreadState *thread = PyEval_SaveThread();
+        result = send(self, write, triggers);
+        PyEval_RestoreThread(thread);
+    }
+    PyBuffer_Release(&view);
+    if (result != 0)
+        return python_refuse(result, call, write->key);
+    Py_RETURN_NONE;
+}
+
+/* The same, or a value of a class that is a codec. */
+static PyObject *write_value(PyObject *context, struct sluice_lambda_write *write, PyObject *value, const char *call)
+{
+    const struct context *self = (const struct context *)context;
+    if (!python_usable(self))
+        return NULL;
+    if (PyUnicode_Check(value) || PyObject_CheckBuffer(value) || !PyObject_HasAttrString(value, "encode"))
+        return write_bytes(self, write, value, call);
+    PyObject *kind = PyObject_GetAttrString(value, "type"), *result = NULL;
+    PyObject *bytes = kind == NULL ? NULL : PyObject_CallMethod(value, "encode", NULL);
+    if (bytes != NULL && (write->content_type != NULL || (write->content_type = PyUnicode_AsUTF8(kind)) != NULL))
+        result = write_bytes(self, write, bytes, call);
+    Py_XDECREF(bytes);
+    Py_XDECREF(kind);
+    return result;
+}
+
+PyObject *python_put(PyObject *context, PyObject *arguments, PyObject *names)
+{
+    static char *keywords[] = {"key", "value", "content_type", "event_time", "if_version", "if_absent", NULL};
+    struct sluice_lambda_write write = {0};
+    PyObject *value;
+    int if_absent = 0;
+    if (!PyArg_ParseTupleAndKeywords(arguments, names, "sO|z$O&O&p", keywords, &write.key, &value, &write.content_type,
+                                     positive, &write.object_time_ns, positive, &write.if_version, &if_absent))
+        return NULL;
+    write.flags = if_absent ? SLUICE_LAMBDA_IF_ABSENT : 0;
+    return write_value(context, &write, value, "put");
+}
+
+PyObject *python_trigger(PyObject *context, PyObject *arguments, PyObject *names)
+{
+    static char *keywords[] = {"key", "value", "content_type", NULL};
+    struct sluice_lambda_write write = {0};
+    PyObject *value;
+    if (!PyArg_ParseTupleAndKeywords(arguments, names, "sO|z", keywords, &write.key, &value, &write.content_type))
+        return NULL;
+    return write_value(context, &write, value, "trigger");
+}
+
+PyObject *python_patch(PyObject *context, PyObject *arguments, PyObject *names)
+{
+    static char *keywords[] = {"key", "patch", "format", "event_time", "if_version", NULL};
+    static const char *const formats[] = {[SLUICE_LAMBDA_APPEND] = "append",
+                                          [SLUICE_LAMBDA_MERGE] = "merge",
+                                          [SLUICE_LAMBDA_ZSTD] = "zstd",
+                                          [SLUICE_LAMBDA_CUSTOM] = "custom"};
+    struct sluice_lambda_write write = {.patch = SLUICE_LAMBDA_CUSTOM};
+    PyObject *value;
+    const char *format;
+    if (!PyArg_ParseTupleAndKeywords(arguments, names, "sOs|$O&O&", keywords, &write.key, &value, &format, positive,
+                                     &write.object_time_ns, positive, &write.if_version))
+        return NULL;
+    while (write.patch > 0 && strcmp(formats[write.patch], format) != 0)
+        write.patch--;
+    if (write.patch == 0)
+        return PyErr_Format(PyExc_ValueError, "patch %s: the format is append, merge, zstd or custom, not %s",
+                            write.key, format);
+    return write_value(context, &write, value, "patch");
+}
+
+PyObject *python_remove(PyObject *context, PyObject *arguments, PyObject *names)
+{
+    static char *keywords[] = {"key", "if_version", NULL};
+    const struct context *self = (const struct context *)context;
+    struct sluice_lambda_write write = {.flags = SLUICE_LAMBDA_REMOVE};
+    if (!PyArg_ParseTupleAndKeywords(arguments, names, "s|$O&", keywords, &write.key, positive, &write.if_version) ||
+        !python_usable(self))
+        return NULL;
+    int result = self->host->write(self->raw, &write);
+    if (result != 0)
+        return python_refuse(result, "remove", write.key);
+    Py_RETURN_NONE;
+}
