@@ -11,9 +11,9 @@
 
 struct buf {
     atomic_uint refs;
-    uint32_t size;                  /* bytes valid in data */
-    void (*free)(struct buf *self); /* called when the last reference goes */
-    uint8_t data[] __attribute__((aligned(16)));
+    uint32_t size;                              /* bytes valid in data */
+    void (*free)(struct buf *self);             /* called when the last reference goes */
+    uint8_t data[] __attribute__((aligned(8))); /* to 16 from buf_create */
 };
 
 /* A buffer of `size` bytes with one reference, contents undefined. NULL when memory is out (no panic: sizes come from

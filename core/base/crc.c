@@ -24,3 +24,23 @@ uint32_t crc32c(const void *data, size_t len)
 {
     return crc32c_extend(0, data, len);
 }
+
+/* Polynomials over GF(2) modulo Castagnoli's, with x^0 in the highest bit. */
+static uint32_t multiply(uint32_t a, uint32_t b)
+{
+    uint32_t product = 0;
+    for (; a != 0; a <<= 1) {
+        product ^= (a & 0x80000000u) != 0 ? b : 0;
+        b = (b >> 1) ^ ((b & 1) != 0 ? 0x82F63B78u : 0);
+    }
+    return product;
+}
+
+/* Appending n bytes multiplies the first CRC by x^(8n). The inversions of the standard form cancel. */
+uint32_t crc32c_combine(uint32_t first, uint32_t second, size_t second_len)
+{
+    for (uint32_t power = 0x80000000u >> 8; second_len != 0; second_len >>= 1, power = multiply(power, power))
+        if ((second_len & 1) != 0)
+            first = multiply(first, power);
+    return first ^ second;
+}

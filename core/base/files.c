@@ -2,8 +2,9 @@
 
 #include <sys/resource.h>
 
-#define STORE_MAX 65536u /* containers allow a billion; each open file takes memory */
-#define OTHERS    256u
+#define VALUES_MAX 2048u
+#define STORE_MAX  65536u /* containers allow a billion; each open file takes memory */
+#define OTHERS     256u
 
 void files_raise_limit(void)
 {
@@ -26,8 +27,14 @@ uint32_t files_for_store(void)
     return share < STORE_MAX ? share : STORE_MAX;
 }
 
+uint32_t files_for_values(void)
+{
+    uint32_t share = limit() / 16;
+    return share < VALUES_MAX ? share : VALUES_MAX;
+}
+
 uint32_t files_for_connections(bool with_store)
 {
-    uint32_t left = limit() - (with_store ? files_for_store() : 0);
+    uint32_t left = limit() - (with_store ? files_for_store() + 2 * files_for_values() : 0);
     return left > 2 * OTHERS ? left - OTHERS : left / 2;
 }

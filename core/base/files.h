@@ -9,6 +9,8 @@
 void files_raise_limit(void);
 /* What a store may keep open: a quarter of the limit, and 65,536 at most. */
 uint32_t files_for_store(void);
+/* How many shared values may exist, with up to two descriptors each: a sixteenth of the limit, and 2,048 at most. */
+uint32_t files_for_values(void);
 /* What is left for clients' connections beside links and logs, and beside a store where this process has one. */
 uint32_t files_for_connections(bool with_store);
 

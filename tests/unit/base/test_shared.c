@@ -1,0 +1,167 @@
+#include <criterion/criterion.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/resource.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "core/base/crc.h"
+#include "core/base/random.h"
+#include "core/base/shared.h"
+
+#define SIZE 300001u /* not a multiple of 8 */
+
+static void enable(void)
+{
+    shared_enable(true);
+}
+
+TestSuite(shared, .init = enable);
+
+static struct buf *filled(uint32_t size, uint64_t writer, int byte)
+{
+    struct buf *value = shared_create(size, writer);
+    cr_assert_not_null(value);
+    memset(value->data, byte, size);
+    return value;
+}
+
+static bool contains(const uint8_t *bytes, size_t size, int byte)
+{
+    return memchr(bytes, byte, size) != NULL;
+}
+
+Test(shared, combined_checksums_equal_the_checksum_of_the_whole)
+{
+    static uint8_t bytes[70000];
+    struct random random;
+    random_seed(&random, 26);
+    for (size_t i = 0; i < sizeof(bytes); i++)
+        bytes[i] = (uint8_t)random_below(&random, 256);
+    for (unsigned i = 0; i < 300; i++) {
+        size_t size = i < 20 ? i : random_below(&random, sizeof(bytes)), cut = random_below(&random, size + 1);
+        cr_assert_eq(crc32c_combine(crc32c(bytes, cut), crc32c(bytes + cut, size - cut), size - cut),
+                     crc32c(bytes, size));
+    }
+}
+
+Test(shared, small_values_and_disabled_sharing_are_refused)
+{
+    cr_assert_null(shared_create(SHARED_BYTES_MIN - 1, 0));
+    shared_enable(false);
+    cr_assert_null(shared_create(SIZE, 0));
+}
+
+Test(shared, a_joined_buffer_is_its_head_and_the_pages_of_the_value)
+{
+    static uint8_t head[9000];
+    memset(head, 'h', sizeof(head));
+    const uint32_t sizes[] = {SIZE, (4u << 20) + 3}, heads[] = {0, 8, 4096, sizeof(head)};
+    for (unsigned i = 0; i < 8; i++) {
+        uint32_t size = sizes[i % 2], head_size = heads[i / 2];
+        struct buf *value = filled(size, 0, 'v'), *joined = shared_join(head, head_size, value);
+        value->data[size - 1] = 'w'; /* shows that it is no copy */
+        shared_filled(value, i % 3 == 0 ? size : 1000 * i);
+        buf_unref(value);
+        cr_assert_eq(joined->size, head_size + size + (8 - size % 8));
+        cr_assert_eq(memcmp(joined->data, head, head_size), 0);
+        cr_assert(joined->data[head_size] == 'v' && joined->data[head_size + size - 1] == 'w');
+        cr_assert_eq(shared_crc_extend(7, joined, joined->size), crc32c_extend(7, joined->data, joined->size));
+        cr_assert_eq(shared_crc_extend(7, joined, 100), crc32c_extend(7, joined->data, 100));
+        cr_assert_eq(shared_find(joined, joined->data + head_size, size), value);
+        cr_assert_null(shared_find(joined, joined->data + head_size, size - 1));
+        cr_assert_null(shared_find(joined, joined->data + head_size + 1, size));
+        buf_unref(joined);
+    }
+}
+
+Test(shared, a_value_is_checksummed_once)
+{
+    struct buf *value = filled(SIZE, 0, 'v');
+    shared_filled(value, SIZE);
+    uint32_t crc = crc32c(value->data, value->size);
+    value->data[5] = 'x';
+    cr_assert_eq(shared_crc_extend(0, value, value->size), crc);
+    buf_unref(value);
+}
+
+Test(shared, a_reader_can_neither_write_nor_resize)
+{
+    struct buf *value = filled(SIZE, 0, 'v');
+    struct stat info;
+    int fd = shared_read_fd(value);
+    cr_assert_eq(write(fd, "x", 1), -1);
+    cr_assert_eq(ftruncate(fd, 0), -1);
+    cr_assert_null(shared_map(fd, SIZE, true));
+    struct buf *view = shared_map(fd, SIZE, false);
+    cr_assert_eq(view->data[SIZE - 1], 'v');
+    cr_assert(mprotect(view->data, 1, PROT_READ | PROT_WRITE) == -1 && errno == EACCES);
+    cr_assert(fstat(fd, &info) == 0 && (info.st_mode & 0777) == 0);
+    buf_unref(view);
+    buf_unref(value);
+}
+
+Test(shared, a_value_is_private_only_without_descriptors_and_mappings)
+{
+    struct buf *value = filled(SIZE, 5, 0);
+    int fd = shared_open_to_write(value);
+    cr_assert_not(shared_is_private(value));
+    struct buf *view = shared_map(fd, SIZE, true);
+    close(fd);
+    view->data[9] = 'o';
+    cr_assert_not(shared_is_private(value));
+    buf_unref(view);
+    cr_assert(shared_is_private(value));
+    cr_assert_eq(value->data[9], 'o');
+    buf_unref(value);
+}
+
+Test(shared, memory_is_reused_unless_a_reader_has_kept_it)
+{
+    struct buf *value = filled(SIZE, 0, 'a');
+    buf_unref(shared_map(shared_read_fd(value), SIZE, false));
+    buf_unref(value);
+    value = shared_create(SIZE, 0);
+    cr_assert_eq(value->data[0], 'a');
+
+    struct buf *kept = shared_map(shared_read_fd(value), SIZE, false);
+    buf_unref(value);
+    for (unsigned i = 0; i < 8; i++)
+        buf_unref(filled(SIZE, 0, 'b'));
+    cr_assert_not(contains(kept->data, SIZE, 'b'));
+    buf_unref(kept);
+}
+
+Test(shared, nobody_sees_the_rest_of_an_earlier_value)
+{
+    struct stat info;
+    buf_unref(filled(SIZE + 9000, 0, 's'));
+    struct buf *value = filled(SIZE, 0, 'v');
+    cr_assert_eq(fstat(shared_read_fd(value), &info), 0);
+    cr_assert_geq(info.st_size, SIZE + 9000);
+    cr_assert_not(contains(value->data, (size_t)info.st_size, 's'));
+    buf_unref(value);
+
+    for (uint64_t writer = 1; writer < 9; writer++) {
+        value = shared_create(SIZE, writer);
+        cr_assert_not(contains(value->data, SIZE, 'v'));
+        memset(value->data, 'v', SIZE);
+        buf_unref(value);
+    }
+}
+
+Test(shared, values_leave_most_descriptors_to_others)
+{
+    static struct buf *values[3000];
+    struct rlimit files;
+    size_t count = 0;
+    while (count < 3000 && (values[count] = shared_create(SIZE, 0)) != NULL)
+        count++;
+    cr_assert_eq(getrlimit(RLIMIT_NOFILE, &files), 0);
+    cr_assert(count > 0 && count <= 2048 && count <= files.rlim_cur / 16);
+    while (count > 0)
+        buf_unref(values[--count]);
+    buf_unref(filled(SIZE, 0, 'v'));
+}
