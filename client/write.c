@@ -10,6 +10,7 @@
 #include "client/client.h"
 #include "client/client__.h"
 #include "core/base/crc.h"
+#include "core/base/shared.h"
 #include "core/base/text.h"
 
 struct write_job {
@@ -224,9 +225,28 @@ static bool goes_uncopied(const struct sluice_write *request)
     return true;
 }
 
+/* A large value gets a buffer of its own, which is its only copy here. NULL: it goes inside the command. */
+static struct buf *value_apart(const struct sluice_write *request)
+{
+    const struct sluice_operation *operation = &request->operations[0];
+    if (goes_uncopied(request))
+        return buf_ref((struct buf *)(void *)operation->value);
+    if (request->operation_count != 1 || operation->kind != SLUICE_PUT || operation->data_size < FABRIC_BULK_BYTES_MIN)
+        return NULL;
+    struct buf *copy = shared_create(operation->data_size, 0);
+    if (copy == NULL)
+        copy = (struct buf *)(void *)sluice_value_create((uint32_t)operation->data_size);
+    if (copy != NULL)
+        memcpy(copy->data, operation_data(operation), operation->data_size);
+    if (shared_is_value(copy))
+        shared_filled(copy, copy->size);
+    return copy;
+}
+
 static bool build(struct write_job *self, const struct sluice_write *request, const struct wire_run *run)
 {
-    bool uncopied = goes_uncopied(request);
+    self->value = value_apart(request);
+    bool uncopied = self->value != NULL;
     const struct sluice_trace *trace = request->trace;
     size_t total = sizeof(struct wire_command) + (run == NULL ? 0 : run->size), held = total;
     for (size_t i = 0; i < request->operation_count; i++) {
@@ -257,8 +277,6 @@ static bool build(struct write_job *self, const struct sluice_write *request, co
         at += put_operation(at, &request->operations[i], trace, !uncopied);
     self->command_size = held;
     self->traced = trace != NULL;
-    if (uncopied)
-        self->value = buf_ref((struct buf *)(void *)request->operations[0].value);
     return true;
 }
 
@@ -546,7 +564,7 @@ static void seal(struct ask *ask)
     ask->renews_deadline = false;
     ask->body_crc = crc32c(self->command, self->command_size);
     if (self->value != NULL)
-        ask->body_crc = crc32c_extend(ask->body_crc, self->value->data, ask->payload_size);
+        ask->body_crc = shared_crc_extend(ask->body_crc, self->value, ask->payload_size);
     else
         send_in_bulk(self);
 }

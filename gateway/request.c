@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "core/base/panic.h"
+#include "core/base/shared.h"
 #include "core/base/text.h"
 #include "gateway/http__.h"
 #include "gateway/media.h"
@@ -312,6 +313,13 @@ static uint64_t body_limit(const struct request *request)
     return HTTP_JSON_BYTES_MAX;
 }
 
+/* A node in this process takes a shared value as it is. */
+static void collect_shared(struct collect *self, uint64_t size)
+{
+    self->value = (struct sluice_value *)(void *)shared_create(size, 0);
+    self->capacity = self->value == NULL ? 0 : (uint32_t)size;
+}
+
 static bool check_length(struct request *request)
 {
     uint64_t size;
@@ -325,6 +333,8 @@ static bool check_length(struct request *request)
         return false;
     }
     bool gathered = request->operation->body != BODY_NONE && request->operation->body != BODY_LAMBDA;
+    if (request->operation->body == BODY_VALUE)
+        collect_shared(&request->body, size);
     if (gathered && size > 0 && !collect__reserve(&request->body, size, request->body_limit)) {
         reply__problem(request, SLUICE_BUSY, "there is no memory for a body of this size now; try again");
         return false;
@@ -512,6 +522,9 @@ bool collect__append(struct collect *self, const void *data, size_t size, uint64
         return false;
     memcpy(sluice_value_data(self->value) + self->size, data, size);
     self->size += (uint32_t)size;
+    struct buf *buf = (struct buf *)(void *)self->value;
+    if (shared_is_value(buf))
+        shared_filled(buf, self->size);
     return true;
 }
 

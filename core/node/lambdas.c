@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "core/base/address.h"
+#include "core/base/shared.h"
 #include "core/node/lambda_env.h"
 
 enum sluice_status lambdas__create(struct node *self, char *error, size_t error_size)
@@ -466,6 +467,7 @@ void lambdas__map_changed(struct node *node)
     if (self->closed)
         return;
     replicas__follow(self);
+    shared_enable(node__map(node)->lambda_count > 0);
     enum sluice_status status = lambda_host_apply_map(self->host, node__map(node));
     if (status != SLUICE_OK)
         LOG_WARN("node", "the lambdas of the new map cannot be loaded: %s", sluice_status_text(status));

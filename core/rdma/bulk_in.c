@@ -4,6 +4,7 @@
 
 #include "core/base/clock.h"
 #include "core/base/panic.h"
+#include "core/base/shared.h"
 #include "core/rdma/fabric__provider.h"
 
 #define GRANTS_MAX      8u /* messages of one link on their way at the same time */
@@ -59,11 +60,49 @@ static void grant(struct fabric_link *link, struct fabric__bulk_in *in)
     }
 }
 
+/* A client's request is a log entry's body, whose last part is the value. */
+static bool joinable(const struct fabric_link *link, const struct fabric__bulk_in *in)
+{
+    return link->peer.role == FABRIC_ROLE_CLIENT && in->prefix_size % 8 == 0 && in->payload_size % 8 == 0;
+}
+
+/* Takes over the reference to `value`, which may be NULL. */
+static bool join(struct fabric__bulk_in *in, struct buf *value)
+{
+    in->buf = value ? shared_join(in->bytes + in->head_size, in->prefix_size, value) : NULL;
+    if (in->buf)
+        in->value = value;
+    else
+        buf_unref(value);
+    return in->buf != NULL;
+}
+
+static void drop_buffer(struct fabric__bulk_in *in)
+{
+    buf_unref(in->buf);
+    buf_unref(in->value);
+    in->buf = in->value = NULL;
+}
+
+/* Where the next byte of the payload goes. */
+static uint8_t *landing(const struct fabric__bulk_in *in)
+{
+    return (in->value ? in->value->data : in->buf->data + in->prefix_size) + in->have;
+}
+
+static void advance(struct fabric_link *link, struct fabric__bulk_in *in, uint32_t length)
+{
+    in->have += length;
+    if (in->value)
+        shared_filled(in->value, in->have); /* while the slice is in the cache */
+    link->bulk.moved_ns = clock_monotonic_ns();
+}
+
 /* Room was kept when it was granted; the buffer itself is taken as late as its first bytes come, when the one that was
  * given back last, which the processor's caches still hold, may do. False: the link has failed. */
 static bool take_buffer(struct fabric_link *link, struct fabric__bulk_in *in)
 {
-    if (in->buf)
+    if (in->buf || (joinable(link, in) && join(in, shared_create(in->payload_size, 0))))
         return true;
     in->buf = buf_create(room_for(in));
     if (!in->buf) {
@@ -120,7 +159,7 @@ static void unlink_in(struct fabric_link *link, struct fabric__bulk_in *in)
     if (bulk->in_last == in)
         bulk->in_last = before;
     bulk->in_count--;
-    buf_unref(in->buf);
+    drop_buffer(in);
     free(in);
 }
 
@@ -213,15 +252,14 @@ uint8_t *fabric__bulk_place(struct fabric_link *link, uint64_t id, uint64_t offs
     if (!in || in->state != BULK__PUSHED || in->grant_owed || offset != in->have || length == 0 ||
         length > in->payload_size - in->have || !take_buffer(link, in))
         return NULL;
-    return in->buf->data + in->prefix_size + in->have;
+    return landing(in);
 }
 
 void fabric__bulk_landed(struct fabric_link *link, uint64_t id, uint32_t length)
 {
     struct fabric__bulk_in *in = find_in(link, id);
     ASSERT(in && in->state == BULK__PUSHED && length <= in->payload_size - in->have);
-    in->have += length;
-    link->bulk.moved_ns = clock_monotonic_ns();
+    advance(link, in, length);
     if (in->have == in->payload_size)
         in->state = BULK__WHOLE;
 }
@@ -251,6 +289,7 @@ static void fall_back(struct fabric_link *link)
         in->state = BULK__PUSHED;
         in->grant_owed = true;
         in->have = 0;
+        drop_buffer(in);
     }
 }
 
@@ -263,9 +302,24 @@ static enum sluice_status read_proof(struct fabric_link *link, const struct fabr
     return status == SLUICE_OK && word != in->proof ? SLUICE_CLOSED : status;
 }
 
+static bool take_reference(const struct fabric_link *link, struct fabric__bulk_in *in)
+{
+    if (joinable(link, in))
+        return join(in, bulk__local_take(in));
+    if (link->fabric->options.detaches)
+        in->value = bulk__local_take(in);
+    return in->value != NULL;
+}
+
 void fabric__bulk_pull(struct fabric_link *link)
 {
     struct fabric__bulk_in *in = link->bulk.in_first && link->state == LINK__UP ? next_pulled(link) : NULL;
+    if (in && !in->buf && take_reference(link, in)) {
+        in->have = in->payload_size;
+        in->state = BULK__WHOLE;
+        link->fabric->bulk_pulled--;
+        return;
+    }
     if (!in || !take_buffer(link, in))
         return;
     uint32_t size = BULK__SLICE_BYTES / link->fabric->bulk_pulled;
@@ -273,11 +327,9 @@ void fabric__bulk_pull(struct fabric_link *link)
     if (size > in->payload_size - in->have)
         size = in->payload_size - in->have;
     link->bulk.pull_turn = in->id;
-    enum sluice_status status =
-        link->provider->pull(link, in->address + in->have, in->buf->data + in->prefix_size + in->have, size);
+    enum sluice_status status = link->provider->pull(link, in->address + in->have, landing(in), size);
     if (status == SLUICE_OK) {
-        in->have += size;
-        link->bulk.moved_ns = clock_monotonic_ns();
+        advance(link, in, size);
         if (in->have < in->payload_size)
             return;
         status = read_proof(link, in);
@@ -303,8 +355,7 @@ struct fabric__bulk_in *fabric__bulk_next(const struct fabric_link *link)
 void fabric__bulk_delivered(struct fabric_link *link, struct fabric__bulk_in *in)
 {
     give_back(link, in);
-    buf_unref(in->buf);
-    in->buf = NULL;
+    drop_buffer(in);
     in->state = BULK__DONE;
     if (!fabric__list_empty(&link->bulk.waiting))
         return;

@@ -127,6 +127,7 @@ uint64_t fabric_bulk_pending(const struct fabric_link *link)
 /* Nobody may read the payload from here on: the proof goes first. */
 static void out_destroy(struct fabric__bulk_out *out)
 {
+    bulk__local_unlist(out);
     atomic_store(&out->proof, 0);
     buf_unref(out->buf);
     while (out->held_first) {
@@ -199,6 +200,7 @@ static bool offer(struct fabric_link *link, struct fabric__bulk_out *out)
         frame.address = (uint64_t)(uintptr_t)out->payload;
         frame.proof_address = (uint64_t)(uintptr_t)&out->proof;
         frame.proof = proof;
+        bulk__local_list(out);
     }
     const struct slice parts[2] = {{&frame, sizeof(frame)}, {out->bytes, out->head_size + out->prefix_size}};
     const struct fabric__message message = {

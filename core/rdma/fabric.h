@@ -50,6 +50,7 @@ struct fabric_options {
                                 memory is checked against when the first verbs address is used; 0: one link */
     uint64_t bulk_bytes_max; /* memory for messages in bulk that are on their way here, of all nodes together, and as
                                 much again of all clients; one is always taken. 0: 512 MiB */
+    bool detaches;           /* the handler understands fabric_event.detached */
 };
 
 /* Reads PEM files: certificates that sign the peers', our own with its chain, its key. All three or none (then *out is
@@ -97,6 +98,8 @@ struct fabric_event {
     const uint8_t *data;
     uint32_t size;
     struct buf *payload;
+    struct buf *detached; /* MESSAGE: NULL, or a shared value of this process that is the rest of the message, but for
+                             its padding. `data` then has all of the sender's parts, and there is no payload */
     enum fabric_down reason;
     const char *text;
     uint64_t cookie;

@@ -29,6 +29,8 @@ struct fabric__bulk_out {
     struct fabric__held *held_first, *held_last; /* of its stream, sent after it and before the next in bulk */
     struct buf *buf;
     const uint8_t *payload;
+    struct buf *value; /* the shared value that the payload is, if bulk_local.c lists it; borrowed from buf */
+    struct fabric__bulk_out *next_listed;
     uint32_t head_size, prefix_size, payload_size; /* the prefix is what of the parts follows the head */
     uint32_t sent, taken;                          /* of the payload; taken <= sent <= payload_size once granted */
     bool waits;                                    /* for an earlier one of its stream */
@@ -50,7 +52,8 @@ struct fabric__bulk_in {
     struct fabric__bulk_in *next;
     uint64_t id;
     enum fabric__bulk_state state;
-    struct buf *buf; /* prefix and payload; NULL before the first bytes come, and when DONE */
+    struct buf *buf;   /* prefix and payload; NULL before the first bytes come, and when DONE */
+    struct buf *value; /* the payload as a shared value, or NULL. Without `buf` it is delivered by itself */
     uint32_t head_size, prefix_size, payload_size;
     uint32_t have;                               /* of the payload: told <= have <= payload_size */
     uint32_t told;                               /* that the peer knows of */
@@ -157,6 +160,12 @@ bool bulk__may_push(const struct fabric_link *link);
 const char *bulk__on_grant(struct fabric_link *link, const uint8_t *data, uint32_t size);
 const char *bulk__on_taken(struct fabric_link *link, const uint8_t *data, uint32_t size);
 void bulk__end_out(struct fabric_link *link);
+
+/* bulk_local.c */
+void bulk__local_list(struct fabric__bulk_out *out);
+void bulk__local_unlist(struct fabric__bulk_out *out);
+/* A reference to the payload, if its sender is in this process and has it as a shared value. */
+struct buf *bulk__local_take(const struct fabric__bulk_in *in);
 
 /* bulk_in.c */
 /* What the peer is to know: that it may send, and what is here. False: there is no room for it now, or

@@ -102,6 +102,10 @@ static bool deliver_bulk(struct fabric_link *link, unsigned budget)
     while (link->fabric->events < budget && (in = fabric__bulk_next(link)) != NULL) {
         struct fabric_event event = {
             .type = FABRIC_MESSAGE, .link = link, .data = in->bytes, .size = in->head_size, .payload = in->buf};
+        if (!in->buf) {
+            event.size += in->prefix_size;
+            event.detached = in->value;
+        }
         if (!emit(link, &event))
             return false;
         fabric__bulk_delivered(link, in);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
+#include "core/base/shared.h"
 #include "core/base/text.h"
 #include "core/shard/host__.h"
 #include "core/shard/idempotency.h"
@@ -305,12 +306,20 @@ static bool all_owned(struct replica *self, const struct wire_command *command)
     return true;
 }
 
+static bool came_apart(const struct host *self, const uint8_t *body, uint32_t size)
+{
+    return self->arriving != NULL && self->arriving->data == body && self->arriving->size == size;
+}
+
 /* The body of a request for as long as it is needed: without a copy where it came by itself. */
 static struct buf *keep(struct host *self, const uint8_t *body, uint32_t size)
 {
-    if (self->arriving != NULL && self->arriving->data == body && self->arriving->size == size)
-        return buf_ref(self->arriving);
-    return buf_dup(body, size);
+    return came_apart(self, body, size) ? buf_ref(self->arriving) : buf_dup(body, size);
+}
+
+static uint32_t body_crc(const struct host *self, const uint8_t *body, uint32_t size)
+{
+    return came_apart(self, body, size) ? shared_crc_extend(0, self->arriving, size) : crc32c(body, size);
 }
 
 /* The leader settles it first. What is no patch whatever it meets is refused here. */
@@ -392,7 +401,7 @@ static void serve_write(struct replica *self, void *link, const struct wire_head
         serve__text(host, link, header, status, why);
         return;
     }
-    if (crc32c(body, header->body_size) != header->body_crc) {
+    if (body_crc(host, body, header->body_size) != header->body_crc) {
         serve__text(host, link, header, SLUICE_CORRUPT, "the write's checksum does not fit its bytes; send it again");
         return;
     }
