@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "client/client__.h"
+#include "client/reads.h"
 
 /* --- One version --- */
 
@@ -97,6 +98,12 @@ static uint16_t get_flags(const struct sluice_get *request)
 
 void sluice_get(struct sluice_client *client, const struct sluice_get *request, sluice_done done, void *arg)
 {
+    sluice__get_known(client, request, UINT64_MAX, done, arg);
+}
+
+void sluice__get_known(struct sluice_client *client, const struct sluice_get *request, uint64_t known, sluice_done done,
+                       void *arg)
+{
     size_t size;
     struct get_job *self = job__create(client, sizeof(*self), &request->call, done, arg, get_deinit);
     if (self == NULL)
@@ -120,6 +127,7 @@ void sluice_get(struct sluice_client *client, const struct sluice_get *request, 
     self->query->flags = get_flags(request);
     self->query->object_version = request->version;
     self->query->at = request->at_ns;
+    self->query->to = known;
     self->query->offset = request->offset;
     self->query->length = request->length == 0 ? UINT64_MAX : request->length;
     bool whole = request->since == 0 || request->head || request->offset != 0 || request->length != 0;
@@ -241,6 +249,17 @@ static bool check_cursor(struct history_job *self)
     return false;
 }
 
+/* A reply may end with a version that only marks where the next one begins. */
+static void drop_hidden(struct pages *pages)
+{
+    const struct sluice_object *last = &pages->objects[pages->object_count - 1];
+    const struct wire_record *record = (const struct wire_record *)(const void *)last->key - 1;
+    if ((record->flags & WIRE_RECORD_HIDDEN) == 0)
+        return;
+    pages->bytes -= last->key_size + last->content_type_size;
+    pages->object_count--;
+}
+
 static void history_came(struct ask *ask, const struct reply *reply)
 {
     struct history_job *self = ask->owner;
@@ -248,9 +267,9 @@ static void history_came(struct ask *ask, const struct reply *reply)
     if (!check_cursor(self))
         return;
     if (reply->status != SLUICE_OK) {
-        /* The first page answers whether there is such a key; later ones only go on. */
-        if (pages->object_count > 0 && (reply->status == SLUICE_NOT_FOUND || reply->status == SLUICE_DELETED))
-            history_answer(self, false);
+        /* An earlier page has shown that the key had more versions. */
+        if (pages->object_count > 0 && reply->status == SLUICE_NOT_FOUND)
+            job__fail(&self->job, SLUICE_GONE, "retention removed the key while its history was being read");
         else
             job__fail_reply(&self->job, reply);
         return;
@@ -264,6 +283,8 @@ static void history_came(struct ask *ask, const struct reply *reply)
     }
     bool more = history_go_on(self) && (reply->flags & WIRE_FLAG_MORE) != 0 && pages->object_count > before;
     self->fixed = (reply->flags & WIRE_FLAG_CLOSED) != 0;
+    if (pages->object_count > before)
+        drop_hidden(pages);
     if (!more || pages->object_count >= self->limit || pages->bytes >= HISTORY_BYTES_MAX) {
         history_answer(self, more);
         return;
@@ -308,6 +329,12 @@ static const char *history_query(struct history_job *self, const struct sluice_h
 
 void sluice_history(struct sluice_client *client, const struct sluice_history *request, sluice_done done, void *arg)
 {
+    sluice__history_in(client, request, NULL, done, arg);
+}
+
+void sluice__history_in(struct sluice_client *client, const struct sluice_history *request, const struct read_cut *cut,
+                        sluice_done done, void *arg)
+{
     size_t size;
     struct history_job *self = job__create(client, sizeof(*self), &request->call, done, arg, history_deinit);
     if (self == NULL)
@@ -334,6 +361,8 @@ void sluice_history(struct sluice_client *client, const struct sluice_history *r
         job__refuse(&self->job, SLUICE_INVALID, "%s", why);
         return;
     }
+    if (cut != NULL)
+        query__cut(self->query, cut);
     job__ask(&self->job, &self->ask, WIRE_HISTORY, history_came);
     self->ask.target = ASK_KEY;
     self->ask.key = wire_query_key(self->query);

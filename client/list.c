@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "client/client__.h"
+#include "client/reads.h"
 
 #define LIMIT_DEFAULT 1000u
 #define LIMIT_MAX     10000u
@@ -291,9 +292,17 @@ static void list_begin(struct list_job *self, const struct sluice_list *request)
 
 void sluice_list(struct sluice_client *client, const struct sluice_list *request, sluice_done done, void *arg)
 {
+    sluice__list_known(client, request, 0, done, arg);
+}
+
+void sluice__list_known(struct sluice_client *client, const struct sluice_list *request, uint64_t known,
+                        sluice_done done, void *arg)
+{
     struct list_job *self = job__create(client, sizeof(*self), &request->call, done, arg, list_deinit);
-    if (self != NULL)
-        list_begin(self, request);
+    if (self == NULL)
+        return;
+    self->known = known;
+    list_begin(self, request);
 }
 
 struct job *list__start(struct sluice_client *client, const struct sluice_list *request, sluice_done done, void *arg)

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "client/client__.h"
+#include "client/reads.h"
 
 #define LIMIT_DEFAULT 1000u
 #define LIMIT_MAX     10000u
@@ -53,6 +54,7 @@ struct range_job {
     uint64_t from, to;
     struct range_token last; /* what was given before; time 0: nothing */
     uint32_t limit, pool;
+    struct read_cut seen; /* until 0: everything */
     bool open, values;
     bool checked;                 /* it resumes from a cursor whose history must still hold */
     struct history_stamp history; /* of that cursor */
@@ -192,6 +194,7 @@ static void page_came(struct ask *ask, const struct reply *reply)
         /* Nobody said from where on: from where nothing is missing. */
         self->from = reply->header->after + 1;
         runs_free(self);
+        pages__free(&self->pages); /* or the answer would have a gap, and some versions twice */
         start(self);
         return;
     }
@@ -298,6 +301,8 @@ static bool run_init(struct range_job *self, struct run *run, uint32_t shard, bo
     run->query->at = run->query->time_to = self->to;
     run->query->time_from = self->last.time > self->from ? self->last.time : self->from;
     run->query->limit = self->limit + 1;
+    if (self->seen.until != 0)
+        query__cut(run->query, &self->seen);
     job__ask(&self->job, &run->ask, WIRE_HISTORY, page_came);
     run->ask.owner = run;
     run->ask.target = ASK_SHARD;
@@ -355,6 +360,12 @@ static void go(struct job *job)
 
 void sluice_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done, void *arg)
 {
+    sluice__range_in(client, request, &(struct read_cut){0}, done, arg);
+}
+
+void sluice__range_in(struct sluice_client *client, const struct sluice_range *request, const struct read_cut *cut,
+                      sluice_done done, void *arg)
+{
     struct range_job *self = job__create(client, sizeof(*self), &request->call, done, arg, range_deinit);
     if (self == NULL)
         return;
@@ -374,6 +385,7 @@ void sluice_range(struct sluice_client *client, const struct sluice_range *reque
     self->open = request->time_from_ns == 0 && request->cursor == NULL;
     self->values = request->values;
     self->pool = request->pool;
+    self->seen = *cut;
     self->limit = request->limit == 0 ? LIMIT_DEFAULT : request->limit > LIMIT_MAX ? LIMIT_MAX : request->limit;
     self->step_ns = job__left_ns(&self->job);
     if (request->cursor != NULL && !read_cursor(self, request->cursor)) {

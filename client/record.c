@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "client/client__.h"
+#include "client/reads.h"
 #include "core/base/text.h"
 
 void record__object(const struct wire_record_view *view, bool values, struct sluice_value *owner,
@@ -52,6 +53,22 @@ struct wire_query *query__create(const char *key, size_t key_size, size_t after_
         memcpy(query + 1, key, key_size);
     *size = sizeof(*query) + key_size;
     return query;
+}
+
+void query__cut(struct wire_query *query, const struct read_cut *cut)
+{
+    query->flags |= WIRE_QUERY_AT;
+    if ((query->flags & WIRE_QUERY_OBJECT_CLOCK) == 0) {
+        query->time_to = query->time_to < cut->until ? query->time_to : cut->until;
+        query->at = query->time_to;
+        if (query->time_to <= cut->time)
+            return;
+    } else {
+        query->at = cut->until;
+    }
+    query->flags |= WIRE_QUERY_CUT;
+    query->offset = cut->time;
+    query->epoch = cut->origin;
 }
 
 size_t query__set_after(struct wire_query *query, const char *after, size_t size)

@@ -321,7 +321,8 @@ enum wire_pattern_kind { WIRE_PATTERN_KEY = 1, WIRE_PATTERN_PREFIX = 2, WIRE_PAT
             header.after is the revision at which to go on while it says MORE; with GONE, the time beyond which        \
             nothing is missing */
 #define WIRE_QUERY_RESTORED                                                                                            \
-    512u /* with RANGE: those that a restore brought; without it, those that were written here */
+    512u                     /* with RANGE: those that a restore brought; without it, those that were written here */
+#define WIRE_QUERY_CUT 1024u /* history, with AT, from cluster level 4: see wire_query */
 
 /* Of a watch: bounds of the time between two progress events. Whoever reads wants a sign of life each second. */
 #define WIRE_PROGRESS_MS_MIN 10u
@@ -352,6 +353,9 @@ struct wire_query {
      * platform time as of which the clock is read, UINT64_MAX now. History: in the clock's order, beyond version
      * `object_version` (0: from the beginning), which stood at time_from or, descending, at time_to. */
 
+    /* CUT: shows the versions up to the platform time `offset`, and up to `at` those whose origin has the ID `epoch`
+     * (see run.h). The history of one key may end with a WIRE_RECORD_HIDDEN. */
+
     /* Watch: `at` says what is left out, WIRE_WATCH_NO_…; offset and length bound the sizes of what was put: from
      * offset on, and less than length above it (0 and UINT64_MAX: no bound); `after` is its media type, see
      * api/filter.h. A node that does not know of it sends more, which libsluice leaves out. */
@@ -364,6 +368,7 @@ _Static_assert(sizeof(struct wire_query) == 88, "frozen layout");
 #define WIRE_RECORD_PATCH     16u /* the value is one, its content type says of which kind; see WIRE_DIFFERENCE */
 #define WIRE_RECORD_LATE      8u /* its object time was older than the pool's lateness: it is not on the object clock */
 #define WIRE_RECORD_RESTORED  32u /* a restore brought it: its time is not that of its entry in the log */
+#define WIRE_RECORD_HIDDEN    64u /* WIRE_QUERY_CUT does not show it; the client continues behind it */
 
 /* One version of one object, on its way to a client. Followed by key, content type, value, each record padded to 8
  * bytes. */

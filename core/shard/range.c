@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "core/shard/host__.h"
+#include "core/shard/read_cut.h"
 
 #define RANGE_ENTRIES_MAX 256u
 #define RANGE_BYTES_MAX   (1u << 20) /* of entries looked at, beyond the first */
@@ -76,6 +77,8 @@ static enum sluice_status take_entry(struct range *self, const struct entry *ent
             self->end = true;
             return SLUICE_OK;
         }
+        if (!read_cut__sees(self->query, time, command))
+            continue;
         bool patched = self->values && view.operation->kind == WIRE_PATCH; /* what is at hand is not the value */
         status = machine_made(self->replica->versions, entry, command, &view, number, patched, &version);
         if (status == SLUICE_OK) {

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/shard/host__.h"
+#include "core/shard/read_cut.h"
 
 #define REPAIR_TRIES 3u             /* entries that one read may wait for */
 #define SKIPS_MIN    16u            /* keys that a listing skips between two looks at the clock */
@@ -418,6 +419,47 @@ static void serve_range(struct replica *self, void *link, const struct wire_head
         leave_it(self, link, header, query, true);
 }
 
+/* Ends the page with a version that the cut hides, so that the client continues behind it. */
+static void page_end_hidden(struct page *page, const struct version *version)
+{
+    size_t at = page->body.size;
+    page->status = serve__append(&page->body, page->replica, version, false, false);
+    if (page->status == SLUICE_OK)
+        ((struct wire_record *)(void *)(page->body.data + at))->flags |= WIRE_RECORD_HIDDEN;
+    page->more = true;
+}
+
+/* For a walk without values: only those of visible versions are read. */
+static bool cut_visit(void *arg, const struct version *version)
+{
+    struct page *page = arg;
+    struct replica *replica = page->replica;
+    struct version whole;
+    bool seen = false;
+    if (page->left == 0) {
+        page->more = true;
+        return false;
+    }
+    page->status = read_cut__sees_version(replica->versions, page->query, version, &seen);
+    if (page->status != SLUICE_OK)
+        return false;
+    if (!seen) {
+        if (++page->skipped < replica->host->options.scan_keys_max && host__now(replica->host) < page->until_ns)
+            return true;
+        page_end_hidden(page, version);
+        return false;
+    }
+    if (!page->with_values)
+        return page_visit(page, version);
+    page->status = versions_by_version(replica->versions, (struct slice){version->key, version->key_size},
+                                       version->version, true, &whole);
+    if (page->status != SLUICE_OK)
+        return false;
+    bool more = page_visit(page, &whole);
+    version_release(&whole);
+    return more;
+}
+
 static enum sluice_status walk_history(struct replica *self, const struct wire_query *query, bool values,
                                        versions_visit visit, struct page *page)
 {
@@ -438,6 +480,7 @@ static void serve_history(struct replica *self, void *link, const struct wire_he
                           const struct wire_query *query, uint32_t tries)
 {
     struct page page = {.replica = self,
+                        .query = query,
                         .left = query->limit == 0 ? UINT32_MAX : query->limit,
                         .until_ns = host__now(self->host) + HOST__PAGE_NS,
                         .with_values = (query->flags & WIRE_QUERY_VALUES) != 0,
@@ -445,11 +488,16 @@ static void serve_history(struct replica *self, void *link, const struct wire_he
                         .internal = true};
     struct slice key = {wire_query_key(query), query->key_size};
     versions_read_as(self->versions, &versions_patient);
-    enum sluice_status status = walk_history(self, query, page.with_values, page_visit, &page);
+    enum sluice_status status = (query->flags & WIRE_QUERY_CUT) != 0
+                                    ? walk_history(self, query, false, cut_visit, &page)
+                                    : walk_history(self, query, page.with_values, page_visit, &page);
+    if (status == SLUICE_OK)
+        status = page.status;
+    page.status = SLUICE_OK;
     versions_read_as(self->versions, NULL);
     if (status == SLUICE_CORRUPT && walk_history(self, query, false, damage_visit, &page) != SLUICE_OK)
         page.damaged = 0;
-    if (status == SLUICE_OK && page.status == SLUICE_OK && page.body.size == 0) {
+    if (status == SLUICE_OK && page.body.size == 0) {
         struct version latest;
         status = versions_latest(self->versions, key, false, &latest);
         if (status == SLUICE_OK)

@@ -12,7 +12,9 @@ static bool reaches(const struct wire_header *header, const struct wire_query *q
 
 static uint64_t as_of(const struct wire_header *header, const struct wire_query *query)
 {
-    return header->type == WIRE_HISTORY ? UINT64_MAX : query->to;
+    if (header->type != WIRE_HISTORY)
+        return query->to;
+    return (query->flags & WIRE_QUERY_CUT) != 0 ? query->at : UINT64_MAX;
 }
 
 bool object_time__waits(struct replica *self, const struct wire_header *header, const struct wire_query *query,

@@ -1,0 +1,32 @@
+/* Reads for the runs of lambdas, which see the store at a cut. The rules of api/sluice.h hold. */
+#ifndef CLIENT_READS_H
+#define CLIENT_READS_H
+
+#include "api/sluice.h"
+
+/* Shows all versions up to `time`, and up to `until` those that lambdas wrote for one origin. */
+struct read_cut {
+    uint64_t time;
+    uint64_t until;  /* at least `time`; a read waits until its shards have closed it */
+    uint64_t origin; /* run_origin.id */
+};
+
+/* A cut with `time` before `until` needs cluster level 4, and so does a history by the object clock. A range has a
+ * time_to_ns, which is at most `until`. */
+void sluice__history_in(struct sluice_client *client, const struct sluice_history *request, const struct read_cut *cut,
+                        sluice_done done, void *arg);
+void sluice__range_in(struct sluice_client *client, const struct sluice_range *request, const struct read_cut *cut,
+                      sluice_done done, void *arg);
+
+/* Reads by the object clock, of the versions that were committed by `known`. */
+void sluice__get_known(struct sluice_client *client, const struct sluice_get *request, uint64_t known, sluice_done done,
+                       void *arg);
+void sluice__list_known(struct sluice_client *client, const struct sluice_list *request, uint64_t known,
+                        sluice_done done, void *arg);
+
+/* Within the library. */
+struct wire_query;
+/* Restricts a WIRE_HISTORY query whose other flags are set. */
+void query__cut(struct wire_query *query, const struct read_cut *cut);
+
+#endif
