@@ -84,6 +84,36 @@ typedef int (*sluice_callback)(struct sluice_context *context, const struct slui
  * without values. */
 typedef int (*sluice_visit)(void *arg, const struct sluice_lambda_object *object);
 
+/* Kinds of time queries. The first two need SLUICE_QUERY_EVENT_TIME, and never show a deletion. */
+#define SLUICE_QUERY_AT      1u /* the version with the highest event time up to time_ns */
+#define SLUICE_QUERY_NEAREST 2u /* the version nearest to time_ns within tolerance_ns; of two, the earlier */
+#define SLUICE_QUERY_RANGE   3u /* the versions from from_ns to to_ns, the oldest first, deletions too */
+/* Their flags. */
+#define SLUICE_QUERY_EVENT_TIME 1u  /* by event time, without late versions; otherwise by commit timestamp */
+#define SLUICE_QUERY_PREFIX     2u  /* `key` is a prefix: for AT, and for an ascending RANGE by commit timestamp */
+#define SLUICE_QUERY_DESCENDING 4u  /* RANGE: the newest first */
+#define SLUICE_QUERY_VALUES     8u  /* otherwise `value` is NULL */
+#define SLUICE_QUERY_KEEP       16u /* objects stay valid until the callback returns; at most 64 MiB in one run */
+#define SLUICE_LAMBDA_MORE      1   /* a result of host->query with a position */
+
+/* How far a query has come. All zero at first. */
+struct sluice_query_position {
+    uint64_t opaque[320];
+};
+struct sluice_query {
+    uint32_t size; /* sizeof(struct sluice_query) */
+    uint32_t kind;
+    uint32_t flags;
+    uint32_t reserved;
+    const char *key;
+    uint64_t time_ns, tolerance_ns;
+    uint64_t from_ns, to_ns; /* inclusive; 0: no bound */
+    uint64_t limit;          /* 0: all */
+    /* For iterators. If it is not NULL, a call visits one page, which may be empty, and returns SLUICE_LAMBDA_MORE if
+     * the same call should be made again. */
+    struct sluice_query_position *position;
+};
+
 /* What a delta codec is asked. Memory belongs to the store and is valid until the function returns. */
 struct sluice_delta {
     uint32_t size; /* sizeof of the store's own struct sluice_delta */
@@ -199,6 +229,10 @@ struct sluice_host {
     int (*state_get)(struct sluice_context *context, const char *name, const void **value, uint64_t *size);
     int (*state_put)(struct sluice_context *context, const char *name, const void *value, uint64_t size);
     int (*state_remove)(struct sluice_context *context, const char *name);
+    /* A time query over the versions that the run's cut shows. Results are streamed, so there may be any number of
+     * them: without SLUICE_QUERY_KEEP an object is valid only until `visit` returns. A visitor may read on. An error
+     * can follow some visits. AT and NEAREST of one key return SLUICE_LAMBDA_NOT_FOUND if they visit nothing. */
+    int (*query)(struct sluice_context *context, const struct sluice_query *query, sluice_visit visit, void *arg);
 };
 
 /* Exported by every lambda. `config_json` is the manifest's `config` ("{}" without one). `*state` is handed to
@@ -210,6 +244,38 @@ SLUICE_LAMBDA_EXPORT void sluice_lambda_shutdown(void *state);
 /* Optional: `const uint32_t sluice_lambda_abi = SLUICE_LAMBDA_ABI;` lets a store that is older than the header say so,
  * instead of handing over an interface that lacks the end. */
 SLUICE_LAMBDA_EXPORT extern const uint32_t sluice_lambda_abi;
+
+/* --- Time queries for one object ------------------------------------------------------------------------------------
+ * Not part of the ABI. As with host->get, the object is valid until the callback returns. */
+
+static inline int sluice_query_take(void *out, const struct sluice_lambda_object *object)
+{
+    *(struct sluice_lambda_object *)out = *object;
+    return 0;
+}
+
+static inline int sluice_query_one(const struct sluice_host *host, struct sluice_context *context, uint32_t kind,
+                                   const char *key, uint64_t time_ns, uint64_t tolerance_ns,
+                                   struct sluice_lambda_object *out)
+{
+    const uint32_t flags = SLUICE_QUERY_EVENT_TIME | SLUICE_QUERY_VALUES | SLUICE_QUERY_KEEP;
+    const struct sluice_query query = {sizeof(query), kind, flags, 0, key, time_ns, tolerance_ns, 0, 0, 0, NULL};
+    if (host->size <= offsetof(struct sluice_host, query))
+        return SLUICE_LAMBDA_UNAVAILABLE;
+    return host->query(context, &query, sluice_query_take, out);
+}
+
+static inline int sluice_get_by_event_time(const struct sluice_host *host, struct sluice_context *context,
+                                           const char *key, uint64_t time_ns, struct sluice_lambda_object *out)
+{
+    return sluice_query_one(host, context, SLUICE_QUERY_AT, key, time_ns, 0, out);
+}
+
+static inline int sluice_get_nearest(const struct sluice_host *host, struct sluice_context *context, const char *key,
+                                     uint64_t time_ns, uint64_t tolerance_ns, struct sluice_lambda_object *out)
+{
+    return sluice_query_one(host, context, SLUICE_QUERY_NEAREST, key, time_ns, tolerance_ns, out);
+}
 
 /* --- Typed objects --------------------------------------------------------------------------------------------------
  * Not part of the ABI: these functions are compiled into the lambda. */

@@ -242,6 +242,17 @@ class object
 {
   public:
     explicit object(const sluice_lambda_object &raw) : raw_(raw) {}
+    /* An object with its own copy of the key, content type and value. */
+    static object copy_of(const sluice_lambda_object &raw)
+    {
+        object copy(raw);
+        const std::string_view value(static_cast<const char *>(raw.value), raw.value == nullptr ? 0 : raw.size);
+        copy.own_ = std::make_shared<const texts>(texts{raw.key, raw.content_type, std::string(value)});
+        copy.raw_.key = copy.own_->key.c_str();
+        copy.raw_.content_type = copy.own_->content_type.c_str();
+        copy.raw_.value = raw.value == nullptr ? nullptr : copy.own_->value.data();
+        return copy;
+    }
     object(detail::listing &from, size_t index) : raw_(from[index]), from_(&from), index_(index) {}
 
     std::string key() const { return raw_.key; }
@@ -277,7 +288,11 @@ class object
     }
 
   private:
+    struct texts {
+        std::string key, content_type, value;
+    };
     sluice_lambda_object raw_;
+    std::shared_ptr<const texts> own_;
     detail::listing *from_ = nullptr;
     size_t index_ = 0;
 };
@@ -367,9 +382,10 @@ template <class Open> class query
         iterator &operator++()
         {
             auto item = next_();
-            item_.reset();
             if (item)
                 item_.emplace(std::move(*item));
+            else
+                item_.reset();
             return *this;
         }
         bool operator!=(sentinel) const { return item_.has_value(); }
@@ -519,6 +535,90 @@ template <class T> auto from(const std::vector<T> &items)
     });
 }
 
+namespace detail
+{
+
+/* Opens a time query, which holds one page at a time. */
+struct open_pages {
+    const sluice_host *host;
+    sluice_context *context;
+    const char *call;
+    std::string key;
+    sluice_query wanted;
+
+    struct state {
+        sluice_query_position position{};
+        std::vector<object> page;
+        size_t next = 0;
+        bool more = true, failed = false;
+    };
+    static int add(void *arg, const sluice_lambda_object *found) noexcept
+    {
+        auto *self = static_cast<state *>(arg);
+        try {
+            self->page.push_back(object::copy_of(*found));
+        } catch (const std::bad_alloc &) {
+            self->failed = true;
+        }
+        return self->failed;
+    }
+    void fetch(state &into) const
+    {
+        if (host->size <= offsetof(sluice_host, query) || host->query == nullptr)
+            throw error(SLUICE_LAMBDA_UNAVAILABLE, "this store has no time queries: upgrade it");
+        sluice_query asked = wanted;
+        asked.size = sizeof(asked);
+        asked.key = key.c_str();
+        asked.position = &into.position;
+        into.page.clear();
+        into.next = 0;
+        const int result = host->query(context, &asked, add, &into);
+        into.more = result == SLUICE_LAMBDA_MORE;
+        if (into.failed || (!into.more && result != SLUICE_LAMBDA_NOT_FOUND))
+            check(into.failed ? SLUICE_LAMBDA_MEMORY : result, call, key);
+    }
+    auto operator()() const
+    {
+        return [self = *this, at = std::make_shared<state>()]() -> std::optional<object> {
+            while (at->next == at->page.size() && at->more)
+                self.fetch(*at);
+            return at->next == at->page.size() ? std::nullopt : std::optional<object>(std::move(at->page[at->next++]));
+        };
+    }
+};
+
+} // namespace detail
+
+/* Versions with their values, deletions too, the oldest first. It holds one page in memory, and each object owns its
+ * bytes: context.range("cams/a").by_event_time().since(start).until(end).count(). Bounds are inclusive. */
+class range_query : public query<detail::open_pages>
+{
+  public:
+    explicit range_query(detail::open_pages open) : query(open), open_(std::move(open)) {}
+    range_query since(instant time) const { return with(&sluice_query::from_ns, detail::ns_of(time)); }
+    range_query until(instant time) const
+    {
+        return with(&sluice_query::to_ns, std::max<uint64_t>(detail::ns_of(time), 1)); /* 0 would be no bound */
+    }
+    /* At most so many. Unlike take, it also keeps the store from sending more. */
+    auto limit(uint64_t count) const { return with(&sluice_query::limit, count).take(count); }
+    /* These two are for one key, not for a prefix. */
+    range_query by_event_time() const { return flagged(open_.wanted.flags | SLUICE_QUERY_EVENT_TIME); }
+    range_query descending() const { return flagged(open_.wanted.flags | SLUICE_QUERY_DESCENDING); }
+    range_query without_values() const { return flagged(open_.wanted.flags & ~SLUICE_QUERY_VALUES); }
+
+  private:
+    template <class T> range_query with(T sluice_query::*field, T value) const
+    {
+        detail::open_pages changed = open_;
+        changed.wanted.*field = value;
+        return range_query(std::move(changed));
+    }
+    range_query flagged(uint32_t flags) const { return with(&sluice_query::flags, flags); }
+
+    detail::open_pages open_;
+};
+
 /* --- A run ----------------------------------------------------------------------------------------------------------
  */
 
@@ -662,6 +762,34 @@ class context
         return out;
     }
 
+    /* The version with the highest event time up to `time`. */
+    std::optional<object> get_by_event_time(const std::string &key, instant time) const
+    {
+        return pages("get", key, SLUICE_QUERY_AT, SLUICE_QUERY_EVENT_TIME, detail::ns_of(time))()();
+    }
+    /* The same for each key below a prefix, in key order. */
+    query<detail::open_pages> list_by_event_time(const std::string &prefix, instant time) const
+    {
+        const uint32_t flags = SLUICE_QUERY_EVENT_TIME | SLUICE_QUERY_PREFIX;
+        return make_query(pages("listing", prefix, SLUICE_QUERY_AT, flags, detail::ns_of(time)));
+    }
+    /* The version whose event time is nearest to `time`, and at most `tolerance` away. */
+    std::optional<object> nearest(const std::string &key, instant time, std::chrono::nanoseconds tolerance) const
+    {
+        detail::check(tolerance.count() < 0 ? SLUICE_LAMBDA_INVALID : 0, "nearest", key);
+        auto open = pages("nearest", key, SLUICE_QUERY_NEAREST, SLUICE_QUERY_EVENT_TIME, detail::ns_of(time));
+        open.wanted.tolerance_ns = static_cast<uint64_t>(tolerance.count());
+        return open()();
+    }
+    range_query range(const std::string &key) const
+    {
+        return range_query(pages("range", key, SLUICE_QUERY_RANGE, 0, 0));
+    }
+    range_query prefix_range(const std::string &prefix) const
+    {
+        return range_query(pages("range", prefix, SLUICE_QUERY_RANGE, SLUICE_QUERY_PREFIX, 0));
+    }
+
     /* Bytes, with application/octet-stream unless told otherwise, or a value with a codec. */
     template <class T> void put(const std::string &key, const T &value, const char *content_type = nullptr)
     {
@@ -755,6 +883,15 @@ class context
             line += std::string_view(part);
         else
             line += codec<T>::encode(part);
+    }
+    detail::open_pages pages(const char *call, const std::string &key, uint32_t kind, uint32_t flags,
+                             uint64_t time) const
+    {
+        sluice_query wanted{};
+        wanted.kind = kind;
+        wanted.flags = flags | SLUICE_QUERY_VALUES;
+        wanted.time_ns = time;
+        return {host_, raw_, call, key, wanted};
     }
     detail::listing &fresh(uint64_t at) const
     {

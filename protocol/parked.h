@@ -1,8 +1,9 @@
 /* How events that a lambda has parked are noted in the store: what its host writes and libsluice reads.
  *
  * Each is an object below this prefix and the lambda's name: JSON with `key`, `version`, `shard`, `revision`, `time_ns`
- * (of the event; version and revision are 0 where it came from a trigger pool) and `error`. Written again with the
- * content type of a replay it asks the host to handle the event once more, which removes the note or writes it anew. */
+ * (of the event; version and revision are 0 where it came from a trigger pool), `origin` and `error`. Written again
+ * with the content type of a replay it asks the host to handle the event once more, which removes the note or writes it
+ * anew. */
 #ifndef API_PARKED_H
 #define API_PARKED_H
 

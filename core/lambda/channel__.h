@@ -50,6 +50,7 @@ enum channel_operation {
     CHANNEL_LIST,        /* bytes: prefix; number: time */
     CHANNEL_HISTORY,     /* bytes: key; count: limit; number: with values */
     CHANNEL_SNAPSHOT,    /* bytes: `count` keys, each with its NUL; number: time */
+    CHANNEL_QUERY,       /* bytes: see struct channel_query */
     CHANNEL_STATE,       /* bytes: a name of state, with its namespace */
 };
 struct channel_request {

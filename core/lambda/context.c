@@ -7,6 +7,7 @@
 #include "core/base/crc.h"
 #include "core/base/text.h"
 #include "core/lambda/effects__.h"
+#include "core/lambda/query__.h"
 #include "protocol/wire.h"
 
 int lambda__code_of(enum sluice_status status)
@@ -490,6 +491,7 @@ const struct sluice_host lambda__host_interface = {
     .keep = context_keep,
     .let_go = context_let_go,
     .give = context_give,
+    .query = lambda__query,
     .write = context_write,
     .state_get = lambda__state_get,
     .state_put = lambda__state_put,

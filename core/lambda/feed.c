@@ -8,6 +8,7 @@
 
 #include "core/base/crc.h"
 #include "core/lambda/lambda__.h"
+#include "core/lambda/origin__.h"
 
 static void intake_push(struct lambda_host *host, struct lambda__item *item)
 {
@@ -136,6 +137,8 @@ bool lambda_feed_offer(struct lambda_feed *feed, const struct version *version, 
         return false;
     }
     event->replays = internal;
+    if (event->replays)
+        lambda__origin_of_replay(event);
     atomic_fetch_add(&feed->queued_events, 1);
     atomic_fetch_add(&feed->queued_bytes, version->value_size);
     intake_push(feed->host, &event->item);

@@ -65,6 +65,24 @@ struct lambda_call {
     uint64_t epoch;
     uint64_t at;          /* reads: as of this platform time. It waits until the shard asked has closed it */
     uint64_t deadline_ns; /* clock_monotonic_ns: answer DEADLINE rather than later */
+    /* Reads, if `cut_origin` is not 0: of the versions after `cut_time`, only those of that origin are there. */
+    uint64_t cut_time, cut_origin;
+};
+
+/* How far a query has come; all zero at first. */
+#define LAMBDA_CURSOR_BYTES 1440u /* libsluice's longest, that of a listing, has 1,429 */
+struct lambda_position {
+    uint64_t visited;
+    uint32_t ended;
+    char after[WIRE_KEY_BYTES_MAX + 4]; /* of a listing: the last key of the pages so far */
+    char cursor[LAMBDA_CURSOR_BYTES];   /* empty: there is no further page */
+};
+/* A struct sluice_query that has been validated; the node cannot include that header. */
+struct lambda_query {
+    enum { LAMBDA_QUERY_AT = 1, LAMBDA_QUERY_NEAREST, LAMBDA_QUERY_RANGE } kind;
+    const char *key;
+    uint64_t time, tolerance, from, to, limit;
+    bool prefix, by_object_time, descending, values;
 };
 
 /* The object's owner passes to the visitor, where there is one; without one all is borrowed during the call. False
@@ -98,6 +116,9 @@ struct lambda_env {
     /* Once per key in the order given, with values; version 0 where there is none. */
     enum sluice_status (*snapshot)(void *arg, const struct lambda_call *call, const char *const *keys,
                                    const size_t *key_sizes, size_t count, lambda_visit visit, void *visit_arg);
+    /* Visits the next page of a valid query, and moves the position's key and cursor. NULL: there are no queries. */
+    enum sluice_status (*query)(void *arg, const struct lambda_call *call, const struct lambda_query *query,
+                                struct lambda_position *position, lambda_visit visit, void *visit_arg);
     /* OK: applied, now or earlier. What its shard refuses is final; UNAVAILABLE, BUSY, OUTCOME_UNKNOWN, DEADLINE and
      * what is inside (NOT_LEADER, STALE_MAP …) is asked again with the same sequence. */
     enum sluice_status (*write)(void *arg, const struct lambda_call *call, const struct lambda_write *write);

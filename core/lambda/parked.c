@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "core/lambda/lambda__.h"
+#include "core/lambda/origin__.h"
 #include "protocol/parked.h"
 
 #define NOTE_KEY_BYTES (sizeof(PARKED_PREFIX) + LAMBDA_NAME_BYTES_MAX + 80)
@@ -120,6 +121,7 @@ bool lambda__park(const struct lambda__event *event, const char *error, struct l
         (void)json_object_set_new(note, "traceparent",
                                   json_string(traceparent)); /* without memory the next one fails */
     }
+    (void)json_object_set_new(note, "origin", lambda__origin_json(&event->origin));
     char *text = json_object_set_new(note, "error", json_string(words)) == 0 ? json_dumps(note, JSON_COMPACT) : NULL;
     json_decref(note);
     note_key(event, key);

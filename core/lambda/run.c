@@ -5,6 +5,7 @@
 
 #include "core/lambda/crash__.h"
 #include "core/lambda/effects__.h"
+#include "core/lambda/origin__.h"
 
 #define CONFLICT_PAUSE_NS  (250 * NS_PER_US) /* at most, before a run is repeated for the second time; doubling */
 #define CONFLICT_DOUBLINGS 7u
@@ -130,6 +131,7 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
     context->error[0] = '\0';
     if (event->replays && !lambda__replay_open(context, event, &view.object))
         return false;
+    lambda__origin_cut(&context->call, event);
     if ((event->replays || lambda__event_trace(event) != NULL) && !lambda__trace_begin(context, event, &view))
         return false;
     if (!call_where(event->lambda, process, context))

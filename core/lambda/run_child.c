@@ -12,6 +12,7 @@
 #include "core/lambda/child__.h"
 #include "core/lambda/jail__.h"
 #include "core/lambda/lambda__.h"
+#include "core/lambda/query__.h"
 
 /* One run at a time. Its effects are gathered here, as in a node's own process, and go over together. */
 static struct {
@@ -218,6 +219,32 @@ static int child_snapshot(struct sluice_context *context, const char *const *key
     return child_snapshot_at(context, keys, count, context->event->object.time_ns, visit, arg);
 }
 
+static int child_page(struct sluice_context *context, const struct sluice_query *query,
+                      struct lambda_position *position, struct lambda__page *page)
+{
+    struct channel_query *asked = (struct channel_query *)(void *)channel_taken(self.channel);
+    size_t size = strnlen(query->key, WIRE_KEY_BYTES_MAX + 2);
+    (void)context;
+    if (self.codes)
+        return SLUICE_LAMBDA_FORBIDDEN;
+    *asked = (struct channel_query){*query, *position};
+    memcpy(asked + 1, query->key, size);
+    int result = say(CHANNEL_QUERY, 0, 0, NULL, sizeof(*asked) + size);
+    if (result != 0)
+        return result;
+    const struct channel_page *answer = (const struct channel_page *)(uintptr_t)self.channel->answer;
+    *position = answer->position;
+    for (const struct channel_found *found = found_at(answer->first); found != NULL && result == 0;
+         found = found_at(found->next))
+        result = lambda__page_add(page, &found->object);
+    return result;
+}
+
+static int child_query(struct sluice_context *context, const struct sluice_query *query, sluice_visit visit, void *arg)
+{
+    return lambda__query_from(child_page, context, query, visit, arg);
+}
+
 static void child_log(struct sluice_context *context, const char *format, ...)
 {
     va_list arguments;
@@ -265,6 +292,7 @@ static void offer(struct sluice_host *host)
     host->snapshot = child_snapshot;
     host->list_at = child_list_at;
     host->snapshot_at = child_snapshot_at;
+    host->query = child_query;
     host->log = child_log;
     host->print = child_print;
     host->counter = child_counter;
@@ -366,6 +394,7 @@ static void run(void)
     uint32_t count = context->outbox.count + context->outbox.state_count;
     uint64_t size = result == 0 ? lambda__effects_lay(&context->outbox, channel_taken(self.channel)) : 0;
     lambda__arena_free(&context->outbox.arena);
+    lambda__arena_free(&context->arena);
     if (result == 0)
         (void)say(CHANNEL_DONE, count, 0, NULL, size);
     else

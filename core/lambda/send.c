@@ -1,5 +1,6 @@
 /* Sends the result of a run: first its commit, then its remaining effects in order. */
 #include "core/lambda/effects__.h"
+#include "core/lambda/origin__.h"
 
 /* Indexes in the sequence of a note on a parked event. A note and the claim that there is none share one. */
 enum { NOTE_PARK, NOTE_SETTLED, NOTE_PARK_AFTER_ALL };
@@ -48,6 +49,7 @@ static void identify(struct lambda__event *event)
     for (struct lambda__effect *effect = event->outbox.first; effect != NULL; effect = effect->next) {
         if (effect->purpose == LAMBDA__EFFECT) {
             ASSERT(index < LAMBDA_EFFECTS_MAX);
+            lambda__origin_inherit(event, effect);
             effect->client = feed->client;
             effect->sequence = run_sequence(number, index++);
         } else {

@@ -4,12 +4,15 @@
 #include <string.h>
 
 #include "core/lambda/process__.h"
+#include "core/lambda/query__.h"
 
 struct serving {
     struct lambda__process *process;
     struct sluice_context *context;
     const void *event_value; /* lies over there already */
     uint64_t event_address;
+    uint64_t page_from; /* not 0: what was given from here on is a query's page, which the process copies */
+    uint64_t given_max;
 };
 
 /* --- What the process is given --------------------------------------------------------------------------------------
@@ -153,6 +156,39 @@ static int read_many(struct serving *self, const struct channel_request *request
     return found.full ? SLUICE_LAMBDA_MEMORY : result;
 }
 
+static int read_page(struct serving *self, const struct channel_request *request, const char *bytes)
+{
+    struct channel_query asked;
+    struct lambda__page page = {.arena = &self->context->arena, .bytes_max = UINT64_MAX};
+    uint64_t address;
+    if (request->size < sizeof(asked))
+        return SLUICE_LAMBDA_INVALID;
+    memcpy(&asked, bytes, sizeof(asked));
+    asked.query.key = bytes + sizeof(asked);
+    int result = lambda__query_page(self->context, &asked.query, &asked.position, &page);
+    if (result != 0)
+        return result;
+    self->page_from = self->process->given;
+    struct channel_page *place = room(self->process, sizeof(*place), &address);
+    if (place == NULL)
+        return SLUICE_LAMBDA_MEMORY;
+    *place = (struct channel_page){.position = asked.position};
+    struct found found = {.serving = self, .link = &place->first};
+    for (const struct lambda__page_item *item = page.first; item != NULL && !found.full; item = item->next)
+        (void)add_found(&found, &item->object);
+    self->process->channel->answer = address;
+    return found.full ? SLUICE_LAMBDA_MEMORY : 0;
+}
+
+/* The process has spoken again, so it has copied the last page. `over`: `given` is to say how much was ever in use. */
+static void reclaim_page(struct serving *self, bool over)
+{
+    uint64_t *given = &self->process->given;
+    self->given_max = *given > self->given_max ? *given : self->given_max;
+    *given = over ? self->given_max : self->page_from != 0 ? self->page_from : *given;
+    self->page_from = 0;
+}
+
 static int serve(struct serving *self, const struct channel_request *request)
 {
     const char *text = process__text(self->process, &self->context->arena, request);
@@ -170,6 +206,8 @@ static int serve(struct serving *self, const struct channel_request *request)
     case CHANNEL_HISTORY:
     case CHANNEL_SNAPSHOT:
         return read_many(self, request, text);
+    case CHANNEL_QUERY:
+        return read_page(self, request, text);
     case CHANNEL_STATE:
         return read_state(self, text);
     default:
@@ -218,7 +256,9 @@ bool lambda__process_run(struct lambda__process *self, struct sluice_context *co
         if (!process__next(self, context->call.deadline_ns, slot, stopped, &request, words))
             return fails(context, words);
         self->taken = request.size > self->taken ? request.size : self->taken;
-        if (request.operation == CHANNEL_DONE || request.operation == CHANNEL_FAILED)
+        bool over = request.operation == CHANNEL_DONE || request.operation == CHANNEL_FAILED;
+        reclaim_page(&serving, over);
+        if (over)
             break;
         self->channel->result = serve(&serving, &request);
         /* What was found has been copied: a process that reads for ever takes nothing of the node's memory. */

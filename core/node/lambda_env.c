@@ -1,5 +1,5 @@
-/* What the lambda host asks of the node, answered through the inner client: reads at the event's time, and news.
- * Writes are in lambda_writes.c. Called from worker threads. */
+/* What the lambda host asks of the node, answered through the inner client: files, state and news.
+ * Reads are in lambda_queries.c and writes in lambda_writes.c. Called from worker threads. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,7 +8,7 @@
 
 #include "client/client.h"
 #include "core/base/log.h"
-#include "core/node/lambda_env.h"
+#include "core/node/lambda_reads.h"
 
 #define CRASHED_MS 3000u   /* for the map's change */
 #define SPREADS_US 200000u /* until all nodes have seen it, most likely */
@@ -53,25 +53,7 @@ enum sluice_status lambda_env__keep(const struct sluice_object *object, struct l
     return SLUICE_OK;
 }
 
-static void borrow(const struct sluice_object *object, struct lambda_object *out)
-{
-    *out = (struct lambda_object){
-        .key = object->key,
-        .key_size = object->key_size,
-        .content_type = object->content_type,
-        .content_type_size = object->content_type_size,
-        .value = object->data,
-        .value_size = object->size,
-        .version = object->version,
-        .revision = object->revision,
-        .time = object->time_ns,
-        .object_time = object->object_time_ns,
-        .shard = object->shard,
-        .deleted = object->deleted,
-    };
-}
-
-static void release(void *arg, void *owner)
+void lambda_env__release(void *arg, void *owner)
 {
     struct kept *kept = owner;
     (void)arg;
@@ -89,7 +71,7 @@ uint32_t lambda_env__timeout(const struct lambda_call *call)
     return left == 0 ? 1 : left > 60000 ? 60000 : (uint32_t)left;
 }
 
-/* ---- get, fetch ---- */
+/* ---- state, files ---- */
 
 struct getting {
     struct sluice_get request;
@@ -115,19 +97,6 @@ static void start_get(struct sluice_client *client, struct inner_call *call)
     struct getting *getting = call->arg;
     getting->call = call;
     sluice_get(client, &getting->request, got, getting);
-}
-
-static enum sluice_status get(void *arg, const struct lambda_call *call, const char *key, size_t key_size,
-                              uint64_t version, struct lambda_object *out)
-{
-    struct node__lambdas *self = arg;
-    struct getting getting = {.out = out,
-                              .request = {.call = {.timeout_ms = lambda_env__timeout(call)},
-                                          .key = key,
-                                          .key_size = key_size,
-                                          .version = version,
-                                          .at_ns = version == 0 ? call->at : 0}};
-    return inner_run(self->inner, start_get, &getting) ? getting.status : SLUICE_CLOSED;
 }
 
 static enum sluice_status get_state(void *arg, const struct lambda_call *call, const char *key, size_t key_size,
@@ -166,108 +135,6 @@ static enum sluice_status fetch(void *arg, const char *name, uint64_t version, s
         return status;
     status = fetch_file(self, name, "/in-service", 0, out);
     return status == SLUICE_NOT_FOUND ? SLUICE_GONE : status; /* that shard may have no leader yet: asked again */
-}
-
-/* ---- list, history, snapshot: the visits happen on the client's thread while the caller waits ---- */
-
-struct scanning {
-    struct sluice_list list;
-    struct sluice_history history;
-    struct sluice_snapshot snapshot;
-    lambda_visit visit;
-    void *visit_arg;
-    enum sluice_status status;
-    char *cursor;
-    bool stopped;
-    struct inner_call *call;
-};
-
-static void scanned(void *arg, const struct sluice_answer *answer)
-{
-    struct scanning *scanning = arg;
-    scanning->status = answer->status;
-    for (size_t i = 0; answer->status == SLUICE_OK && i < answer->object_count && !scanning->stopped; i++) {
-        struct lambda_object object;
-        borrow(&answer->objects[i], &object);
-        scanning->stopped = !scanning->visit(scanning->visit_arg, &object);
-    }
-    free(scanning->cursor);
-    scanning->cursor = answer->status == SLUICE_OK && answer->cursor != NULL ? strdup(answer->cursor) : NULL;
-    inner_done(scanning->call);
-}
-
-static void start_list(struct sluice_client *client, struct inner_call *call)
-{
-    struct scanning *scanning = call->arg;
-    scanning->call = call;
-    sluice_list(client, &scanning->list, scanned, scanning);
-}
-
-static enum sluice_status list(void *arg, const struct lambda_call *call, const char *prefix, size_t prefix_size,
-                               lambda_visit visit, void *visit_arg)
-{
-    struct node__lambdas *self = arg;
-    struct scanning scanning = {.visit = visit,
-                                .visit_arg = visit_arg,
-                                .list = {.prefix = prefix, .prefix_size = prefix_size, .at_ns = call->at}};
-    do {
-        scanning.list.call.timeout_ms = lambda_env__timeout(call);
-        scanning.list.cursor = scanning.cursor;
-        if (!inner_run(self->inner, start_list, &scanning))
-            scanning.status = SLUICE_CLOSED;
-    } while (scanning.status == SLUICE_OK && scanning.cursor != NULL && !scanning.stopped);
-    free(scanning.cursor);
-    return scanning.status;
-}
-
-static void start_history(struct sluice_client *client, struct inner_call *call)
-{
-    struct scanning *scanning = call->arg;
-    scanning->call = call;
-    sluice_history(client, &scanning->history, scanned, scanning);
-}
-
-static enum sluice_status history(void *arg, const struct lambda_call *call, const char *key, size_t key_size,
-                                  uint32_t limit, bool values, lambda_visit visit, void *visit_arg)
-{
-    struct node__lambdas *self = arg;
-    struct scanning scanning = {.visit = visit,
-                                .visit_arg = visit_arg,
-                                .history = {.call = {.timeout_ms = lambda_env__timeout(call)},
-                                            .key = key,
-                                            .key_size = key_size,
-                                            .time_to_ns = call->at,
-                                            .limit = limit,
-                                            .descending = true,
-                                            .values = values}};
-    if (!inner_run(self->inner, start_history, &scanning))
-        return SLUICE_CLOSED;
-    free(scanning.cursor);
-    return scanning.status;
-}
-
-static void start_snapshot(struct sluice_client *client, struct inner_call *call)
-{
-    struct scanning *scanning = call->arg;
-    scanning->call = call;
-    sluice_snapshot(client, &scanning->snapshot, scanned, scanning);
-}
-
-static enum sluice_status snapshot(void *arg, const struct lambda_call *call, const char *const *keys,
-                                   const size_t *key_sizes, size_t count, lambda_visit visit, void *visit_arg)
-{
-    struct node__lambdas *self = arg;
-    struct scanning scanning = {.visit = visit,
-                                .visit_arg = visit_arg,
-                                .snapshot = {.call = {.timeout_ms = lambda_env__timeout(call)},
-                                             .keys = keys,
-                                             .key_sizes = key_sizes,
-                                             .key_count = count,
-                                             .at_ns = call->at}};
-    if (!inner_run(self->inner, start_snapshot, &scanning))
-        return SLUICE_CLOSED;
-    free(scanning.cursor);
-    return scanning.status;
 }
 
 /* ---- the end ---- */
@@ -345,13 +212,14 @@ struct lambda_env lambda_env__make(struct node__lambdas *self)
 {
     struct lambda_env env = {
         .arg = self,
-        .get = get,
-        .list = list,
-        .history = history,
-        .snapshot = snapshot,
+        .get = lambda_queries__get,
+        .list = lambda_queries__list,
+        .history = lambda_queries__history,
+        .snapshot = lambda_queries__snapshot,
         .state = get_state,
+        .query = lambda_queries__query,
         .fetch = fetch,
-        .release = release,
+        .release = lambda_env__release,
         .run = spread__run,
         .crashed = crashed,
         .leave = leave,

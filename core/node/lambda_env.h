@@ -92,6 +92,7 @@ struct lambda_env lambda_env__make(struct node__lambdas *self);
 uint32_t lambda_env__timeout(const struct lambda_call *call);
 /* The answer's object, kept until lambda_env.release. */
 enum sluice_status lambda_env__keep(const struct sluice_object *object, struct lambda_object *out) SLUICE_MUST_CHECK;
+void lambda_env__release(void *arg, void *owner);
 /* lambda_writes.c: fills in write, commit, outbox and cursor. */
 void lambda_writes__offer(struct lambda_env *env);
 /* Creates RUN_STATE_POOL unless it is there. */

@@ -54,6 +54,7 @@ struct object {
     PyObject_HEAD struct memory *memory;
     PyObject *key, *content_type;
     struct sluice_lambda_object raw; /* its texts are gone with the run */
+    void *block;                     /* of a query: holds the value, whatever becomes of the run */
     uint32_t attempt;
     unsigned long long origin_time_ns, origin_object_time_ns, hops;
     PyObject *traceparent, *run_traceparent; /* NULL: none */
@@ -67,6 +68,7 @@ PyObject *python_object_create(const struct sluice_lambda_object *object, uint32
     self->memory = memory;
     memory->refs++;
     self->raw = *object;
+    self->block = NULL;
     self->attempt = attempt;
     self->origin_time_ns = self->origin_object_time_ns = self->hops = 0;
     self->traceparent = self->run_traceparent = NULL;
@@ -77,6 +79,14 @@ PyObject *python_object_create(const struct sluice_lambda_object *object, uint32
         return (PyObject *)self;
     Py_DECREF(self);
     return NULL;
+}
+
+PyObject *python_object_own(const struct sluice_lambda_object *object, void *block, struct memory *memory)
+{
+    PyObject *self = python_object_create(object, 0, memory);
+    if (self != NULL)
+        ((struct object *)self)->block = block;
+    return self;
 }
 
 PyObject *python_event_create(const struct sluice_event *event, struct memory *memory)
@@ -105,6 +115,7 @@ static void object_free(PyObject *object)
     Py_XDECREF(self->content_type);
     Py_XDECREF(self->traceparent);
     Py_XDECREF(self->run_traceparent);
+    free(self->block);
     memory_unref(self->memory);
     PyObject_Free(self);
 }
@@ -117,6 +128,10 @@ static int object_view(PyObject *object, Py_buffer *view, int flags)
     if (self->raw.value == NULL && self->raw.size > 0) {
         PyErr_Format(PyExc_BufferError, "%U was listed without its value: get it", self->key);
         return -1;
+    }
+    if (self->block != NULL) {
+        void *own = self->raw.value == NULL ? self->block : (void *)(uintptr_t)self->raw.value;
+        return PyBuffer_FillInfo(view, object, own, (Py_ssize_t)self->raw.size, 1, flags);
     }
     if (memory->keep == NULL || (memory->over && memory->kept == NULL)) {
         PyErr_SetString(PyExc_BufferError,
@@ -141,6 +156,8 @@ static void object_unview(PyObject *object, Py_buffer *view)
 {
     struct memory *memory = ((struct object *)object)->memory;
     (void)view;
+    if (((struct object *)object)->block != NULL)
+        return;
     memory->views--;
     memory_settle(memory);
 }
@@ -159,7 +176,7 @@ static PyObject *object_value(PyObject *object, void *closure)
     (void)closure;
     if (self->raw.deleted != 0 || (self->raw.value == NULL && self->raw.size > 0))
         Py_RETURN_NONE;
-    if (self->memory->keep != NULL)
+    if (self->block != NULL || self->memory->keep != NULL)
         return PyMemoryView_FromObject(object);
     if (self->memory->over) {
         PyErr_SetString(PyExc_ValueError, "the run is over, and its values are gone: keep event.value");
@@ -289,6 +306,20 @@ PyObject *python_refuse(int result, const char *call, const char *key)
     return PyErr_Format(PyExc_RuntimeError, "%s %s: failed (%d)", call, key, result);
 }
 
+static bool by_event_time(PyObject *names)
+{
+    return names != NULL && PyDict_GetItemString(names, "event_time") != NULL;
+}
+
+/* Passes a call on to a method from queries.py. */
+static PyObject *forward(PyObject *object, const char *name, PyObject *arguments, PyObject *names)
+{
+    PyObject *method = PyObject_GetAttrString(object, name);
+    PyObject *result = method == NULL ? NULL : PyObject_Call(method, arguments, names);
+    Py_XDECREF(method);
+    return result;
+}
+
 static PyObject *context_get(PyObject *object, PyObject *arguments, PyObject *names)
 {
     static char *keywords[] = {"key", "version", "at", NULL};
@@ -297,6 +328,8 @@ static PyObject *context_get(PyObject *object, PyObject *arguments, PyObject *na
     unsigned long long version = 0, at = 0;
     struct sluice_lambda_object found;
     int result;
+    if (by_event_time(names))
+        return forward(object, "_get", arguments, names);
     if (!PyArg_ParseTupleAndKeywords(arguments, names, "s|$KK", keywords, &key, &version, &at) || !python_usable(self))
         return NULL;
     Py_BEGIN_ALLOW_THREADS result = version != 0 ? self->host->get_version(self->raw, key, version, &found)
@@ -360,6 +393,8 @@ static PyObject *context_list(PyObject *object, PyObject *arguments, PyObject *n
     const char *prefix;
     unsigned long long at = 0;
     int result = SLUICE_LAMBDA_INVALID;
+    if (by_event_time(names))
+        return forward(object, "_list", arguments, names);
     if (!PyArg_ParseTupleAndKeywords(arguments, names, "s|$K", keywords, &prefix, &at) || !python_usable(self))
         return NULL;
     if (at != 0 && (self->host->size <= offsetof(struct sluice_host, list_at) || self->host->list_at == NULL))
@@ -375,13 +410,16 @@ static PyObject *context_history(PyObject *object, PyObject *arguments, PyObject
     const struct context *self = (const struct context *)object;
     struct gathered gathered = {0};
     const char *key;
-    unsigned limit = 100;
+    long long limit = 100;
     int values = 0, result;
-    if (!PyArg_ParseTupleAndKeywords(arguments, names, "s|I$p", keywords, &key, &limit, &values) ||
+    if (!PyArg_ParseTupleAndKeywords(arguments, names, "s|L$p", keywords, &key, &limit, &values) ||
         !python_usable(self))
         return NULL;
-    Py_BEGIN_ALLOW_THREADS result = self->host->history(self->raw, key, limit, values, gather, &gathered);
-    Py_END_ALLOW_THREADS return to_list(self, &gathered, result, "history", key);
+    /* A negative limit means all. */
+    uint32_t most = limit < 0 || limit > UINT32_MAX ? UINT32_MAX : (uint32_t)limit;
+    Py_BEGIN_ALLOW_THREADS result = self->host->history(self->raw, key, most, values, gather, &gathered);
+    Py_END_ALLOW_THREADS return to_list(self, &gathered, result == SLUICE_LAMBDA_NOT_FOUND ? 0 : result, "history",
+                                        key);
 }
 
 static PyObject *context_snapshot(PyObject *object, PyObject *arguments, PyObject *names)
@@ -392,6 +430,8 @@ static PyObject *context_snapshot(PyObject *object, PyObject *arguments, PyObjec
     PyObject *given, *out = NULL;
     unsigned long long at = 0;
     int result = 0;
+    if (by_event_time(names))
+        return forward(object, "_snapshot", arguments, names);
     if (!PyArg_ParseTupleAndKeywords(arguments, names, "O|$K", keywords, &given, &at) || !python_usable(self))
         return NULL;
     if (at != 0 && (self->host->size <= offsetof(struct sluice_host, snapshot_at) || self->host->snapshot_at == NULL))
@@ -444,13 +484,13 @@ static PyObject *context_count(PyObject *object, PyObject *arguments)
 static PyMethodDef context_methods[] = {
     {"get", WITH_NAMES(context_get),
      "get(key, *, version=0, at=0): the object as of the event's time, that version, or as of an earlier time; None if "
-     "there is none."},
+     "there is none. get(key, *, event_time): the version with the highest event time up to that."},
     {"list", WITH_NAMES(context_list),
-     "list(prefix, *, at=0): the objects whose keys begin with the prefix, without values."},
+     "list(prefix, *, at=0 or event_time): the objects whose keys begin with the prefix, without values."},
     {"history", WITH_NAMES(context_history),
      "history(key, limit=100, *, values=False): the key's versions, the newest first, deletions too."},
     {"snapshot", WITH_NAMES(context_snapshot),
-     "snapshot(keys, *, at=0): an object for each key, at one instant; None where there is none."},
+     "snapshot(keys, *, at=0 or event_time): an object for each key, at one instant; None where there is none."},
     {"put", WITH_NAMES(python_put),
      "put(key, value, content_type=None, *, event_time=None, if_version=None, if_absent=False): text, bytes, anything "
      "that has a buffer, or a value with a codec."},
@@ -458,6 +498,7 @@ static PyMethodDef context_methods[] = {
      "patch(key, patch, format, *, event_time=None, if_version=None): the format is append, merge, zstd or custom."},
     {"remove", WITH_NAMES(python_remove), "remove(key, *, if_version=None)"},
     {"trigger", WITH_NAMES(python_trigger), "trigger(key, value, content_type=None): like put, for a trigger pool."},
+    {"_page", python_query_page, METH_VARARGS, NULL},
     {"log", context_log, METH_O, "log(text): a line of the lambda's log, as print gives one."},
     {"count", context_count, METH_VARARGS, "count(name, delta=1): adds to a counter."},
     {0},

@@ -24,7 +24,7 @@ import sys
 import traceback
 import types
 
-from _sluice_lambda import Context, Deadline, Object, _config, _current, _deltas, _embedded, _print, _watch  # noqa: F401 - for isinstance and except
+from _sluice_lambda import Context, Deadline, Object, _config, _current, _deltas, _embedded, _extend, _print, _watch  # noqa: F401 - for isinstance and except
 
 _count = 0
 _streams = _embedded("_sluice_streams")
@@ -173,4 +173,5 @@ def _refuse(error):
     return traceback.format_exception_only(error)[-1].strip()
 
 
+_extend()
 _streams.install(_current, _print)

@@ -21,6 +21,7 @@ const uint32_t sluice_lambda_abi = SLUICE_LAMBDA_ABI;
     extern const char name[] __attribute__((visibility("hidden")))
 /* prelude.py: what users import, in its own language. */
 EMBED(python_prelude, "lambdas/python/prelude.py");
+EMBED(python_queries, "lambdas/python/queries.py");
 EMBED(python_streams, "lambdas/python/streams.py");
 EMBED(python_coroutines, "lambdas/python/coroutines.py");
 
@@ -140,14 +141,25 @@ static PyObject *prelude_embedded(PyObject *module, PyObject *name_object)
     return module_create(name, name, strcmp(name, "_sluice_streams") == 0 ? python_streams : python_coroutines);
 }
 
+/* Adds the methods that are written in Python to Context, which Python code cannot change. */
+static PyObject *prelude_extend(PyObject *module, PyObject *unused)
+{
+    (void)module;
+    (void)unused;
+    PyObject *queries = module_create("_sluice_queries", "_sluice_queries", python_queries);
+    PyObject *methods = queries == NULL ? NULL : PyObject_GetAttrString(queries, "METHODS");
+    bool good = methods != NULL && PyDict_Update(python_context_type.tp_dict, methods) == 0;
+    PyType_Modified(&python_context_type);
+    Py_XDECREF(methods);
+    Py_XDECREF(queries);
+    return good ? Py_NewRef(Py_None) : NULL;
+}
+
 static PyMethodDef prelude_calls[] = {
-    {"_watch", prelude_watch, METH_VARARGS, NULL},
-    {"_deltas", prelude_deltas, METH_VARARGS, NULL},
-    {"_config", prelude_config, METH_NOARGS, NULL},
-    {"_current", prelude_current, METH_NOARGS, NULL},
-    {"_print", prelude_print, METH_VARARGS, NULL},
-    {"_embedded", prelude_embedded, METH_O, NULL},
-    {0},
+    {"_watch", prelude_watch, METH_VARARGS, NULL},  {"_deltas", prelude_deltas, METH_VARARGS, NULL},
+    {"_config", prelude_config, METH_NOARGS, NULL}, {"_current", prelude_current, METH_NOARGS, NULL},
+    {"_print", prelude_print, METH_VARARGS, NULL},  {"_extend", prelude_extend, METH_NOARGS, NULL},
+    {"_embedded", prelude_embedded, METH_O, NULL},  {0},
 };
 static PyModuleDef prelude_module = {PyModuleDef_HEAD_INIT, .m_name = "_sluice_lambda", .m_size = -1,
                                      .m_methods = prelude_calls};

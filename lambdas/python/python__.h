@@ -66,6 +66,8 @@ extern PyTypeObject python_object_type, python_context_type;
 bool python_types_ready(void);
 /* NULL with an exception set. */
 PyObject *python_object_create(const struct sluice_lambda_object *object, uint32_t attempt, struct memory *memory);
+/* An object that frees `block`, which holds its value, when it is freed. On failure the block stays the caller's. */
+PyObject *python_object_own(const struct sluice_lambda_object *object, void *block, struct memory *memory);
 PyObject *python_event_create(const struct sluice_event *event, struct memory *memory);
 PyObject *python_context_create(const struct sluice_host *host, struct sluice_context *context, struct memory *memory);
 /* No call is made through it any more. */
@@ -84,6 +86,13 @@ extern PyTypeObject python_state_type;
 PyObject *python_state_create(PyObject *context, void *closure);
 /* The bytes of a text, or of anything with a buffer: bytes, memoryview, a NumPy array. False with an exception set. */
 bool python_bytes_borrow(PyObject *value, Py_buffer *view);
+
+/* --- queries.c ------------------------------------------------------------------------------------------------------
+ */
+
+/* Context._page(call, kind, flags, key, time, tolerance, from, to, limit, position): the objects, and the next
+ * position. An empty position is the beginning and the end. */
+PyObject *python_query_page(PyObject *context, PyObject *arguments);
 
 /* --- deadline.c: runs that take too long --------------------------------------------------------------------------
  */

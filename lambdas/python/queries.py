@@ -1,0 +1,89 @@
+"""The time queries of Context. Each is a loop around Context._page, which is host->query."""
+
+from __future__ import annotations
+
+import operator
+
+TYPE_CHECKING = False  # the typing module is slow to import
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+    from typing import Any
+
+# As in api/sluice_lambda.h.
+AT, NEAREST, RANGE = 1, 2, 3
+EVENT_TIME, PREFIX, DESCENDING, VALUES = 1, 2, 4, 8
+
+
+def _whole(name: str, number: Any, least: int, unit: str = " of nanoseconds") -> int:
+    try:
+        whole = operator.index(number)
+    except TypeError:
+        raise TypeError(f"{name} must be a whole number{unit}, not {number!r}") from None
+    if not least <= whole < 1 << 64:
+        raise ValueError(f"{name} must be at least {least} and less than 2**64, not {whole}")
+    return whole
+
+
+def _objects(context: Any, *query: object) -> Iterator[Any]:
+    position = b""
+    while True:
+        page, position = context._page(*query, position)
+        yield from page
+        del page
+        if not position:
+            return
+
+
+def _instant(context: Any, call: str, key: str, flags: int, event_time: int) -> Iterator[Any]:
+    return _objects(context, call, AT, EVENT_TIME | flags, key, _whole("event_time", event_time, 1), 0, 0, 0, 0)
+
+
+def _alone(call: str, others: dict[str, object]) -> None:
+    if others:
+        raise TypeError(f"{call} takes no {', '.join(others)} together with event_time")
+
+
+def get(context: Any, key: str, *, event_time: int, **others: object) -> Any:
+    _alone("get", others)
+    return next(_instant(context, "get", key, VALUES, event_time), None)
+
+
+def listing(context: Any, prefix: str, *, event_time: int, **others: object) -> list[Any]:
+    _alone("list", others)
+    return list(_instant(context, "list", prefix, PREFIX, event_time))
+
+
+def snapshot(context: Any, keys: Iterable[str], *, event_time: int, **others: object) -> list[Any]:
+    _alone("snapshot", others)
+    return [get(context, key, event_time=event_time) for key in keys]
+
+
+def nearest(context: Any, key: str, event_time: int, tolerance: int) -> Any:
+    """The version whose event time is nearest to event_time, at most tolerance nanoseconds away; None if there is none."""
+    time, within = _whole("event_time", event_time, 1), _whole("tolerance", tolerance, 0)
+    return next(_objects(context, "nearest", NEAREST, EVENT_TIME | VALUES, key, time, within, 0, 0, 0), None)
+
+
+def versions(context: Any, key: str | None = None, start: int | None = None, end: int | None = None, *, prefix: str | None = None,
+             clock: str = "commit", descending: bool = False, values: bool = True, limit: int | None = None) -> Iterator[Any]:
+    """An iterator over the versions of a key, or of all keys below a prefix, from start to end inclusive, deletions too.
+
+    clock is "commit" or "event"; REST's names "platform" and "object" work too. A prefix is read by commit timestamp, ascending."""
+    if (key is None) == (prefix is None):
+        raise TypeError("range takes either a key or a prefix")
+    clock = {"platform": "commit", "object": "event"}.get(clock, clock)
+    if clock not in ("commit", "event"):
+        raise ValueError(f'clock must be "commit" or "event", not {clock!r}')
+    if prefix is not None and (descending or clock == "event"):
+        raise ValueError("a prefix can only be read by commit timestamp, ascending; list it, and read each key")
+    # To the store, 0 means that there is no bound.
+    low = 0 if start is None else _whole("start", start, 0)
+    high = 0 if end is None else _whole("end", end, 0)
+    most = 0 if limit is None else _whole("limit", limit, 0, "")
+    if end == 0 or limit == 0:
+        return iter(())
+    flags = EVENT_TIME * (clock == "event") | PREFIX * (key is None) | DESCENDING * bool(descending) | VALUES * bool(values)
+    return _objects(context, "range", RANGE, flags, prefix if key is None else key, 0, 0, low, high, most)
+
+
+METHODS = {"nearest": nearest, "range": versions, "_get": get, "_list": listing, "_snapshot": snapshot}
