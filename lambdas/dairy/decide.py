@@ -15,8 +15,8 @@ def reason_to_hold(seen, context):
         return "her tag can't be read"
     if "record" not in seen:
         return "she has no record"
-    # What the vet writes from now on is about the next picture.
-    treatment = context.get(f"{TREATMENTS}{seen['cow']}", at=int(seen["frame"]["time_ns"]))
+    # The graph has "cut": "origin", so this is the record as of the frame, whatever the vet has written since.
+    treatment = context.get(f"{TREATMENTS}{seen['cow']}")
     if treatment and json.loads(bytes(treatment.value))["withhold"]:
         return "her milk is withheld"
     if seen["kg"] < (1 - LOSS) * seen["record"]["kg"]:

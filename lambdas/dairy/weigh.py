@@ -19,7 +19,7 @@ def weigh(event, context):
         metre = seen["tag"] / TAG  # in pixels
         length, area = seen["box"]["width"] / metre, seen["area"] / metre ** 2
         seen["kg"] = round(DENSITY * (area / length) ** 2 * length)
-        record = context.get(f"{HERD}{seen['cow']}", at=int(seen["frame"]["time_ns"]))
+        record = context.get(f"{HERD}{seen['cow']}")
         if record:
             seen["record"] = json.loads(bytes(record.value))
     context.put(TO + event.key.removeprefix(FROM), json.dumps(seen), "application/json")
