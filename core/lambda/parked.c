@@ -121,7 +121,8 @@ bool lambda__park(const struct lambda__event *event, const char *error, struct l
         (void)json_object_set_new(note, "traceparent",
                                   json_string(traceparent)); /* without memory the next one fails */
     }
-    (void)json_object_set_new(note, "origin", lambda__origin_json(&event->origin));
+    if (atomic_load(&feed->host->level) >= RUN_LEVEL)
+        (void)json_object_set_new(note, "origin", lambda__origin_json(&event->origin));
     char *text = json_object_set_new(note, "error", json_string(words)) == 0 ? json_dumps(note, JSON_COMPACT) : NULL;
     json_decref(note);
     note_key(event, key);
