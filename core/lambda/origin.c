@@ -41,7 +41,7 @@ void lambda__origin_of_replay(struct lambda__event *event)
         origin.id = strtoull(rest, &rest, 10);
     }
     json_decref(note);
-    if (origin.time != 0 && origin.object_time != 0 && origin.id != 0)
+    if (origin.time != 0 && origin.id != 0)
         event->origin = origin;
     else if (time > 0) /* an earlier release wrote the note: the event counts as its own origin */
         event->origin.time = event->origin.object_time = (uint64_t)time;

@@ -28,8 +28,14 @@ static int positive(PyObject *given, void *out)
 
 static int send(const struct context *self, const struct sluice_lambda_write *write, bool triggers)
 {
-    return triggers ? self->host->trigger(self->raw, write->key, write->value, write->size, write->content_type)
-                    : self->host->write(self->raw, write);
+    const struct sluice_host *host = self->host;
+    /* A host that a test provides need not have `write`. */
+    bool plain = write->object_time_ns == 0 && write->if_version == 0 && write->patch == 0;
+    if (triggers || (plain && write->flags == 0))
+        return (triggers ? host->trigger : host->put)(self->raw, write->key, write->value, write->size,
+                                                      write->content_type);
+    return plain && write->flags == SLUICE_LAMBDA_REMOVE ? host->remove(self->raw, write->key)
+                                                         : host->write(self->raw, write);
 }
 
 static PyObject *write_bytes(const struct context *self, struct sluice_lambda_write *write, PyObject *value,
@@ -126,7 +132,7 @@ PyObject *python_remove(PyObject *context, PyObject *arguments, PyObject *names)
     if (!PyArg_ParseTupleAndKeywords(arguments, names, "s|$O&", keywords, &write.key, positive, &write.if_version) ||
         !python_usable(self))
         return NULL;
-    int result = self->host->write(self->raw, &write);
+    int result = send(self, &write, false);
     if (result != 0)
         return python_refuse(result, "remove", write.key);
     Py_RETURN_NONE;
