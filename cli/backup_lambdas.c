@@ -7,12 +7,14 @@
 #include "core/base/crc.h"
 #include "protocol/hex.h"
 #include "protocol/parked.h"
+#include "protocol/run.h"
 
 void backup_lambdas_free(struct backup_lambdas *self)
 {
     json_decref(self->begin);
     json_decref(self->files);
     json_decref(self->parked);
+    json_decref(self->state);
     *self = (struct backup_lambdas){.keep = self->keep};
 }
 
@@ -22,6 +24,7 @@ void backup_lambdas_start(struct backup_lambdas *self, json_t *begin)
     self->begin = json_incref(begin);
     self->files = cli_must(json_object());
     self->parked = cli_must(json_object());
+    self->state = cli_must(json_object());
 }
 
 static void put_bytes(const struct backup_lambdas *self, json_t *object, const char *name,
@@ -53,12 +56,29 @@ static void take_note(struct backup_lambdas *self, const struct backup_view *vie
     bytes_free(&key);
 }
 
+static void take_state(struct backup_lambdas *self, const struct backup_view *view)
+{
+    if (!self->keep)
+        return;
+    json_t *entry = json_pack("[o, o]", json_stringn_nocheck(view->content_type, view->record.content_type_size),
+                              json_stringn_nocheck(view->value, view->record.value_size));
+    if (json_object_setn_new_nocheck(self->state, view->key, view->record.key_size, cli_must(entry)) != 0)
+        cli_must(NULL);
+}
+
+static bool is_below(const struct backup_view *view, const char *prefix)
+{
+    return view->record.key_size >= strlen(prefix) && memcmp(view->key, prefix, strlen(prefix)) == 0;
+}
+
 void backup_lambdas_take(struct backup_lambdas *self, const void *body, size_t size, uint64_t until_ns)
 {
     struct backup_view view;
-    size_t offset = 0, prefix = strlen(PARKED_PREFIX);
+    size_t offset = 0;
     while (backup_record_next(body, size, &offset, &view))
-        if (view.record.key_size < prefix || memcmp(view.key, PARKED_PREFIX, prefix) != 0)
+        if (is_below(&view, RUN_STATE_POOL "/"))
+            take_state(self, &view);
+        else if (!is_below(&view, PARKED_PREFIX))
             take_file(self, &view);
         else if (until_ns == 0 || view.record.time <= until_ns)
             take_note(self, &view);

@@ -10,6 +10,7 @@ struct backup_lambdas {
     json_t *begin;      /* of the backup; its "content" has the definitions */
     json_t *files;      /* by SHA-256; the strings hold raw bytes, and are empty unless `keep` is set */
     json_t *parked;     /* notes of parked events, by the key under which they are restored */
+    json_t *state;      /* by key: [content type, raw bytes]; empty unless `keep` is set */
     uint64_t newest_ns; /* the time of the latest upload */
     bool keep;          /* keep the contents of files and notes */
 };

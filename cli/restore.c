@@ -228,7 +228,12 @@ static int install_lambdas(const struct restore *self)
                      backup_text(chosen->begin, "at"));
     if (lambdas + graphs + keys == 0)
         return CLI_OK;
-    int code = restore_lambdas(&self->common, chosen);
+    if (self->at != 0 && self->at != backup_time(chosen->begin, "at_ns") && json_object_size(chosen->state) > 0)
+        cli_complain(&self->common, "the state of lambdas is that of the backup of %s, not that of the restored time",
+                     backup_text(chosen->begin, "at"));
+    int code = restore_state(&self->common, chosen, self->only_lambdas);
+    if (code == CLI_OK)
+        code = restore_lambdas(&self->common, chosen);
     if (code == CLI_OK)
         fprintf(stderr, "installed %zu lambdas, %zu graphs and %zu signing keys\n", lambdas, graphs, keys);
     else

@@ -12,6 +12,9 @@ int restore_pools_create(const struct backup_chain *chain, size_t index, const j
  * BEGIN documents, oldest first. */
 int restore_pools_finish(const struct backup_chain *chain, const json_t *begins);
 
+/* Writes the state of the backup's lambdas. With `keeps`, names that the store already has stay as they are; without
+ * it, the store's state is replaced. */
+int restore_state(const struct cli_common *common, const struct backup_lambdas *backup, bool keeps);
 /* Installs signing keys, lambdas, graphs and parked events. It leaves alone what already matches the backup, and
  * continues after a failure. */
 int restore_lambdas(const struct cli_common *common, const struct backup_lambdas *backup);

@@ -77,7 +77,8 @@ static json_t *definitions_json(const struct map *map)
 static const struct map_pool *pool_with_new_history(const struct map *map, uint64_t after_ns)
 {
     for (size_t i = 0; i < map->pool_count; i++)
-        if (map->pools[i].history > after_ns && map->pools[i].history == map->pools[i].live_ns)
+        if (map->pools[i].history > after_ns && map->pools[i].history == map->pools[i].live_ns &&
+            !run_is_state_pool(map->pools[i].prefix))
             return &map->pools[i];
     return NULL;
 }

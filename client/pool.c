@@ -357,7 +357,7 @@ void sluice_pool_delete(struct sluice_client *client, const struct sluice_call *
         job__refuse(&self->job, SLUICE_CONFLICT, "the root pool cannot be removed");
         return;
     }
-    if (strcmp(self->prefix, RUN_STATE_POOL) == 0) {
+    if (run_is_state_pool(self->prefix)) {
         job__refuse(&self->job, SLUICE_CONFLICT, "the pool of the lambdas' state cannot be removed");
         return;
     }
@@ -381,7 +381,8 @@ static void get_go(struct job *job)
     }
     json_t *pools = json_array();
     for (size_t i = 0; i < map->pool_count; i++)
-        json_array_append_new(pools, pool_json(&map->pools[i]));
+        if (!run_is_state_pool(map->pools[i].prefix))
+            json_array_append_new(pools, pool_json(&map->pools[i]));
     job__answer_document(job, json_pack("{s:o}", "pools", pools));
 }
 

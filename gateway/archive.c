@@ -15,6 +15,7 @@
 #include "gateway/emit.h"
 #include "gateway/parse.h"
 #include "protocol/parked.h"
+#include "protocol/run.h"
 
 #define PAGE_RECORDS   1000u
 #define PATIENCE_MS    60000u /* without an answer of any shard, where the caller names no time: values may be large */
@@ -56,10 +57,11 @@ struct archive_writer {
     bool unchecked;                   /* resumed from a mark: the history may have changed meanwhile */
 
     bool lambdas;
-    bool preface;        /* their files and parked events are being sent, between BEGIN and the first mark */
+    bool preface;        /* their files, parked events and state are being sent, between BEGIN and the first mark */
     json_t *definitions; /* of lambdas, graphs and keys */
     size_t file;         /* two for each lambda: the version in service, then its canary */
     bool in_service;     /* retention has dropped that file, so its copy is being read */
+    bool at_state;       /* the parked events have been sent */
 };
 
 /* --- What is asked for -------------------------------------------------------------------------------------------- */
@@ -402,21 +404,32 @@ static void ask_page(struct archive_writer *self)
     sluice_range(self->client, &range, on_page, self);
 }
 
-/* --- Lambdas: their files, then their parked events --- */
+/* --- Lambdas: their files, then their parked events, then their state --- */
+
+static void ask_preface(struct archive_writer *self);
 
 static void on_parked(void *arg, const struct sluice_answer *answer)
 {
+    static const struct sluice_answer no_state = {
+        .status = SLUICE_GONE,
+        .detail = "the state of lambdas is kept for only a minute after it changes, or under a hold; back up the "
+                  "present, or leave the lambdas out"};
     struct archive_writer *self = arg;
     struct emit out = {0};
-    if (over(self, answer))
+    if (over(self, self->at_state && answer->status == SLUICE_GONE ? &no_state : answer))
         return;
     put_objects(self, answer, BACKUP_LAMBDAS, &out);
     keep_cursor(self, answer, &out);
-    if (answer->cursor == NULL) {
+    if (answer->cursor == NULL && !self->at_state) {
+        self->at_state = true;
+    } else if (answer->cursor == NULL) {
         self->preface = false;
         put_mark(self, &out);
     }
-    send(self, &out, false);
+    if (out.out.size == 0 && !out.failed) /* nobody asks for more after an empty part */
+        ask_preface(self);
+    else
+        send(self, &out, false);
 }
 
 /* NULL: the lambda has no canary. */
@@ -435,8 +448,6 @@ static bool file_sent(const struct archive_writer *self)
             return true;
     return false;
 }
-
-static void ask_preface(struct archive_writer *self);
 
 static void on_file(void *arg, const struct sluice_answer *answer)
 {
@@ -469,9 +480,10 @@ static void ask_preface(struct archive_writer *self)
     while (self->file < files && file_definition(self, self->file) == NULL)
         self->file++;
     if (self->file == files) {
+        const char *prefix = self->at_state ? RUN_STATE_POOL "/" : PARKED_PREFIX;
         const struct sluice_list list = {.call = call,
-                                         .prefix = PARKED_PREFIX,
-                                         .prefix_size = strlen(PARKED_PREFIX),
+                                         .prefix = prefix,
+                                         .prefix_size = strlen(prefix),
                                          .limit = PAGE_RECORDS,
                                          .cursor = self->cursor,
                                          .at_ns = self->plan.at,

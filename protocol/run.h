@@ -16,6 +16,11 @@
 #define RUN_STATE_POOL     "_sluice/state"
 #define RUN_STATE_SHARDS   4u
 #define RUN_STATE_AFFINITY "(_sluice/state/[^/]+)/.*"
+/* That pool keeps no history, so it stays out of whatever covers "all pools" and does not name it. */
+static inline bool run_is_state_pool(const char *prefix)
+{
+    return strcmp(prefix, RUN_STATE_POOL) == 0;
+}
 
 /* An event's number within its feed, and the parts of a sequence number. */
 static inline uint64_t run_event(uint64_t revision, uint32_t operation)
