@@ -233,7 +233,7 @@ def test_reads_of_many_pages_at_the_origins_cut(cluster):
     """More versions than libsluice returns at once, and more hidden ones than a shard skips in one reply."""
     name, client = probe(cluster, cut="origin"), cluster.http()
     pool = {"kind": "volatile", "shards": 2, "retention": {"count": 100_000}}
-    assert client.call("PUT", f"/v1/pools/{name}-data", json.dumps(pool), Content_Type="application/json").status == 201
+    assert client.call("PUT", f"/v1/pools/{name}-data", json.dumps(pool), Content_Type="application/json").status == 200
     upload(cluster, f"{name}w", WRITER, config={"name": name})
     upload(cluster, f"{name}f", f"""
 from sluice_lambda import on_key
