@@ -1967,7 +1967,7 @@ components:
         canary: {description: "The canary, if there is one.", allOf: [{$ref: "#/components/schemas/Trial"}]}
         beside_canary: {description: "The current version, for comparison with the canary.", allOf: [{$ref: "#/components/schemas/Trial"}]}
         signed_by: {description: The key that signed its file; absent if the cluster has no keys., type: string}
-        skipped: {description: Revisions that retention removed before the lambda had processed them., type: integer}
+        skipped: {description: "Events that retention removed before the lambda could process them. An upper bound where the leader could not count them, which the lambda's log then says.", type: integer}
         placement: {description: "See Manifest. With `all`, the counters are sums over all nodes.", enum: [leader, spread, all]}
         order: {description: See Manifest., enum: [key, shard, free, latest]}
         identity: {description: "Distinguishes the lambda from removed ones of the same name. Upgrades, rollbacks and restores keep it.", type: string}

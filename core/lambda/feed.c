@@ -168,7 +168,11 @@ void lambda_feed_behind(struct lambda_feed *feed, uint64_t from, uint64_t upto)
     if (from > atomic_load(&feed->behind_upto) + 1 || atomic_load(&feed->behind_from) == 0)
         atomic_store(&feed->behind_from, from);
     atomic_store(&feed->behind_upto, upto);
-    atomic_fetch_add(&feed->skipped, upto - from + 1);
+}
+
+void lambda_feed_missed(struct lambda_feed *feed, uint64_t count, bool exact)
+{
+    atomic_fetch_add(exact ? &feed->skipped : &feed->skipped_at_most, count);
     lambda__keeper_wake(feed->host);
 }
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "core/base/log.h"
 #include "core/lambda/lambda__.h"
 
 #define REPORT_PAUSE_FIRST_NS (100 * NS_PER_MS)
@@ -179,19 +180,37 @@ static bool move_cursors(struct lambda_host *self, uint64_t now, uint64_t *until
     return false;
 }
 
-/* What retention did not leave for a lambda is counted, and told once for as long as it lasts. */
-static void note_behind(struct lambda_host *self)
+static void log_missed(const struct lambda_feed *feed, uint64_t count, bool exact)
+{
+    char text[200];
+    if (count == 0)
+        return;
+    (void)snprintf(text, sizeof(text), "too far behind on shard %u: skipped %s%llu events that retention removed%s",
+                   feed->shard, exact ? "" : "at most ", (unsigned long long)count,
+                   exact ? "" : " before this node could count them");
+    lambda__print(feed->slot, "%s", text);
+    LOG_WARN("lambda", "%s is %s", feed->slot->name, text);
+}
+
+/* Missed events are counted at once, and logged at most once a second. */
+static void note_behind(struct lambda_host *self, uint64_t *until)
 {
     for (struct lambda_feed *feed = self->feeds; feed != NULL; feed = feed->next) {
-        uint64_t skipped = atomic_exchange(&feed->skipped, 0), from = atomic_load(&feed->behind_from);
-        feed->slot->statistics.skipped += skipped;
-        if (skipped == 0 || from == feed->behind_told)
+        uint64_t exact = atomic_exchange(&feed->skipped, 0), at_most = atomic_exchange(&feed->skipped_at_most, 0);
+        feed->slot->statistics.skipped += exact + at_most;
+        feed->unlogged += exact;
+        feed->unlogged_at_most += at_most;
+        if (feed->unlogged + feed->unlogged_at_most == 0)
             continue;
-        feed->behind_told = from;
-        lambda__print(feed->slot,
-                      "too far behind on shard %u: retention waits no longer, and from revision %llu on there is only "
-                      "what it has left",
-                      feed->shard, (unsigned long long)from);
+        uint64_t now = clock_monotonic_ns();
+        if (now < feed->log_at_ns && !feed->stop_seen) {
+            earlier(until, feed->log_at_ns);
+            continue;
+        }
+        feed->log_at_ns = now + NS_PER_S;
+        log_missed(feed, feed->unlogged, true);
+        log_missed(feed, feed->unlogged_at_most, false);
+        feed->unlogged = feed->unlogged_at_most = 0;
     }
 }
 
@@ -276,7 +295,7 @@ static uint64_t keeper_look(struct lambda_host *self)
     lambda__intake_drain(self);
     wake_waiting(self, now, &until);
     watch_runs(self, now, &until);
-    note_behind(self);
+    note_behind(self, &until);
     lambda__workers_grow(self);
     if (self->turn_first != NULL)
         lambda__worker_wake(self);

@@ -270,6 +270,8 @@ uint64_t lambda_feed_settled(struct lambda_feed *feed);
 /* Of these revisions retention has left a part at most, which is all that will be offered: the lambda was too far
  * behind, and its status says so. */
 void lambda_feed_behind(struct lambda_feed *feed, uint64_t from, uint64_t upto);
+/* Retention removed so many of its events before they were offered. Not `exact`: at most so many. */
+void lambda_feed_missed(struct lambda_feed *feed, uint64_t count, bool exact);
 /* Once in each round of the reactor: as far as it knows, this node leads all shards that are fed. Effects are sent only
  * while that was said less than a second ago (env.changed asks for a round otherwise), so that a node that was halted
  * and does not know yet that it was deposed sends nothing that its successor has sent, and that target shards have

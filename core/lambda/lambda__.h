@@ -458,7 +458,8 @@ struct lambda_feed {
     _Atomic uint64_t durable;                  /* the cursor as the shard has it */
     atomic_bool settle;                        /* history after it is to go: the cursor follows at once */
     _Atomic uint64_t behind_from, behind_upto; /* retention has passed it there; 0 never */
-    _Atomic uint64_t skipped;                  /* revisions of those that were not counted yet */
+    _Atomic uint64_t skipped;                  /* missed events that the statistics do not have yet */
+    _Atomic uint64_t skipped_at_most;          /* the same, where only an upper bound is known */
     /* host->lock */
     struct lambda_feed *next;      /* of the host */
     enum lambda__order order;      /* of the version in service; a canary's is the same */
@@ -469,11 +470,12 @@ struct lambda_feed {
     unsigned abandoned;                             /* runs that were given up and have not returned */
     bool gated;                                     /* a former feed of the same lambda and shard still sends */
     bool stop_seen;
-    bool last_tried;  /* the report that a stopped feed is owed */
-    uint64_t taken;   /* highest revision that was offered */
-    uint64_t dropped; /* lowest revision of an event that was dropped undone; 0 none */
-    uint64_t done;    /* highest revision of a handled event */
-    uint64_t behind_told;
+    bool last_tried;                     /* the report that a stopped feed is owed */
+    uint64_t taken;                      /* highest revision that was offered */
+    uint64_t dropped;                    /* lowest revision of an event that was dropped undone; 0 none */
+    uint64_t done;                       /* highest revision of a handled event */
+    uint64_t unlogged, unlogged_at_most; /* missed events that the log has not named yet */
+    uint64_t log_at_ns;                  /* the earliest time of the next such line */
     uint64_t report_at_ns, report_pause_ns;
     struct lambda__mark marks[LAMBDA__MARKS]; /* from `mark_first` on, round */
     unsigned mark_first, mark_count;

@@ -136,6 +136,12 @@ static void feed_behind(void *arg, uint64_t from, uint64_t upto)
     lambda_feed_behind(feed->sink, from, upto);
 }
 
+static void feed_missed(void *arg, uint64_t count, bool exact)
+{
+    const struct node__feed *feed = arg;
+    lambda_feed_missed(feed->sink, count, exact);
+}
+
 static void versions_unref(const struct node__feed *feed)
 {
     lambda_unref(feed->lambda);
@@ -255,8 +261,10 @@ static void feed_make(struct node__lambdas *self, struct lambda *lambda, uint32_
         .offer = feed->triggers ? feed_offer_trigger : feed_offer,
         /* The log of a trigger pool has nothing for lambdas, and nothing in it waits for them. */
         .passed = feed->triggers ? NULL : feed_passed,
-        .settled = feed->triggers || feed->everywhere ? NULL : feed_settled,
+        .settled = feed->triggers ? NULL : feed_settled,
         .behind = feed->triggers ? NULL : feed_behind,
+        .missed = feed->triggers ? NULL : feed_missed,
+        .lambda = feed->triggers ? NULL : lambda_name(lambda),
         .arg = feed,
     };
     status = host_feed_start(node->host, &options, &feed->source);

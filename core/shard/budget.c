@@ -11,13 +11,13 @@
 #define HEARD_NS      (3 * TELL_EVERY_NS)
 #define SLACK_SHARE   16u /* requests that add no value may exceed the budget by this part */
 
-static void tell(struct host *self)
+static void tell(struct host *self, bool at_once)
 {
     struct host__budget *budget = &self->budget;
     uint64_t now = host__turn(self), bytes = budget->own.bytes;
     uint64_t change = bytes > budget->told_bytes ? bytes - budget->told_bytes : budget->told_bytes - bytes;
     if (self->level < MAP_LEVEL_IDENTITY ||
-        (change <= self->options.volatile_bytes_max / TELL_SHARE && now < budget->told_ns + TELL_EVERY_NS))
+        (!at_once && change <= self->options.volatile_bytes_max / TELL_SHARE && now < budget->told_ns + TELL_EVERY_NS))
         return;
     budget->told_bytes = bytes;
     budget->told_ns = now;
@@ -47,7 +47,26 @@ void budget__account(struct replica *self)
     uint64_t bytes = versions_hot_bytes(self->versions);
     self->host->budget.own.bytes += bytes - self->budget_bytes;
     self->budget_bytes = bytes;
-    tell(self->host);
+    tell(self->host, false);
+}
+
+void budget__set_needed(struct host *self, uint64_t time)
+{
+    bool changed = time != self->budget.own.needed_from;
+    self->budget.own.needed_from = time;
+    tell(self, changed);
+}
+
+uint64_t budget__needed(const struct host *self)
+{
+    const struct host__budget *budget = &self->budget;
+    uint64_t least = budget->own.needed_from == 0 ? UINT64_MAX : budget->own.needed_from;
+    for (uint16_t node = 1; node < PAIRS_NODES_MAX; node++) {
+        uint64_t time = budget->peers[node].needed_from;
+        if (time != 0 && time < least && host__turn(self) < budget->heard_ns[node] + HEARD_NS)
+            least = time;
+    }
+    return least;
 }
 
 void budget__release(struct replica *self)

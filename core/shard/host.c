@@ -5,6 +5,7 @@
 
 #include "core/base/crc.h"
 #include "core/shard/host__.h"
+#include "core/shard/unfinished.h"
 
 #define TICK_ALL_NS (250 * NS_PER_MS)
 
@@ -420,6 +421,7 @@ void host_flush(struct host *self)
 {
     uint64_t now = host__turn(self);
     direct__finish(self);
+    unfinished__turn(self, now);
     for (struct replica *replica = self->busy; replica != NULL; replica = replica->busy_next) {
         if (replica->patches != NULL)
             patch__pump(replica);
@@ -465,6 +467,8 @@ void host_flush(struct host *self)
 uint64_t host_next_ns(const struct host *self)
 {
     uint64_t next = trash_is_empty(&self->trash) ? self->next_tick_ns : 0;
+    if (unfinished__next_ns(self) < next)
+        next = unfinished__next_ns(self);
     for (const struct replica *replica = self->busy; replica != NULL; replica = replica->busy_next) {
         uint64_t watch = watch__next_ns(replica), snapshot = snapshot__next_ns(replica);
         if (replica->install.asker != 0)

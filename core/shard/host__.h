@@ -87,6 +87,9 @@ struct host__reader {
     uint64_t behind_upto; /* retention has passed it up to there, and it was said; 0: never */
     struct host_feed_options feed;
     uint64_t passed_sent;
+    struct host__reader *feed_next; /* replica->feeds */
+    struct missed__tally *tally;    /* see missed.c; NULL: retention has not passed it */
+    struct unfinished *unfinished;  /* see unfinished.c; owned */
 };
 
 struct host__ticket {
@@ -125,6 +128,8 @@ struct replica {
     struct host__patches *patches; /* patches, from their arrival to their answer; NULL: none yet */
     struct host__waiting *waiting, **waiting_tail;
     struct host__reader *readers;
+    struct host__reader *feeds;      /* the readers that are live feeds */
+    struct missed__tally *tallies;   /* see missed.c */
     struct host__sleepers *sleepers; /* NULL: there are no readers */
     struct host__ticket *tickets;    /* ring of window entries: submitted, not yet durable */
     uint32_t ticket_first, ticket_count, ticket_capacity;
@@ -261,6 +266,10 @@ struct host {
     uint32_t level; /* see host_set_level */
     struct host__budget budget;
     bool started;
+    struct {
+        uint64_t origin;        /* the earliest at the last look; 0: none */
+        uint64_t due_ns;        /* monotonic: the next look; 0: none is needed */
+    } unfinished;               /* see unfinished.c */
     uint64_t timeout_logged_ns; /* the peer timeout that the log last named */
     uint64_t heard;             /* which nodes were alive and granted leases at the last look, folded */
     uint64_t beats_due_ns;      /* when the next beats are */
@@ -555,6 +564,10 @@ void repair__drop_all(struct replica *self);
 void budget__account(struct replica *self);
 /* OK: the write fits. BUSY: it may fit soon. STORAGE_FULL: the budget is used up. */
 enum sluice_status budget__admit(struct replica *self, const struct wire_command *command) SLUICE_MUST_CHECK;
+/* Tells all nodes the earliest time at which this node's lambdas may still read; 0: they have no unfinished event. */
+void budget__set_needed(struct host *self, uint64_t time);
+/* The earliest such time of all nodes; UINT64_MAX: there is none. */
+uint64_t budget__needed(const struct host *self);
 void budget__release(struct replica *self);
 void budget__heard(struct host *self, uint16_t from, const void *data, size_t size);
 /* Twice what the replica may hold before its history is trimmed: what others leave, and an equal share at least. */
@@ -571,10 +584,14 @@ uint64_t retain__compact_upto(const struct replica *self);
 uint64_t retain__pressed(struct replica *self);
 /* The state machine is another one, which has counted nothing yet. */
 void retain__count_anew(struct replica *self);
+/* Just before the first entry from `revision` on; UINT64_MAX: there is none. */
+uint64_t retain__time_before(const struct replica *self, uint64_t revision);
 void retain__deinit(struct replica *self);
 
 /* watch.c */
 void watch__start(struct replica *self, void *link, const struct wire_header *header, const struct wire_query *query);
+/* Does the key match one of the reader's patterns, and may the reader see it? */
+bool watch__wants(const struct host__reader *reader, const char *key, size_t size);
 void watch__cancel(struct host *self, void *link, uint64_t request_id);
 void watch__link_down(struct host *self, void *link);
 void watch__writable(struct host *self, void *link);

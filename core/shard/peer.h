@@ -151,8 +151,9 @@ _Static_assert(sizeof(struct peer_snapshot_ack) == 40, "frozen layout");
 /* What the sender's volatile groups hold, and its budget for them. */
 struct peer_memory {
     uint64_t bytes, bytes_max;
+    uint64_t needed_from; /* the earliest origin of its unfinished lambda events; 0: it has none */
 };
-_Static_assert(sizeof(struct peer_memory) == 16, "frozen layout");
+_Static_assert(sizeof(struct peer_memory) == 24, "frozen layout");
 
 struct peer_repair {
     uint64_t epoch;

@@ -5,12 +5,17 @@
 
 #include "core/shard/host__.h"
 #include "core/shard/idempotency.h"
+#include "core/shard/missed.h"
 
 #define SAMPLES_MAX      (2 * MACHINE_SAMPLES_MAX)
 #define SWEEP_MEMORY_NS  (500 * NS_PER_US)
 #define SWEEP_STORE_NS   (5 * NS_PER_MS)
 #define TAIL_ENTRIES_MIN 8u
-#define VOLATILE_SHARE   16u /* a volatile pool's history is kept for at least this part of what others keep for sure */
+#define VOLATILE_SHARE   16u /* a full volatile pool keeps this part of the minimum history, as far as it has room */
+/* Beyond its limits, a volatile shard keeps this much of the minimum history, or all of the last RECENT_NS. */
+#define SPARE_BYTES_MAX (UINT64_C(32) << 20)
+#define RECENT_NS       (250 * NS_PER_MS)
+#define COUNT_ON_NS     (200 * NS_PER_US) /* pause between two steps of counting missed events */
 
 /* The latest entries, by size: those beyond `end` have options.retain_tail_bytes at most, and a third of that at least,
  * but where a large one ends them. */
@@ -35,6 +40,7 @@ struct host__retain {
     uint64_t tail;     /* entries that an eighth of a volatile pool's memory holds; 0: not looked at */
     uint64_t share;    /* budget__share and budget__tight at the last look: too costly to ask for every entry */
     bool tight;
+    uint64_t unseen_bytes; /* of the entries that were applied since the last look */
     struct tail_bytes tail_bytes;
     struct sample samples[SAMPLES_MAX];
     uint32_t sample_count;
@@ -77,6 +83,7 @@ static struct host__retain *state_of(struct replica *self)
 
 void retain__deinit(struct replica *self)
 {
+    missed__deinit(self);
     free(self->retain);
     self->retain = NULL;
 }
@@ -114,6 +121,22 @@ static uint64_t higher(uint64_t a, uint64_t b)
     return a > b ? a : b;
 }
 
+static uint64_t spare_bytes(const struct host__retain *retain)
+{
+    return lower(SPARE_BYTES_MAX, retain->share / 16);
+}
+
+/* A few large values may fill a volatile pool's memory in no time, so it is sampled and trimmed every so many bytes. */
+static uint64_t step_bytes(const struct host__retain *retain)
+{
+    return spare_bytes(retain) / 4;
+}
+
+static bool has_limit(const struct host__retain *retain)
+{
+    return retain->count != 0 || retain->age_ns != 0 || retain->bytes != 0;
+}
+
 /* History is gone before that, as far as the leader has said. */
 static uint64_t dropped_before(const struct replica *self)
 {
@@ -139,7 +162,10 @@ static void thin_out(const struct replica *self)
     for (uint32_t i = 0; i < SAMPLES_MAX / 2; i++)
         retain->samples[i] = retain->samples[2 * i + 1];
     retain->sample_count = SAMPLES_MAX / 2;
-    retain->step *= 2;
+    /* Samples that were taken for their bytes are closer than a step, which must not grow without bound for them. */
+    uint64_t span = retain->samples[SAMPLES_MAX / 2 - 1].time - retain->samples[0].time;
+    if (!self->memory_only || retain->step < lower(span / (SAMPLES_MAX / 2), every_ns(self)))
+        retain->step *= 2;
 }
 
 static void take_sample(struct replica *self, uint64_t time)
@@ -147,8 +173,7 @@ static void take_sample(struct replica *self, uint64_t time)
     struct host__retain *retain = self->retain;
     uint64_t bytes = machine_superseded(self->machine);
     const struct sample *last = retain->sample_count == 0 ? NULL : &retain->samples[retain->sample_count - 1];
-    /* A few large values may fill a volatile pool's memory in no time. */
-    uint64_t many = self->memory_only ? retain->share / 32 : UINT64_MAX;
+    uint64_t many = self->memory_only ? step_bytes(retain) : UINT64_MAX;
     if (last != NULL && (bytes == last->bytes || (time < last->time + retain->step && bytes - last->bytes < many)))
         return;
     if (retain->sample_count == SAMPLES_MAX)
@@ -173,6 +198,12 @@ void retain__applied(struct replica *self, const struct entry *entry)
         return;
     take_sample(self, entry->time);
     measure_tail(&self->retain->tail_bytes, entry, self->host->options.retain_tail_bytes);
+    self->retain->unseen_bytes += entry->body == NULL ? 0 : entry->body->size;
+    /* Retention's own entries must not trigger it, however small the budget is. */
+    if (self->memory_only && self->retain->unseen_bytes > step_bytes(self->retain) && watch__command(entry) != NULL) {
+        self->retain->due_ns = 0;
+        host__busy(self);
+    }
     if (self->retain->retained == versions_retained(self->versions))
         return;
     /* At once: where nothing else happens, no later turn may come. */
@@ -197,7 +228,9 @@ static uint64_t history_bytes(const struct replica *self)
     uint64_t from = dropped_before(self), before = self->retain->samples[0].bytes;
     for (uint32_t i = 0; i < self->retain->sample_count && self->retain->samples[i].time <= from; i++)
         before = self->retain->samples[i].bytes;
-    return machine_superseded(self->machine) - before;
+    uint64_t bytes = machine_superseded(self->machine) - before;
+    /* Under a count limit, most of that may have gone already. */
+    return self->memory_only ? lower(bytes, versions_hot_bytes(self->versions)) : bytes;
 }
 
 /* A volatile pool has a bounded memory, whatever its policy says: of history as much stays as leaves it half free, so
@@ -213,10 +246,32 @@ static uint64_t time_of_memory(const struct replica *self)
     return time_of_bytes(self, left > history / 4 ? left : history / 4);
 }
 
+/* How much history a volatile shard keeps for lambdas and readers: half of what its latest versions leave free. */
+static uint64_t room_bytes(const struct replica *self)
+{
+    uint64_t most = budget__share(self), latest = versions_hot_bytes(self->versions) - history_bytes(self);
+    return higher((most - lower(latest, most)) / 2, most / 32);
+}
+
+/* A volatile shard keeps the last `age_ns`, and the times at which lambdas may still read, as far as it has room. */
+static uint64_t time_of_readers(const struct replica *self, uint64_t age_ns)
+{
+    uint64_t wanted = lower(clock__before(self->host, age_ns), budget__needed(self->host));
+    return higher(wanted, time_of_bytes(self, room_bytes(self)));
+}
+
+/* The pool's limits remove nothing after this time. */
+static uint64_t time_of_minimum(const struct replica *self)
+{
+    uint64_t kept = self->host->options.retain_kept_ns, limit = clock__before(self->host, kept);
+    if (!self->memory_only)
+        return limit;
+    return higher(limit, lower(time_of_bytes(self, spare_bytes(self->retain)), time_of_readers(self, RECENT_NS)));
+}
+
 /* ---- The decision ---- */
 
-/* Just before the first entry from `revision` on. */
-static uint64_t time_before(const struct replica *self, uint64_t revision)
+uint64_t retain__time_before(const struct replica *self, uint64_t revision)
 {
     struct entry entry;
     uint64_t next = 0;
@@ -234,19 +289,19 @@ static uint64_t time_of_feeds(const struct replica *self, uint64_t now)
     const struct host_options *options = &self->host->options;
     uint64_t most = options->retain_lambda_bytes, least = now;
     uint32_t fed = 0;
-    for (const struct host__reader *reader = self->readers; reader != NULL; reader = reader->next) {
-        if (!reader->is_feed || reader->dead || reader->feed.unawaited)
+    for (const struct host__reader *reader = self->feeds; reader != NULL; reader = reader->feed_next) {
+        if (reader->feed.unawaited)
             continue;
         uint64_t done = reader->next_revision - 1;
         if (reader->feed.settled != NULL)
             done = lower(done, reader->feed.settled(reader->feed.arg));
-        least = lower(least, time_before(self, done + 1));
+        least = lower(least, retain__time_before(self, done + 1));
         fed++;
     }
     if (fed < self->retain->lambdas)
         least = 0;
     if (self->memory_only)
-        most = lower(most, budget__share(self) / 4);
+        most = lower(most, room_bytes(self));
     return higher(least, higher(clock__before(self->host, options->retain_lambda_ns), time_of_bytes(self, most)));
 }
 
@@ -265,8 +320,9 @@ static uint32_t choose_rules(struct replica *self, const struct versions_retenti
     uint64_t now = host_time(self->host), kept = self->host->options.retain_kept_ns;
     uint64_t age = retain->age_ns == 0 || clock__skewed(self->host) ? 0 : clock__before(self->host, retain->age_ns);
     uint64_t bytes = retain->bytes == 0 ? 0 : time_of_bytes(self, retain->bytes);
-    uint64_t limit = clock__before(self->host, kept);
-    uint64_t memory = lower(time_of_memory(self), clock__before(self->host, kept / VOLATILE_SHARE));
+    uint64_t limit = time_of_minimum(self), memory = time_of_memory(self);
+    if (memory != 0)
+        memory = lower(memory, time_of_readers(self, kept / VOLATILE_SHARE));
     uint64_t all = higher(lower(higher(age, bytes), limit), memory);
     uint64_t last = retain->sample_count == 0 ? 0 : retain->samples[retain->sample_count - 1].time;
     uint32_t count = 0;
@@ -300,6 +356,10 @@ static void decide(struct replica *self)
     uint64_t map_epoch = 0;
     const struct versions_retention state = machine_retention(self->machine, &map_epoch);
     uint32_t count = choose_rules(self, &state, rules);
+    if (count > 0 && !missed__prepare(self, rules[count - 1].time)) {
+        count = 0;
+        retain->due_ns = host__now(self->host) + COUNT_ON_NS;
+    }
     /* A hold whose time had gone before it came here is not taken, however often it is named. */
     bool holds = !same_holds(retain, &state) && map_epoch < retain->map_epoch;
     if ((count == 0 && !holds) || !replica__takes_writes(self))
@@ -360,14 +420,36 @@ uint64_t retain__pressed(struct replica *self)
     return history_bytes(self);
 }
 
+static bool follower_lags(const struct replica *self, uint64_t entries)
+{
+    const struct paxos *paxos = &self->paxos;
+    uint64_t others = (paxos->members.voters | paxos_learners(paxos)) & ~paxos_mask(paxos->options.node);
+    for (; others != 0; others &= others - 1)
+        if (paxos->followers[__builtin_ctzll(others)].match + entries < paxos->stable)
+            return true;
+    return false;
+}
+
+/* Versions in the tail stay in memory whatever the rules say, so a pool with limits has a long tail only on demand. */
+static uint64_t volatile_tail(const struct replica *self)
+{
+    const struct host__retain *retain = self->retain;
+    uint64_t window = self->host->options.window;
+    uint64_t least = retain->tight ? 1 : higher(1, versions_tail(self->versions, retain->share / 4, TAIL_ENTRIES_MIN));
+    uint64_t brief = higher(least, versions_tail(self->versions, spare_bytes(retain), window));
+    if (has_limit(retain) && !(self->leading && follower_lags(self, brief / 2)))
+        return brief;
+    return higher(least, versions_tail(self->versions, retain->share / 8, window));
+}
+
 static void look_at_budget(struct replica *self)
 {
     struct host__retain *retain = self->retain;
     budget__account(self);
     retain->share = budget__share(self);
     retain->tight = budget__tight(self);
-    retain->tail = higher(retain->tight ? 1 : TAIL_ENTRIES_MIN,
-                          versions_tail(self->versions, retain->share / 8, self->host->options.window));
+    retain->tail = volatile_tail(self);
+    retain->unseen_bytes = 0;
     if (retain__compact_upto(self) > self->compacted)
         host__busy(self);
 }

@@ -5,6 +5,8 @@
 #include <string.h>
 
 #include "core/shard/host__.h"
+#include "core/shard/missed.h"
+#include "core/shard/unfinished.h"
 
 #define READER_BATCH_BYTES     (128u << 10)
 #define READER_ENTRIES_MAX     256u /* a round reads at most so many entries for one reader */
@@ -31,7 +33,7 @@ bool watch__may_see(const struct host__reader *reader, const char *key, size_t s
     return !internal || (reader->is_feed ? reader->feed.internal_keys : reader->admin);
 }
 
-static bool key_wanted(const struct host__reader *reader, const char *key, size_t size)
+bool watch__wants(const struct host__reader *reader, const char *key, size_t size)
 {
     if (!watch__may_see(reader, key, size))
         return false;
@@ -75,6 +77,17 @@ static void send_event(struct host__reader *reader, uint32_t flags, uint64_t tim
     host->env.send_client(host->env.arg, reader->link, parts, header.body_size > 0 ? 2 : 1, NULL, 0, 0);
 }
 
+static bool offer(struct host__reader *feed, const struct version *version, const struct run_origin *origin)
+{
+    if (!feed->replica->triggers && !wire_key_internal(version->key, version->key_size))
+        unfinished__note(feed, version, origin->time);
+    if (!feed->feed.offer(feed->feed.arg, version, origin))
+        return false;
+    if (feed->tally != NULL)
+        missed__offered(feed, version);
+    return true;
+}
+
 /* Hands one version to the sink; false when a feed is full. */
 static bool deliver(struct host__reader *reader, const struct wire_command *command, const struct version *version,
                     struct bytes *body)
@@ -83,7 +96,7 @@ static bool deliver(struct host__reader *reader, const struct wire_command *comm
     if (reader->is_feed) {
         const struct run_place place = {replica->group, version->operation, version->time, version->object_time};
         const struct run_origin origin = run_origin_of(command, &place);
-        return reader->feed.offer(reader->feed.arg, version, &origin);
+        return offer(reader, version, &origin);
     }
     if (!sluice_filter_wants(&reader->filter, (version->flags & VERSION_TOMBSTONE) != 0, version->value_size,
                              version->content_type, version->content_type_size))
@@ -143,7 +156,7 @@ static bool read_entry(struct host__reader *reader, const struct entry *entry, s
             reader->next_operation = number;
             return false;
         }
-        if (!key_wanted(reader, key.data, key.size))
+        if (!watch__wants(reader, key.data, key.size))
             continue;
         /* The entry says what was asked for; what became of it stands in the versions: nothing, where a condition
          * failed. */
@@ -204,6 +217,12 @@ static void kill_reader(struct host__reader *reader)
     reader->dead = true;
     if (!reader->is_feed)
         HASH_DELETE(hh, host->watches, reader);
+    for (struct host__reader **at = &reader->replica->feeds; reader->is_feed && *at != NULL; at = &(*at)->feed_next)
+        if (*at == reader) {
+            *at = reader->feed_next;
+            reader->tally = NULL;
+            break;
+        }
     /* A feed's patterns go with its lambda. */
     sleepers__forget_patterns(reader);
     sleepers__wake(reader);
@@ -229,11 +248,12 @@ static void feed_behind(struct host__reader *reader, uint64_t upto)
     if (from > upto)
         return;
     if (from == reader->next_revision)
-        LOG_WARN("shard", "group=%u a lambda is far behind: from revision %llu on it gets what retention has left",
-                 reader->replica->group, (unsigned long long)from);
+        LOG_DEBUG("shard", "group=%u a lambda is far behind: from revision %llu on it gets what retention has left",
+                  reader->replica->group, (unsigned long long)from);
     reader->behind_upto = upto;
     if (reader->feed.behind != NULL)
         reader->feed.behind(reader->feed.arg, from, upto);
+    missed__uncounted(reader, from, upto);
 }
 
 /* The entry at next_revision, and what it made. */
@@ -324,6 +344,8 @@ static void pump_reader(struct host__reader *reader, uint64_t now)
 void watch__passed(struct host__reader *feed, uint64_t revision)
 {
     feed->next_revision = revision + 1;
+    if (feed->tally != NULL)
+        missed__passed(feed);
     if (feed->feed.passed == NULL || revision <= feed->passed_sent)
         return;
     feed->passed_sent = revision;
@@ -358,6 +380,7 @@ static void reader_free(struct host__reader *reader)
     versions_fetch_release(reader->fetch);
     pattern_destroy(reader->pattern);
     free((char *)reader->filter.content_type);
+    free(reader->unfinished);
     free(reader);
 }
 
@@ -556,11 +579,15 @@ enum sluice_status host_feed_start(struct host *self, const struct host_feed_opt
     reader->next_revision = options->from == 0 ? 1 : options->from;
     reader->passed_sent = reader->next_revision - 1;
     reader->after_time = options->after;
-    enum sluice_status status = add(replica, reader);
+    reader->unfinished = unfinished__create();
+    enum sluice_status status = reader->unfinished == NULL ? SLUICE_MEMORY : add(replica, reader);
     if (status != SLUICE_OK) {
-        free(reader);
+        reader_free(reader);
         return status;
     }
+    reader->feed_next = replica->feeds;
+    replica->feeds = reader;
+    missed__attach(reader);
     *out = (struct host_feed *)(void *)reader;
     return SLUICE_OK;
 }

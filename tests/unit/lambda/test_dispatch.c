@@ -487,6 +487,8 @@ Test(dispatch, a_lambda_that_retention_has_passed_is_behind_until_it_has_caught_
     cr_assert(fake_status_says(bench.host, "probe", "\"state\":\"active\""));
     lambda_feed_behind(bench.feed, 3, 10);
     lambda_feed_behind(bench.feed, 11, 12);
+    lambda_feed_missed(bench.feed, 8, true);
+    lambda_feed_missed(bench.feed, 2, false);
     cr_assert(fake_status_says(bench.host, "probe", "\"state\":\"behind\""));
     cr_assert(fake_status_says(bench.host, "probe", "of revisions 3 to 12 of shard 1"));
     cr_assert(fake_status_says(bench.host, "probe", "\"skipped_from\":3,\"skipped_to\":12"));

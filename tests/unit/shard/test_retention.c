@@ -13,6 +13,7 @@ static struct {
     uint64_t room, offered, settled; /* it takes so many; has taken so many; is done up to this revision */
     uint64_t refused;                /* the revision that waits */
     uint64_t from, upto, told;
+    uint64_t missed, missed_at_most;
 } lambda;
 
 static const struct pattern *pattern(void *arg, size_t number)
@@ -48,18 +49,32 @@ static void behind(void *arg, uint64_t from, uint64_t upto)
     lambda.upto = upto;
 }
 
-static void feed(uint64_t room)
+static void missed(void *arg, uint64_t count, bool exact)
+{
+    (void)arg;
+    *(exact ? &lambda.missed : &lambda.missed_at_most) += count;
+}
+
+static void feed_named(uint64_t room, const char *name)
 {
     memset(&lambda, 0, sizeof(lambda));
     lambda.room = room;
     lambda.settled = UINT64_MAX;
-    const struct host_feed_options options = {.group = 1,
-                                              .epoch = small_replica(1)->epoch,
-                                              .pattern = pattern,
-                                              .offer = offer,
-                                              .settled = settled,
-                                              .behind = behind};
+    const struct host_feed_options options = {
+        .group = 1,
+        .epoch = small_replica(1)->epoch,
+        .pattern = pattern,
+        .offer = offer,
+        .settled = settled,
+        .behind = name == NULL ? behind : NULL, /* which expects a feed that stands still */
+        .missed = missed,
+        .lambda = name};
     cr_assert_eq(host_feed_start(small.nodes[1].host, &options, &lambda.feed), SLUICE_OK);
+}
+
+static void feed(uint64_t room)
+{
+    feed_named(room, NULL);
 }
 
 static void put_for(uint64_t ns)
@@ -187,6 +202,42 @@ Test(retention, holds_back_so_many_bytes_at_most)
     cr_assert_gt(whole_from(), applied - 70, "%llu of %llu", (unsigned long long)whole_from(),
                  (unsigned long long)applied);
     cr_assert_lt(whole_from(), applied - 20);
+}
+
+/* The lambda takes one event for every three, and the count keeps some versions that retention has passed. */
+Test(retention, counts_each_version_as_offered_or_missed)
+{
+    static char value[VALUE_BYTES];
+    const struct host_retention wanted = {.count = 7, .map_epoch = 2, .lambdas = 1};
+    host_group_retain(small.nodes[1].host, 1, &wanted);
+    small.nodes[1].host->options.retain_lambda_bytes = 10 * VALUE_BYTES;
+    feed_named(0, "slow");
+    for (unsigned i = 0; i < 600; i++) {
+        small_put("cow", value, sizeof(value));
+        small_put("calf", value, 1);
+        /* It also stands still for longer than a tally has spans. */
+        lambda.room += i % 3 == 0 && (i < 200 || i > 400);
+        host_feed_kick(lambda.feed);
+        small_run(20 * SMALL_MS);
+    }
+    cr_assert_gt(lambda.missed, 400, "they are reported while it is still behind");
+    lambda.room = UINT64_MAX;
+    host_feed_kick(lambda.feed);
+    small_run(100 * SMALL_MS);
+    cr_assert_eq(lambda.offered + lambda.missed, 600, "%llu offered, %llu missed", (unsigned long long)lambda.offered,
+                 (unsigned long long)lambda.missed);
+    cr_assert_eq(lambda.missed_at_most, 0);
+}
+
+Test(retention, gives_an_upper_bound_for_what_went_without_a_tally)
+{
+    small.nodes[1].host->options.retain_lambda_bytes = 10 * VALUE_BYTES;
+    put_for(2000 * SMALL_MS);
+    feed_named(UINT64_MAX, "late");
+    small_run(100 * SMALL_MS);
+    cr_assert_eq(lambda.missed, 0);
+    cr_assert_lt(lambda.offered, 50);
+    cr_assert_geq(lambda.offered + lambda.missed_at_most, 100);
 }
 
 /* Fewer values fill its memory than followers may lag by. */

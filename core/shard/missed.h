@@ -1,0 +1,20 @@
+/* Counts the events that a lambda misses when retention stops waiting for it. Private to core/shard. */
+#ifndef SHARD_MISSED_H
+#define SHARD_MISSED_H
+
+#include "core/shard/host__.h"
+
+/* The leader is about to remove history up to `time`. False: the count is not complete; call again in the next round,
+ * and remove nothing until then. */
+bool missed__prepare(struct replica *self, uint64_t time) SLUICE_MUST_CHECK;
+/* Gives a new feed the tally that was kept while its lambda was not running. */
+void missed__attach(struct host__reader *feed);
+/* The feed's lambda has taken this version. */
+void missed__offered(struct host__reader *feed, const struct version *version);
+/* The feed has advanced: reports what it has passed without being offered. */
+void missed__passed(struct host__reader *feed);
+/* Retention has passed these revisions before the feed did: reports an upper bound for those that have no tally. */
+void missed__uncounted(struct host__reader *feed, uint64_t from, uint64_t upto);
+void missed__deinit(struct replica *self);
+
+#endif

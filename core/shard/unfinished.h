@@ -1,0 +1,17 @@
+/* The earliest time at which a lambda may still read, so that volatile pools keep it readable. Private to core/shard.
+ */
+#ifndef SHARD_UNFINISHED_H
+#define SHARD_UNFINISHED_H
+
+#include "core/shard/host__.h"
+
+/* NULL: out of memory. Released with free. */
+struct unfinished *unfinished__create(void);
+/* The feed has reached this event, whether or not its lambda had room for it. */
+void unfinished__note(struct host__reader *feed, const struct version *event, uint64_t origin);
+/* Once a round: forgets finished events, and reports a change to the other nodes. */
+void unfinished__turn(struct host *self, uint64_t now);
+/* When unfinished__turn is next due; UINT64_MAX: no event is unfinished. */
+uint64_t unfinished__next_ns(const struct host *self);
+
+#endif
