@@ -316,6 +316,10 @@ void sim_run_seed(uint64_t seed, uint64_t steps)
     for (uint32_t id = 1; id <= sim.node_count; id++)
         if (!sim.nodes[id].up)
             sim_start(&sim.nodes[id]);
+    /* Idempotency records and empty tables alone can fill the tiny volatile budgets, and lambdas could not finish. */
+    for (uint32_t id = 1; sim.lambdas && id <= sim.node_count; id++)
+        if (sim.nodes[id].up)
+            sim.nodes[id].host->options.volatile_bytes_max += (UINT64_C(64) << 10) * sim.group_count;
     uint64_t before = sim.totals.acknowledged;
     /* Where each value is a large one and messages pass each other, a full window takes its time. */
     for (int i = 0; i < HEAL_TIMES && sim.totals.acknowledged == before; i++)
