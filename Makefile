@@ -246,10 +246,10 @@ kills: ## kill leaders under load, KILLS=20 on each fabric (SILENT=1 stops them 
 	@$(MAKE) --no-print-directory -j$(jobs) all
 	@SLUICE_BUILD=$(out) exec tests/cluster/kills.py --kills $(or $(KILLS),20) $(if $(SILENT),--silent) $(if $(VOLATILE),--volatile)
 
-ledger: ## a lambda's effects while a node dies every two seconds for MINUTES=5, each accounted for
+ledger: ## a random lambda's effects while a node dies every two seconds for MINUTES=5, each accounted for
 	@scripts/deps build test
 	@$(MAKE) --no-print-directory -j$(jobs) all
-	@SLUICE_BUILD=$(out) SLUICE_KILL_SECONDS=$$(($(or $(MINUTES),5) * 60)) exec tests/cluster/lambda_test.py ledger
+	@SLUICE_BUILD=$(out) SLUICE_KILL_SECONDS=$$(($(or $(MINUTES),5) * 60)) exec /usr/bin/python3 -m pytest -p no:cacheprovider -s tests/cluster/lambdas/test_exactly_once.py -k ledger
 
 past: ## reads of the past against what was acknowledged, under retention and kills, for MINUTES=1 (SEED=)
 	@scripts/deps build test

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/base/panic.h"
+#include "protocol/outbox.h"
 #include "protocol/wire.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -32,6 +33,29 @@ static void touch_type(const char *type, size_t size)
     touch(text, sizeof(text));
 }
 
+static void read_outbox(const void *data, size_t size)
+{
+    struct lambda_write write;
+    size_t offset = 0;
+    int last;
+    while ((last = outbox_next(data, size, &offset, &write)) == 1) {
+        touch(write.key, write.key_size);
+        touch(write.content_type, write.content_type_size);
+        touch(write.value, write.value_size);
+        touch(write.source, write.source_size);
+        touch(write.trace, write.trace == NULL ? 0 : sizeof(*write.trace));
+    }
+    ASSERT(last == -1 || offset == size);
+}
+
+static void read_run(const struct wire_run *run)
+{
+    const struct wire_check *check = wire_run_checks(run);
+    for (uint32_t i = 0; i < run->check_count; i++, check = wire_check_next(check))
+        touch(wire_check_key(check), check->key_size);
+    read_outbox(wire_run_outbox(run), run->outbox_size);
+}
+
 static void read_command(const void *data, size_t size)
 {
     const struct wire_command *command = NULL;
@@ -49,6 +73,8 @@ static void read_command(const void *data, size_t size)
         count++;
     }
     ASSERT(offset == size && count == command->operation_count);
+    if (wire_run_of(command) != NULL)
+        read_run(wire_run_of(command));
 }
 
 static void read_records(const void *data, size_t size)
@@ -84,6 +110,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     read_command(copy, size);
     read_records(copy, size);
+    read_outbox(copy, size);
     free(copy);
     return 0;
 }

@@ -1,0 +1,194 @@
+/* Commits of runs in a shard's state machine: fences, checks and outboxes. */
+#include <criterion/criterion.h>
+#include <string.h>
+
+#include "core/base/crc.h"
+#include "core/shard/machine_runs.h"
+
+#define FEED   1000u
+#define SECOND UINT64_C(1000000000)
+
+static struct versions *versions;
+static struct machine *machine;
+static uint64_t now;
+
+static void start(void)
+{
+    const struct versions_options options = {.group = 1, .epoch = 1};
+    now = 1700000000 * SECOND;
+    cr_assert_eq(versions_create(&options, &versions), SLUICE_OK);
+    cr_assert_eq(machine_create(versions, &machine), SLUICE_OK);
+}
+
+static void stop(void)
+{
+    machine_destroy(machine);
+    versions_destroy(versions);
+}
+
+TestSuite(runs, .init = start, .fini = stop);
+
+/* As after a restart or a snapshot: the machine knows only its facts. */
+static void reload(void)
+{
+    machine_destroy(machine);
+    cr_assert_eq(machine_create(versions, &machine), SLUICE_OK);
+}
+
+struct asked {
+    enum wire_command_kind kind;
+    uint64_t generation, settled, revision; /* of the event; 0: no commit */
+    uint64_t number;                        /* the operation's if_version */
+    uint32_t outbox_size;
+    bool checks; /* that the key "k" is at `version` */
+    uint64_t version;
+};
+
+static uint8_t outbox_byte(size_t offset)
+{
+    return (uint8_t)(offset % 251);
+}
+
+/* A command whose one operation names the key "k". */
+static struct buf *command_of(struct asked asked)
+{
+    size_t checks = asked.checks ? sizeof(struct wire_check) + 8 : 0;
+    size_t head = sizeof(struct wire_run) + checks + wire_pad(asked.outbox_size);
+    size_t operation = wire_operation_bytes(1, 0, 0);
+    struct buf *body = buf_create((uint32_t)(sizeof(struct wire_command) + head + operation));
+    memset(body->data, 0, body->size);
+    struct wire_command *command = (void *)body->data;
+    struct wire_run *run = (void *)(command + 1);
+    *command = (struct wire_command){.version = RUN_COMMAND_VERSION,
+                                     .kind = (uint8_t)asked.kind,
+                                     .operation_count = 1,
+                                     .size = body->size,
+                                     .client = asked.revision != 0 ? FEED : 0,
+                                     .sequence = run_sequence(run_event(asked.revision, 0), 0)};
+    *run = (struct wire_run){.size = (uint32_t)head,
+                             .outbox_size = asked.outbox_size,
+                             .flags = asked.revision != 0 ? WIRE_RUN_COMMITS : 0,
+                             .check_count = asked.checks,
+                             .feed = FEED,
+                             .generation = asked.generation,
+                             .settled = asked.settled};
+    uint8_t *at = (uint8_t *)(run + 1);
+    if (asked.checks) {
+        *(struct wire_check *)(void *)at = (struct wire_check){.version = asked.version, .key_size = 1};
+        at[sizeof(struct wire_check)] = 'k';
+    }
+    for (size_t i = 0; i < asked.outbox_size; i++)
+        at[checks + i] = outbox_byte(i);
+    at = (uint8_t *)run + head;
+    *(struct wire_operation *)(void *)at = (struct wire_operation){
+        .kind = WIRE_PUT, .key_size = 1, .size = (uint32_t)operation, .if_version = asked.number};
+    at[sizeof(struct wire_operation)] = 'k';
+    return body;
+}
+
+static uint64_t applied(void)
+{
+    return versions_applied(versions, NULL);
+}
+
+static enum sluice_status apply(struct asked asked)
+{
+    struct buf *body = command_of(asked);
+    const struct entry entry = {.index = applied() + 1,
+                                .time = ++now,
+                                .epoch = 1,
+                                .group = 1,
+                                .kind = ENTRY_COMMAND,
+                                .body_crc = crc32c(body->data, body->size),
+                                .body = body};
+    struct machine_outcome outcome;
+    cr_assert_eq(machine_apply(machine, &entry, &outcome), SLUICE_OK);
+    buf_unref(body);
+    return outcome.status;
+}
+
+static struct wire_fenced fenced(uint64_t generation, struct wire_commit commits[4])
+{
+    const struct asked asked = {.kind = WIRE_COMMAND_FENCE, .generation = generation};
+    struct bytes reply = {0};
+    struct wire_fenced head;
+    struct buf *body = command_of(asked);
+    cr_assert_eq(apply(asked), SLUICE_OK);
+    cr_assert_eq(machine_fenced(machine, (const void *)body->data, &reply), SLUICE_OK);
+    memcpy(&head, reply.data, sizeof(head));
+    cr_assert_leq(head.commit_count, 4);
+    memcpy(commits, reply.data + sizeof(head), head.commit_count * sizeof(*commits));
+    bytes_free(&reply);
+    buf_unref(body);
+    return head;
+}
+
+Test(runs, a_fence_refuses_the_commits_and_cursors_of_earlier_generations)
+{
+    struct wire_commit commits[4];
+    cr_assert_eq(apply((struct asked){.kind = WIRE_COMMAND_WRITE, .generation = 5, .revision = 7}), SLUICE_OK);
+    cr_assert_eq(apply((struct asked){.kind = WIRE_COMMAND_FENCE, .generation = 6, .number = 9}), SLUICE_OK);
+    reload();
+    cr_assert_eq(apply((struct asked){.kind = WIRE_COMMAND_WRITE, .generation = 5, .revision = 8}), SLUICE_EPOCH_LOST);
+    cr_assert_eq(apply((struct asked){.kind = WIRE_COMMAND_CURSOR, .generation = 5, .number = 8}), SLUICE_EPOCH_LOST);
+    cr_assert_eq(apply((struct asked){.kind = WIRE_COMMAND_FENCE, .generation = 5, .number = 3}), SLUICE_EPOCH_LOST);
+    const struct wire_fenced head = fenced(6, commits);
+    cr_assert(head.cursor == 0 && head.target_count == 1 && head.commit_count == 1);
+    cr_assert(commits[0].event == run_event(7, 0) && commits[0].outbox == 0);
+    cr_assert_eq(apply((struct asked){.kind = WIRE_COMMAND_WRITE, .generation = 6, .revision = 8}), SLUICE_OK);
+}
+
+Test(runs, a_failed_check_leaves_nothing_so_that_the_next_run_can_commit)
+{
+    struct asked asked = {.kind = WIRE_COMMAND_WRITE, .revision = 1, .checks = true, .outbox_size = 9};
+    cr_assert_eq(apply(asked), SLUICE_OK);
+    asked.revision = 2;
+    cr_assert_eq(apply(asked), SLUICE_CONFLICT);
+    cr_assert_eq(machine_outbox(machine, applied()).size, 0);
+    asked.version = 1;
+    cr_assert_eq(apply(asked), SLUICE_OK);
+    cr_assert_eq(machine_outbox(machine, applied()).size, 9);
+}
+
+Test(runs, a_large_outbox_is_kept_whole_until_its_event_is_settled)
+{
+    enum { SIZE = 3 * 1024 * 1024 + 5 };
+    uint64_t empty = versions_hot_bytes(versions);
+    cr_assert_eq(apply((struct asked){.kind = WIRE_COMMAND_COMMIT, .revision = 7, .outbox_size = SIZE}), SLUICE_OK);
+    cr_assert_eq(apply((struct asked){.kind = WIRE_COMMAND_FENCE, .settled = 6}), SLUICE_OK);
+    reload();
+    const struct slice outbox = machine_outbox(machine, 1);
+    size_t same = 0;
+    while (same < outbox.size && ((const uint8_t *)outbox.data)[same] == outbox_byte(same))
+        same++;
+    cr_assert(outbox.size == SIZE && same == SIZE);
+
+    cr_assert_eq(apply((struct asked){.kind = WIRE_COMMAND_FENCE, .settled = 7}), SLUICE_OK);
+    reload();
+    cr_assert_eq(machine_outbox(machine, 1).size, 0);
+    cr_assert_eq(versions_compact(versions, applied()), SLUICE_OK);
+    cr_assert_lt(versions_hot_bytes(versions), empty + 4096);
+}
+
+Test(runs, an_unsent_outbox_outlives_the_answer_to_its_commit)
+{
+    struct wire_commit commits[4];
+    cr_assert_eq(apply((struct asked){.kind = WIRE_COMMAND_COMMIT, .revision = 7, .outbox_size = 8}), SLUICE_OK);
+    now += 2 * MACHINE_ANSWER_KEPT_NS;
+    cr_assert_eq(fenced(1, commits).commit_count, 1);
+    cr_assert(commits[0].event == run_event(7, 0) && commits[0].outbox == 1);
+    now += RUNS_OUTBOX_KEPT_NS;
+    cr_assert_eq(fenced(1, commits).commit_count, 0);
+}
+
+Test(runs, a_shard_that_is_full_of_outboxes_still_takes_that_of_the_oldest_event)
+{
+    struct asked asked = {
+        .kind = WIRE_COMMAND_COMMIT, .settled = 4, .revision = 6, .outbox_size = RUNS_OUTBOX_BYTES_MAX};
+    cr_assert_eq(apply(asked), SLUICE_OK);
+    asked.outbox_size = 8;
+    asked.revision = 7;
+    cr_assert_eq(apply(asked), SLUICE_BUSY);
+    asked.revision = 5;
+    cr_assert_eq(apply(asked), SLUICE_OK);
+}
