@@ -410,13 +410,9 @@ static void ask_preface(struct archive_writer *self);
 
 static void on_parked(void *arg, const struct sluice_answer *answer)
 {
-    static const struct sluice_answer no_state = {
-        .status = SLUICE_GONE,
-        .detail = "the state of lambdas is kept for only a minute after it changes, or under a hold; back up the "
-                  "present, or leave the lambdas out"};
     struct archive_writer *self = arg;
     struct emit out = {0};
-    if (over(self, self->at_state && answer->status == SLUICE_GONE ? &no_state : answer))
+    if (over(self, answer))
         return;
     put_objects(self, answer, BACKUP_LAMBDAS, &out);
     keep_cursor(self, answer, &out);
@@ -562,10 +558,44 @@ static void on_pools(void *arg, const struct sluice_answer *answer)
     send(self, &out, false);
 }
 
+static void on_state_kept(void *arg, const struct sluice_answer *answer);
+
+static void ask_state_kept(struct archive_writer *self, const char *cursor)
+{
+    struct sluice_list list = {.call = self->call,
+                               .prefix = RUN_STATE_POOL "/",
+                               .prefix_size = strlen(RUN_STATE_POOL "/"),
+                               .limit = PAGE_RECORDS,
+                               .cursor = cursor,
+                               .at_ns = self->plan.at};
+    list.call.admin = true;
+    sluice_list(self->client, &list, on_state_kept, self);
+}
+
+static void on_state_kept(void *arg, const struct sluice_answer *answer)
+{
+    static const struct sluice_answer no_state = {
+        .status = SLUICE_GONE,
+        .detail = "the state of lambdas is kept for only a minute after it changes, or under a hold; back up the "
+                  "present, or leave the lambdas out"};
+    struct archive_writer *self = arg;
+    if (over(self, answer->status == SLUICE_GONE ? &no_state : answer))
+        return;
+    self->asking = true;
+    if (answer->cursor != NULL)
+        ask_state_kept(self, answer->cursor);
+    else
+        sluice_pool_get(self->client, &self->call, NULL, on_pools, self);
+}
+
+/* The stream cannot report an error once it has begun, so the state of lambdas is listed once beforehand. */
 static void ask_pools(struct archive_writer *self)
 {
     self->asking = true;
-    sluice_pool_get(self->client, &self->call, NULL, on_pools, self);
+    if (json_array_size(json_object_get(self->definitions, "lambdas")) > 0)
+        ask_state_kept(self, NULL);
+    else
+        sluice_pool_get(self->client, &self->call, NULL, on_pools, self);
 }
 
 /* Retention goes on while the backup is made, so the cut is a little later than it could be. */

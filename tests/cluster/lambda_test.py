@@ -364,7 +364,7 @@ def test_effects_happen_exactly_once_while_leaders_are_killed_over_tcp():
 
 
 def kill_in_turn(cluster):
-    """SIGKILL for one node after another, every two seconds, for SLUICE_KILL_SECONDS (`make ledger` has five minutes)."""
+    """SIGKILL for one node after another, every two seconds, for SLUICE_KILL_SECONDS."""
     names = list(cluster.nodes)
     for i in range(max(1, int(os.environ.get("SLUICE_KILL_SECONDS", 8)) // 2)):
         node = cluster.nodes[names[i % len(names)]]
