@@ -1967,6 +1967,9 @@ components:
         canary: {description: "The canary, if there is one.", allOf: [{$ref: "#/components/schemas/Trial"}]}
         beside_canary: {description: "The current version, for comparison with the canary.", allOf: [{$ref: "#/components/schemas/Trial"}]}
         signed_by: {description: The key that signed its file; absent if the cluster has no keys., type: string}
+        stalled: {description: "Events that have been unable to proceed for over 3 seconds, for example because a target shard is unavailable. `last_error` names the cause.", type: integer}
+        conflicts: {description: Runs that were repeated because another run changed their state., type: integer}
+        stale_writes: {description: "Puts over a newer version than their run had read. Each may have lost an update; use state instead.", type: integer}
         skipped: {description: "Events that retention removed before the lambda could process them. An upper bound where the leader could not count them, which the lambda's log then says.", type: integer}
         placement: {description: "See Manifest. With `all`, the counters are sums over all nodes.", enum: [leader, spread, all]}
         order: {description: See Manifest., enum: [key, shard, free, latest]}
