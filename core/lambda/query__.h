@@ -21,10 +21,10 @@ int lambda__page_add(struct lambda__page *page, const struct sluice_lambda_objec
 typedef int (*lambda__page_source)(struct sluice_context *context, const struct sluice_query *query,
                                    struct lambda_position *position, struct lambda__page *page);
 /* The node's source. Trusts neither the query nor the position. */
-int lambda__query_page(struct sluice_context *context, const struct sluice_query *query,
+int lambda__query_page(struct sluice_context *context, const struct sluice_query *given,
                        struct lambda_position *position, struct lambda__page *page);
 
-int lambda__query_from(lambda__page_source source, struct sluice_context *context, const struct sluice_query *query,
+int lambda__query_from(lambda__page_source source, struct sluice_context *context, const struct sluice_query *given,
                        sluice_visit visit, void *arg);
 /* From the node's source. */
 int lambda__query(struct sluice_context *context, const struct sluice_query *query, sluice_visit visit, void *arg);

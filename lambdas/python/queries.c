@@ -56,9 +56,9 @@ static PyObject *to_objects(struct copies *copies, PyObject *list, struct memory
     return list;
 }
 
-PyObject *python_query_page(PyObject *object, PyObject *arguments)
+PyObject *python_query_page(PyObject *context, PyObject *arguments)
 {
-    const struct context *self = (const struct context *)object;
+    const struct context *self = (const struct context *)context;
     struct sluice_query_position position = {0};
     struct sluice_query query = {.size = sizeof(query), .position = &position};
     unsigned long long time, tolerance, from, to, limit;
