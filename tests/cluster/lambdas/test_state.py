@@ -6,7 +6,7 @@ import subprocess
 import pytest
 from harness import ROOT, Cluster
 from lambda_kit import PATIENCE_S, sluice, value
-from ledger import Events, install, keys, kill_in_turn, settled, status
+from ledger import Events, install, keys, kill_in_turn, make_pool, settled, status
 
 # Each counts per key and per barn, and publishes both counts.
 SOURCES = {
@@ -102,6 +102,19 @@ def test_counts_per_key_and_per_barn_are_exact_while_nodes_are_killed(tmp_path, 
         for counted, total in expected.items():
             published = cluster.http().get("counts/" + counted)
             assert (int(published.body), int(published.headers["Sluice-Version"])) == (total, total), counted
+
+
+@pytest.mark.parametrize("kind", ["persistent", deep("trigger")])
+def test_a_burst_on_one_name_is_counted_exactly(tmp_path, kind):
+    with Cluster() as cluster:
+        make_pool(cluster, "in", kind=kind)
+        install(cluster, build(tmp_path, "count.py"))
+        client = cluster.http()
+        for number in range(200):
+            assert client.put(f"in/barn/cow{number}", b"").status in (201, 202)
+        assert settled(cluster, "count")["failures"] == 0
+        totals = [int(client.get("counts/in/barn", f"?version={version}").body) for version in range(1, 201)]
+        assert (totals if kind == "persistent" else sorted(totals)) == list(range(1, 201))
 
 
 SCRIPT = """
