@@ -68,11 +68,23 @@ def gated(event, context):
 """
 
 
-def test_an_unfinished_event_reads_other_pools_at_its_cut_on_any_node():
+AT_ORIGIN = """
+import time
+from sluice_lambda import on_prefix
+
+@on_prefix("out/")
+def at_origin(event, context):
+    time.sleep(1)
+    context.put("second", context.get("cam/frame").value, "text/plain")
+"""
+
+
+def test_a_slow_pipeline_reads_other_pools_at_its_cut_and_its_origin_on_any_node():
     with Cluster(sluiced_options=("--lambda-deadline-ms", 120000)) as cluster:
         make_pool(cluster, "cam", kind="volatile", shards=1, retention={"count": 1})
         client = cluster.http()
         install(cluster, "reader", GATED.format(prefix="in/", gate=cluster.directory / "gate", result='context.get("cam/frame").value'), "inprocess")
+        install(cluster, "next", AT_ORIGIN, cut="origin")
         put(client, "cam/frame", b"at the cut")
         job = next(f"in/{number}" for number in range(100) if cluster.leader_of(f"in/{number}") != cluster.leader_of("cam/frame"))
         put(client, job, b"")
@@ -81,7 +93,8 @@ def test_an_unfinished_event_reads_other_pools_at_its_cut_on_any_node():
         time.sleep(1.2)
         (cluster.directory / "gate").touch()
         assert value(cluster, "out/result") == b"at the cut"
-        assert lambda_status(cluster, "reader")["failures"] == 0
+        assert value(cluster, "second") == b"at the cut"
+        assert [lambda_status(cluster, name)["failures"] for name in ("reader", "next")] == [0, 0]
         cluster.wait_for(lambda: client.get("cam/frame", "?version=1").status == 410, PATIENCE_S, "history stays after the event")
 
 

@@ -7,6 +7,7 @@ import time
 
 import pytest
 from harness import BUILD, Busy, Cluster, Writers
+from mixed import LEVEL, Mixed
 from stream_kit import PATIENCE_S, ballots, children_of, figures, install, leaders_stay, threads_of
 
 NICE = """
@@ -81,6 +82,24 @@ def test_a_long_timeout_outlasts_a_pause_but_does_not_wait_for_a_killed_leader()
         cluster.wait_for(outlasts_a_pause, 15, "a pause causes an election")  # a new cluster also moves leaders to balance them
         cluster.nodes[cluster.leader_of("probe")].kill()
         assert cluster.http().put("probe", b"1", Sluice_Timeout="10s", Idempotency_Key="after").status == 200
+
+
+@pytest.mark.deep
+def test_different_timeouts_and_a_released_node_lose_no_write(released):
+    with Mixed(nodes_from=released) as cluster, Writers(cluster, count=2) as writers:
+        cluster.nodes[2].command += ["--peer-timeout-ms", "1000"]
+        for number in (2, 3):
+            cluster.replace(number, BUILD / "sluiced", LEVEL)
+        for node in cluster.nodes.values():
+            node.kill(signal.SIGSTOP)
+            wanted = writers.total + 100
+            cluster.wait_for(lambda wanted=wanted: writers.total > wanted, PATIENCE_S, f"writes wait for {node.name}")
+            node.kill(signal.SIGCONT)
+            cluster.wait_for(lambda: leaders_stay(cluster, 0.5), PATIENCE_S, "elections go on")
+        writers.stopping.set()
+        for thread in writers.threads:
+            thread.join()
+        writers.verify(cluster.http())
 
 
 @pytest.mark.parametrize(("options", "message"), [
