@@ -156,7 +156,7 @@ static void store(struct lambda_host *host, const struct lambda__state_key *key,
         memcpy(cached->bytes + key->size + entry->content_type_size, entry->value, entry->value_size);
     HASH_ADD_KEYPTR(hh, host->cached, cached->bytes, cached->key_size, cached);
     host->cached_bytes += cost(cached);
-    while (host->cached_bytes > CACHE_BYTES_MAX)
+    while (host->cached != NULL && host->cached_bytes > CACHE_BYTES_MAX)
         drop(host, host->cached); // NOLINT(clang-analyzer-unix.Malloc): drop moves the head on
 }
 
