@@ -620,7 +620,8 @@ static void answered(struct ask *self, struct peer *peer, const struct reply *re
     finish(self, reply);
 }
 
-void ask__message(struct peer *peer, const struct wire_header *header, const uint8_t *body, struct buf *owner)
+static void take_message(struct peer *peer, const struct wire_header *header, const uint8_t *body, struct buf *owner,
+                         struct buf *detached)
 {
     char detail[CLIENT_DETAIL_BYTES];
     struct ask *self = slot_find(peer->contact.client, header->request_id);
@@ -632,6 +633,7 @@ void ask__message(struct peer *peer, const struct wire_header *header, const uin
         .body = body,
         .body_size = header->body_size,
         .owner = owner,
+        .detached = detached,
         .flags = header->flags,
     };
     struct route *route = self->route;
@@ -665,4 +667,27 @@ void ask__message(struct peer *peer, const struct wire_header *header, const uin
         route__leads(route, peer->node);
     }
     answered(self, peer, &reply);
+}
+
+void ask__message(struct peer *peer, const struct wire_header *header, const uint8_t *body, struct buf *owner)
+{
+    take_message(peer, header, body, owner, NULL);
+}
+
+bool ask__detached(struct peer *peer, const struct wire_header *header, size_t size, struct buf *value)
+{
+    const struct ask *self = slot_find(peer->contact.client, header->request_id);
+    const uint8_t *start = (const uint8_t *)(header + 1);
+    if (self == NULL || (self->detaches && header->status == SLUICE_OK)) {
+        take_message(peer, header, start, NULL, value);
+        return true;
+    }
+    struct buf *whole = buf_create(header->body_size);
+    if (whole == NULL)
+        return false;
+    memcpy(whole->data, start, size);
+    memcpy(whole->data + size, value->data, header->body_size - size);
+    take_message(peer, header, whole->data, whole, NULL);
+    buf_unref(whole);
+    return true;
 }

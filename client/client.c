@@ -65,6 +65,7 @@ static enum sluice_status open_fabric(struct sluice_client *self, const struct s
         .spin_ns = UINT32_MAX,
         .trust_verbs_network = self->trust_verbs_network,
         .nodes_expected = (uint32_t)given->node_count,
+        .detaches = true,
     };
     enum sluice_status status =
         fabric_tls_create(files->ca, files->certificate, files->key, &options.tls, error, error_size);

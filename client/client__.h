@@ -271,7 +271,8 @@ struct reply {
     const struct wire_header *header; /* NULL: no node said so */
     const uint8_t *body;              /* valid during the callback; a wire_record where flags has RECORD */
     size_t body_size;
-    struct buf *owner; /* NULL, or whose bytes `body` is, of which a reference can be taken */
+    struct buf *owner;    /* NULL, or whose bytes `body` is, of which a reference can be taken */
+    struct buf *detached; /* NULL, or the value of the one record in `body`, which then ends before that value */
     uint32_t flags;
     const char *detail; /* never NULL */
 };
@@ -284,6 +285,7 @@ struct ask {
     bool any_replica; /* the stable prefix of any replica will do */
     bool writes;      /* sent is perhaps applied */
     bool stream;      /* answered by events until it ends; has no deadline */
+    bool detaches;    /* its owner understands reply.detached */
     bool once;        /* whatever the first node answers is the answer */
     uint16_t node;
     uint32_t shard;
@@ -342,6 +344,8 @@ void ask__lost(struct ask *self);
 void ask__fail(struct ask *self, enum sluice_status status, const char *detail);
 /* `owner`: NULL, or the buffer that holds the body. */
 void ask__message(struct peer *peer, const struct wire_header *header, const uint8_t *body, struct buf *owner);
+/* The same for a body whose first `size` bytes are here, and whose rest is a shared value. False: no memory. */
+bool ask__detached(struct peer *peer, const struct wire_header *header, size_t size, struct buf *value);
 /* Tries again those that wait for a link or a map. */
 void ask__wake_waiting(struct sluice_client *self);
 /* Cancels a request whose ask is no more. */

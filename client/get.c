@@ -54,8 +54,8 @@ static void got(struct ask *ask, const struct reply *reply)
      * itself, and is the user's as it is. */
     bool values = reply->status == SLUICE_OK && !self->head;
     const void *bytes = reply->body;
-    if (values && reply->owner != NULL) {
-        body = (struct sluice_value *)(void *)buf_ref(reply->owner);
+    if (values && (reply->owner != NULL || reply->detached != NULL)) {
+        body = (struct sluice_value *)(void *)buf_ref(reply->owner != NULL ? reply->owner : reply->detached);
     } else if (values && reply->body_size > 0) {
         body = sluice_value_create((uint32_t)reply->body_size);
         if (body == NULL) {
@@ -70,6 +70,8 @@ static void got(struct ask *ask, const struct reply *reply)
         job__fail(&self->job, SLUICE_INTERNAL, "the node's answer cannot be read");
         return;
     }
+    if (reply->detached != NULL)
+        view.value = reply->detached->data;
     record__object(&view, values, body, &object);
     if (object.key_size == 0) {
         object.key = ask->key;
@@ -135,6 +137,7 @@ void sluice__get_known(struct sluice_client *client, const struct sluice_get *re
     self->query->from = self->since;
     self->query->epoch = self->since == 0 ? 0 : request->since_epoch;
     job__ask(&self->job, &self->ask, whole ? WIRE_GET : WIRE_DIFFERENCE, got);
+    self->ask.detaches = whole;
     self->ask.target = ASK_KEY;
     self->ask.key = wire_query_key(self->query);
     self->ask.key_size = request->key_size;

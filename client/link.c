@@ -391,6 +391,18 @@ static void message(struct sluice_client *self, struct peer *peer, const uint8_t
         route__take_map(self, body, header->body_size);
 }
 
+/* Only the node of this process sends a value by reference, so its header needs no check. */
+static void detached_message(struct sluice_client *self, struct peer *peer, const struct fabric_event *event)
+{
+    const struct wire_header *header = (const struct wire_header *)(const void *)event->data;
+    peer->heard_ns = clock_monotonic_ns();
+    client__saw_time(self, header->time);
+    if (ask__detached(peer, header, event->size - sizeof(*header), event->detached))
+        return;
+    fabric_link_close(peer->link);
+    peer_down(peer);
+}
+
 void link__event(void *arg, const struct fabric_event *event)
 {
     struct sluice_client *self = arg;
@@ -403,7 +415,11 @@ void link__event(void *arg, const struct fabric_event *event)
         break;
     case FABRIC_MESSAGE: {
         struct contact *contact = fabric_link_context(event->link);
-        message(self, LIST__OF(contact, struct peer, contact), event->data, event->size, event->payload);
+        struct peer *peer = LIST__OF(contact, struct peer, contact);
+        if (event->detached != NULL)
+            detached_message(self, peer, event);
+        else
+            message(self, peer, event->data, event->size, event->payload);
         break;
     }
     case FABRIC_WRITABLE:

@@ -13,6 +13,8 @@
 #include "core/base/shared.h"
 #include "core/base/text.h"
 
+#define PREFIX_BYTES_MAX (12u << 10) /* of a command before its value; the fabric takes 16 KiB with the header */
+
 struct write_job {
     struct job job;
     struct ask ask;
@@ -21,7 +23,7 @@ struct write_job {
     struct wire_command *command; /* all of it, or up to the value that is sent out of its own buffer */
     size_t command_size;          /* of what lies in `command` */
     struct buf *value;
-    struct buf *operations; /* of a large command without `value`: a copy, which is sent in bulk */
+    struct buf *operations; /* of a large command: a copy, which is sent in bulk */
     size_t count;
     uint32_t shard; /* that it must go to; 0: that of its keys */
     bool keyed;     /* an Idempotency-Key was given */
@@ -544,6 +546,24 @@ static void send_in_bulk(struct write_job *self)
     self->ask.body_size = self->command_size - self->ask.payload_size;
 }
 
+/* A bulk message has room for only a short text before its payload, and a run's outbox can be longer. */
+static void send_joined(struct write_job *self, uint32_t value_size)
+{
+    uint32_t head_size = (uint32_t)self->command_size;
+    struct buf *whole = NULL;
+    if (head_size > PREFIX_BYTES_MAX && shared_is_value(self->value) && value_size == self->value->size)
+        whole = shared_join(self->command, head_size, self->value);
+    if (head_size > PREFIX_BYTES_MAX && whole == NULL && (whole = buf_create(head_size + value_size)) != NULL) {
+        memcpy(whole->data, self->command, head_size);
+        memcpy(whole->data + head_size, self->value->data, value_size);
+    }
+    buf_unref(self->operations);
+    self->operations = whole;
+    self->ask.payload = whole != NULL ? whole : self->value;
+    self->ask.payload_size = whole != NULL ? whole->size : value_size;
+    self->ask.body_size = whole != NULL ? 0 : head_size;
+}
+
 /* Before it is sent for the first time, when nodes have told what time it is with them, and what they understand. */
 static void seal(struct ask *ask)
 {
@@ -563,10 +583,13 @@ static void seal(struct ask *ask)
             client__cluster_time(ask->client) + (ask->deadline_ns > now ? ask->deadline_ns - now : 0);
     ask->renews_deadline = false;
     ask->body_crc = crc32c(self->command, self->command_size);
-    if (self->value != NULL)
-        ask->body_crc = shared_crc_extend(ask->body_crc, self->value, ask->payload_size);
-    else
+    if (self->value == NULL) {
         send_in_bulk(self);
+        return;
+    }
+    uint32_t value_size = self->command->size - (uint32_t)self->command_size;
+    ask->body_crc = shared_crc_extend(ask->body_crc, self->value, value_size);
+    send_joined(self, value_size);
 }
 
 static void write_start(struct write_job *self, const struct sluice_write *request)

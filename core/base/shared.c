@@ -108,6 +108,11 @@ struct buf *shared_join(const void *head, uint32_t head_size, struct buf *value)
     return &self->buf;
 }
 
+bool shared_is_joined(const struct buf *buf)
+{
+    return buf != NULL && buf->free == view_free && view_of(buf)->value != NULL;
+}
+
 struct buf *shared_map(int fd, uint32_t size, bool writable)
 {
     struct view *self = view_create(fd, 0, size, writable ? PROT_READ | PROT_WRITE : PROT_READ);

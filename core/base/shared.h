@@ -30,6 +30,7 @@ bool shared_is_value(const struct buf *buf);
 /* One buffer of a copy of `head`, whose size is a multiple of 8, and the value's own pages. It holds a reference to the
  * value. NULL: too many mappings. */
 struct buf *shared_join(const void *head, uint32_t head_size, struct buf *value);
+bool shared_is_joined(const struct buf *buf);
 /* The value that consists of exactly these bytes of `owner`, and their padding; borrowed from `owner`. NULL: none. */
 struct buf *shared_find(struct buf *owner, const void *data, uint64_t size);
 /* crc32c_extend over the first `size` bytes of any buffer, without reading a shared value again. */

@@ -304,11 +304,16 @@ static enum sluice_status read_proof(struct fabric_link *link, const struct fabr
 
 static bool take_reference(const struct fabric_link *link, struct fabric__bulk_in *in)
 {
-    if (joinable(link, in))
-        return join(in, bulk__local_take(in));
-    if (link->fabric->options.detaches)
-        in->value = bulk__local_take(in);
-    return in->value != NULL;
+    struct buf *taken = bulk__local_take(in);
+    if (shared_is_joined(taken))
+        in->buf = taken;
+    else if (joinable(link, in))
+        return join(in, taken);
+    else if (link->fabric->options.detaches)
+        in->value = taken;
+    else
+        buf_unref(taken);
+    return in->buf != NULL || in->value != NULL;
 }
 
 void fabric__bulk_pull(struct fabric_link *link)

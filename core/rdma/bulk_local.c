@@ -1,4 +1,5 @@
-/* Bulk messages between two fabrics of one process. A payload that is a shared value is passed by reference.
+/* Bulk messages between two fabrics of one process. A payload that is a shared value, or is joined to one, is passed by
+ * reference.
  *
  * The sender lists the offer here for as long as it holds the payload. The receiver finds it by the offer's random
  * proof, so it follows no pointer that a peer has sent. */
@@ -12,7 +13,8 @@ static struct fabric__bulk_out *_Atomic listed;
 
 void bulk__local_list(struct fabric__bulk_out *out)
 {
-    out->value = shared_find(out->buf, out->payload, out->payload_size);
+    bool whole = out->prefix_size == 0 && out->payload_size == out->buf->size && shared_is_joined(out->buf);
+    out->value = whole ? out->buf : shared_find(out->buf, out->payload, out->payload_size);
     if (out->value == NULL)
         return;
     pthread_mutex_lock(&lock);

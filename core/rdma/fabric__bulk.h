@@ -29,7 +29,7 @@ struct fabric__bulk_out {
     struct fabric__held *held_first, *held_last; /* of its stream, sent after it and before the next in bulk */
     struct buf *buf;
     const uint8_t *payload;
-    struct buf *value; /* the shared value that the payload is, if bulk_local.c lists it; borrowed from buf */
+    struct buf *value; /* the payload as a buffer of its own, if bulk_local.c lists it; borrowed from buf */
     struct fabric__bulk_out *next_listed;
     uint32_t head_size, prefix_size, payload_size; /* the prefix is what of the parts follows the head */
     uint32_t sent, taken;                          /* of the payload; taken <= sent <= payload_size once granted */
