@@ -182,7 +182,8 @@ struct sluice_host {
     /* Several keys at the event's time: `visit` once per key in the order given; a missing one has version 0. */
     int (*snapshot)(struct sluice_context *context, const char *const *keys, size_t count, sluice_visit visit,
                     void *arg);
-    /* Effects; copied; happen after the callback has returned 0. */
+    /* Effects; happen after the callback has returned 0. The bytes are copied, unless they are a whole output buffer
+     * or a whole large value that the run was given. */
     int (*put)(struct sluice_context *context, const char *key, const void *value, uint64_t size,
                const char *content_type);
     int (*remove)(struct sluice_context *context, const char *key);
@@ -233,6 +234,16 @@ struct sluice_host {
      * them: without SLUICE_QUERY_KEEP an object is valid only until `visit` returns. A visitor may read on. An error
      * can follow some visits. AT and NEAREST of one key return SLUICE_LAMBDA_NOT_FOUND if they visit nothing. */
     int (*query)(struct sluice_context *context, const struct sluice_query *query, sluice_visit visit, void *arg);
+    /* An output buffer of at most 64 MiB, valid until the callback returns. Fill all of it: it starts with zeros or
+     * with earlier output of this lambda. Putting the whole buffer does not copy it; do not change it after that. A
+     * run's buffers and new values total at most 128 MiB. NULL beyond these limits, or when memory is out. */
+    void *(*buffer)(struct sluice_context *context, uint64_t size);
+    /* Keeps one value valid beyond the run without a copy, in either isolation, until unpin is called with the result:
+     * once for each call, on any thread. `value` is an output buffer, or a value of 256 KiB or more from the event or
+     * from a get. NULL if the store does not share this value: copy it then. The store copies an output buffer that is
+     * still pinned when the run ends. */
+    void *(*pin)(struct sluice_context *context, const void *value);
+    void (*unpin)(void *pin);
 };
 
 /* Exported by every lambda. `config_json` is the manifest's `config` ("{}" without one). `*state` is handed to

@@ -674,6 +674,25 @@ class state
     sluice_context *raw_;
 };
 
+/* An output buffer of `size()` elements, valid until the closure returns. Pass it to put, which does not copy it. */
+template <class T = uint8_t> class buffer
+{
+    static_assert(std::is_trivially_copyable_v<T> && alignof(T) <= 16, "its elements are stored as they are");
+
+  public:
+    buffer(T *data, size_t size) : data_(data), size_(size) {}
+    T *data() const { return data_; }
+    size_t size() const { return size_; }
+    T *begin() const { return data_; }
+    T *end() const { return data_ + size_; }
+    T &operator[](size_t index) const { return data_[index]; }
+    operator std::string_view() const { return {reinterpret_cast<const char *>(data_), size_ * sizeof(T)}; }
+
+  private:
+    T *data_;
+    size_t size_;
+};
+
 /* What a closure sees of the store. Reads answer as of the event's time; what is put, removed or triggered happens once
  * the closure has returned. All throw sluice::error where the store refuses. */
 class context
@@ -790,6 +809,16 @@ class context
         return range_query(pages("range", prefix, SLUICE_QUERY_RANGE, SLUICE_QUERY_PREFIX, 0));
     }
 
+    /* Fill all of it: it starts with zeros or with earlier output of this lambda. */
+    template <class T = uint8_t> sluice::buffer<T> buffer(size_t count)
+    {
+        if (host_->size <= offsetof(sluice_host, buffer))
+            throw error(SLUICE_LAMBDA_UNAVAILABLE, "this store is older than output buffers: upgrade it");
+        void *data = count > SIZE_MAX / sizeof(T) ? nullptr : host_->buffer(raw_, count * sizeof(T));
+        if (data == nullptr)
+            throw error(SLUICE_LAMBDA_MEMORY, "a buffer has at most 64 MiB, and all new values of a run 128 MiB");
+        return {static_cast<T *>(data), count};
+    }
     /* Bytes, with application/octet-stream unless told otherwise, or a value with a codec. */
     template <class T> void put(const std::string &key, const T &value, const char *content_type = nullptr)
     {

@@ -21,6 +21,7 @@ static struct sluice_operation operation_of(const struct lambda_write *write)
         .content_type = write->content_type,
         .content_type_size = write->content_type_size,
         .data = write->value,
+        .value = write->owner,
         .data_size = write->value_size,
         .if_match = write->probe || (write->flags & WIRE_IF_VERSION) != 0,
         .if_version = write->probe ? UINT64_MAX : write->if_version, /* no version has that number */

@@ -166,6 +166,7 @@ struct lambda_write {
     size_t content_type_size;
     const void *value;
     uint64_t value_size;
+    struct sluice_value *owner; /* NULL, or a buffer that starts with the value, so that the value is not copied */
     /* If not 0, the value equals that of this version of `source`, and an outbox names it instead of holding it. */
     uint64_t source_version;
     const char *source;

@@ -8,6 +8,7 @@
 struct lambda__chunk {
     struct lambda__chunk *next;
     size_t size, used;
+    struct buf *held; /* NULL, or a reference that ends with the arena */
     uint8_t data[] __attribute__((aligned(16)));
 };
 
@@ -37,6 +38,19 @@ void *lambda__arena_take(struct lambda__arena *self, size_t size)
     return piece;
 }
 
+bool lambda__arena_hold(struct lambda__arena *self, struct buf *buf)
+{
+    struct lambda__chunk *chunk = malloc(sizeof(*chunk));
+    if (chunk == NULL) {
+        buf_unref(buf);
+        return false;
+    }
+    struct lambda__chunk **link = self->chunks == NULL ? &self->chunks : &self->chunks->next;
+    *chunk = (struct lambda__chunk){.next = *link, .held = buf};
+    *link = chunk;
+    return true;
+}
+
 char *lambda__arena_text(struct lambda__arena *self, const char *text, size_t size)
 {
     char *copy = lambda__arena_take(self, size + 1);
@@ -52,6 +66,7 @@ void lambda__arena_clear(struct lambda__arena *self)
 {
     while (self->chunks != NULL) {
         struct lambda__chunk *next = self->chunks->next;
+        buf_unref(self->chunks->held);
         free(self->chunks);
         self->chunks = next;
     }

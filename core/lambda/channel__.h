@@ -52,6 +52,7 @@ enum channel_operation {
     CHANNEL_SNAPSHOT,    /* bytes: `count` keys, each with its NUL; number: time */
     CHANNEL_QUERY,       /* bytes: see struct channel_query */
     CHANNEL_STATE,       /* bytes: a name of state, with its namespace */
+    CHANNEL_OUTPUT,      /* number: the size of an output buffer, which comes as a loan */
 };
 struct channel_request {
     uint32_t operation;
@@ -69,6 +70,17 @@ struct channel_note {
 };
 #define CHANNEL_ALIGNED(size) (((size) + 7) & ~UINT64_C(7))
 
+/* A shared value whose descriptor waits in the process's socket; see loans__.h. */
+struct channel_loan {
+    uint64_t serial;  /* of the socket's message */
+    uint64_t pointer; /* an address of the process: the object's `value`. 0: this is an output buffer */
+    uint32_t size;
+    uint32_t number; /* of the value, within its run */
+};
+#define CHANNEL_LOANS_MAX 256u /* of one turn */
+/* In an effect's key_size: no value follows, and value_size is the number of a loan. */
+#define CHANNEL_EFFECT_LOAN 0x40000000u
+
 struct channel {
     _Atomic uint32_t turn;           /* enum channel_turn */
     _Atomic uint32_t node_sleeps;    /* wake it */
@@ -82,7 +94,9 @@ struct channel {
     uint32_t task;                   /* of the node: enum channel_task */
     uint32_t reads_only;             /* of the node: put and remove are refused */
     int32_t result;                  /* of the node: of the request */
-    uint64_t answer; /* of the node: the task, or the first object found; an address of the process, 0 none */
+    uint64_t answer;     /* of the node: the task, or the first object found; an address of the process, 0 none */
+    uint32_t loan_count; /* of the node */
+    struct channel_loan loans[CHANNEL_LOANS_MAX];
 } __attribute__((aligned(64)));
 _Static_assert(sizeof(struct channel) <= CHANNEL_HEAD_BYTES, "the head has an area of its own");
 

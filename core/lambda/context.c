@@ -8,6 +8,7 @@
 #include "core/base/text.h"
 #include "core/lambda/effects__.h"
 #include "core/lambda/query__.h"
+#include "core/lambda/values__.h"
 #include "protocol/wire.h"
 
 int lambda__code_of(enum sluice_status status)
@@ -68,6 +69,7 @@ static int adopt(struct sluice_context *self, const struct lambda_object *in, st
             goto fail;
         *owned = (struct lambda__owned){.next = self->owned, .owner = in->owner};
         self->owned = owned;
+        (void)lambda__value_note(self, in->buf, value, in->value_size);
     } else if (value != NULL) {
         void *copy = lambda__arena_take(&self->arena, in->value_size);
         if (copy == NULL)
@@ -333,10 +335,13 @@ int lambda__effect_add(struct sluice_context *self, const struct lambda__effect 
     struct lambda__effect *effect = lambda__arena_take(&outbox->arena, sizeof(*effect));
     char *own_key = lambda__arena_text(&outbox->arena, key, key_size);
     char *own_type = lambda__arena_text(&outbox->arena, content_type, type_size);
-    void *own_value = lambda__arena_take(&outbox->arena, given->value_size);
+    struct lambda__value *shared = lambda__value_for_effect(self, given->value, given->value_size);
+    void *own_value = shared != NULL ? shared->buf->data : lambda__arena_take(&outbox->arena, given->value_size);
     if (effect == NULL || own_key == NULL || own_type == NULL || own_value == NULL)
         return SLUICE_LAMBDA_MEMORY;
-    if (given->value_size > 0)
+    if (shared != NULL)
+        outbox->arena.bytes += given->value_size; /* the limit is on what the run writes */
+    else if (given->value_size > 0)
         memcpy(own_value, given->value, given->value_size);
     *effect = *given;
     effect->next = NULL;
@@ -345,6 +350,7 @@ int lambda__effect_add(struct sluice_context *self, const struct lambda__effect 
     effect->content_type = own_type;
     effect->content_type_size = type_size;
     effect->value = own_value;
+    effect->shared = shared;
     if (outbox->last != NULL)
         outbox->last->next = effect;
     else
@@ -496,6 +502,9 @@ const struct sluice_host lambda__host_interface = {
     .state_get = lambda__state_get,
     .state_put = lambda__state_put,
     .state_remove = lambda__state_remove,
+    .buffer = lambda__buffer,
+    .pin = lambda__pin,
+    .unpin = lambda__unpin,
 };
 
 void lambda__context_forget(struct sluice_context *self)

@@ -4,6 +4,7 @@
 
 #include "core/lambda/channel__.h"
 #include "core/lambda/effects__.h"
+#include "core/lambda/values__.h"
 
 static uint8_t *append(uint8_t *at, const void *bytes, size_t size)
 {
@@ -24,9 +25,12 @@ static uint64_t effect_lay(const struct lambda__effect *effect, uint8_t *out)
                                           .was_live = effect->was_live,
                                           .changed = effect->changed};
     size_t more_size = more.codec != 0 || more.flags != 0 || more.was_read || more.state ? sizeof(more) : 0;
-    const struct wire_lambda_effect head = {.key_size = (uint32_t)effect->key_size | (more_size ? WIRE_EFFECT_MORE : 0),
+    bool borrowed = effect->shared != NULL && effect->shared->borrowed;
+    uint64_t value_size = borrowed ? 0 : effect->value_size;
+    uint32_t marks = (more_size ? WIRE_EFFECT_MORE : 0) | (borrowed ? CHANNEL_EFFECT_LOAN : 0);
+    const struct wire_lambda_effect head = {.key_size = (uint32_t)effect->key_size | marks,
                                             .content_type_size = (uint32_t)effect->content_type_size,
-                                            .value_size = effect->value_size,
+                                            .value_size = borrowed ? effect->shared->loan : value_size,
                                             .remove = effect->remove,
                                             .trigger = effect->trigger};
     if (out != NULL) {
@@ -34,10 +38,9 @@ static uint64_t effect_lay(const struct lambda__effect *effect, uint8_t *out)
         out = append(out, &more, more_size);
         out = append(out, effect->key, effect->key_size);
         out = append(out, effect->content_type, effect->content_type_size);
-        (void)append(out, effect->value, effect->value_size);
+        (void)append(out, effect->value, value_size);
     }
-    return sizeof(head) + more_size +
-           CHANNEL_ALIGNED(effect->key_size + effect->content_type_size + effect->value_size);
+    return sizeof(head) + more_size + CHANNEL_ALIGNED(effect->key_size + effect->content_type_size + value_size);
 }
 
 uint64_t lambda__effects_lay(const struct lambda__outbox *outbox, uint8_t *out)
@@ -81,7 +84,14 @@ int lambda__effect_take(struct sluice_context *context, const uint8_t *at, uint6
         return SLUICE_LAMBDA_INVALID;
     memcpy(&more, at + sizeof(head), head_size - sizeof(head));
     __asm__ volatile("" ::: "memory");
-    head.key_size &= ~WIRE_EFFECT_MORE;
+    const struct lambda__value *lent = NULL;
+    if ((head.key_size & CHANNEL_EFFECT_LOAN) != 0) {
+        lent = lambda__value_of_loan(context, head.value_size);
+        if (lent == NULL || more.state)
+            return SLUICE_LAMBDA_INVALID;
+        head.value_size = 0;
+    }
+    head.key_size &= ~(WIRE_EFFECT_MORE | CHANNEL_EFFECT_LOAN);
     if (head.key_size > (more.state ? LAMBDA__STATE_NAME_BYTES_MAX : WIRE_KEY_BYTES_MAX) ||
         head.content_type_size > WIRE_CONTENT_TYPE_BYTES_MAX || head.value_size > WIRE_VALUE_BYTES_MAX)
         return SLUICE_LAMBDA_INVALID;
@@ -93,8 +103,10 @@ int lambda__effect_take(struct sluice_context *context, const uint8_t *at, uint6
     const struct lambda__effect effect = {
         .key = lambda__arena_text(&context->arena, key, head.key_size),
         .content_type = lambda__arena_text(&context->arena, type, head.content_type_size),
-        .value = type + head.content_type_size,
-        .value_size = head.remove != 0 ? 0 : head.value_size,
+        .value = lent != NULL ? (const char *)lent->buf->data : type + head.content_type_size,
+        .value_size = head.remove != 0 ? 0
+                      : lent != NULL   ? lent->size
+                                       : head.value_size,
         .remove = head.remove != 0,
         .trigger = head.remove == 0 && head.trigger != 0,
         .codec = more.codec,

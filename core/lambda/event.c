@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
+#include "core/base/shared.h"
 #include "core/lambda/lambda__.h"
 
 #define SPARE_BYTES 512u  /* of an event with such memory; larger ones are allocated */
@@ -69,7 +70,11 @@ struct lambda__event *lambda__event_create(struct lambda_feed *feed, struct lamb
     event->item = (struct lambda__item){.feed = feed, .kind = LAMBDA__ITEM_EVENT};
     event->value = version->value;
     event->value_size = version->value_size;
-    if (version->owner != NULL) {
+    struct buf *shared = shared_find(version->owner, version->value, version->value_size);
+    if (shared != NULL) { /* the entry's own mapping of it would have to be faulted in */
+        event->owner = buf_ref(shared);
+        event->value = shared->data;
+    } else if (version->owner != NULL) {
         event->owner = buf_ref(version->owner);
     } else if (version->value != NULL) {
         event->owner = buf_dup(version->value, version->value_size);

@@ -220,6 +220,7 @@ static const uint32_t allowed[] = {
     SYS_read,
     SYS_readlinkat,
     SYS_readv,
+    SYS_recvmsg, /* descriptors of values, from the node; it can open no socket of its own */
     SYS_statfs,
     SYS_statx,
     SYS_write,
@@ -266,6 +267,10 @@ static const struct {
     {SYS_setpriority, EPERM},
 };
 
+/* A lent value must be out of reach once it is closed and unmapped (core/base/shared_files.c). A descriptor with O_PATH
+ * would escape that check, and so would a read with O_DIRECT that is still under way. */
+#define OPEN_FLAGS (O_ACCMODE | O_CREAT | O_TRUNC | O_PATH | O_DIRECT)
+
 /* These depend on one argument: what is left of it, after `mask`, must be `value`; -1: this process. */
 static const struct {
     uint32_t call, argument, mask;
@@ -274,9 +279,9 @@ static const struct {
 } limited[] = {
     {SYS_clone, 0, CLONE_THREAD, CLONE_THREAD, 0},
     {SYS_tgkill, 0, UINT32_MAX, -1, 0}, /* abort */
-    {SYS_openat, 2, O_ACCMODE | O_CREAT | O_TRUNC, O_RDONLY, EACCES},
+    {SYS_openat, 2, OPEN_FLAGS, O_RDONLY, EACCES},
 #if defined(__x86_64__)
-    {SYS_open, 1, O_ACCMODE | O_CREAT | O_TRUNC, O_RDONLY, EACCES},
+    {SYS_open, 1, OPEN_FLAGS, O_RDONLY, EACCES},
 #endif
     {SYS_prctl, 0, UINT32_MAX, PR_SET_NAME, EPERM},
     {SYS_fcntl, 1, ~7u, 0, EPERM}, /* F_SETOWN and F_SETSIG could send signals to others */
@@ -291,7 +296,7 @@ static const struct {
 /* What else a compiler asks for is refused, and does not end it. */
 static bool leave_calls(bool compiler)
 {
-    enum { SIZE = 24 + 2 * COUNT(allowed) + 2 * COUNT(building) + 2 * COUNT(denied) + 6 * COUNT(limited) };
+    enum { SIZE = 31 + 2 * COUNT(allowed) + 2 * COUNT(building) + 2 * COUNT(denied) + 6 * COUNT(limited) };
     struct sock_filter code[SIZE];
     size_t size = 0;
 #define EMIT(...)                code[size++] = (struct sock_filter)__VA_ARGS__
@@ -321,6 +326,13 @@ static bool leave_calls(bool compiler)
         SKIP_UNLESS(denied[i].call, 1);
         RETURN(SECCOMP_RET_ERRNO | denied[i].error);
     }
+    SKIP_UNLESS(SYS_fcntl, 5); /* O_DIRECT can also be set later */
+    LOAD(ARGUMENT(1));
+    SKIP_UNLESS(F_SETFL, 3);
+    LOAD(ARGUMENT(2));
+    EMIT(BPF_JUMP(BPF_JMP | BPF_JSET | BPF_K, O_DIRECT, 0, 1));
+    RETURN(SECCOMP_RET_ERRNO | EPERM);
+    LOAD(offsetof(struct seccomp_data, nr));
     for (size_t i = 0; i < COUNT(limited); i++) {
         uint32_t value = limited[i].value < 0 ? (uint32_t)getpid() : (uint32_t)limited[i].value;
         SKIP_UNLESS(limited[i].call, 5);

@@ -55,7 +55,8 @@ struct lambda_object {
     uint64_t object_time;
     uint32_t shard;
     bool deleted;
-    void *owner; /* given back through lambda_env.release; NULL: nothing to release */
+    struct buf *buf; /* NULL, or the buffer in which the value lies; borrowed from `owner` */
+    void *owner;     /* given back through lambda_env.release; NULL: nothing to release */
 };
 
 /* On whose behalf a call is made. */

@@ -49,6 +49,8 @@ struct lambda__arena {
 /* 16-byte aligned; NULL when memory is out. */
 void *lambda__arena_take(struct lambda__arena *self, size_t size);
 /* A copy with a NUL behind it. */
+/* Takes over a reference, which ends with the arena; or at once, with false, if memory is out. */
+bool lambda__arena_hold(struct lambda__arena *self, struct buf *buf);
 char *lambda__arena_text(struct lambda__arena *self, const char *text, size_t size);
 void lambda__arena_clear(struct lambda__arena *self);
 static inline void lambda__arena_free(struct lambda__arena *self)
@@ -354,7 +356,8 @@ struct lambda__effect {
     uint64_t value_size;
     const char *key, *content_type;
     const void *value;
-    uint64_t arrived_ns; /* wall clock; 0: not yet, or it was refused */
+    struct lambda__value *shared; /* that holds the value; NULL: the arena does */
+    uint64_t arrived_ns;          /* wall clock; 0: not yet, or it was refused */
 };
 
 /* Effects of a run whose callbacks have returned 0. */
@@ -364,6 +367,9 @@ struct lambda__outbox {
     unsigned count;
     struct lambda__effect *states;
     unsigned state_count;
+    struct lambda__value *values; /* see values__.h */
+    unsigned values_given;
+    uint64_t created_bytes;
     unsigned lost;                    /* effects of an earlier run's outbox that can no longer be sent */
     bool committed;                   /* or it needs no commit */
     const struct sluice_trace *trace; /* of the run, in the arena; NULL: none */

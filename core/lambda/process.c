@@ -15,6 +15,7 @@
 
 #include "core/lambda/child__.h"
 #include "core/lambda/jail__.h"
+#include "core/lambda/loans__.h"
 
 #define LINES_MAX      1024u             /* of a run */
 #define TEXT_BYTES_MAX (2u << 20)        /* of as many keys as a snapshot may have */
@@ -117,6 +118,8 @@ bool process__next(struct lambda__process *self, uint64_t until_ns, struct lambd
     /* This thread is about to sleep, and its processor runs the next one sooner than another wakes: see near.c. */
     if (self->follows)
         keep_to(self, sched_getcpu());
+    channel->loan_count = self->loan_count;
+    self->loan_count = 0;
     channel_pass(channel, CHANNEL_PROCESS);
     uint64_t look_ns = self->follows ? LAMBDA__NEAR_NS : LOOK_NS;
     for (uint64_t now = clock_monotonic_ns(); now < until_ns; now = clock_monotonic_ns()) {
@@ -186,6 +189,7 @@ static bool introduce(struct lambda__process *self, const struct lambda *lambda)
 static void process_free(struct lambda__process *self)
 {
     channel_destroy(self->channel);
+    close(self->socket);
     free(self);
 }
 
@@ -207,9 +211,14 @@ static enum sluice_status process_start(struct lambda *lambda, const atomic_bool
         goto fail;
     self->channel->node = (uint32_t)getpid();
     self->channel->reads_only = lambda->placement == LAMBDA_ALL;
-    if (introduce(self, lambda))
-        status = lambda__spawn_lasting(host, arguments, fd, &self->pid, error);
+    self->socket = -1;
+    int child_socket = lambda__loans_open(self, fd);
     close(fd);
+    if (child_socket < 0)
+        goto fail_after_channel;
+    if (introduce(self, lambda))
+        status = lambda__spawn_lasting(host, arguments, child_socket, &self->pid, error);
+    close(child_socket);
     if (status != SLUICE_OK)
         goto fail_after_channel;
     status = SLUICE_UNPROCESSABLE;
@@ -235,6 +244,8 @@ static enum sluice_status process_start(struct lambda *lambda, const atomic_bool
     return SLUICE_OK;
 
 fail_after_channel:
+    if (self->socket >= 0)
+        close(self->socket);
     channel_destroy(self->channel);
 fail:
     free(self);

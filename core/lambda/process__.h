@@ -16,11 +16,16 @@ struct lambda__process {
     bool follows;  /* runs on the processor of whoever gives it the turn */
     int processor; /* negative: anywhere */
     uint64_t idle_since_ns;
-    uint64_t base;  /* where the process has its side of the channel: for sums, never followed */
-    uint64_t given; /* bytes of this run */
-    uint64_t taken; /* most bytes of a request of this run */
-    uint32_t heard; /* position in the ring of notes */
-    unsigned lines; /* of this run */
+    uint64_t base;        /* where the process has its side of the channel: for sums, never followed */
+    uint64_t given;       /* bytes of this run */
+    uint64_t taken;       /* most bytes of a request of this run */
+    uint32_t heard;       /* position in the ring of notes */
+    int socket;           /* over which descriptors go; see loans__.h */
+    uint64_t writer;      /* for shared_create */
+    uint64_t loan_serial; /* of the last descriptor sent */
+    uint32_t loan_number; /* the last one given in this run */
+    uint32_t loan_count;  /* of this turn */
+    unsigned lines;       /* of this run */
 };
 
 /* Gives the process the turn, and waits for what it says next, which is copied. Meanwhile its notes go to `slot` (or

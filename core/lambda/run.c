@@ -6,6 +6,7 @@
 #include "core/lambda/crash__.h"
 #include "core/lambda/effects__.h"
 #include "core/lambda/origin__.h"
+#include "core/lambda/values__.h"
 
 #define CONFLICT_PAUSE_NS  (250 * NS_PER_US) /* at most, before a run is repeated for the second time; doubling */
 #define CONFLICT_DOUBLINGS 7u
@@ -134,7 +135,7 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
     lambda__origin_cut(&context->call, event);
     if ((event->replays || lambda__event_trace(event) != NULL) && !lambda__trace_begin(context, event, &view))
         return false;
-    if (!call_where(event->lambda, process, context))
+    if (!call_where(event->lambda, process, context) || !lambda__values_seal(context))
         return false;
     if (context->read_count > 0)
         lambda__effects_match_reads(context);

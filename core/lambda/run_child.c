@@ -12,7 +12,9 @@
 #include "core/lambda/child__.h"
 #include "core/lambda/jail__.h"
 #include "core/lambda/lambda__.h"
+#include "core/lambda/loans__.h"
 #include "core/lambda/query__.h"
+#include "core/lambda/values__.h"
 
 /* One run at a time. Its effects are gathered here, as in a node's own process, and go over together. */
 static struct {
@@ -129,6 +131,7 @@ static int ask(uint32_t operation, uint32_t count, uint64_t number, const char *
 static int read_one(uint32_t operation, uint64_t number, const char *key, struct sluice_lambda_object *out)
 {
     int result = ask(operation, 0, number, key);
+    (void)child__loans_take(self.channel, &self.context);
     const struct channel_found *found = found_at(self.channel->answer);
     if (found != NULL)
         *out = found->object;
@@ -281,6 +284,11 @@ static int child_give(struct sluice_context *context, const void *bytes, uint64_
     return 0;
 }
 
+static struct lambda__value *borrow_output(struct sluice_context *context, uint64_t size)
+{
+    return !self.codes && say(CHANNEL_OUTPUT, 0, size, NULL, 0) == 0 ? child__loans_take(self.channel, context) : NULL;
+}
+
 /* The rest is as in a node's own process: effects and words of failure are gathered in the context. */
 static void offer(struct sluice_host *host)
 {
@@ -297,6 +305,7 @@ static void offer(struct sluice_host *host)
     host->print = child_print;
     host->counter = child_counter;
     host->give = child_give;
+    lambda__values_borrow_with(borrow_output);
     /* What a run is given lies where the next one's will. */
     host->keep = NULL;
     host->let_go = NULL;
@@ -389,6 +398,7 @@ static void run(void)
     struct sluice_context *context = &self.context;
     begin(context);
     context->event = (const struct sluice_event *)(uintptr_t)self.channel->answer;
+    (void)child__loans_take(self.channel, context);
     int result = lambda__library_call(&self.library, context, context->event);
     atomic_store(&notes.running, false);
     uint32_t count = context->outbox.count + context->outbox.state_count;
@@ -407,10 +417,11 @@ int child__run(int argc, char **argv)
     (void)argc;
     bool good = lambda__library_read(&self.library, argv[2], error, sizeof(error)) == SLUICE_OK;
     int file = open(lambda__library_file(&self.library, argv[2]), O_RDONLY | O_CLOEXEC);
-    void *memory = mmap(NULL, CHANNEL_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_NORESERVE, CHILD_FD, 0);
+    int channel = child__loans_open();
+    void *memory = mmap(NULL, CHANNEL_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_NORESERVE, channel, 0);
     if (file < 0 || memory == MAP_FAILED)
         return 2;
-    close(CHILD_FD);
+    close(channel);
     self.channel = memory;
     notes.run_thread = pthread_self();
     step(CHILD_STEP_JAIL);

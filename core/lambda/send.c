@@ -1,6 +1,7 @@
 /* Sends the result of a run: first its commit, then its remaining effects in order. */
 #include "core/lambda/effects__.h"
 #include "core/lambda/origin__.h"
+#include "core/lambda/values__.h"
 
 /* Indexes in the sequence of a note on a parked event. A note and the claim that there is none share one. */
 enum { NOTE_PARK, NOTE_SETTLED, NOTE_PARK_AFTER_ALL };
@@ -33,6 +34,7 @@ struct lambda_write lambda__write_of(const struct lambda__outbox *outbox, const 
         .content_type = effect->content_type,
         .content_type_size = effect->content_type_size,
         .value = effect->value,
+        .owner = effect->shared == NULL ? NULL : (struct sluice_value *)(void *)effect->shared->buf,
         .value_size = effect->value_size,
     };
 }

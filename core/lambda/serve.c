@@ -3,15 +3,17 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "core/lambda/loans__.h"
 #include "core/lambda/process__.h"
 #include "core/lambda/query__.h"
 
 struct serving {
     struct lambda__process *process;
     struct sluice_context *context;
-    const void *event_value; /* lies over there already */
+    const void *event_value; /* has its room over there already */
     uint64_t event_address;
-    uint64_t page_from; /* not 0: what was given from here on is a query's page, which the process copies */
+    const void *event_lent; /* NULL: it lies in that room. Else the bytes of the shared value */
+    uint64_t page_from;     /* not 0: what was given from here on is a query's page, which the process copies */
     uint64_t given_max;
 };
 
@@ -50,44 +52,67 @@ static bool give_text(struct lambda__process *self, const char *text, uint64_t *
     return give_bytes(self, text, text == NULL ? 0 : strlen(text), true, address);
 }
 
-/* The object as the process sees it: the addresses are its own. */
-static bool give_object(struct serving *self, const struct sluice_lambda_object *in, struct sluice_lambda_object *out)
+/* `*out` lies in the channel. Returns the shared value's bytes if it was lent, and NULL if it was copied. */
+static const void *put_value(struct serving *self, const void *data, uint64_t size, bool lends, uint64_t address,
+                             const void **out)
 {
-    uint64_t key, content_type, value = self->event_address;
-    if (!give_text(self->process, in->key, &key) || !give_text(self->process, in->content_type, &content_type) ||
-        ((value == 0 || in->value != self->event_value) &&
-         !give_bytes(self->process, in->value, in->size, false, &value)))
+    struct lambda__process *process = self->process;
+    *out = (const void *)(uintptr_t)address;
+    const void *lent = lends ? lambda__lend(process, self->context, data, size, out) : NULL;
+    if (lent == NULL && size > 0)
+        memcpy((uint8_t *)process->channel + (address - process->base), data, size);
+    return lent;
+}
+
+/* Writes the object into the channel as the process sees it: the addresses are its own. `lends`: a large value is
+ * mapped there instead of copied. */
+static bool give_object(struct serving *self, const struct sluice_lambda_object *in, bool lends,
+                        struct sluice_lambda_object *out)
+{
+    uint64_t key, content_type, value;
+    if (!give_text(self->process, in->key, &key) || !give_text(self->process, in->content_type, &content_type))
         return false;
-    struct sluice_lambda_object object = *in;
-    object.key = (const char *)(uintptr_t)key;
-    object.content_type = (const char *)(uintptr_t)content_type;
-    object.value = (const void *)(uintptr_t)value;
-    *out = object;
+    *out = *in;
+    out->key = (const char *)(uintptr_t)key;
+    out->content_type = (const char *)(uintptr_t)content_type;
+    if (in->value == NULL)
+        return true;
+    if (in->value == self->event_value && self->event_lent == NULL) {
+        out->value = (const void *)(uintptr_t)self->event_address;
+    } else if (in->value == self->event_value) {
+        (void)put_value(self, self->event_lent, in->size, lends, self->event_address, &out->value);
+    } else {
+        if (room(self->process, in->size, &value) == NULL)
+            return false;
+        const void *lent = put_value(self, in->value, in->size, lends, value, &out->value);
+        if (in == &self->context->event->object) {
+            self->event_value = in->value;
+            self->event_address = value;
+            self->event_lent = lent;
+        }
+    }
     return true;
 }
 
 static bool give_event(struct serving *self, const struct sluice_event *event)
 {
-    uint64_t address;
-    struct sluice_event seen = *event, *place = room(self->process, sizeof(*place), &address);
-    uint64_t trace, own_trace;
-    if (place == NULL || !give_object(self, &event->object, &seen.object) ||
-        !give_text(self->process, event->traceparent, &trace) ||
+    uint64_t address, trace, own_trace;
+    struct sluice_event *place = room(self->process, sizeof(*place), &address);
+    if (place == NULL || !give_text(self->process, event->traceparent, &trace) ||
         !give_text(self->process, event->run_traceparent, &own_trace))
         return false;
-    seen.traceparent = (const char *)(uintptr_t)trace;
-    seen.run_traceparent = (const char *)(uintptr_t)own_trace;
-    *place = seen;
-    self->event_value = event->object.value;
-    self->event_address = (uint64_t)(uintptr_t)seen.object.value;
+    *place = *event;
+    place->traceparent = (const char *)(uintptr_t)trace;
+    place->run_traceparent = (const char *)(uintptr_t)own_trace;
     self->process->channel->answer = address;
-    return true;
+    return give_object(self, &event->object, true, &place->object);
 }
 
 struct found {
     struct serving *serving;
     uint64_t *link; /* where the next one's address goes */
     bool full;
+    bool lends;
 };
 
 static int add_found(void *arg, const struct sluice_lambda_object *object)
@@ -95,7 +120,7 @@ static int add_found(void *arg, const struct sluice_lambda_object *object)
     struct found *self = arg;
     uint64_t address;
     struct channel_found *place = room(self->serving->process, sizeof(*place), &address);
-    self->full = place == NULL || !give_object(self->serving, object, &place->object);
+    self->full = place == NULL || !give_object(self->serving, object, self->lends, &place->object);
     if (self->full)
         return 1;
     place->next = 0;
@@ -115,7 +140,7 @@ static int read_one(struct serving *self, const struct channel_request *request,
                  : request->operation == CHANNEL_GET_VERSION
                      ? host->get_version(self->context, key, request->number, &object)
                      : host->get_at(self->context, key, request->number, &object);
-    struct found found = {.serving = self, .link = &self->process->channel->answer};
+    struct found found = {.serving = self, .link = &self->process->channel->answer, .lends = true};
     (void)add_found(&found, &object);
     return found.full ? SLUICE_LAMBDA_MEMORY : result;
 }
@@ -208,6 +233,8 @@ static int serve(struct serving *self, const struct channel_request *request)
         return read_many(self, request, text);
     case CHANNEL_QUERY:
         return read_page(self, request, text);
+    case CHANNEL_OUTPUT:
+        return lambda__lend_output(self->process, self->context, request->number);
     case CHANNEL_STATE:
         return read_state(self, text);
     default:
@@ -246,7 +273,7 @@ bool lambda__process_run(struct lambda__process *self, struct sluice_context *co
     struct lambda__slot *slot = context->feed->slot;
     struct channel_request request;
     char words[LAMBDA__ERROR_BYTES];
-    self->given = self->taken = self->lines = 0;
+    self->given = self->taken = self->lines = self->loan_number = self->loan_count = 0;
     self->channel->task = CHANNEL_EVENT;
     if (!give_event(&serving, context->event)) {
         snprintf(context->error, sizeof(context->error), "the event is too large for a process");
@@ -325,7 +352,7 @@ enum sluice_status lambda__process_code(struct lambda__process *self, struct lam
     struct channel_request request;
     char end[LAMBDA__ERROR_BYTES];
     const char *function = coding->diff ? "diff" : "apply";
-    self->given = self->taken = self->lines = 0;
+    self->given = self->taken = self->lines = self->loan_count = 0;
     if (!give_delta(self, coding)) {
         snprintf(words, LAMBDA__ERROR_BYTES, "the values are too large for a process");
         return SLUICE_TOO_LARGE;

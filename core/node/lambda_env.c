@@ -49,6 +49,7 @@ enum sluice_status lambda_env__keep(const struct sluice_object *object, struct l
         .shard = object->shard,
         .deleted = object->deleted,
         .owner = kept,
+        .buf = (struct buf *)(void *)kept->value,
     };
     return SLUICE_OK;
 }

@@ -18,6 +18,8 @@ struct memory *memory_create(const struct sluice_host *host, struct sluice_conte
     }
     self->refs = 1;
     self->context = context;
+    self->host = host;
+    self->thread = PyThread_get_thread_ident();
     if (host->size > offsetof(struct sluice_host, let_go) && host->keep != NULL && host->let_go != NULL) {
         self->keep = host->keep;
         self->let_go = host->let_go;
@@ -182,7 +184,7 @@ static PyObject *object_value(PyObject *object, void *closure)
         PyErr_SetString(PyExc_ValueError, "the run is over, and its values are gone: keep event.value");
         return NULL;
     }
-    return python_view_create(self->raw.value, self->raw.size);
+    return python_value_view(self->memory, self->raw.value, self->raw.size);
 }
 
 static PyObject *object_deleted(PyObject *object, void *closure)
@@ -499,6 +501,9 @@ static PyMethodDef context_methods[] = {
     {"remove", WITH_NAMES(python_remove), "remove(key, *, if_version=None)"},
     {"trigger", WITH_NAMES(python_trigger), "trigger(key, value, content_type=None): like put, for a trigger pool."},
     {"_page", python_query_page, METH_VARARGS, NULL},
+    {"buffer", python_buffer, METH_O,
+     "buffer(size): a writable memoryview to fill completely and then put, which does not copy it."},
+    {"array", WITH_NAMES(python_array), "array(shape, dtype=uint8): the same as a NumPy array."},
     {"log", context_log, METH_O, "log(text): a line of the lambda's log, as print gives one."},
     {"count", context_count, METH_VARARGS, "count(name, delta=1): adds to a counter."},
     {0},
@@ -518,6 +523,6 @@ PyTypeObject python_context_type = {
 
 bool python_types_ready(void)
 {
-    return PyType_Ready(&python_object_type) == 0 && PyType_Ready(&python_context_type) == 0 &&
-           PyType_Ready(&python_state_type) == 0;
+    return PyType_Ready(&python_object_type) == 0 && PyType_Ready(&python_pinned_type) == 0 &&
+           PyType_Ready(&python_context_type) == 0 && PyType_Ready(&python_state_type) == 0;
 }

@@ -125,6 +125,17 @@ def _decode(found, kind):
         raise ValueError(f"{found.key} version {found.version}: {error}") from error
 
 
+def _array(context, layout):
+    import numpy  # only lambdas that ask for an array need it
+
+    shape, dtype = layout
+    # A view of one element has the shape and size of the array, and validates both.
+    like = numpy.broadcast_to(numpy.empty((), numpy.uint8 if dtype is None else dtype), shape)
+    if like.dtype.hasobject:
+        raise TypeError("array: Python objects cannot be stored; use a numeric dtype")
+    return numpy.ndarray(like.shape, like.dtype, context.buffer(like.nbytes))
+
+
 def _begin(source):
     """Runs the text of an upload as a module of its own, and gives that."""
     global _count

@@ -38,6 +38,8 @@ struct memory {
     size_t refs;  /* of the run and of objects */
     size_t views; /* buffers that look at it */
     bool over;
+    const struct sluice_host *host;
+    unsigned long thread;                          /* of the run */
     struct sluice_context *context;                /* until then */
     void *kept;                                    /* since the first view */
     void *(*keep)(struct sluice_context *context); /* NULL: the store can't keep it, so values are copied */
@@ -74,6 +76,14 @@ PyObject *python_context_create(const struct sluice_host *host, struct sluice_co
 void python_context_end(PyObject *context);
 /* A memoryview of a copy; NULL with an exception set. */
 PyObject *python_view_create(const void *bytes, uint64_t size);
+
+/* --- buffers.c ---------------------------------------------------------------------------------------------------- */
+
+extern PyTypeObject python_pinned_type;
+/* A memoryview of a value of the run that stays valid after it: in place if the value can be pinned. */
+PyObject *python_value_view(const struct memory *memory, const void *bytes, uint64_t size);
+PyObject *python_buffer(PyObject *context, PyObject *size);
+PyObject *python_array(PyObject *context, PyObject *arguments, PyObject *names);
 
 /* --- writes.c, state.c: methods of Context -------------------------------------------------------------------------
  */
