@@ -3,7 +3,8 @@
 
 The figure is a frame's age in milliseconds when it enters the third stage. The first two stages hand the frame on
 ("forward") or write a changed copy ("change"). Each round runs every system once; the table shows the medians of the
-rounds, and of the ratios within each round. Sluice receives its frames over HTTP.
+rounds, and of the ratios within each round. Sluice receives its frames over HTTP, except in the setup
+"libsluice". Redis runs only the pipeline that hands frames on.
 
 dora-rs is skipped unless `dora` is on PATH or in the virtual environment that $SLUICE_DORA names.
 """
@@ -36,6 +37,7 @@ PIPELINES = ("python-inprocess", "python-process", "c-inprocess", "c-process")
 SETUPS = {
     "up": (0, "shm", "volatile"),
     "gateway": (1, "shm", "volatile"),
+    "libsluice": (1, "shm", "volatile"),  # the camera and the last stage are a libsluice client
     "three-shm": (3, "shm", "volatile"),
     "three-tcp": (3, "tcp", "volatile"),
     "persistent": (0, "shm", "persistent"),
@@ -67,18 +69,18 @@ def wait_for_result(fetch):
 
 @contextlib.contextmanager
 def store(setup, folder):
-    """Yields an HTTP client and the IDs of the store's processes."""
+    """Yields the store's HTTP port, the addresses of its nodes and the IDs of its processes."""
     nodes, fabric, _ = SETUPS[setup]
     if nodes > 0:
         with Cluster(nodes=nodes, fabric=fabric, directory=folder) as cluster:
-            yield cluster.http(), cluster.http_port, [each.child.pid for each in (*cluster.nodes.values(), cluster.gateway)]
+            yield cluster.http_port, ",".join(cluster.addresses.values()), [each.child.pid for each in (*cluster.nodes.values(), cluster.gateway)]
         return
     port, grpc = free_ports(2)
     command = [BUILD / "sluice", "up", "--data", folder / "data", "--http", f"127.0.0.1:{port}", "--grpc", f"127.0.0.1:{grpc}"]
     process = Process("up", command, folder / "up.log").start()
     try:
         Cluster.wait_for(lambda: Http(port).put("_ready", b"1").status < 300, 20, "the store takes no writes")
-        yield Http(port), port, [process.child.pid]
+        yield port, None, [process.child.pid]
     finally:
         process.kill(signal.SIGTERM)
 
@@ -105,7 +107,8 @@ def memory_mib(pids):
 
 def run_sluice(name, work, size, count, folder, memory_every_s):
     setup, language, isolation = name.rsplit("-", 2)
-    with store(setup, folder) as (client, port, pids):
+    with store(setup, folder) as (port, addresses, pids):
+        client = Http(port)
         policy = {"kind": SETUPS[setup][2], "shards": 1, "retention": {"count": 30}}
         assert client.call("PUT", "/v1/pools/frames", json.dumps(policy), Content_Type="application/json").status < 300
         file = stage_file(language, folder)
@@ -113,6 +116,8 @@ def run_sluice(name, work, size, count, folder, memory_every_s):
             command = [BUILD / "sluice", "lambda", "put", file, "--name", f"stage{number}", "--isolation", isolation, "--config", json.dumps({"stage": config}), "--timeout", "60"]
             subprocess.run(command, check=True, stdout=subprocess.DEVNULL, env={**os.environ, "SLUICE_URL": f"http://127.0.0.1:{port}"})
         Cluster.wait_for(lambda: all(each["state"] == "active" for each in client.call("GET", "/v1/lambdas").json["lambdas"]), 20, "no stages")
+        if setup == "libsluice":
+            return subprocess.run([BUILD / "tests/bench/frame_client", addresses, str(size), str(count)], stdout=subprocess.PIPE, check=True).stdout
         connection = http.client.HTTPConnection("127.0.0.1", port, timeout=30)
         for number, frame in enumerate(camera(size, count)):
             connection.request("PUT", "/v1/objects/frames/0", frame, {"Content-Type": "application/octet-stream"})
@@ -236,7 +241,7 @@ def main():
         for size_name in options.sizes:
             rounds = [{} for _ in range(options.rounds)]
             for figures in rounds:
-                for name in list(systems):
+                for name in [name for name in systems if name != "redis" or work == "forward"]:
                     try:
                         figures[name] = measure(name, work, SIZES[size_name], options)
                     except Skipped as reason:

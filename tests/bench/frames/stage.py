@@ -14,8 +14,7 @@ def stage(event, context):
         if (result := ages.note(now_ns, event.value)) is not None:
             context.put(TARGET, result)
     elif WORK == "change":
-        # Earlier releases have no output buffers.
-        output = context.buffer(event.size) if hasattr(context, "buffer") else numpy.empty(event.size, numpy.uint8)
+        output = context.buffer(event.size)
         change(event.value, output)
         context.put(TARGET, output)
     else:
