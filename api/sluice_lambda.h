@@ -72,6 +72,13 @@ struct sluice_event {
      * the two. With no hops, the event is its own origin. */
     uint64_t origin_time_ns, origin_object_time_ns;
     uint64_t hops;
+    /* NULL for a change. Otherwise the registration whose timer is due, such as "timer silent". `object` then has the
+     * timer's key, the time at which the run reads, and neither a value nor a version. */
+    const char *timer;
+    uint64_t window_start_ns, window_end_ns; /* of a window, whose end is exclusive; otherwise 0 */
+    /* For the callback of on_all: one for each prefix, with version 0 if it did not come in time. */
+    const struct sluice_lambda_object *inputs;
+    uint64_t input_count;
 };
 
 struct sluice_context; /* one run; valid until the callback returns, on its thread alone */
@@ -244,6 +251,24 @@ struct sluice_host {
      * still pinned when the run ends. */
     void *(*pin)(struct sluice_context *context, const void *value);
     void (*unpin)(void *pin);
+    /* Within initialize, like watch. Each callback runs exactly once for what it is registered for, also across a
+     * failover. Periods, sizes, steps and timeouts are from 10 ms to 366 days. */
+    /* For the timers of this name: 1 to 64 of a-z A-Z 0-9 _ . - */
+    int (*on_timer)(const struct sluice_host *host, const char *name, sluice_callback callback, void *closure);
+    /* For each multiple of the period. The event's key is empty. */
+    int (*every)(const struct sluice_host *host, uint64_t period_ns, sluice_callback callback, void *closure);
+    /* For each event-time window of each matching key that has a version in it, once the pool's lateness has closed
+     * it. Windows start at multiples of the step; 0 means the size. The callback reads the versions with `query`. */
+    int (*on_window)(const struct sluice_host *host, int kind, const char *pattern, uint64_t size_ns, uint64_t step_ns,
+                     sluice_callback callback, void *closure);
+    /* Fan-in, at most one in a lambda. For each origin: when it has caused a write below each of 2 to 16 prefixes, or
+     * `timeout_ns` after the first of those writes. */
+    int (*on_all)(const struct sluice_host *host, const char *const *prefixes, size_t count, uint64_t timeout_ns,
+                  sluice_callback callback, void *closure);
+    /* Within a callback: sets, moves or cancels the timer of a registered name and a key (NULL: the event's). `due_ns`
+     * is a timestamp. The change is committed with the run, and counts as one name of state. */
+    int (*timer_set)(struct sluice_context *context, const char *name, const char *key, uint64_t due_ns);
+    int (*timer_cancel)(struct sluice_context *context, const char *name, const char *key);
 };
 
 /* Exported by every lambda. `config_json` is the manifest's `config` ("{}" without one). `*state` is handed to

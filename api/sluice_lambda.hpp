@@ -159,6 +159,13 @@ inline void check(int result, const char *call, const std::string &key)
                                 (result < 0 && result >= SLUICE_LAMBDA_FORBIDDEN ? reasons[-result] : "failed"));
 }
 
+inline const sluice_host *with_timers(const sluice_host *host)
+{
+    if (host->size <= offsetof(sluice_host, timer_cancel))
+        throw error(SLUICE_LAMBDA_UNAVAILABLE, "this store has no timers: upgrade it");
+    return host;
+}
+
 /* What a query found in the store. Its values are read when somebody asks for one; who goes on to the next is given
  * several at once. */
 class listing
@@ -844,6 +851,23 @@ class context
         write(writer(raw), "remove", key, std::string_view(), nullptr);
     }
     sluice::state state() { return {with_state(), raw_}; }
+    /* Sets or moves the timer of this name and key (by default the event's); see on_timer. */
+    void set_timer(const std::string &name, instant due, const std::optional<std::string> &key = std::nullopt)
+    {
+        const auto set = detail::with_timers(host_)->timer_set;
+        detail::check(set(raw_, name.c_str(), key ? key->c_str() : nullptr, detail::ns_of(due)), "set_timer", name);
+    }
+    /* The same, counted from the event's time. */
+    void set_timer(const std::string &name, std::chrono::nanoseconds after,
+                   const std::optional<std::string> &key = std::nullopt)
+    {
+        set_timer(name, detail::instant_of(now_) + after, key);
+    }
+    void cancel_timer(const std::string &name, const std::optional<std::string> &key = std::nullopt)
+    {
+        const auto cancel = detail::with_timers(host_)->timer_cancel;
+        detail::check(cancel(raw_, name.c_str(), key ? key->c_str() : nullptr), "cancel_timer", name);
+    }
     void remove(const std::string &key) { detail::check(host_->remove(raw_, key.c_str()), "remove", key); }
     template <class T> void trigger(const std::string &key, const T &value, const char *content_type = nullptr)
     {
@@ -1108,6 +1132,121 @@ template <class F> void on_glob(const std::string &glob, F function)
 template <class F> void on_regex(const std::string &regex, F function)
 {
     detail::watch(SLUICE_REGEX, regex, std::move(function));
+}
+
+/* --- Timers, windows and fan-in: registered within SLUICE_LAMBDA ----------------------------------------------------
+ */
+
+/* The event times of one key from start() up to, but not including, end(). */
+class window : public event
+{
+  public:
+    explicit window(const sluice_event &raw) : event(raw), start_(raw.window_start_ns), end_(raw.window_end_ns) {}
+    instant start() const { return detail::instant_of(start_); }
+    instant end() const { return detail::instant_of(end_); }
+    /* In order of event time, without deletions and late versions. */
+    auto versions(const context &from) const
+    {
+        return from.range(key())
+            .by_event_time()
+            .since(start())
+            .until(detail::instant_of(end_ - 1))
+            .where([](const object &each) { return !each.deleted(); });
+    }
+
+  private:
+    uint64_t start_, end_;
+};
+
+/* The inputs of a fan-in, in the order of its prefixes. */
+class inputs : public event
+{
+  public:
+    explicit inputs(const sluice_event &raw) : event(raw)
+    {
+        for (uint64_t i = 0; i < raw.input_count; i++)
+            each_.push_back(raw.inputs[i].version == 0 ? std::nullopt : std::optional<object>(raw.inputs[i]));
+    }
+    /* Nothing if it did not come in time. */
+    const std::optional<object> &operator[](size_t index) const { return each_.at(index); }
+    auto begin() const { return each_.begin(); }
+    auto end() const { return each_.end(); }
+    bool complete() const
+    {
+        return std::all_of(begin(), end(), [](const auto &each) { return each.has_value(); });
+    }
+
+  private:
+    std::vector<std::optional<object>> each_;
+};
+
+namespace detail
+{
+
+template <class Event, class F> struct timed_of final : closure {
+    timed_of(const sluice_host *host_, F function_) : closure(host_), function(std::move(function_)) {}
+
+    static int call(sluice_context *raw, const sluice_event *woken_by, void *arg) noexcept
+    {
+        const auto *self = static_cast<const timed_of *>(static_cast<const closure *>(arg));
+        return guard(self->host, raw, [&] {
+            const Event first(*woken_by);
+            sluice::context context(self->host, raw, woken_by->object.time_ns);
+            self->function(first, context);
+        });
+    }
+
+    F function;
+};
+
+/* `call` is the member of sluice_host that registers it, and `given` are its arguments before the callback. */
+template <class Event, class F, class Call, class... Given> void timed(F function, Call call, Given... given)
+{
+    static_assert(std::is_void_v<std::invoke_result_t<const F &, const Event &, context &>>,
+                  "a closure returns nothing; it fails by throwing");
+    if (beginning == nullptr)
+        throw error(SLUICE_LAMBDA_INVALID, "timers are registered in the block of SLUICE_LAMBDA");
+    const sluice_host *const host = with_timers(beginning->host);
+    beginning->closures.push_back(std::make_unique<timed_of<Event, F>>(host, std::move(function)));
+    if (int result = (host->*call)(host, given..., timed_of<Event, F>::call, beginning->closures.back().get()))
+        throw refused{result};
+}
+
+inline uint64_t span_of(std::chrono::nanoseconds span)
+{
+    return static_cast<uint64_t>(span.count()); /* the store refuses what a negative one becomes */
+}
+
+} // namespace detail
+
+/* Calls function(event, context) when a timer of this name is due; see context::set_timer. */
+template <class F> void on_timer(const std::string &name, F function)
+{
+    detail::timed<event>(std::move(function), &sluice_host::on_timer, name.c_str());
+}
+/* Calls function(event, context) at each multiple of the period, once in the whole cluster. */
+template <class F> void every(std::chrono::nanoseconds period, F function)
+{
+    detail::timed<event>(std::move(function), &sluice_host::every, detail::span_of(period));
+}
+/* Calls function(window, context) once for each window of each key that has a version in it. With a step equal to the
+ * size, windows are tumbling. `kind` says what the pattern is: SLUICE_KEY, _PREFIX, _GLOB or _REGEX. */
+template <class F>
+void on_window(const std::string &pattern, std::chrono::nanoseconds size, std::chrono::nanoseconds step, F function,
+               int kind = SLUICE_PREFIX)
+{
+    detail::timed<window>(std::move(function), &sluice_host::on_window, kind, pattern.c_str(), detail::span_of(size),
+                          detail::span_of(step));
+}
+/* Calls function(inputs, context) once for each origin: when it has caused a write below every prefix, or `timeout`
+ * after the first of those writes. */
+template <class F> void on_all(const std::vector<std::string> &prefixes, std::chrono::nanoseconds timeout, F function)
+{
+    std::vector<const char *> texts;
+    for (const std::string &prefix : prefixes)
+        texts.push_back(prefix.c_str());
+    detail::timed<inputs>(std::move(function), &sluice_host::on_all, texts.data(), texts.size(),
+                          detail::span_of(timeout));
 }
 
 /* Within SLUICE_LAMBDA, once: makes the lambda a delta codec, for pools that name it. apply(value, patch) makes an

@@ -16,4 +16,7 @@ void sluice__lambda_crashed(struct sluice_client *client, const struct sluice_ca
 void sluice__lambda_run(struct sluice_client *client, uint16_t node, uint32_t shard, const void *body, size_t size,
                         uint32_t timeout_ms, sluice_done done, void *arg);
 
+/* The lateness of the key's pool in the client's map; 0: it has none. False: there is no map yet. */
+bool sluice__lateness(const struct sluice_client *client, const char *key, uint64_t *out);
+
 #endif

@@ -311,7 +311,7 @@ static bool within(int kind, const char *text, const char *prefix)
 static bool check_watch(struct graph_job *self, const struct graph_vertex *vertex, int kind, const char *text)
 {
     char words[CLIENT_DETAIL_BYTES];
-    if (text != NULL && (kind == MAP_WATCH_DELTAS || within(kind, text, vertex->prefix)))
+    if (text != NULL && (kind >= MAP_WATCH_DELTAS || within(kind, text, vertex->prefix)))
         return true;
     snprintf(words, sizeof(words),
              "vertices[%zu].prefix is \"%.100s\", but %.48s watches \"%.100s\" with this config: make them agree",

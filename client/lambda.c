@@ -429,19 +429,21 @@ static void keep_both(struct lambda_job *self)
         job__fail(&self->job, SLUICE_MEMORY, "no memory; the lambda before stays in service");
 }
 
-/* Does it register what not all nodes know yet? */
-static bool is_ahead(const struct lambda_job *self)
+/* What it registers that not all nodes know yet, as a message; NULL: nothing. */
+static const char *is_ahead(const struct lambda_job *self)
 {
     const json_t *watch;
     size_t i;
-    if (self->job.client->map->level >= MAP_LEVEL_DELTAS)
-        return false;
+    uint32_t level = self->job.client->map->level;
     json_array_foreach(self->watches, i, watch)
     {
-        if (json_integer_value(json_object_get(watch, "kind")) == MAP_WATCH_DELTAS)
-            return true;
+        json_int_t kind = json_integer_value(json_object_get(watch, "kind"));
+        if (kind == MAP_WATCH_DELTAS && level < MAP_LEVEL_DELTAS)
+            return "delta codecs are offered once all nodes run a release that knows them";
+        if (kind == MAP_WATCH_TIMED && level < MAP_LEVEL_IDENTITY)
+            return "timers, windows and fan-in need cluster level 4; finish upgrading the nodes";
     }
-    return false;
+    return NULL;
 }
 
 static void upload_go(struct job *job);
@@ -477,8 +479,7 @@ static void checked(struct ask *ask, const struct reply *reply)
     else if (is_ahead(self) && change__await_nodes(&self->job, upload_go))
         return;
     else if (is_ahead(self))
-        job__fail(&self->job, SLUICE_UNPROCESSABLE,
-                  "delta codecs are offered once all nodes run a release that knows them");
+        job__fail(&self->job, SLUICE_UNPROCESSABLE, is_ahead(self));
     else if (apart && strcmp(self->isolation, "inprocess") == 0)
         job__fail(
             &self->job, SLUICE_UNPROCESSABLE,

@@ -84,7 +84,7 @@ void *lambda__watches_json(const struct map_lambda *lambda)
 {
     json_t *watches = json_array();
     for (size_t i = 0; i < lambda->watch_count; i++)
-        if (lambda->watches[i].kind != MAP_WATCH_DELTAS)
+        if (lambda->watches[i].kind < MAP_WATCH_DELTAS)
             json_array_append_new(watches, json_pack("{s:i, s:s}", "kind", lambda->watches[i].kind, "pattern",
                                                      lambda->watches[i].pattern));
     return watches;
@@ -97,6 +97,15 @@ static json_t *deltas_json(const struct map_lambda *lambda)
         if (lambda->watches[i].kind == MAP_WATCH_DELTAS)
             return json_string(lambda->watches[i].pattern);
     return NULL;
+}
+
+static json_t *timers_json(const struct map_lambda *lambda)
+{
+    json_t *timers = json_array();
+    for (size_t i = 0; i < lambda->watch_count; i++)
+        if (lambda->watches[i].kind == MAP_WATCH_TIMED)
+            json_array_append_new(timers, json_string(lambda->watches[i].pattern));
+    return timers;
 }
 
 void *lambda__config_json(const struct map_lambda *lambda)
@@ -117,6 +126,7 @@ void *lambda__json(const struct gather *gather, const struct map_lambda *lambda)
         return NULL;
     (void)lambda_options_write(&lambda->options, true, document);
     json_object_set_new(document, "identity", json_sprintf("%llu", (unsigned long long)lambda->identity));
+    json_object_set_new(document, "timers", timers_json(lambda));
     json_t *deltas = deltas_json(lambda);
     if (deltas != NULL)
         json_object_set_new(document, "deltas", deltas);

@@ -100,12 +100,14 @@ struct map_pool {
 };
 
 struct map_watch {
-    int kind; /* enum wire_pattern_kind, or MAP_WATCH_DELTAS */
+    int kind; /* enum wire_pattern_kind, MAP_WATCH_DELTAS or MAP_WATCH_TIMED */
     char *pattern;
 };
 /* No watch: the lambda is a delta codec, and the pattern says what it can do: "apply", or "apply, diff". From
  * MAP_LEVEL_DELTAS on. */
 #define MAP_WATCH_DELTAS 5
+/* No watch either: a timer, window or fan-in, which the pattern describes. From MAP_LEVEL_IDENTITY on. */
+#define MAP_WATCH_TIMED 6
 
 #define MAP_LAMBDA_NAME_BYTES_MAX 48u
 #define MAP_SHARE_WHOLE           1000000u /* shares are millionths of all keys */

@@ -28,6 +28,7 @@ static enum sluice_status read_watches(const struct map__reading *reading, const
     for (size_t i = 0; status == SLUICE_OK && i < json_array_size(array); i++) {
         const json_t *entry = json_array_get(array, i);
         uint64_t kind = 0, last = reading->map->level < MAP_LEVEL_DELTAS ? WIRE_PATTERN_REGEX : MAP_WATCH_DELTAS;
+        last = reading->map->level >= MAP_LEVEL_IDENTITY ? MAP_WATCH_TIMED : last;
         lambda->watch_count = i + 1;
         status = map__number_of(reading, entry, "a watch", "kind", WIRE_PATTERN_KEY, last, &kind);
         lambda->watches[i].kind = (int)kind;
@@ -45,6 +46,25 @@ static enum sluice_status read_sha256(const struct map__reading *reading, const 
         strspn(text, "0123456789abcdef") != sizeof(lambda->sha256) - 1)
         return map__refuse(reading, "cluster map: a lambda needs \"sha256\", 64 hexadecimal digits");
     memcpy(lambda->sha256, text, sizeof(lambda->sha256));
+    return SLUICE_OK;
+}
+
+static enum sluice_status check_timed(const struct map__reading *reading, const struct map_lambda *lambda)
+{
+    for (size_t i = 0; i < lambda->watch_count; i++) {
+        const char *text = lambda->watches[i].pattern;
+        if (lambda->watches[i].kind != MAP_WATCH_TIMED)
+            continue;
+        if (strcmp(lambda->placement, "all") == 0)
+            return map__refuse(reading, "lambda %.64s: the placement \"all\" allows no timers, windows or fan-in",
+                               lambda->name);
+        if ((strncmp(text, "window ", 7) == 0 || strncmp(text, "fan-in ", 7) == 0) &&
+            (lambda->options.batch > 1 || strcmp(map_lambda_order(lambda), "latest") == 0))
+            return map__refuse(reading,
+                               "lambda %.64s: windows and fan-in need a run for every event, so they allow neither "
+                               "batches nor the order \"latest\"",
+                               lambda->name);
+    }
     return SLUICE_OK;
 }
 
@@ -113,6 +133,8 @@ static enum sluice_status read_lambda(const struct map__reading *reading, const 
         status = map__number_of(reading, item, "a lambda", "from", 0, UINT64_MAX, &lambda->from_ns);
     if (status == SLUICE_OK && !lambda_options_read(&lambda->options, item, error, sizeof(error)))
         status = map__refuse(reading, "cluster map: lambda %.64s: %s", lambda->name, error);
+    if (status == SLUICE_OK)
+        status = check_timed(reading, lambda);
     if (status == SLUICE_OK && json_object_get(item, "canary") != NULL)
         status = read_canary(reading, json_object_get(item, "canary"), lambda);
     return status;

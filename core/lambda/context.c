@@ -105,7 +105,8 @@ static int read_one(struct sluice_context *self, const char *key, uint64_t versi
         return SLUICE_LAMBDA_INVALID;
     /* The event's own object is the newest one of its key then, and it is here. */
     const struct sluice_lambda_object *own = &self->event->object;
-    if (strcmp(key, own->key) == 0 && (version == 0 ? at == own->time_ns : version == own->version)) {
+    if (self->event->timer == NULL && strcmp(key, own->key) == 0 &&
+        (version == 0 ? at == own->time_ns : version == own->version)) {
         *out = *own;
         return own->deleted ? SLUICE_LAMBDA_NOT_FOUND : 0;
     }

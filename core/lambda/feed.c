@@ -9,6 +9,7 @@
 #include "core/base/crc.h"
 #include "core/lambda/lambda__.h"
 #include "core/lambda/origin__.h"
+#include "core/lambda/timed__.h"
 
 static void intake_push(struct lambda_host *host, struct lambda__item *item)
 {
@@ -76,6 +77,7 @@ void lambda_feed_serve(struct lambda_feed *feed, struct lambda *lambda, struct l
     lambda_unref(before);
     lambda_unref(canary_before);
     lambda_unref(upcoming_before);
+    lambda__schedule_follow(feed);
 }
 
 void lambda_feed_inherits(struct lambda_feed *feed, uint64_t time)
@@ -114,13 +116,32 @@ static struct lambda *whose(const struct lambda_feed *feed, const struct version
     return replays || lambda__watched(lambda, version->key, version->key_size) ? lambda : NULL;
 }
 
+/* Memory may come back without any event of this feed leaving: the keeper tells. */
+static bool refuse_starved(struct lambda_feed *feed)
+{
+    atomic_store(&feed->refused, true);
+    lambda__keeper_wake(feed->host);
+    return false;
+}
+
 bool lambda_feed_offer(struct lambda_feed *feed, const struct version *version, const struct run_origin *origin)
 {
     ASSERT(!atomic_load(&feed->stopped));
     bool internal = wire_key_internal(version->key, version->key_size);
+    struct lambda__fired fired;
+    bool timer = internal && lambda__schedule_watches(feed, version);
+    if (timer && !lambda__schedule_offer(feed, version, origin, &fired))
+        return refuse_starved(feed);
+    if (timer && fired.lambda == NULL)
+        return true;
+    if (timer) {
+        version = &fired.version;
+        origin = &fired.origin;
+        internal = false;
+    }
     if (internal && (feed->serving->placement == LAMBDA_ALL || !lambda__asks_replay(feed->serving, version)))
         return true;
-    struct lambda *lambda = whose(feed, version, internal);
+    struct lambda *lambda = timer ? fired.lambda : whose(feed, version, internal);
     if (lambda == NULL)
         return feed->upcoming == NULL || !lambda__watched(feed->upcoming, version->key, version->key_size);
     if (!has_room(feed, version->value_size)) {
@@ -130,12 +151,9 @@ bool lambda_feed_offer(struct lambda_feed *feed, const struct version *version, 
             return false;
     }
     struct lambda__event *event = lambda__event_create(feed, lambda, version, origin);
-    if (event == NULL) {
-        /* Memory may come back without any event of this feed leaving: the keeper tells. */
-        atomic_store(&feed->refused, true);
-        lambda__keeper_wake(feed->host);
-        return false;
-    }
+    if (event == NULL)
+        return refuse_starved(feed);
+    event->timer = event->stays = timer;
     event->replays = internal;
     if (event->replays)
         lambda__origin_of_replay(event);
@@ -184,6 +202,7 @@ void lambda_host_alive(struct lambda_host *self)
 void lambda_feed_stop(struct lambda_feed *feed)
 {
     atomic_store(&feed->stopped, true);
+    lambda__schedule_follow(feed);
     intake_push(feed->host, &feed->stop);
 }
 
@@ -208,7 +227,7 @@ bool lambda__event_stays(const struct lambda__event *event)
     if (lambda_active(event->lambda) || event->item.feed->guest != NULL)
         return true;
     const struct lambda *heir = in_service(event);
-    return heir != NULL && !event->replays && !lambda__watched(heir, event->text, event->key_size);
+    return heir != NULL && !event->replays && !event->timer && !lambda__watched(heir, event->text, event->key_size);
 }
 
 /* To the next version the event is new; but what has been handled, and only waits to be sent, stays handled. */

@@ -11,6 +11,7 @@
 
 #include "core/base/log.h"
 #include "core/lambda/crash__.h"
+#include "core/lambda/timed__.h"
 
 bool lambda__env_enter(struct lambda_host *self)
 {
@@ -68,7 +69,7 @@ const struct pattern *lambda_pattern(const struct lambda *self, size_t number)
         if (self->wanted[i].pattern != NULL && number-- == 0)
             return self->wanted[i].pattern;
     /* What one replica has passed over is parked nowhere. */
-    return number == 0 && self->placement != LAMBDA_ALL ? self->replays : NULL;
+    return self->placement == LAMBDA_ALL ? NULL : number == 0 ? self->replays : number == 1 ? self->timers : NULL;
 }
 
 void lambda_host_each(struct lambda_host *self, void (*each)(void *arg, struct lambda *lambda), void *arg)
@@ -278,6 +279,7 @@ enum sluice_status lambda_host_apply_map(struct lambda_host *self, const struct 
         status = slot_follow(slot, map, each, &changed);
     }
     lambda__arrivals_follow(self, map);
+    lambda__scheduler_map(self, map);
     pthread_mutex_unlock(&self->lock);
     if (changed)
         self->options.env.changed(self->options.env.arg);
@@ -424,13 +426,16 @@ enum sluice_status lambda_host_create(const struct lambda_host_options *options,
     status = lambda__keeper_start(self);
     if (status != SLUICE_OK)
         goto fail_after_loader;
-    status = lambda__workers_start(self);
+    status = lambda__scheduler_start(self);
+    if (status == SLUICE_OK)
+        status = lambda__workers_start(self);
     if (status != SLUICE_OK)
         goto fail_after_keeper;
     *out = self;
     return SLUICE_OK;
 
 fail_after_keeper:
+    lambda__scheduler_stop(self);
     workers_leave(self);
     lambda__keeper_stop(self);
 fail_after_loader:
@@ -456,6 +461,7 @@ void lambda_host_destroy(struct lambda_host *self)
     if (self == NULL)
         return;
     lambda__checks_stop(self);
+    lambda__scheduler_stop(self);
     pthread_mutex_lock(&self->lock);
     lambda__intake_drain(self);
     for (const struct lambda_feed *feed = self->feeds; feed != NULL; feed = feed->next)

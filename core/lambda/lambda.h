@@ -53,7 +53,7 @@ struct lambda_object {
     uint64_t revision;
     uint64_t time;
     uint64_t object_time;
-    uint32_t shard;
+    uint32_t shard, operation;
     bool deleted;
     struct buf *buf; /* NULL, or the buffer in which the value lies; borrowed from `owner` */
     void *owner;     /* given back through lambda_env.release; NULL: nothing to release */
@@ -89,6 +89,22 @@ struct lambda_query {
 /* The object's owner passes to the visitor, where there is one; without one all is borrowed during the call. False
  * stops. */
 typedef bool (*lambda_visit)(void *arg, const struct lambda_object *object);
+
+/* A conditional write to RUN_STATE_POOL that belongs to no run. */
+struct lambda_state_write {
+    const char *key;
+    size_t key_size;
+    const char *content_type;
+    const void *value; /* NULL: removes the key */
+    size_t value_size;
+    uint64_t if_version; /* 0: the key must be absent */
+    uint64_t after;      /* its timestamp is above this one */
+    /* If not NULL, the status is AGAIN until the lambda has handled this key's versions from `awaited_since` up to
+     * `after`. */
+    const char *awaited;
+    uint64_t awaited_since;
+    enum sluice_status status;
+};
 
 /* A run that another node is asked for. */
 struct lambda_errand {
@@ -130,6 +146,13 @@ struct lambda_env {
     /* Like get, for the latest version of a key in RUN_STATE_POOL. It creates that pool if need be. */
     enum sluice_status (*state)(void *arg, const struct lambda_call *call, const char *key, size_t key_size,
                                 struct lambda_object *out);
+    /* The present keys below a prefix of RUN_STATE_POOL. NULL: there are no timers, and the next two are unused. */
+    enum sluice_status (*state_list)(void *arg, const struct lambda_call *call, const char *prefix, size_t prefix_size,
+                                     bool values, lambda_visit visit, void *visit_arg);
+    /* Sends them concurrently, and sets the status of each. */
+    void (*state_write)(void *arg, const struct lambda_call *call, struct lambda_state_write *writes, size_t count);
+    /* Of the key's pool; 0: it has none. */
+    enum sluice_status (*lateness)(void *arg, const char *key, uint64_t *out);
     /* OK: it is durable in the shard that the feed's events up to `feed->settled` were handled. */
     enum sluice_status (*cursor)(void *arg, const struct run_feed *feed);
     /* The uploaded file: object _sluice/lambdas/NAME, that version. */
@@ -226,8 +249,8 @@ bool lambda_canary(const struct lambda *self, struct lambda **canary, uint32_t *
 /* Within lambda_host_each, of a lambda that was called back for: the version that is being loaded to take its place;
  * NULL: none. */
 struct lambda *lambda_upcoming(const struct lambda *self);
-/* What it is fed with: the patterns by number, NULL behind the last one: those of its watches, and one below _sluice/
- * for what was parked. Borrowed from the lambda; any thread. */
+/* What it is fed with: the patterns by number, NULL behind the last one: those of its watches, and two below _sluice/
+ * for what was parked and for its timers. Borrowed from the lambda; any thread. */
 const struct pattern *lambda_pattern(const struct lambda *self, size_t number);
 
 /* --- Events: reactor -----------------------------------------------------------------------------------------------
@@ -245,6 +268,8 @@ enum sluice_status lambda_feed_start(struct lambda_host *self, struct lambda *la
  * `feed` is a number that no other feed of this lambda and shard ever had. */
 enum sluice_status lambda_feed_start_triggers(struct lambda_host *self, struct lambda *lambda, uint32_t shard,
                                               uint64_t feed, uint64_t tag, struct lambda_feed **out) SLUICE_MUST_CHECK;
+/* Before the first lambda_feed_serve: the feed of the shard that holds the lambda's state fires its timers. */
+void lambda_feed_locate(struct lambda_feed *feed, const struct map *map);
 /* From the next offer on: keys whose map_key_place is below `share` are the canary's, the others the lambda's, which is
  * another version of the one before. What was offered earlier stays with the version that got it, as long as that is
  * active. `canary` NULL: there is none. `upcoming`, or NULL, is being loaded: what it alone watches is refused until

@@ -241,6 +241,8 @@ struct lambda {
     size_t wanted_count;
     struct lambda__library library;
     struct pattern *replays; /* requests to handle parked events again */
+    struct pattern *timers;  /* the keys of its timers; NULL unless `timed` */
+    unsigned timed;          /* the kinds of its registrations that need timers, see timed__.h */
     char *path;
     bool isolated; /* runs in processes of its own; `library` has patterns and no code then */
     enum lambda_placement placement;
@@ -297,7 +299,9 @@ struct lambda__slot {
     struct lambda_host *host;
     char name[LAMBDA_NAME_BYTES_MAX + 1];
     /* host->lock */
-    bool present; /* in the map */
+    bool present;    /* in the map */
+    bool identified; /* `identity` is that of the lambda in the last map */
+    uint64_t identity;
     bool enabled;
     uint64_t wanted;         /* version of the map */
     uint64_t registered_ns;  /* as in struct map_lambda */
@@ -407,6 +411,7 @@ struct lambda__event {
     uint32_t conflicts;
     bool deleted;
     bool replays;    /* asks that a parked event be handled again; its value is the note */
+    bool timer;      /* a timer has fired: the key is the timer's, the version and the value are its record's */
     bool parked;     /* now, or by a former leader */
     bool stays;      /* was away once, and runs on this node from now on */
     uint16_t node;   /* is away there; 0: it is not */
@@ -450,11 +455,13 @@ struct lambda_feed {
     uint32_t shard;
     uint64_t registered_ns; /* of the lambda, as in struct lambda */
     uint64_t epoch, tag, client;
-    uint64_t parked_client; /* who sends words on events */
-    uint64_t inherited;     /* events up to this time may have been run by a former leader */
-    uint64_t generation;    /* as in struct run_feed */
-    bool triggers;          /* of a trigger pool */
-    bool forgetful;         /* its cursor is this process's alone: of a trigger pool, or on every replica */
+    uint64_t parked_client;            /* who sends words on events */
+    uint64_t inherited;                /* events up to this time may have been run by a former leader */
+    uint64_t generation;               /* as in struct run_feed */
+    bool triggers;                     /* of a trigger pool */
+    bool forgetful;                    /* its cursor is this process's alone: of a trigger pool, or on every replica */
+    bool has_state;                    /* its shard holds the lambda's state */
+    struct lambda__schedule *schedule; /* of the lambda's timers, the reactor's; NULL: none */
     /* Between the reactor and the workers. */
     _Atomic uint64_t passed;
     _Atomic uint64_t queued_bytes;
@@ -590,6 +597,8 @@ struct lambda_host {
     pthread_mutex_t state_lock; /* held alone */
     struct lambda__cached *cached;
     size_t cached_bytes;
+
+    struct lambda__scheduler *scheduler; /* NULL: the env has no timers */
 
     pthread_mutex_t spawn_lock;
     pthread_cond_t spawn_wake;
@@ -835,7 +844,10 @@ struct sluice_context {
     struct lambda__outbox outbox;
     /* The latest version of a name of state, or version 0; valid until the next read. */
     int (*load_state)(struct sluice_context *self, const char *name, struct sluice_lambda_object *out);
-    bool reloads_state; /* from the store, not from the node's cache */
+    bool reloads_state;     /* from the store, not from the node's cache */
+    bool repeats;           /* the run is discarded and repeated, as after a conflict */
+    bool timer_void;        /* its timer was changed after it had fired */
+    uint64_t timers_before; /* timers that were due before this time must run first */
     struct lambda__read {
         uint64_t key_hash, version;
     } reads[LAMBDA__READS]; /* round */

@@ -5,6 +5,7 @@
 
 #include "core/base/text.h"
 #include "core/lambda/crash__.h"
+#include "core/lambda/timed__.h"
 
 static void words_set(struct lambda__library *self, const char *format, va_list arguments)
 {
@@ -133,6 +134,7 @@ enum sluice_status lambda__library_read(struct lambda__library *self, const char
     self->host.deltas = host_deltas;
     self->host.error = host_error;
     self->host.print = host_print;
+    lambda__timed_offer(&self->host);
     enum sluice_status status = lambda__source_open(path, &self->source, error, error_size);
     self->host.source = self->source.text;
     self->host.source_size = self->source.size;
@@ -232,9 +234,11 @@ int lambda__library_call(const struct lambda__library *self, struct sluice_conte
     int result = 0;
     lambda__running.event = event;
     lambda__running.library = self;
-    for (size_t i = 0; i < self->watch_count && result == 0; i++)
+    for (size_t i = 0; i < self->watch_count && result == 0 && event->timer == NULL; i++)
         if (self->watches[i].pattern != NULL && pattern_match(self->watches[i].pattern, event->object.key, size))
             result = self->watches[i].callback(context, event, self->watches[i].closure);
+    if (result == 0 && (event->timer != NULL || event->inputs != NULL))
+        result = lambda__timed_call(self, context, event);
     lambda__running.library = NULL;
     return result == 0 && context->refused ? SLUICE_LAMBDA_FORBIDDEN : result;
 }

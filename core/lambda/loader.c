@@ -11,6 +11,7 @@
 #include "core/base/log.h"
 #include "core/base/thread.h"
 #include "core/lambda/crash__.h"
+#include "core/lambda/timed__.h"
 #include "protocol/hex.h"
 
 #define FETCH_PAUSE_NS    (500 * NS_PER_MS) /* the shard that holds the file may have no leader yet */
@@ -61,12 +62,13 @@ struct lambda *lambda__create(struct lambda_host *host, struct lambda__slot *slo
             goto fail;
         self->wanted_count++;
         /* One that is none is refused when the lambda is loaded. */
-        if (self->wanted[i].kind != MAP_WATCH_DELTAS &&
+        if (self->wanted[i].kind < MAP_WATCH_DELTAS &&
             pattern_compile(self->wanted[i].kind, self->wanted[i].text, strlen(self->wanted[i].text),
                             &self->wanted[i].pattern, self->error, sizeof(self->error)) == SLUICE_MEMORY)
             goto fail;
     }
-    return self;
+    if (lambda__timed_adopt(self))
+        return self;
 
 fail:
     lambda__free(self);
@@ -81,6 +83,7 @@ void lambda__free(struct lambda *self)
     }
     free(self->wanted);
     pattern_destroy(self->replays);
+    pattern_destroy(self->timers);
     free(self->config);
     free(self->path);
     free(self);
@@ -178,6 +181,10 @@ static enum sluice_status fetch(struct lambda_host *host, struct lambda *self, c
 static enum sluice_status load(struct lambda_host *host, struct lambda *self, char error[LAMBDA__ERROR_BYTES])
 {
     const size_t error_size = LAMBDA__ERROR_BYTES;
+    if (lambda__timed_error(self) != NULL) {
+        snprintf(error, error_size, "%s", lambda__timed_error(self));
+        return SLUICE_UNPROCESSABLE;
+    }
     if (!self->isolated && !host->options.allow_inprocess) {
         snprintf(error, error_size,
                  "this node does not run lambdas in its process (allow-inprocess): upload it with the isolation "

@@ -11,6 +11,7 @@
 
 #include "core/lambda/lambda__.h"
 #include "core/lambda/origin__.h"
+#include "core/lambda/timed__.h"
 #include "protocol/parked.h"
 
 #define NOTE_KEY_BYTES (sizeof(PARKED_PREFIX) + LAMBDA_NAME_BYTES_MAX + 80)
@@ -80,6 +81,8 @@ static json_t *note_read(const void *value, uint64_t size)
 struct lambda__label lambda__event_label(const struct lambda__event *event)
 {
     struct lambda__label label;
+    if (lambda__timer_label(event, &label))
+        return label;
     json_t *note = event->replays ? note_read(event->value, event->value_size) : NULL;
     const char *key = json_string_value(json_object_get(note, "key"));
     unsigned long long version =
@@ -123,7 +126,8 @@ bool lambda__park(const struct lambda__event *event, const char *error, struct l
     }
     if (atomic_load(&feed->host->level) >= RUN_LEVEL)
         (void)json_object_set_new(note, "origin", lambda__origin_json(&event->origin));
-    char *text = json_object_set_new(note, "error", json_string(words)) == 0 ? json_dumps(note, JSON_COMPACT) : NULL;
+    bool noted = lambda__timer_park(event, note, out) && json_object_set_new(note, "error", json_string(words)) == 0;
+    char *text = noted ? json_dumps(note, JSON_COMPACT) : NULL;
     json_decref(note);
     note_key(event, key);
     out->first = out->last = text == NULL ? NULL : word(out, LAMBDA__PARK, key, text);

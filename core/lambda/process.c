@@ -262,7 +262,7 @@ enum sluice_status lambda__processes_start(struct lambda *self, char error[LAMBD
         return SLUICE_UNPROCESSABLE;
     }
     for (size_t i = 0; i < self->wanted_count; i++)
-        if (self->wanted[i].pattern == NULL && self->wanted[i].kind != MAP_WATCH_DELTAS) {
+        if (self->wanted[i].pattern == NULL && self->wanted[i].kind < MAP_WATCH_DELTAS) {
             snprintf(error, LAMBDA__ERROR_BYTES, "%s is no pattern that this node knows", self->wanted[i].text);
             return SLUICE_UNPROCESSABLE;
         }

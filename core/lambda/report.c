@@ -175,6 +175,11 @@ static json_t *cursors_json(const struct lambda__slot *slot, uint64_t *queued, u
     json_t *list = json_array();
     uint64_t now = clock_realtime_ns();
     *queued = *lag_ns = 0;
+    for (struct lambda_feed *feed = slot->host->feeds; feed != NULL; feed = feed->next)
+        feed->passed_seen = atomic_load(&feed->passed);
+    lambda__intake_drain(slot->host);
+    if (slot->host->turn_first != NULL)
+        lambda__worker_wake(slot->host);
     for (const struct lambda_feed *feed = slot->host->feeds; feed != NULL; feed = feed->next) {
         if (feed->slot != slot || feed->stop_seen)
             continue;
@@ -186,6 +191,7 @@ static json_t *cursors_json(const struct lambda__slot *slot, uint64_t *queued, u
         json_object_set_new(each, "shard", number(feed->shard));
         json_object_set_new(each, "epoch", number(feed->epoch));
         json_object_set_new(each, "revision", number(feed->durable));
+        json_object_set_new(each, "handled", number(lambda__feed_cursor(feed, feed->passed_seen)));
         json_object_set_new(each, "queued", number(events));
         if (feed->behind_upto > 0) {
             json_object_set_new(each, "skipped_from", number(feed->behind_from));

@@ -6,6 +6,7 @@
 #include "core/lambda/crash__.h"
 #include "core/lambda/effects__.h"
 #include "core/lambda/origin__.h"
+#include "core/lambda/timed__.h"
 #include "core/lambda/values__.h"
 
 #define CONFLICT_PAUSE_NS  (250 * NS_PER_US) /* at most, before a run is repeated for the second time; doubling */
@@ -130,12 +131,19 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
     context->reads_only = event->lambda->placement == LAMBDA_ALL;
     context->refused = false;
     context->error[0] = '\0';
-    if (event->replays && !lambda__replay_open(context, event, &view.object))
+    context->repeats = false;
+    struct lambda__timer fired;
+    const struct lambda__timer *timer =
+        (event->timer || event->replays) && lambda__timer_open(context, event, &fired, &view) ? &fired : NULL;
+    if (event->replays && timer == NULL && !lambda__replay_open(context, event, &view.object))
         return false;
     lambda__origin_cut(&context->call, event);
     if ((event->replays || lambda__event_trace(event) != NULL) && !lambda__trace_begin(context, event, &view))
         return false;
-    if (!call_where(event->lambda, process, context) || !lambda__values_seal(context))
+    bool timed = event->lambda->timed != 0 || event->timer || timer != NULL;
+    enum lambda__begun begun = timed ? lambda__timed_begin(context, event, timer, &view) : LAMBDA__CALL;
+    if (begun == LAMBDA__FAIL || (begun == LAMBDA__CALL && !call_where(event->lambda, process, context)) ||
+        (timed && !lambda__timed_end(context, event, timer)) || !lambda__values_seal(context))
         return false;
     if (context->read_count > 0)
         lambda__effects_match_reads(context);
@@ -259,7 +267,7 @@ static void run_again(struct lambda_host *host, struct lambda__event *event)
     uint32_t doublings = event->conflicts < CONFLICT_DOUBLINGS ? event->conflicts : CONFLICT_DOUBLINGS;
     lambda__arena_free(&event->outbox.arena);
     memset(&event->outbox, 0, sizeof(event->outbox));
-    event->sending = false;
+    event->sending = event->parked = false;
     event->stays = true;
     event->attempts--;
     event->pause_ns = 0;
@@ -415,7 +423,7 @@ static enum lambda__outcome run_callbacks(struct lambda_host *host, struct lambd
     event->sending = good;
     lambda->slot->statistics.crashes += crashed;
     *abandoned = !run_end(host, run);
-    return good ? OUTCOME_DONE : OUTCOME_FAILED;
+    return good ? OUTCOME_DONE : context->repeats && !crashed ? OUTCOME_CONFLICT : OUTCOME_FAILED;
 }
 
 /* What whoever asked for the run is told. */

@@ -94,6 +94,19 @@ static bool give_object(struct serving *self, const struct sluice_lambda_object 
     return true;
 }
 
+static bool give_timed(struct serving *self, const struct sluice_event *event, struct sluice_event *seen)
+{
+    uint64_t timer, address = 0;
+    struct sluice_lambda_object *inputs =
+        event->inputs == NULL ? NULL : room(self->process, event->input_count * sizeof(*inputs), &address);
+    bool good = give_text(self->process, event->timer, &timer) && (inputs != NULL || event->inputs == NULL);
+    for (uint64_t i = 0; good && inputs != NULL && i < event->input_count; i++)
+        good = give_object(self, &event->inputs[i], true, &inputs[i]);
+    seen->timer = (const char *)(uintptr_t)timer;
+    seen->inputs = (const struct sluice_lambda_object *)(uintptr_t)address;
+    return good;
+}
+
 static bool give_event(struct serving *self, const struct sluice_event *event)
 {
     uint64_t address, trace, own_trace;
@@ -105,7 +118,7 @@ static bool give_event(struct serving *self, const struct sluice_event *event)
     place->traceparent = (const char *)(uintptr_t)trace;
     place->run_traceparent = (const char *)(uintptr_t)own_trace;
     self->process->channel->answer = address;
-    return give_object(self, &event->object, true, &place->object);
+    return give_object(self, &event->object, true, &place->object) && give_timed(self, event, place);
 }
 
 struct found {

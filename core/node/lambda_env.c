@@ -47,6 +47,7 @@ enum sluice_status lambda_env__keep(const struct sluice_object *object, struct l
         .time = object->time_ns,
         .object_time = object->object_time_ns,
         .shard = object->shard,
+        .operation = object->operation,
         .deleted = object->deleted,
         .owner = kept,
         .buf = (struct buf *)(void *)kept->value,
@@ -228,5 +229,6 @@ struct lambda_env lambda_env__make(struct node__lambdas *self)
         .changed = changed,
     };
     lambda_writes__offer(&env);
+    lambda_timers__offer(&env);
     return env;
 }

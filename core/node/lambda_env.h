@@ -95,6 +95,8 @@ enum sluice_status lambda_env__keep(const struct sluice_object *object, struct l
 void lambda_env__release(void *arg, void *owner);
 /* lambda_writes.c: fills in write, commit, outbox and cursor. */
 void lambda_writes__offer(struct lambda_env *env);
+/* lambda_timers.c: fills in state_list, state_write and lateness. */
+void lambda_timers__offer(struct lambda_env *env);
 /* Creates RUN_STATE_POOL unless it is there. */
 enum sluice_status lambda_writes__state_pool(struct node__lambdas *self,
                                              const struct lambda_call *call) SLUICE_MUST_CHECK;

@@ -249,6 +249,7 @@ static void feed_make(struct node__lambdas *self, struct lambda *lambda, uint32_
         status = sink_start(self, feed, from);
     if (status != SLUICE_OK)
         goto fail_after_ref;
+    lambda_feed_locate(feed->sink, node__map(node));
     lambda_feed_serve(feed->sink, lambda, canary, share, feed->upcoming);
     const struct host_feed_options options = {
         .group = group,

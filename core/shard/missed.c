@@ -92,7 +92,7 @@ static bool compile(struct subscriber *self)
     self->patterns = (struct pattern **)calloc(self->entry->watch_count, sizeof(*self->patterns));
     for (size_t i = 0; self->patterns != NULL && i < self->entry->watch_count; i++) {
         const struct map_watch *watch = &self->entry->watches[i];
-        if (watch->kind != MAP_WATCH_DELTAS &&
+        if (watch->kind < MAP_WATCH_DELTAS &&
             pattern_compile(watch->kind, watch->pattern, strlen(watch->pattern), &self->patterns[i], error,
                             sizeof(error)) == SLUICE_MEMORY)
             return false;

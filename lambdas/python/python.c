@@ -22,6 +22,7 @@ const uint32_t sluice_lambda_abi = SLUICE_LAMBDA_ABI;
 /* prelude.py: what users import, in its own language. */
 EMBED(python_prelude, "lambdas/python/prelude.py");
 EMBED(python_queries, "lambdas/python/queries.py");
+EMBED(python_timers, "lambdas/python/timers.py");
 EMBED(python_streams, "lambdas/python/streams.py");
 EMBED(python_coroutines, "lambdas/python/coroutines.py");
 
@@ -66,6 +67,25 @@ static PyObject *prelude_watch(PyObject *module, PyObject *arguments)
     if (beginning->refused != 0)
         return PyErr_Format(PyExc_ValueError, "the store refuses to watch %s", pattern);
     Py_RETURN_NONE;
+}
+
+static PyObject *prelude_timed(PyObject *module, PyObject *arguments)
+{
+    PyObject *what, *function;
+    (void)module;
+    if (!PyArg_ParseTuple(arguments, "O!O", &PyTuple_Type, &what, &function))
+        return NULL;
+    if (beginning == NULL)
+        return PyErr_Format(PyExc_RuntimeError, "handlers are registered while the lambda is loaded, not later");
+    struct watch *watch = PyMem_Calloc(1, sizeof(*watch));
+    if (watch == NULL)
+        return PyErr_NoMemory();
+    *watch = (struct watch){.next = beginning->watches, .lambda = beginning, .function = Py_NewRef(function)};
+    beginning->watches = watch;
+    beginning->refused = python_timed_register(beginning->host, what, run, watch);
+    if (beginning->refused != 0)
+        return PyErr_Format(PyExc_ValueError, "the store refuses this timer, window or fan-in");
+    return PyErr_Occurred() ? NULL : Py_NewRef(Py_None);
 }
 
 static int apply(struct sluice_context *context, const struct sluice_delta *delta, void *closure);
@@ -142,24 +162,31 @@ static PyObject *prelude_embedded(PyObject *module, PyObject *name_object)
 }
 
 /* Adds the methods that are written in Python to Context, which Python code cannot change. */
-static PyObject *prelude_extend(PyObject *module, PyObject *unused)
+static PyObject *prelude_extend(PyObject *module, PyObject *name_object)
 {
     (void)module;
-    (void)unused;
-    PyObject *queries = module_create("_sluice_queries", "_sluice_queries", python_queries);
-    PyObject *methods = queries == NULL ? NULL : PyObject_GetAttrString(queries, "METHODS");
-    bool good = methods != NULL && PyDict_Update(python_context_type.tp_dict, methods) == 0;
+    const char *name = PyUnicode_AsUTF8(name_object);
+    if (name == NULL)
+        return NULL;
+    PyObject *made = module_create(name, name, strcmp(name, "_sluice_timers") == 0 ? python_timers : python_queries);
+    PyObject *methods = made == NULL ? NULL : PyObject_GetAttrString(made, "METHODS");
+    if (methods == NULL || PyDict_Update(python_context_type.tp_dict, methods) != 0)
+        Py_CLEAR(made);
     PyType_Modified(&python_context_type);
     Py_XDECREF(methods);
-    Py_XDECREF(queries);
-    return good ? Py_NewRef(Py_None) : NULL;
+    return made;
 }
 
 static PyMethodDef prelude_calls[] = {
-    {"_watch", prelude_watch, METH_VARARGS, NULL},  {"_deltas", prelude_deltas, METH_VARARGS, NULL},
-    {"_config", prelude_config, METH_NOARGS, NULL}, {"_current", prelude_current, METH_NOARGS, NULL},
-    {"_print", prelude_print, METH_VARARGS, NULL},  {"_extend", prelude_extend, METH_NOARGS, NULL},
-    {"_embedded", prelude_embedded, METH_O, NULL},  {0},
+    {"_watch", prelude_watch, METH_VARARGS, NULL},
+    {"_deltas", prelude_deltas, METH_VARARGS, NULL},
+    {"_config", prelude_config, METH_NOARGS, NULL},
+    {"_current", prelude_current, METH_NOARGS, NULL},
+    {"_print", prelude_print, METH_VARARGS, NULL},
+    {"_extend", prelude_extend, METH_O, NULL},
+    {"_timed", prelude_timed, METH_VARARGS, NULL},
+    {"_embedded", prelude_embedded, METH_O, NULL},
+    {0},
 };
 static PyModuleDef prelude_module = {PyModuleDef_HEAD_INIT, .m_name = "_sluice_lambda", .m_size = -1,
                                      .m_methods = prelude_calls};
@@ -355,6 +382,7 @@ static int run(struct sluice_context *context, const struct sluice_event *event,
     }
     if (object != NULL && view != NULL) {
         PyObject *arguments[] = {object, view};
+        ((struct context *)view)->event = event;
         uint64_t timeout_ns = event->size > offsetof(struct sluice_event, timeout_ns) ? event->timeout_ns : 0;
         python_run_begin(&self, timeout_ns);
         result = finish(PyObject_Vectorcall(watch->function, arguments, 2, NULL), timeout_ns);

@@ -53,6 +53,7 @@ void memory_end(struct memory *self);
 struct context {
     PyObject_HEAD const struct sluice_host *host;
     struct sluice_context *raw; /* NULL: the run is over */
+    const struct sluice_event *event;
     struct memory *memory;
     unsigned long thread;
 };
@@ -103,6 +104,16 @@ bool python_bytes_borrow(PyObject *value, Py_buffer *view);
 /* Context._page(call, kind, flags, key, time, tolerance, from, to, limit, position): the objects, and the next
  * position. An empty position is the beginning and the end. */
 PyObject *python_query_page(PyObject *context, PyObject *arguments);
+
+/* --- timers.c -------------------------------------------------------------------------------------------------------
+ */
+
+/* Registers what a tuple from timers.py describes. The store's result, or 0 with an exception set. */
+int python_timed_register(const struct sluice_host *host, PyObject *what, sluice_callback callback, void *closure);
+/* Context._timer_change(cancels, name, key, time, relative) */
+PyObject *python_timer_change(PyObject *context, PyObject *arguments);
+/* Context._timed_details(): the window's start and end, and the fan-in's inputs. */
+PyObject *python_timed_details(PyObject *context, PyObject *unused);
 
 /* --- deadline.c: runs that take too long --------------------------------------------------------------------------
  */

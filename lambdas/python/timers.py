@@ -1,0 +1,113 @@
+"""Timers, windows and fan-in. The prelude exports the decorators, and adds METHODS to Context."""
+
+from __future__ import annotations
+
+import operator
+
+from _sluice_lambda import _timed  # type: ignore[import-not-found]
+
+TYPE_CHECKING = False  # the typing module is slow to import
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator
+    from typing import Any
+
+    Handler = Callable[[Any, Any], Any]
+    Decorator = Callable[[Handler], Handler]
+
+PATTERN_KINDS = {"key": 1, "prefix": 2, "glob": 3, "regex": 4}  # as in api/sluice_lambda.h
+check_handler: Callable[[Handler], None]  # set by the prelude
+
+
+def _nanoseconds(name: str, seconds: Any) -> int:
+    if hasattr(seconds, "total_seconds"):
+        seconds = seconds.total_seconds()
+    if isinstance(seconds, bool) or not hasattr(seconds, "__float__"):
+        raise TypeError(f"{name} must be a number of seconds or a timedelta, not {seconds!r}")
+    if not 0 <= seconds < 2**62 / 1e9:
+        raise ValueError(f"{name} must be from 0 to 4.6e9 seconds, not {seconds!r}")
+    return round(float(seconds) * 1e6) * 1000
+
+
+def _decorator(what: tuple[object, ...], first: Callable[[Any, Any], Any] | None = None) -> Decorator:
+    """`first` makes the handler's first argument from the event and the context."""
+    def register(function: Handler) -> Handler:
+        if not callable(function):
+            raise TypeError(f"a handler must be a function, not {function!r}")
+        check_handler(function)
+        _timed(what, function if first is None else lambda event, context: function(first(event, context), context))
+        return function
+    return register
+
+
+def on_timer(name: str) -> Decorator:
+    """Calls the function with (event, context) when a timer of this name is due. See Context.set_timer."""
+    if not isinstance(name, str):
+        raise TypeError('on_timer takes the name of a timer: @on_timer("silent")')
+    return _decorator(("timer", 0, name, 0, 0, ()))
+
+
+def every(seconds: float) -> Decorator:
+    """Calls the function with (event, context) at each multiple of the period, once in the whole cluster."""
+    return _decorator(("every", 0, "", _nanoseconds("the period", seconds), 0, ()))
+
+
+class Window:
+    """The event times of one key from start_ns up to, but not including, end_ns."""
+
+    def __init__(self, event: Any, context: Any) -> None:
+        self.event, self.key, self._context = event, event.key, context
+        self.start_ns, self.end_ns, _ = context._timed_details()
+
+    def versions(self, *, values: bool = True) -> Iterator[Any]:
+        """The window's versions in order of event time, without deletions and late versions."""
+        found = self._context.range(self.key, self.start_ns, self.end_ns - 1, clock="event", values=values)
+        return (each for each in found if not each.deleted)
+
+
+def on_window(prefix: str | None = None, *, size: float, step: float | None = None, **pattern: str) -> Decorator:
+    """Calls the function with (window, context) once for each window of each key that has a version in it.
+
+    Give a prefix, or one of key=, glob= and regex=. Windows are tumbling, or sliding with a step below their size."""
+    if prefix is not None:
+        pattern["prefix"] = prefix
+    if len(pattern) != 1 or not pattern.keys() <= PATTERN_KINDS.keys():
+        raise TypeError("on_window takes exactly one of prefix, key, glob and regex")
+    ((kind, text),) = pattern.items()
+    span = _nanoseconds("size", size)
+    stride = span if step is None else max(_nanoseconds("step", step), 1)  # to the store, 0 means tumbling
+    return _decorator(("window", PATTERN_KINDS[kind], text, span, stride, ()), Window)
+
+
+class Inputs(list):  # type: ignore[type-arg]
+    """One object for each prefix of a fan-in, in order; None for an input that did not come in time."""
+
+    def __init__(self, event: Any, context: Any) -> None:
+        super().__init__(context._timed_details()[2])
+        self.event, self.complete = event, all(each is not None for each in self)
+
+
+def on_all(prefixes: Iterable[str], *, timeout: float) -> Decorator:
+    """Calls the function with (inputs, context) once for each origin: when it has caused a write below every prefix, or
+    `timeout` seconds after the first of those writes."""
+    if isinstance(prefixes, str):
+        raise TypeError("on_all takes a list of prefixes")
+    return _decorator(("fan-in", 0, "", _nanoseconds("timeout", timeout), 0, tuple(prefixes)), Inputs)
+
+
+def set_timer(context: Any, name: str, after: float | None = None, *, at: int | None = None, key: str | None = None) -> None:
+    """Sets or moves the timer of this name and key (by default the event's): to `after` seconds after the event's
+    timestamp, or to the timestamp `at` in nanoseconds."""
+    if (after is None) == (at is None):
+        raise TypeError("set_timer takes either after (seconds) or at (nanoseconds since 1970)")
+    time = _nanoseconds("after", after) if at is None else operator.index(at)
+    if not 0 <= time < 2**63:
+        raise ValueError(f"at must be from 0 to 2**63 - 1, not {time}")
+    context._timer_change(False, name, key, time, at is None)
+
+
+def cancel_timer(context: Any, name: str, *, key: str | None = None) -> None:
+    """Cancels the timer of this name and key (by default the event's), if it is set."""
+    context._timer_change(True, name, key, 0, False)
+
+
+METHODS = {"set_timer": set_timer, "cancel_timer": cancel_timer}

@@ -1,0 +1,77 @@
+"""What the tests of timers, windows and fan-in share: one lambda in three languages, and its reports."""
+
+import json
+import pathlib
+import subprocess
+import urllib.parse
+
+import pytest
+from harness import ROOT
+from lambda_kit import PATIENCE_S
+from reads_kit import status, upload
+
+MS = 10**6
+REPORT = """
+import json, uuid
+from sluice_lambda import *
+
+def report(context, kind, *items):
+    context.put(f"out/{kind}/{uuid.uuid4()}", json.dumps(items))
+"""
+VARIANTS = pytest.mark.parametrize(
+    ("language", "manifest"),
+    [
+        pytest.param("py", {"isolation": "process"}, id="py-process"),
+        pytest.param("py", {"isolation": "inprocess", "placement": "spread"}, id="py-spread", marks=pytest.mark.deep),
+        pytest.param("c", {"isolation": "process"}, id="c-process", marks=pytest.mark.deep),
+        pytest.param("cc", {"isolation": "inprocess"}, id="cc-inprocess", marks=pytest.mark.deep),
+    ],
+)
+
+
+def install(cluster, folder, language, python, mode, **manifest):
+    """Uploads the lambda `timed`: the Python source, or the part of timed.c or timed.cc that `mode` selects."""
+    if language == "py":
+        return upload(cluster, "timed", REPORT + python, **manifest)
+    compiler = ["cc"] if language == "c" else ["c++", "-std=c++17", "-fno-gnu-unique"]
+    source = pathlib.Path(__file__).with_name(f"timed.{language}")
+    subprocess.run([*compiler, "-shared", "-fPIC", "-I", ROOT, "-o", folder / "timed.so", source], check=True)
+    return upload(cluster, "timed", (folder / "timed.so").read_bytes(), "so", config={"mode": mode}, **manifest)
+
+
+def pages(cluster, path, member):
+    cursor = ""
+    while True:
+        page = cluster.http().call("GET", path + cursor)
+        assert page.status == 200, page.body
+        yield from page.json[member]
+        if not page.json.get("cursor"):
+            return
+        cursor = "&cursor=" + urllib.parse.quote(page.json["cursor"])
+
+
+def reports(cluster, kind):
+    client = cluster.http()
+    found = pages(cluster, f"/v1/objects?prefix=out/{kind}/", "objects")
+    return sorted(tuple(json.loads(client.get(each["key"]).body)) for each in found)
+
+
+def state_keys(cluster, name="timed"):
+    return [each["key"] for each in pages(cluster, f"/v1/objects?prefix=_sluice/state/{name}.", "objects")]
+
+
+def expect(cluster, kind, expected):
+    """Waits until no timer but a periodic one is left, then compares the reports."""
+    def finished():
+        return len(reports(cluster, kind)) >= len(expected) and all("/every " in key for key in state_keys(cluster))
+
+    try:
+        cluster.wait_for(finished, PATIENCE_S, "reports are missing, or timers are left")
+    finally:
+        assert status(cluster, "timed").get("parked_events", []) == []
+        assert reports(cluster, kind) == sorted(expected)
+
+
+def parked(cluster, name):
+    cluster.wait_for(lambda: status(cluster, name).get("parked_events"), PATIENCE_S, "no event is parked")
+    return status(cluster, name)["parked_events"][0]
