@@ -198,7 +198,7 @@ static void offer_lead(void *arg, const struct host_group_status *status)
         return;
     }
     if (!peer->up || (status->members >> preferred & 1) == 0 || leading->now < peer->up_at_ns + LEAD_AFTER_NS ||
-        leading->now < peer->lead_at_ns)
+        leading->now < peer->up_at_ns + peer->withheld_ns || leading->now < peer->lead_at_ns)
         return;
     peer->lead_held++;
     if (peer->lead_offers >= LEAD_OFFERS_MAX)
@@ -206,6 +206,12 @@ static void offer_lead(void *arg, const struct host_group_status *status)
     peer->lead_offers++;
     LOG_DEBUG("cluster", "group=%u node %u may lead it again", status->group, preferred);
     host_group_transfer(self->host, status->group, preferred);
+}
+
+void participant_withhold_lead(struct participant *self, uint16_t node, uint64_t for_ns)
+{
+    if (node < PARTICIPANT_NODES)
+        self->peers[node].withheld_ns = for_ns;
 }
 
 void arrival__offer_leads(struct participant *self, const struct map *map, uint64_t now)

@@ -1,6 +1,7 @@
 /* Readiness. A node is ready when its replicas have caught up, and, once after its start, when everybody who reaches
  * its peers has reached it too. A rolling restart then cannot stop the next node while gateways still resolve the old
- * address of this one. For that, nodes tell each other whom they are connected to. */
+ * address of this one. Nor do its peers hand it leadership before that. For both, nodes tell each other whom they are
+ * connected to. */
 #include <string.h>
 
 #include "core/node/node__.h"
@@ -53,6 +54,14 @@ bool ready__message(struct node__member *member, const void *data, size_t size)
     return true;
 }
 
+static bool lacks_clients(const struct node__reach *reach, const struct node__reach *other)
+{
+    for (size_t k = 0; k < NODE_REACH_WORDS; k++)
+        if ((other->clients[k] & ~reach->clients[k]) != 0)
+            return true;
+    return false;
+}
+
 static const char *unreached(const struct node *self)
 {
     uint64_t own = UINT64_C(1) << self->options.id;
@@ -62,9 +71,8 @@ static const char *unreached(const struct node *self)
             continue;
         if (!member->reach_heard || (member->reach.nodes & ~self->reach.nodes & ~own) != 0)
             return "a running node has not connected to this one yet";
-        for (size_t k = 0; k < NODE_REACH_WORDS; k++)
-            if ((member->reach.clients[k] & ~self->reach.clients[k]) != 0)
-                return "a gateway or client of the other nodes has not connected to this one yet";
+        if (lacks_clients(&self->reach, &member->reach))
+            return "a gateway or client of the other nodes has not connected to this one yet";
     }
     return NULL;
 }
@@ -76,6 +84,11 @@ void ready__look(struct node *self)
         return;
     const struct node__reach reach = own_reach(self, now);
     tell_peers(self, &reach);
+    for (size_t i = 0; i < self->member_count; i++) {
+        const struct node__member *member = &self->members[i];
+        bool lacks = member->reach_heard && lacks_clients(&member->reach, &reach);
+        participant_withhold_lead(self->participant, member->id, lacks ? REACH_WAIT_NS : 0);
+    }
     const char *why = participant_unready(self->participant, node_ready(self));
     if (why == NULL && !self->reached) {
         why = unreached(self);

@@ -1,9 +1,11 @@
 """A node's /readyz waits for its replicas, and for the gateways that reach its peers."""
 
 import signal
+import time
 
 import pytest
 from accidents import Site
+from harness import Http, Process, free_ports
 
 
 def test_a_restarted_node_is_not_ready_until_the_gateway_has_reached_it():
@@ -19,6 +21,32 @@ def test_a_restarted_node_is_not_ready_until_the_gateway_has_reached_it():
             site.gateway.kill(signal.SIGCONT)
         site.until_ready(3)
         assert "ready, although" not in site.log(3)
+
+
+@pytest.mark.deep
+def test_a_restarted_node_gets_no_leadership_until_the_gateway_has_reached_it():
+    with Site() as site:
+        site.until_caught_up()
+        port, grpc_port = free_ports(2)
+        command = [site.gateway.command[0], "--listen", f"127.0.0.1:{port}", "--grpc", f"127.0.0.1:{grpc_port}"]
+        observer = Process("observer", [*command, "--nodes", ",".join(site.addresses.values())], site.directory / "observer.log")
+
+        def leaders():
+            return {shard["leader"] for shard in Http(port).call("GET", "/v1/cluster").json["shards"]}
+
+        observer.start()
+        site.gateway.kill(signal.SIGSTOP)
+        try:
+            site.halt(3)
+            site.until(lambda: leaders() <= {1, 2}, "the other nodes do not take over")
+            site.resume(3)
+            time.sleep(7)  # leadership normally returns after 3 s
+            assert 3 not in leaders()
+            site.gateway.kill(signal.SIGCONT)
+            site.until(lambda: 3 in leaders(), "leadership does not return")
+        finally:
+            site.gateway.kill(signal.SIGCONT)
+            observer.kill()
 
 
 @pytest.mark.deep
