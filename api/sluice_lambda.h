@@ -86,6 +86,9 @@ struct sluice_context; /* one run; valid until the callback returns, on its thre
 /* Returning other than 0, or running past the deadline, is a failure: retried with back-off, then parked with its error
  * visible. */
 typedef int (*sluice_callback)(struct sluice_context *context, const struct sluice_event *event, void *closure);
+/* The same for `count` events, at least one. */
+typedef int (*sluice_batch_callback)(struct sluice_context *context, const struct sluice_event *const *events,
+                                     size_t count, void *closure);
 
 /* For list, history and snapshot; return other than 0 to stop early. `object->value` is NULL in list and history
  * without values. */
@@ -269,6 +272,10 @@ struct sluice_host {
      * is a timestamp. The change is committed with the run, and counts as one name of state. */
     int (*timer_set)(struct sluice_context *context, const char *name, const char *key, uint64_t due_ns);
     int (*timer_cancel)(struct sluice_context *context, const char *name, const char *key);
+    /* Like watch, for a callback that takes several events at once: those of a batch that match, oldest first. The
+     * manifest's `batch` says how many there can be. Reads are as of the batch's last event. */
+    int (*watch_batch)(const struct sluice_host *host, int kind, const char *pattern, sluice_batch_callback callback,
+                       void *closure);
 };
 
 /* Exported by every lambda. `config_json` is the manifest's `config` ("{}" without one). `*state` is handed to

@@ -355,6 +355,10 @@ class event : public object
     std::string_view traceparent_, run_traceparent_;
 };
 
+/* The events of one run, oldest first, for a closure that takes them instead of one event. The manifest's `batch` says
+ * how many there can be. */
+using batch = std::vector<event>;
+
 /* --- Queries --------------------------------------------------------------------------------------------------------
  */
 
@@ -1011,6 +1015,18 @@ template <class F> struct closure_of final : closure {
         });
     }
 
+    static int call_batch(sluice_context *raw, const sluice_event *const *woken_by, size_t count, void *arg) noexcept
+    {
+        const auto *self = static_cast<const closure_of *>(static_cast<const closure *>(arg));
+        return guard(self->host, raw, [&] {
+            sluice::batch events;
+            for (size_t i = 0; i < count; i++)
+                events.emplace_back(*woken_by[i]);
+            sluice::context context(self->host, raw, woken_by[count - 1]->object.time_ns);
+            self->function(std::as_const(events), context);
+        });
+    }
+
     F function;
 };
 
@@ -1055,17 +1071,27 @@ struct refused {
 
 template <class F> void watch(int kind, const std::string &pattern, F function)
 {
+    constexpr bool single = std::is_invocable_v<const F &, const event &, context &>;
+    using given = std::conditional_t<single, event, batch>;
     static_assert(
-        std::is_invocable_v<const F &, const event &, context &>,
+        std::is_invocable_v<const F &, const given &, context &>,
         "a closure takes (const sluice::event &, sluice::context &), and is not mutable: keys run in parallel");
-    static_assert(std::is_void_v<std::invoke_result_t<const F &, const event &, context &>>,
+    static_assert(std::is_void_v<std::invoke_result_t<const F &, const given &, context &>>,
                   "a closure returns nothing; it fails by throwing");
     if (beginning == nullptr)
         throw error(SLUICE_LAMBDA_INVALID, "watches are registered in the block of SLUICE_LAMBDA");
     auto made = std::make_unique<closure_of<F>>(beginning->host, std::move(function));
     closure *const arg = made.get();
     beginning->closures.push_back(std::move(made));
-    if (int result = beginning->host->watch(beginning->host, kind, pattern.c_str(), closure_of<F>::call, arg))
+    const sluice_host *host = beginning->host;
+    int result = 0;
+    if constexpr (single)
+        result = host->watch(host, kind, pattern.c_str(), closure_of<F>::call, arg);
+    else if (host->size > offsetof(sluice_host, watch_batch) && host->watch_batch != nullptr)
+        result = host->watch_batch(host, kind, pattern.c_str(), closure_of<F>::call_batch, arg);
+    else
+        throw error(SLUICE_LAMBDA_INVALID, "this store is older than batches: upgrade it");
+    if (result != 0)
         throw refused{result};
 }
 

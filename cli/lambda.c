@@ -25,6 +25,7 @@ enum {
     OPTION_SHA256,
     OPTION_FORCE,
     OPTION_FROM,
+    OPTION_NO_WAIT,
     OPTION_TABLE /* and the following ones: the rows of lambda_option_table */
 };
 
@@ -47,7 +48,7 @@ struct lambda {
     struct lambda_options options;
     json_t *config;
     double canary; /* --canary, or 0 */
-    bool for_graphs, force;
+    bool for_graphs, force, no_wait;
 };
 
 static error_t parse_one(int key, char *arg, struct argp_state *state)
@@ -182,6 +183,8 @@ static const struct argp_option put_options[] = {
      0},
     {"from", OPTION_FROM, "TIME", 0,
      "Backfill: handle the changes since TIME, such as -2h or 2026-11-23T02:40:00Z, then continue with new ones", 0},
+    {"no-wait", OPTION_NO_WAIT, NULL, 0,
+     "With --from: return at once instead of showing the progress until the backfill has finished", 0},
     {"sign", OPTION_SIGN, "KEYFILE", 0, "Sign it with this Ed25519 private key (PEM); see sluice lambda key", 0},
     {"canary", OPTION_CANARY, "SHARE", 0,
      "Run as a canary for this share of the keys, such as 0.05; see sluice lambda canary", 0},
@@ -255,6 +258,9 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
         return 0;
     }
     switch (key) {
+    case OPTION_NO_WAIT:
+        self->no_wait = true;
+        return 0;
     case OPTION_FROM:
         cli_store_time(state, arg, self->from);
         return 0;
@@ -385,6 +391,12 @@ static int upload(const struct lambda *self, const char *name, struct bytes *fil
     json_t *json = code == CLI_OK ? http_json(&self->common, &answer) : NULL;
     if (code == CLI_OK)
         code = show_upload(self, name, json);
+    if (code == CLI_OK && self->from[0] != '\0' && !self->no_wait) {
+        struct bytes path = {0};
+        lambda_path(&path, name, NULL);
+        code = cli_follow_backfill(&self->common, name, cli_text(&path));
+        bytes_free(&path);
+    }
     json_decref(json);
     json_decref(manifest);
     free(text);

@@ -628,6 +628,8 @@ void image__deinit(struct image *self);
 struct job *lambda__prepare(struct sluice_client *client, const struct sluice_call *call, const char *image,
                             const char *name, const char *config, struct json_t *overrides, sluice_done done,
                             void *arg);
+/* Adds "backfill" to a lambda's status, from the cursors in it. */
+void lambda_backfill__show(void *document, const struct map *map, const struct map_lambda *lambda);
 /* Reads the "from" of a manifest: RFC 3339, or nanoseconds since 1970 as a string or a number. Never gives 0. */
 bool lambda__read_from(const struct json_t *value, uint64_t *out);
 /* Reads notes of parked events in key order: those of one lambda with what they say, or the keys alone of all. Whoever

@@ -39,9 +39,9 @@ const char *lambda__worse_state(const char *a, const char *b)
     return b;
 }
 
-static const char *const summed[] = {"events",  "runs",      "failures",     "crashes", "parked",
-                                     "effects", "refused",   "skipped",      "queued",  "overdue",
-                                     "run_ns",  "conflicts", "stale_writes", "stalled"};
+static const char *const summed[] = {"events",       "runs",    "failures",   "crashes",  "parked", "effects",
+                                     "refused",      "skipped", "queued",     "overdue",  "run_ns", "conflicts",
+                                     "stale_writes", "stalled", "superseded", "throttled"};
 
 /* Adds one node's numbers to the document; returns the state that it reports. */
 static const char *add_node(json_t *document, const struct gather_node *node, const json_t *entry, uint64_t version)
@@ -155,6 +155,7 @@ void *lambda__json(const struct gather *gather, const struct map_lambda *lambda)
                         json_string(!lambda->enabled ? "disabled"
                                     : state == NULL  ? "loading"
                                                      : state));
+    lambda_backfill__show(document, gather->client->map, lambda);
     canary__show(document, gather, lambda);
     return document;
 }

@@ -113,6 +113,8 @@ enum sluice_status run_past__learn(struct run_past *self, uint32_t shard, const 
     qsort(grown, self->earlier_count, sizeof(*grown), earlier_order);
     if (target == self->targets)
         self->cursor = head.cursor;
+    if (head.covered > self->covered)
+        self->covered = head.covered;
     target->fenced = true;
     return SLUICE_OK;
 }

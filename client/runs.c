@@ -176,8 +176,13 @@ static bool looks_back(struct commit_job *self, const struct run_past *past)
             return true;
         }
     }
-    const struct run_earlier *earlier = run_past__find(past, commit->event);
-    if (earlier == NULL && run_event_revision(commit->event) > past->cursor)
+    uint64_t last = past->earlier_count == 0 ? 0 : past->earlier[past->earlier_count - 1].event;
+    last = last > past->covered ? last : past->covered;
+    commit->fresh = last < run_event(past->cursor + 1, 0) ? run_event(past->cursor + 1, 0) : last + 1;
+    /* Of all the runs up to the last batch, only that one can be unfinished. */
+    commit->covered = commit->event <= past->covered ? past->covered : 0;
+    const struct run_earlier *earlier = run_past__find(past, commit->covered != 0 ? commit->covered : commit->event);
+    if (earlier == NULL && commit->covered == 0 && run_event_revision(commit->event) > past->cursor)
         return false;
     if (earlier == NULL || earlier->outbox == 0 || removed(self->job.client, earlier->shard)) {
         commit->preceded = true;
@@ -226,7 +231,7 @@ static struct wire_run *header_make(const struct run_commit *commit, size_t firs
         return NULL;
     *run = (struct wire_run){.size = (uint32_t)size,
                              .outbox_size = (uint32_t)outbox_size,
-                             .flags = WIRE_RUN_COMMITS,
+                             .flags = WIRE_RUN_COMMITS | (commit->covers ? WIRE_RUN_COVERS : 0),
                              .check_count = (uint32_t)commit->state_count,
                              .feed = commit->feed.id,
                              .generation = commit->feed.generation,

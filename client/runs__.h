@@ -24,6 +24,7 @@ struct run_earlier {
 struct run_past {
     uint64_t id, generation;
     uint64_t cursor;            /* in the feed's shard, when that was fenced */
+    uint64_t covered;           /* the highest of the fenced shards' wire_fenced.covered */
     struct run_target *targets; /* the first is the feed's own shard; the rest are known once that is fenced */
     size_t target_count;
     struct run_earlier *earlier; /* by event; those with an outbox first */

@@ -262,6 +262,21 @@ static enum sluice_status check_circles(const struct reading *reading)
                   (size_t)(edge - graph->edges), way, used < sizeof(way) ? graph->vertices[at].name : "...");
 }
 
+bool graph_in_cycle(const struct graph *self, size_t vertex)
+{
+    uint64_t woken = 0, before;
+    do {
+        before = woken;
+        for (size_t i = 0; i < self->edge_count; i++) {
+            const struct graph_edge unmarked = {.from = self->edges[i].from, .to = self->edges[i].to};
+            bool reached = unmarked.from == vertex || (woken >> unmarked.from & 1) != 0;
+            for (size_t to = 0; reached && to < self->vertex_count; to++)
+                woken |= (uint64_t)wakes(self, &unmarked, to) << to;
+        }
+    } while (woken != before);
+    return (woken >> vertex & 1) != 0;
+}
+
 /* ---- The whole ---- */
 
 void graph_strip(json_t *answer)

@@ -230,6 +230,15 @@ enum sluice_status map_order_admit(const struct map *self, const char *order, ch
  * `words`. */
 enum sluice_status map_option_admit(const struct map *self, const char *name, char *words,
                                     size_t size) SLUICE_MUST_CHECK;
+/* The name of a lambda's cursors, from which the identities of its effects derive. With a backfill it is not the
+ * lambda's own, whose cursors and commits would hide the history. Frozen: nodes of different releases must agree. */
+void map_cursor_name(const char *lambda, uint64_t from_ns, uint64_t registered_ns,
+                     char out[MAP_LAMBDA_NAME_BYTES_MAX + 1]);
+/* Versions after this time are the lambda's events. */
+static inline uint64_t map_lambda_after(const struct map_lambda *self)
+{
+    return self->from_ns != 0 ? self->from_ns - 1 : self->registered_ns;
+}
 /* Frees what it points to. */
 void map_lambda_clear(struct map_lambda *self);
 /* Where a key stands on the scale of shares, from 0 to MAP_SHARE_WHOLE - 1: what a canary has it keeps when its share

@@ -9,6 +9,18 @@ const char *map_lambda_order(const struct map_lambda *self)
     return self->order == NULL ? "key" : self->order;
 }
 
+void map_cursor_name(const char *lambda, uint64_t from_ns, uint64_t registered_ns,
+                     char out[MAP_LAMBDA_NAME_BYTES_MAX + 1])
+{
+    unsigned long long hash = 0xcbf29ce484222325ULL; /* FNV-1a */
+    for (const char *at = lambda; *at != '\0'; at++)
+        hash = (hash ^ (uint8_t)*at) * 0x100000001b3ULL;
+    if (from_ns == 0)
+        snprintf(out, MAP_LAMBDA_NAME_BYTES_MAX + 1, "%s", lambda);
+    else
+        snprintf(out, MAP_LAMBDA_NAME_BYTES_MAX + 1, "@%016llx%016llx", hash, (unsigned long long)registered_ns);
+}
+
 enum sluice_status map_option_admit(const struct map *self, const char *name, char *words, size_t size)
 {
     if (name == NULL || self->level >= MAP_LEVEL_OPTIONS)

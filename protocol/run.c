@@ -25,7 +25,7 @@ const char *wire_run_error(const struct wire_command *command)
     if (left < sizeof(*run) || run->size < sizeof(*run) || run->size > left || run->size % 8 != 0 ||
         wire_pad(run->outbox_size) > run->size - sizeof(*run))
         return "the size of a run header does not fit its parts";
-    if ((run->flags & ~(WIRE_RUN_COMMITS | WIRE_RUN_LISTS)) != 0 || run->check_count > RUN_CHECKS_MAX)
+    if ((run->flags & ~(WIRE_RUN_COMMITS | WIRE_RUN_LISTS | WIRE_RUN_COVERS)) != 0 || run->check_count > RUN_CHECKS_MAX)
         return "a run header has an unknown flag, or too many checks";
     bool commits = (run->flags & WIRE_RUN_COMMITS) != 0;
     bool may_commit = command->kind == WIRE_COMMAND_WRITE || command->kind == WIRE_COMMAND_COMMIT;

@@ -49,9 +49,9 @@ static inline uint64_t run_own_client(uint64_t feed)
 struct run_origin {
     uint64_t time;
     uint64_t object_time;
-    uint64_t id;   /* distinguishes origins that have the same time; never 0 */
-    uint32_t hops; /* lambda runs between the origin and this write */
-    uint32_t reserved;
+    uint64_t id;         /* distinguishes origins that have the same time; never 0 */
+    uint32_t hops;       /* lambda runs between the origin and this write */
+    uint32_t cycle_hops; /* those of them that were stages in a marked cycle of a graph */
 };
 _Static_assert(sizeof(struct run_origin) == 32, "frozen layout");
 
@@ -59,6 +59,8 @@ _Static_assert(sizeof(struct run_origin) == 32, "frozen layout");
  * outbox. It answers EPOCH_LOST if the feed is fenced and CONFLICT if a check fails, and then changes nothing. */
 #define WIRE_RUN_COMMITS 1u
 #define WIRE_RUN_LISTS   2u /* of WIRE_COMMAND_FENCE: the reply is a wire_fenced */
+/* With WIRE_RUN_COMMITS, for a batch: every earlier event of the feed belongs to this run or is finished. */
+#define WIRE_RUN_COVERS 4u
 
 /* Followed by the checks, then the outbox (protocol/outbox.h), then padding to 8. */
 struct wire_run {
@@ -85,6 +87,7 @@ _Static_assert(sizeof(struct wire_check) == 16, "frozen layout");
 /* What a shard knows of a feed. Followed by the commits, then the targets (uint32_t). */
 struct wire_fenced {
     uint64_t cursor;
+    uint64_t covered; /* the highest event that was committed here with WIRE_RUN_COVERS; 0: none */
     uint32_t commit_count;
     uint32_t target_count;
 };
@@ -92,7 +95,7 @@ struct wire_commit {
     uint64_t event;
     uint64_t outbox; /* the revision that WIRE_OUTBOX asks for; 0: no effect is left to send */
 };
-_Static_assert(sizeof(struct wire_fenced) == 16 && sizeof(struct wire_commit) == 16, "frozen layout");
+_Static_assert(sizeof(struct wire_fenced) == 24 && sizeof(struct wire_commit) == 16, "frozen layout");
 
 /* Follows a wire_lambda_effect whose key_size has WIRE_EFFECT_MORE set. An older release refuses that size. */
 #define WIRE_EFFECT_MORE 0x80000000u
@@ -200,6 +203,7 @@ struct run_commit {
     struct run_feed feed;
     uint64_t event;
     uint64_t watermark;
+    bool covers;        /* see WIRE_RUN_COVERS */
     bool inherited;     /* an earlier generation may have run the event */
     bool deterministic; /* every run has the same effects, so that only state needs a commit */
     struct run_origin origin;
@@ -214,6 +218,8 @@ struct run_commit {
     bool preceded;                   /* another run had committed: this one's writes and state are void ... */
     void *outbox;                    /* ... and these are left of the other's. Heap, the caller's; NULL: none */
     size_t outbox_size;
+    uint64_t covered; /* if the other run was a batch: its last event */
+    uint64_t fresh;   /* if `inherited`: no earlier generation has committed this event or a later one */
 };
 
 /* Would the same write be refused for ever? Any other failure is a matter of time. */

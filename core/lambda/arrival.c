@@ -43,9 +43,12 @@ static void slot_follow(struct lambda__slot *slot, const struct graph *graph, ui
     struct lambda__slot fresh = {.arrivals = calloc(graph->edge_count + 1, sizeof(*fresh.arrivals))};
     if (fresh.arrivals == NULL)
         return; /* figures alone are at stake; the next map tries again */
-    for (size_t i = 0; i < graph->vertex_count; i++)
-        if (graph->vertices[i].lambda != NULL && strcmp(graph->vertices[i].name, own) == 0)
-            fresh.arrivals[fresh.arrival_count++] = arrival_of(slot, &graph->vertices[i], NULL);
+    for (size_t i = 0; i < graph->vertex_count; i++) {
+        if (graph->vertices[i].lambda == NULL || strcmp(graph->vertices[i].name, own) != 0)
+            continue;
+        fresh.arrivals[fresh.arrival_count++] = arrival_of(slot, &graph->vertices[i], NULL);
+        atomic_store(&slot->cycles, graph_in_cycle(graph, i));
+    }
     for (size_t i = 0; i < graph->edge_count && fresh.arrival_count > 0; i++) {
         const struct graph_vertex *to = &graph->vertices[graph->edges[i].to];
         if (strcmp(graph->vertices[graph->edges[i].from].name, own) != 0)

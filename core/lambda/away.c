@@ -66,7 +66,7 @@ static uint64_t weight(const struct lambda__event *event, uint16_t node)
 static bool may_leave(const struct lambda__event *event)
 {
     return event->item.feed->peer_count > 0 && event->attempts == 0 && !event->sending && !event->replays &&
-           !event->stays;
+           !event->stays && event->lambda->options.batch <= 1;
 }
 
 static bool has_room(const struct lambda *lambda, uint16_t node, uint64_t now)

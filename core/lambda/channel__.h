@@ -97,6 +97,8 @@ struct channel {
     uint64_t answer;     /* of the node: the task, or the first object found; an address of the process, 0 none */
     uint32_t loan_count; /* of the node */
     struct channel_loan loans[CHANNEL_LOANS_MAX];
+    uint64_t events;      /* of the node: the address of a batch's array of events, whose last one is the task */
+    uint32_t event_count; /* of the node; 0: the task is a single event */
 } __attribute__((aligned(64)));
 _Static_assert(sizeof(struct channel) <= CHANNEL_HEAD_BYTES, "the head has an area of its own");
 

@@ -6,7 +6,7 @@
 
 #include "core/base/crc.h"
 #include "core/base/text.h"
-#include "core/lambda/effects__.h"
+#include "core/lambda/delivery__.h"
 #include "core/lambda/query__.h"
 #include "core/lambda/values__.h"
 #include "protocol/wire.h"
@@ -459,6 +459,7 @@ static void context_let_go(void *kept)
     struct lambda_host *host = self->host;
     memory_free(host, &self->arena, self->owned);
     buf_unref(self->event_value);
+    lambda__batch_unref(self->batch);
     free(self);
     atomic_fetch_sub(&host->kept, 1); /* last: the host may go now */
 }
@@ -471,6 +472,7 @@ static void *context_keep(struct sluice_context *self)
             return NULL;
         self->kept->host = self->host;
         self->kept->event_value = self->event_value == NULL ? NULL : buf_ref(self->event_value);
+        self->kept->batch = lambda__batch_ref(self->batch);
         atomic_init(&self->kept->refs, 1);
         atomic_fetch_add(&self->host->kept, 1);
     }

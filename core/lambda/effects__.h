@@ -16,7 +16,11 @@ enum lambda__outcome {
 /* May an earlier generation of the feed have committed a run of it? */
 static inline bool lambda__event_inherited(const struct lambda__event *event)
 {
-    return event->item.feed->generation != 0 && event->time <= event->item.feed->inherited;
+    const struct lambda_feed *feed = event->item.feed;
+    if (feed->generation == 0 || event->time > feed->inherited)
+        return false;
+    uint64_t fresh = atomic_load(&feed->fresh);
+    return fresh == 0 || lambda__event_number(event) < fresh;
 }
 /* Is nothing left to ask of the store for an event that is `sending`? */
 static inline bool lambda__all_sent(const struct lambda__event *event)

@@ -104,6 +104,32 @@ struct lambda__event *lambda__event_create(struct lambda_feed *feed, struct lamb
     return event;
 }
 
+struct sluice_event lambda__event_view(const struct lambda__event *event)
+{
+    const struct lambda_feed *feed = event->item.feed;
+    return (struct sluice_event){
+        .size = sizeof(struct sluice_event),
+        .attempt = event->attempts,
+        .object =
+            {
+                .key = lambda__event_key(event),
+                .content_type = lambda__event_content_type(event),
+                .value = event->value,
+                .size = event->value_size,
+                .version = event->version,
+                .revision = feed->triggers ? 0 : event->revision,
+                .time_ns = event->time,
+                .object_time_ns = event->object_time,
+                .shard = feed->shard,
+                .deleted = event->deleted,
+            },
+        .timeout_ns = feed->host->options.deadline_ns,
+        .origin_time_ns = event->origin.time,
+        .origin_object_time_ns = event->origin.object_time,
+        .hops = event->origin.hops,
+    };
+}
+
 void lambda__event_free(struct lambda__event *event)
 {
     struct lambda_host *host = event->lambda->host;

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
-#include "core/lambda/lambda__.h"
+#include "core/lambda/delivery__.h"
 #include "core/lambda/origin__.h"
 #include "core/lambda/timed__.h"
 
@@ -21,6 +21,12 @@ static void intake_push(struct lambda_host *host, struct lambda__item *item)
         host->owed = true;
     else
         lambda__worker_wake(host);
+}
+
+/* A full queue must not hide newer frames from a lambda that skips, nor keep a batch from filling. */
+static uint64_t queue_bytes_max(const struct lambda *lambda)
+{
+    return lambda->host->options.queue_bytes_max * (lambda->latest ? 16 : lambda->options.batch > 1 ? 4 : 1);
 }
 
 static enum sluice_status start(struct lambda_host *self, struct lambda *lambda, uint32_t shard, uint64_t epoch,
@@ -42,7 +48,9 @@ static enum sluice_status start(struct lambda_host *self, struct lambda *lambda,
     feed->tag = tag;
     feed->triggers = triggers;
     feed->forgetful = triggers || lambda->placement == LAMBDA_ALL;
-    feed->client = lambda__client(lambda_name(lambda), shard, epoch);
+    feed->queued_bytes_max = queue_bytes_max(lambda);
+    memcpy(feed->name, lambda->cursor, sizeof(feed->name));
+    feed->client = lambda__client(feed->name, shard, epoch);
     feed->parked_client = lambda__parked_client(lambda_name(lambda), shard, epoch);
     feed->durable = before;
     feed->marks[0] = (struct lambda__mark){.revision = before, .at_ns = clock_monotonic_ns()};
@@ -73,6 +81,7 @@ void lambda_feed_serve(struct lambda_feed *feed, struct lambda *lambda, struct l
     feed->serving = lambda_ref(lambda);
     feed->canary = canary == NULL ? NULL : lambda_ref(canary);
     feed->share = share;
+    atomic_store(&feed->queued_bytes_max, queue_bytes_max(lambda));
     feed->upcoming = upcoming == NULL ? NULL : lambda_ref(upcoming);
     lambda_unref(before);
     lambda_unref(canary_before);
@@ -101,7 +110,7 @@ static bool has_room(const struct lambda_feed *feed, uint64_t bytes)
     uint64_t queued = atomic_load(&feed->queued_bytes);
     /* One value that is larger than the bound is taken alone. */
     return events < feed->host->options.queue_events_max &&
-           (events == 0 || queued + bytes <= feed->host->options.queue_bytes_max);
+           (events == 0 || queued + bytes <= atomic_load(&feed->queued_bytes_max));
 }
 
 /* The version that has the key; NULL: that one does not watch it. Where there is one alone whoever offers has seen to
@@ -124,7 +133,8 @@ static bool refuse_starved(struct lambda_feed *feed)
     return false;
 }
 
-bool lambda_feed_offer(struct lambda_feed *feed, const struct version *version, const struct run_origin *origin)
+static bool offer(struct lambda_feed *feed, const struct version *version, const struct run_origin *origin,
+                  bool superseded)
 {
     ASSERT(!atomic_load(&feed->stopped));
     bool internal = wire_key_internal(version->key, version->key_size);
@@ -141,6 +151,8 @@ bool lambda_feed_offer(struct lambda_feed *feed, const struct version *version, 
     }
     if (internal && (feed->serving->placement == LAMBDA_ALL || !lambda__asks_replay(feed->serving, version)))
         return true;
+    if (internal && feed->serving->from_ns != 0 && version->time <= feed->registered_ns)
+        return true; /* a backfill does not repeat old replays */
     struct lambda *lambda = timer ? fired.lambda : whose(feed, version, internal);
     if (lambda == NULL)
         return feed->upcoming == NULL || !lambda__watched(feed->upcoming, version->key, version->key_size);
@@ -157,10 +169,26 @@ bool lambda_feed_offer(struct lambda_feed *feed, const struct version *version, 
     event->replays = internal;
     if (event->replays)
         lambda__origin_of_replay(event);
+    event->superseded = superseded;
     atomic_fetch_add(&feed->queued_events, 1);
     atomic_fetch_add(&feed->queued_bytes, version->value_size);
     intake_push(feed->host, &event->item);
     return true;
+}
+
+bool lambda_feed_offer(struct lambda_feed *feed, const struct version *version, const struct run_origin *origin)
+{
+    return offer(feed, version, origin, false);
+}
+
+bool lambda_feed_offer_superseded(struct lambda_feed *feed, const struct version *version,
+                                  const struct run_origin *origin)
+{
+    struct version bare = *version;
+    bare.value = NULL;
+    bare.value_size = 0;
+    bare.owner = NULL;
+    return offer(feed, &bare, origin, true);
 }
 
 void lambda_feed_passed(struct lambda_feed *feed, uint64_t revision)
@@ -242,6 +270,18 @@ static void hand_on(struct lambda__event *event)
     heir->trial.events++;
 }
 
+/* True: the event waits, because it is throttled or its batch is not full. */
+static bool held_back(struct lambda__event *event)
+{
+    uint64_t due = 0;
+    if (lambda__chain_long(event) && !event->sending && !event->superseded)
+        due = lambda__chain_due(event);
+    event->gathering = due == 0 && event->lambda->options.batch > 1 && (due = lambda__batch_due(event)) != 0;
+    if (due != 0)
+        lambda__wait(event->item.feed->host, event, due);
+    return due != 0;
+}
+
 void lambda__event_ready(struct lambda__event *event)
 {
     struct lambda_feed *feed = event->item.feed;
@@ -252,6 +292,8 @@ void lambda__event_ready(struct lambda__event *event)
         return;
     }
     hand_on(event);
+    if (held_back(event))
+        return;
     struct lambda *lambda = event->lambda;
     event->state = LAMBDA__READY;
     event->list_next = NULL;
@@ -286,7 +328,13 @@ static void take_event(struct lambda__event *event)
         feed->slot->statistics.events++;
         event->lambda->trial.events++;
     }
+    bool batches = event->lambda->options.batch > 1;
+    event->entered_ns = batches ? clock_monotonic_ns() : 0;
     lambda__event_enter(event);
+    if (event->lambda->latest)
+        lambda__latest_enter(event);
+    if (batches)
+        lambda__batch_enter(event);
 }
 
 void lambda__event_discard(struct lambda__event *event)
@@ -303,7 +351,7 @@ bool lambda__feed_room(struct lambda_feed *feed)
     unsigned events = atomic_load(&feed->queued_events);
     /* Half of it, so that the reactor is not asked for each single event. */
     if (events > options->queue_events_max / 2 ||
-        (events > 0 && atomic_load(&feed->queued_bytes) > options->queue_bytes_max / 2))
+        (events > 0 && atomic_load(&feed->queued_bytes) > atomic_load(&feed->queued_bytes_max) / 2))
         return false;
     return atomic_load(&feed->refused) && !atomic_load(&feed->stopped) && atomic_exchange(&feed->refused, false);
 }
@@ -326,6 +374,22 @@ bool lambda__may_run(const struct lambda_host *self, const struct lambda *lambda
     if (lambda->running < self->options.workers && (lambda->overdue < LAMBDA__OVERDUE_MAX || sends))
         return true;
     return lambda->placement == LAMBDA_SPREAD && lambda__away_may_run(self, lambda);
+}
+
+/* For a picked event that has no result yet. Returns the event to work on, which is `sending` if it is not to run. */
+static struct lambda__event *before_run(struct lambda__event *event)
+{
+    uint64_t covered = event->item.feed->covered;
+    event->batch_end = 0;
+    if (covered != 0 && lambda__event_number(event) <= covered) {
+        event->sending = event->outbox.committed = true;
+        return event;
+    }
+    if (event->lambda->latest || event->superseded)
+        event = lambda__latest_pick(event);
+    if (!event->sending && lambda__chain_long(event))
+        lambda__chain_pick(event);
+    return event;
 }
 
 struct lambda__event *lambda__pick(struct lambda_host *self)
@@ -356,6 +420,8 @@ struct lambda__event *lambda__pick(struct lambda_host *self)
                 self->turn_first = lambda;
             self->turn_last = lambda;
         }
+        if (!event->sending)
+            event = before_run(event);
         if (event->item.feed->peer_count > 0)
             lambda__away_choose(event);
         event->state = LAMBDA__HELD;

@@ -289,6 +289,20 @@ void lambda_feed_generation(struct lambda_feed *feed, uint64_t generation);
  * no room; offer the same again after env.room, or lambda_feed_serve. */
 bool lambda_feed_offer(struct lambda_feed *feed, const struct version *version,
                        const struct run_origin *origin) SLUICE_MUST_CHECK;
+/* The same for a feed whose lambda has the order "latest", if the shard holds a newer version of the key. */
+bool lambda_feed_offer_superseded(struct lambda_feed *feed, const struct version *version,
+                                  const struct run_origin *origin) SLUICE_MUST_CHECK;
+/* Does it have the order "latest"? */
+bool lambda_skips(const struct lambda *self);
+/* As map_cursor_name gives it. */
+const char *lambda_cursor_name(const struct lambda *self);
+/* The revisions of a shard that lie between the start of a backfill and the upload that asked for it. */
+struct lambda_backfill {
+    uint64_t first, end; /* `end` is not one of them; both 0: there is no backfill */
+    const char *gap;     /* why some of that history is missing, as a constant; NULL: none is */
+};
+/* For the status. Within lambda_host_each. */
+void lambda_feed_backfill(struct lambda_feed *feed, const struct lambda_backfill *backfill);
 /* Everything up to `revision` that matches was offered: lets the cursor pass revisions without events. */
 void lambda_feed_passed(struct lambda_feed *feed, uint64_t revision);
 /* Up to which revision all is done and the shard's cursor says so; asks that the cursor follow what is done by now. */

@@ -48,9 +48,9 @@ struct lambda__arena {
 };
 /* 16-byte aligned; NULL when memory is out. */
 void *lambda__arena_take(struct lambda__arena *self, size_t size);
-/* A copy with a NUL behind it. */
 /* Takes over a reference, which ends with the arena; or at once, with false, if memory is out. */
 bool lambda__arena_hold(struct lambda__arena *self, struct buf *buf);
+/* A copy with a NUL behind it. */
 char *lambda__arena_text(struct lambda__arena *self, const char *text, size_t size);
 void lambda__arena_clear(struct lambda__arena *self);
 static inline void lambda__arena_free(struct lambda__arena *self)
@@ -96,6 +96,7 @@ struct lambda__watch {
     char *text;
     struct pattern *pattern;
     sluice_callback callback;
+    sluice_batch_callback batch_callback; /* instead of `callback` */
     void *closure;
 };
 
@@ -249,6 +250,9 @@ struct lambda {
     enum lambda__order order;
     struct lambda_options options;
     uint64_t identity; /* under which its state is filed */
+    uint64_t from_ns;  /* as in struct map_lambda */
+    char cursor[LAMBDA_NAME_BYTES_MAX + 1];
+    bool latest; /* its order is "latest", see latest.c */
     /* host->lock */
     struct lambda__process *idle; /* the one that was at work last is the first */
     enum lambda__state state;
@@ -267,10 +271,11 @@ struct lambda {
 
 struct lambda__statistics {
     uint64_t events, runs, failures, parked, effects, refused, skipped;
-    uint64_t conflicts;    /* runs that were repeated because their state had changed */
-    uint64_t stale_writes; /* puts over a version that was newer than the one that their run had read */
-    uint64_t crashes;      /* processes that died over an event */
-    uint64_t run_ns;       /* what runs that did not fail took together */
+    uint64_t superseded, throttled; /* events, see latest.c and chain.c */
+    uint64_t conflicts;             /* runs that were repeated because their state had changed */
+    uint64_t stale_writes;          /* puts over a version that was newer than the one that their run had read */
+    uint64_t crashes;               /* processes that died over an event */
+    uint64_t run_ns;                /* what runs that did not fail took together */
 };
 
 struct lambda__counter {
@@ -314,6 +319,8 @@ struct lambda__slot {
     struct lambda__statistics statistics;
     struct lambda__arrival *arrivals; /* NULL: it is no stage */
     size_t arrival_count;
+    atomic_bool cycles;                     /* it is a stage in a marked cycle; read without the lock */
+    uint64_t throttled_ns;                  /* when the event that was throttled last may begin */
     uint32_t graph_crc;                     /* of the document that they follow */
     char last_failure[LAMBDA__ERROR_BYTES]; /* of a run */
     /* host->report_lock */
@@ -371,6 +378,7 @@ struct lambda__outbox {
     unsigned count;
     struct lambda__effect *states;
     unsigned state_count;
+    uint64_t covered;             /* as in struct run_commit */
     struct lambda__value *values; /* see values__.h */
     unsigned values_given;
     uint64_t created_bytes;
@@ -405,11 +413,16 @@ struct lambda__event {
     uint64_t due_ns;
     uint64_t pause_ns;   /* before an effect is sent again */
     uint64_t stalled_ns; /* since when it has been unable to go on; 0: it is not */
+    uint64_t entered_ns; /* when it began to wait for a batch */
+    uint64_t batch_end;  /* the number of the last event of the batch that it runs; 0: it runs alone */
     uint32_t operation;
     uint32_t hash; /* of the key */
     uint32_t attempts;
     uint32_t conflicts;
     bool deleted;
+    bool superseded; /* by a newer event of its key: it has no value, and does not run */
+    bool gathering;  /* WAITING for its batch to fill */
+    bool throttled;  /* it has had its pause */
     bool replays;    /* asks that a parked event be handled again; its value is the note */
     bool timer;      /* a timer has fired: the key is the timer's, the version and the value are its record's */
     bool parked;     /* now, or by a former leader */
@@ -431,6 +444,16 @@ static inline const char *lambda__event_key(const struct lambda__event *event)
 static inline const char *lambda__event_content_type(const struct lambda__event *event)
 {
     return event->text + event->key_size + 1;
+}
+
+static inline uint64_t lambda__event_number(const struct lambda__event *event)
+{
+    return run_event(event->revision, event->operation);
+}
+/* Is it a replay or a timer, rather than a change? */
+static inline bool lambda__event_internal(const struct lambda__event *event)
+{
+    return event->replays || event->timer;
 }
 
 /* Of the change; NULL: none. */
@@ -455,16 +478,18 @@ struct lambda_feed {
     uint32_t shard;
     uint64_t registered_ns; /* of the lambda, as in struct lambda */
     uint64_t epoch, tag, client;
-    uint64_t parked_client;            /* who sends words on events */
-    uint64_t inherited;                /* events up to this time may have been run by a former leader */
-    uint64_t generation;               /* as in struct run_feed */
-    bool triggers;                     /* of a trigger pool */
+    uint64_t parked_client;               /* who sends words on events */
+    uint64_t inherited;                   /* events up to this time may have been run by a former leader */
+    uint64_t generation;                  /* as in struct run_feed */
+    char name[LAMBDA_NAME_BYTES_MAX + 1]; /* of its cursor */
+    bool triggers;                        /* of a trigger pool */
     bool forgetful;                    /* its cursor is this process's alone: of a trigger pool, or on every replica */
     bool has_state;                    /* its shard holds the lambda's state */
     struct lambda__schedule *schedule; /* of the lambda's timers, the reactor's; NULL: none */
     /* Between the reactor and the workers. */
     _Atomic uint64_t passed;
-    _Atomic uint64_t queued_bytes;
+    _Atomic uint64_t queued_bytes, queued_bytes_max;
+    _Atomic uint64_t fresh; /* as in struct run_commit; 0: not known yet */
     atomic_uint queued_events;
     atomic_bool refused; /* an event; tell when there is room */
     atomic_bool stopped;
@@ -490,6 +515,9 @@ struct lambda_feed {
     uint64_t unlogged, unlogged_at_most; /* missed events that the log has not named yet */
     uint64_t log_at_ns;                  /* the earliest time of the next such line */
     uint64_t report_at_ns, report_pause_ns;
+    /* By event number, see batch.c: events up to these are finished, run one by one, are not superseded. */
+    uint64_t covered, alone, pinned;
+    struct lambda_backfill backfill;
     struct lambda__mark marks[LAMBDA__MARKS]; /* from `mark_first` on, round */
     unsigned mark_first, mark_count;
     uint64_t sent, sent_confirmed;         /* effects; those that may be forgotten */
@@ -504,7 +532,7 @@ struct lambda_feed {
 
 static inline struct run_feed lambda__feed_of(const struct lambda_feed *feed, uint64_t settled)
 {
-    return (struct run_feed){.name = feed->slot->name,
+    return (struct run_feed){.name = feed->name,
                              .shard = feed->shard,
                              .id = feed->client,
                              .generation = feed->generation,
@@ -525,8 +553,9 @@ struct lambda__run {
     struct lambda__event *event;
     struct lambda_feed *feed;
     uint64_t started_ns;
-    uint64_t ended_ns; /* 0: that was a while ago */
-    bool listed;       /* in host->runs: its callbacks are running */
+    uint64_t ended_ns;           /* 0: that was a while ago */
+    struct lambda__batch *batch; /* NULL: the event runs alone */
+    bool listed;                 /* in host->runs: its callbacks are running */
     bool overdue;
     bool abandoned; /* the event was parked meanwhile; what comes of the run is discarded */
 };
@@ -647,6 +676,8 @@ enum sluice_status lambda__file_write(const char *path, const void *data, size_t
 /* event.c: views of the caller's become the event's own, with the bytes that they point to. NULL: no memory. */
 struct lambda__event *lambda__event_create(struct lambda_feed *feed, struct lambda *lambda,
                                            const struct version *version, const struct run_origin *origin);
+/* As its handler sees it, without trace contexts. Borrows from the event. */
+struct sluice_event lambda__event_view(const struct lambda__event *event);
 void lambda__event_free(struct lambda__event *event);
 void lambda__garbage_free(struct lambda__event *garbage);
 /* All events are free. */
@@ -826,8 +857,9 @@ struct lambda__owned {
 /* Memory of a run that outlives it, because the lambda asked for that. */
 struct lambda__kept {
     struct lambda_host *host;
-    atomic_uint refs;        /* one of the run, one for each call of keep */
-    struct buf *event_value; /* a reference */
+    atomic_uint refs;            /* one of the run, one for each call of keep */
+    struct buf *event_value;     /* a reference */
+    struct lambda__batch *batch; /* a reference, or NULL */
     struct lambda__arena arena;
     struct lambda__owned *owned;
 };
@@ -839,7 +871,10 @@ struct sluice_context {
     struct lambda_call call;
     struct lambda__arena arena;
     struct lambda__owned *owned;
-    struct buf *event_value; /* borrowed */
+    struct buf *event_value;                  /* borrowed */
+    struct lambda__batch *batch;              /* borrowed; NULL for a single event, and in a sandboxed process */
+    const struct sluice_event *const *events; /* of a batch, whose last one is `event` */
+    uint32_t event_count;                     /* 0: there is only `event` */
     struct lambda__kept *kept;
     struct lambda__outbox outbox;
     /* The latest version of a name of state, or version 0; valid until the next read. */

@@ -24,13 +24,12 @@ static void words_print(struct lambda__library *self, const char *format, ...)
     va_end(arguments);
 }
 
-static int host_watch(const struct sluice_host *host, int kind, const char *text, sluice_callback callback,
-                      void *closure)
+static int watch_add(const struct sluice_host *host, int kind, const char *text, struct lambda__watch watch)
 {
     struct lambda__library *self = host->self;
     if (!self->initializing)
         return SLUICE_LAMBDA_INVALID;
-    if (text == NULL || callback == NULL) {
+    if (text == NULL || (watch.callback == NULL && watch.batch_callback == NULL)) {
         words_print(self, "watch %zu has no %s", self->watch_count + 1, text == NULL ? "pattern" : "callback");
         return SLUICE_LAMBDA_INVALID;
     }
@@ -42,7 +41,7 @@ static int host_watch(const struct sluice_host *host, int kind, const char *text
     if (kind != SLUICE_REGEX && text[0] == '/')
         text++;
     size_t size = strlen(text);
-    struct lambda__watch watch = {.kind = kind, .callback = callback, .closure = closure};
+    watch.kind = kind;
     char error[256];
     enum sluice_status status = pattern_compile(kind, text, size, &watch.pattern, error, sizeof(error));
     if (status != SLUICE_OK) {
@@ -61,6 +60,18 @@ static int host_watch(const struct sluice_host *host, int kind, const char *text
     }
     self->watches[self->watch_count++] = watch;
     return 0;
+}
+
+static int host_watch(const struct sluice_host *host, int kind, const char *text, sluice_callback callback,
+                      void *closure)
+{
+    return watch_add(host, kind, text, (struct lambda__watch){.callback = callback, .closure = closure});
+}
+
+static int host_watch_batch(const struct sluice_host *host, int kind, const char *text, sluice_batch_callback callback,
+                            void *closure)
+{
+    return watch_add(host, kind, text, (struct lambda__watch){.batch_callback = callback, .closure = closure});
 }
 
 static int host_deltas(const struct sluice_host *host, sluice_delta_function apply, sluice_delta_function diff,
@@ -131,6 +142,7 @@ enum sluice_status lambda__library_read(struct lambda__library *self, const char
     self->host = lambda__host_interface;
     self->host.self = self;
     self->host.watch = host_watch;
+    self->host.watch_batch = host_watch_batch;
     self->host.deltas = host_deltas;
     self->host.error = host_error;
     self->host.print = host_print;
@@ -227,16 +239,40 @@ bool lambda__watches_equal(const struct lambda__library *self, const struct lamb
     return equal;
 }
 
+static bool matches(const struct lambda__watch *watch, const struct sluice_event *event)
+{
+    return watch->pattern != NULL && pattern_match(watch->pattern, event->object.key, strlen(event->object.key));
+}
+
+static int call_with_batch(const struct lambda__watch *watch, struct sluice_context *context,
+                           const struct sluice_event *const *events, size_t count)
+{
+    const struct sluice_event *own[LAMBDA_BATCH_MAX];
+    size_t own_count = 0;
+    for (size_t i = 0; i < count; i++)
+        if (matches(watch, events[i]))
+            own[own_count++] = events[i];
+    return own_count == 0 ? 0 : watch->batch_callback(context, own, own_count, watch->closure);
+}
+
 int lambda__library_call(const struct lambda__library *self, struct sluice_context *context,
                          const struct sluice_event *event)
 {
-    size_t size = strlen(event->object.key);
+    const struct sluice_event *const *events = context->event_count > 0 ? context->events : &event;
+    size_t count = context->event_count > 0 ? context->event_count : 1;
+    size_t watches = event->timer == NULL ? self->watch_count : 0;
     int result = 0;
     lambda__running.event = event;
     lambda__running.library = self;
-    for (size_t i = 0; i < self->watch_count && result == 0 && event->timer == NULL; i++)
-        if (self->watches[i].pattern != NULL && pattern_match(self->watches[i].pattern, event->object.key, size))
-            result = self->watches[i].callback(context, event, self->watches[i].closure);
+    for (size_t k = 0; k < count; k++) {
+        lambda__running.event = events[k];
+        for (size_t i = 0; i < watches && result == 0; i++)
+            if (self->watches[i].callback != NULL && matches(&self->watches[i], events[k]))
+                result = self->watches[i].callback(context, events[k], self->watches[i].closure);
+    }
+    for (size_t i = 0; i < watches && result == 0; i++)
+        if (self->watches[i].batch_callback != NULL)
+            result = call_with_batch(&self->watches[i], context, events, count);
     if (result == 0 && (event->timer != NULL || event->inputs != NULL))
         result = lambda__timed_call(self, context, event);
     lambda__running.library = NULL;

@@ -9,7 +9,7 @@
 
 enum lambda__order lambda__ordered(const struct map_lambda *map)
 {
-    const char *order = map_lambda_order(map);
+    const char *order = map->options.batch > 1 ? "shard" : map_lambda_order(map); /* see batch.c */
     return strcmp(order, "shard") == 0 ? LAMBDA__BY_SHARD : strcmp(order, "free") == 0 ? LAMBDA__FREE : LAMBDA__BY_KEY;
 }
 
@@ -57,6 +57,15 @@ static struct lambda__event *line_leave(struct lambda__event *event)
     next->line_end = event->line_end;
     *link = next;
     return next;
+}
+
+/* For an event that is neither the first nor the last of its line. */
+static void line_skip(const struct lambda__event *event)
+{
+    struct lambda__event *before = *head_of(event->item.feed, event);
+    while (before->behind != event)
+        before = before->behind;
+    before->behind = event->behind;
 }
 
 static void line_replace(struct lambda__event *event, struct lambda__event *fresh)
@@ -108,7 +117,9 @@ void lambda__event_remove(struct lambda__event *event)
         event->newer->older = event->older;
     else
         feed->newest = event->older;
-    if (feed->order == LAMBDA__BY_KEY)
+    if (feed->order == LAMBDA__BY_KEY && event->line_end == NULL)
+        line_skip(event);
+    else if (feed->order == LAMBDA__BY_KEY)
         next = line_leave(event);
     else if (feed->order == LAMBDA__BY_SHARD)
         next = feed->oldest;
@@ -173,6 +184,8 @@ void lambda__order_follow(struct lambda_feed *feed)
     if (current == NULL || !lambda_active(current) || feed->stop_seen ||
         feed->registered_ns != current->registered_ns || feed->next_order == current->order)
         return;
+    if (feed->oldest != NULL && feed->oldest->batch_end != 0)
+        return; /* the other events of the batch must not begin by themselves */
     lambda__turn_forget(feed);
     for (struct lambda__event *event = feed->oldest; event != NULL; event = event->newer)
         if (event->state == LAMBDA__READY)

@@ -51,6 +51,12 @@ struct lambda *lambda__create(struct lambda_host *host, struct lambda__slot *slo
     self->order = lambda__ordered(entry);
     self->options = entry->options;
     self->identity = entry->identity;
+    self->from_ns = entry->from_ns;
+    map_cursor_name(slot->name, entry->from_ns, self->registered_ns, self->cursor);
+    self->latest = strcmp(map_lambda_order(entry), "latest") == 0;
+    /* Another leader may skip other events or form other batches, so its runs are not the same. */
+    if (self->latest || self->options.batch > 1)
+        self->options.deterministic = 0;
     self->config = strdup(entry->config == NULL ? "{}" : entry->config);
     self->wanted = calloc(entry->watch_count + 1, sizeof(*self->wanted));
     if (self->config == NULL || self->wanted == NULL || lambda__parked_pattern(slot->name, &self->replays) != SLUICE_OK)

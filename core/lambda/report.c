@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "core/base/text.h"
-#include "core/lambda/lambda__.h"
+#include "core/lambda/delivery__.h"
 
 struct lambda_log_subscription {
     struct lambda_log_subscription *next;
@@ -139,6 +139,7 @@ void lambda__slot_clear(struct lambda__slot *slot)
 {
     memset(&slot->statistics, 0, sizeof(slot->statistics));
     lambda__arrivals_free(slot);
+    atomic_store(&slot->cycles, false);
     slot->last_failure[0] = '\0';
     pthread_mutex_lock(&slot->host->report_lock);
     for (size_t i = 0; i < LAMBDA_LOG_LINES; i++) {
@@ -193,6 +194,7 @@ static json_t *cursors_json(const struct lambda__slot *slot, uint64_t *queued, u
         json_object_set_new(each, "revision", number(feed->durable));
         json_object_set_new(each, "handled", number(lambda__feed_cursor(feed, feed->passed_seen)));
         json_object_set_new(each, "queued", number(events));
+        lambda__backfill_show(feed, each);
         if (feed->behind_upto > 0) {
             json_object_set_new(each, "skipped_from", number(feed->behind_from));
             json_object_set_new(each, "skipped_to", number(feed->behind_upto));
@@ -206,7 +208,8 @@ static json_t *cursors_json(const struct lambda__slot *slot, uint64_t *queued, u
 static const struct lambda_feed *behind_of(const struct lambda__slot *slot)
 {
     const struct lambda_feed *feed = slot->host->feeds;
-    while (feed != NULL && (feed->slot != slot || feed->stop_seen || !lambda__feed_behind(feed)))
+    while (feed != NULL && (feed->slot != slot || feed->stop_seen || !lambda__feed_behind(feed) ||
+                            feed->behind_upto < feed->backfill.end)) /* a backfill reports its own gaps */
         feed = feed->next;
     return feed;
 }
@@ -295,6 +298,8 @@ static json_t *slot_json(struct lambda__slot *slot)
     json_object_set_new(out, "effects", number(slot->statistics.effects));
     json_object_set_new(out, "refused", number(slot->statistics.refused));
     json_object_set_new(out, "skipped", number(slot->statistics.skipped));
+    json_object_set_new(out, "superseded", number(slot->statistics.superseded));
+    json_object_set_new(out, "throttled", number(slot->statistics.throttled));
     json_object_set_new(out, "conflicts", number(slot->statistics.conflicts));
     json_object_set_new(out, "stale_writes", number(slot->statistics.stale_writes));
     json_object_set_new(out, "stalled", number(stalled));

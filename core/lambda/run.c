@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "core/lambda/crash__.h"
-#include "core/lambda/effects__.h"
+#include "core/lambda/delivery__.h"
 #include "core/lambda/origin__.h"
 #include "core/lambda/timed__.h"
 #include "core/lambda/values__.h"
@@ -54,6 +54,8 @@ void lambda__run_begin(struct lambda_host *host, struct lambda__run *run, struct
         host->runs->previous = run;
     host->runs = run;
     event->attempts++;
+    if (event->lambda->options.batch > 1)
+        run->batch = lambda__batch_form(event);
     event->lambda->trial.runs++;
     feed->slot->statistics.runs++;
 }
@@ -88,27 +90,7 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
 {
     struct lambda__event *event = run->event;
     struct lambda_feed *feed = run->feed;
-    struct sluice_event view = {
-        .size = sizeof(view),
-        .attempt = event->attempts,
-        .object =
-            {
-                .key = lambda__event_key(event),
-                .content_type = lambda__event_content_type(event),
-                .value = event->value,
-                .size = event->value_size,
-                .version = event->version,
-                .revision = feed->triggers ? 0 : event->revision,
-                .time_ns = event->time,
-                .object_time_ns = event->object_time,
-                .shard = feed->shard,
-                .deleted = event->deleted,
-            },
-        .timeout_ns = host->options.deadline_ns,
-        .origin_time_ns = event->origin.time,
-        .origin_object_time_ns = event->origin.object_time,
-        .hops = event->origin.hops,
-    };
+    struct sluice_event view = lambda__event_view(event);
     /* Field by field: its error buffer need not be cleared for each event. */
     context->host = host;
     context->feed = feed;
@@ -128,6 +110,8 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
     context->owned = NULL;
     context->event_value = event->owner;
     context->kept = NULL;
+    context->batch = NULL;
+    context->event_count = 0;
     context->reads_only = event->lambda->placement == LAMBDA_ALL;
     context->refused = false;
     context->error[0] = '\0';
@@ -140,6 +124,8 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
     lambda__origin_cut(&context->call, event);
     if ((event->replays || lambda__event_trace(event) != NULL) && !lambda__trace_begin(context, event, &view))
         return false;
+    if (run->batch != NULL)
+        lambda__batch_open(run->batch, &view, context);
     bool timed = event->lambda->timed != 0 || event->timer || timer != NULL;
     enum lambda__begun begun = timed ? lambda__timed_begin(context, event, timer, &view) : LAMBDA__CALL;
     if (begun == LAMBDA__FAIL || (begun == LAMBDA__CALL && !call_where(event->lambda, process, context)) ||
@@ -191,7 +177,8 @@ void lambda__run_abandon(struct lambda_host *host, struct lambda__run *run)
              "it has not returned after %.3f s; code in this process can't be stopped, so its thread is lost until it "
              "returns",
              (double)(clock_monotonic_ns() - run->started_ns) / (double)NS_PER_S);
-    bool stopped = atomic_load(&feed->stopped) || feed->guest != NULL, parks = lambda__event_stays(event);
+    bool stopped = atomic_load(&feed->stopped) || feed->guest != NULL;
+    bool parks = !lambda__batch_split(event) && lambda__event_stays(event);
     struct lambda__event *fresh = stopped ? NULL : stand_in(event, parks, error);
     if (!stopped && fresh == NULL)
         return; /* no memory: looked at again at the next tick */
@@ -239,7 +226,8 @@ static void run_failed(const struct lambda_host *host, struct lambda__event *eve
     lambda__print(slot, "run on %s failed, try %u of %u: %s", lambda__event_label(event).text, event->attempts,
                   host->options.tries, error);
     /* Where the version went out of service meanwhile, another one tries. */
-    if (event->attempts >= host->options.tries && lambda__event_stays(event) && !atomic_load(&feed->stopped))
+    if (!lambda__batch_split(event) && event->attempts >= host->options.tries && lambda__event_stays(event) &&
+        !atomic_load(&feed->stopped))
         event->parked = event->sending = lambda__park(event, error, &event->outbox);
 }
 
@@ -326,11 +314,15 @@ static void settle(struct lambda_host *host, const struct lambda__run *run, enum
         run_again(host, event);
         return;
     } else {
-        if (!event->parked)
+        if (!event->parked && !event->superseded)
             lambda__arrived(feed->slot, event);
         if (event->revision > feed->done)
             feed->done = event->revision;
+        if (event->batch_end != 0 || event->outbox.covered != 0)
+            lambda__batch_done(event);
         lambda__event_remove(event);
+        if (feed->order == LAMBDA__BY_SHARD)
+            lambda__order_follow(feed); /* a batch may have put that off */
         lambda__keeper_due(host, (run->ended_ns != 0 ? run->ended_ns : clock_monotonic_ns()) + host->options.cursor_ns);
     }
     lambda__garbage_add(host, event);
@@ -449,6 +441,7 @@ void lambda__run_work(struct lambda_host *host, struct lambda__run *run)
     context.error[0] = '\0';
     if (run->listed)
         outcome = run_callbacks(host, run, &context, &abandoned);
+    lambda__batch_unref(run->batch);
     if (feed->guest != NULL) {
         if (!locked)
             pthread_mutex_lock(&host->lock);

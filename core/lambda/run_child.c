@@ -399,6 +399,8 @@ static void run(void)
     begin(context);
     context->event = (const struct sluice_event *)(uintptr_t)self.channel->answer;
     (void)child__loans_take(self.channel, context);
+    context->events = (const struct sluice_event *const *)(uintptr_t)self.channel->events;
+    context->event_count = self.channel->event_count;
     int result = lambda__library_call(&self.library, context, context->event);
     atomic_store(&notes.running, false);
     uint32_t count = context->outbox.count + context->outbox.state_count;

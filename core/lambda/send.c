@@ -39,15 +39,24 @@ struct lambda_write lambda__write_of(const struct lambda__outbox *outbox, const 
     };
 }
 
+/* A batch commits as its last event. */
+static uint64_t commit_number(const struct lambda__event *event)
+{
+    return event->batch_end != 0 ? event->batch_end : lambda__event_number(event);
+}
+
 /* Gives the effects the identities that every run of the event uses. */
 static void identify(struct lambda__event *event)
 {
     const struct lambda_feed *feed = event->item.feed;
-    uint64_t number = run_event(event->revision, event->operation);
+    uint64_t number = commit_number(event);
     uint32_t index = 0;
     ASSERT(event->operation < 1024 && event->revision >> 44 == 0);
     event->outbox.origin = event->origin;
-    event->outbox.origin.hops += event->origin.hops < UINT32_MAX;
+    if (event->origin.hops < UINT32_MAX) {
+        event->outbox.origin.hops++;
+        event->outbox.origin.cycle_hops += atomic_load(&feed->slot->cycles);
+    }
     for (struct lambda__effect *effect = event->outbox.first; effect != NULL; effect = effect->next) {
         if (effect->purpose == LAMBDA__EFFECT) {
             ASSERT(index < LAMBDA_EFFECTS_MAX);
@@ -145,7 +154,8 @@ static enum lambda__outcome commit(struct lambda_host *host, struct lambda__even
     const struct lambda_feed *feed = event->item.feed;
     struct run_commit commit = {
         .feed = lambda__feed_of(feed, atomic_load(&feed->durable)),
-        .event = run_event(event->revision, event->operation),
+        .event = commit_number(event),
+        .covers = event->batch_end != 0,
         .watermark = watermark(feed),
         .inherited = lambda__event_inherited(event),
         .deterministic = event->lambda->options.deterministic && !event->parked && !event->replays,
@@ -168,6 +178,9 @@ static enum lambda__outcome commit(struct lambda_host *host, struct lambda__even
         return unsent(event, status, sent);
     event->pause_ns = 0;
     sent->first = event->outbox.first;
+    event->outbox.covered = commit.covered;
+    if (commit.fresh != 0)
+        atomic_store(&event->item.feed->fresh, commit.fresh);
     if (commit.preceded)
         event->parked = false;
     else if (commit.first_sent)

@@ -107,18 +107,38 @@ static bool give_timed(struct serving *self, const struct sluice_event *event, s
     return good;
 }
 
-static bool give_event(struct serving *self, const struct sluice_event *event)
+static bool give_event(struct serving *self, const struct sluice_event *event, uint64_t *address)
 {
-    uint64_t address, trace, own_trace;
-    struct sluice_event *place = room(self->process, sizeof(*place), &address);
+    uint64_t trace, own_trace;
+    struct sluice_event *place = room(self->process, sizeof(*place), address);
     if (place == NULL || !give_text(self->process, event->traceparent, &trace) ||
         !give_text(self->process, event->run_traceparent, &own_trace))
         return false;
     *place = *event;
     place->traceparent = (const char *)(uintptr_t)trace;
     place->run_traceparent = (const char *)(uintptr_t)own_trace;
-    self->process->channel->answer = address;
     return give_object(self, &event->object, true, &place->object) && give_timed(self, event, place);
+}
+
+static bool give_events(struct serving *self)
+{
+    const struct sluice_context *context = self->context;
+    struct channel *channel = self->process->channel;
+    uint32_t count = context->event_count;
+    uint64_t address = 0;
+    uintptr_t *addresses = count == 0 ? NULL : room(self->process, count * sizeof(*addresses), &address);
+    channel->events = address;
+    channel->event_count = count;
+    for (uint32_t i = 0; i + 1 < count; i++) {
+        if (addresses == NULL || !give_event(self, context->events[i], &address))
+            return false;
+        addresses[i] = (uintptr_t)address;
+    }
+    bool good = give_event(self, context->event, &address);
+    if (addresses != NULL)
+        addresses[count - 1] = (uintptr_t)address;
+    channel->answer = address;
+    return good;
 }
 
 struct found {
@@ -288,7 +308,7 @@ bool lambda__process_run(struct lambda__process *self, struct sluice_context *co
     char words[LAMBDA__ERROR_BYTES];
     self->given = self->taken = self->lines = self->loan_number = self->loan_count = 0;
     self->channel->task = CHANNEL_EVENT;
-    if (!give_event(&serving, context->event)) {
+    if (!give_events(&serving)) {
         snprintf(context->error, sizeof(context->error), "the event is too large for a process");
         return false;
     }

@@ -14,6 +14,9 @@ struct node__feed {
     uint32_t share;
     struct lambda *upcoming; /* the version that is being loaded; NULL: none */
     bool wanted;             /* while feeds are made what they should be */
+    struct node__lambdas *lambdas;
+    char cursor[LAMBDA_NAME_BYTES_MAX + 1]; /* its name */
+    struct lambda_backfill backfill;
     struct lambda_feed *sink;
     struct host_feed *source;
     uint32_t group;
@@ -23,6 +26,11 @@ struct node__feed {
     bool everywhere; /* the lambda runs on every replica */
     uint64_t events; /* then: so many were taken, which numbers them */
 };
+
+/* lambda_backfill.c. `next` is the revision after the feed's cursor. */
+enum sluice_status lambda_backfill__plan(struct node *node, const struct node__feed *feed,
+                                         const struct map_lambda *entry, uint64_t next,
+                                         struct lambda_backfill *out) SLUICE_MUST_CHECK;
 
 struct node__led {
     uint32_t group;

@@ -103,7 +103,19 @@ static const struct pattern *feed_pattern(void *arg, size_t number)
 static bool feed_offer(void *arg, const struct version *version, const struct run_origin *origin)
 {
     const struct node__feed *feed = arg;
-    return lambda_feed_offer(feed->sink, version, origin);
+    if (!lambda_skips(feed->lambda) || wire_key_internal(version->key, version->key_size))
+        return lambda_feed_offer(feed->sink, version, origin);
+    struct version newest;
+    enum sluice_status status = versions_latest(host_group_versions(feed->lambdas->node->host, feed->group),
+                                                (struct slice){version->key, version->key_size}, false, &newest);
+    if (status == SLUICE_AGAIN || status == SLUICE_MEMORY) {
+        atomic_store(&feed->lambdas->room, true); /* it is offered again in the next round */
+        return false;
+    }
+    bool superseded = status == SLUICE_OK && newest.version > version->version;
+    if (status == SLUICE_OK)
+        version_release(&newest);
+    return (superseded ? lambda_feed_offer_superseded : lambda_feed_offer)(feed->sink, version, origin);
 }
 
 static bool feed_offer_trigger(void *arg, const struct version *event, const struct run_origin *origin)
@@ -169,9 +181,8 @@ static void feed_free(struct node__lambdas *self, struct node__feed *feed)
     free(feed);
 }
 
-/* Events begin where the shard's cursor stands, or with the lambda's registration where it has none. */
-static enum sluice_status first_revision(struct node *node, const struct node__feed *feed, uint64_t *from,
-                                         uint64_t *after)
+/* Events begin where the shard's cursor stands, or with the lambda's registration or backfill where it has none. */
+static enum sluice_status first_revision(struct node *node, struct node__feed *feed, uint64_t *from, uint64_t *after)
 {
     const struct map_lambda *entry = map_lambda_find(node__map(node), lambda_name(feed->lambda));
     struct versions *versions = host_group_versions(node->host, feed->group);
@@ -182,12 +193,16 @@ static enum sluice_status first_revision(struct node *node, const struct node__f
     if (status != SLUICE_OK)
         return status;
     if (!feed->everywhere)
-        *from = host_cursor(node->host, feed->group, entry->name) + 1;
+        *from = host_cursor(node->host, feed->group, feed->cursor) + 1;
+    if (entry->from_ns != 0) {
+        status = lambda_backfill__plan(node, feed, entry, *from, &feed->backfill);
+        registered = feed->backfill.first;
+    }
     if (*from < registered)
         *from = registered;
     /* A replica that lags will apply what came before. */
-    *after = entry->registered_ns;
-    return SLUICE_OK;
+    *after = map_lambda_after(entry);
+    return status;
 }
 
 static bool is_trigger_shard(const struct node *node, uint32_t group)
@@ -240,6 +255,8 @@ static void feed_make(struct node__lambdas *self, struct lambda *lambda, uint32_
     if (feed == NULL)
         goto fail;
     versions_set(feed, lambda, canary, share);
+    feed->lambdas = self;
+    snprintf(feed->cursor, sizeof(feed->cursor), "%s", lambda_cursor_name(lambda));
     feed->group = group;
     feed->epoch = epoch;
     feed->everywhere = from != 0;
@@ -251,6 +268,8 @@ static void feed_make(struct node__lambdas *self, struct lambda *lambda, uint32_
         goto fail_after_ref;
     lambda_feed_locate(feed->sink, node__map(node));
     lambda_feed_serve(feed->sink, lambda, canary, share, feed->upcoming);
+    if (feed->backfill.first != 0)
+        lambda_feed_backfill(feed->sink, &feed->backfill);
     const struct host_feed_options options = {
         .group = group,
         .epoch = epoch,
@@ -265,7 +284,7 @@ static void feed_make(struct node__lambdas *self, struct lambda *lambda, uint32_
         .settled = feed->triggers ? NULL : feed_settled,
         .behind = feed->triggers ? NULL : feed_behind,
         .missed = feed->triggers ? NULL : feed_missed,
-        .lambda = feed->triggers ? NULL : lambda_name(lambda),
+        .lambda = feed->triggers ? NULL : feed->cursor,
         .arg = feed,
     };
     status = host_feed_start(node->host, &options, &feed->source);

@@ -12,6 +12,7 @@
 /* The frozen value of a feed's fact, whose name is FEED_FACT and the ID. */
 struct feed_fact {
     uint64_t generation;
+    uint64_t covered; /* as in wire_fenced */
     uint32_t targets[];
 };
 _Static_assert(sizeof(struct feed_fact) + RUN_TARGETS_MAX * sizeof(uint32_t) <= 65536, "fits in a fact");
@@ -262,14 +263,29 @@ static enum sluice_status fence(struct runs *self, const struct wire_command *co
     if (!adds && feed->fact != NULL && feed->fact->generation == run->generation)
         return SLUICE_OK;
     size_t size = sizeof(*feed->fact) + (feed->target_count + adds) * sizeof(uint32_t);
+    uint64_t covered = feed->fact == NULL ? 0 : feed->fact->covered;
     struct feed_fact *fact = realloc(feed->fact, size);
     if (fact == NULL)
         return SLUICE_MEMORY;
+    fact->covered = covered;
     feed->fact = fact;
     fact->generation = run->generation;
     if (adds)
         fact->targets[feed->target_count++] = (uint32_t)target;
     return change_add(facts, FEED_FACT, (struct slice){&feed->id, sizeof(feed->id)}, (struct slice){fact, size});
+}
+
+static enum sluice_status cover(struct runs *self, const struct wire_command *command, struct runs_facts *facts)
+{
+    struct runs_feed *feed = feed_get(self, wire_run_of(command)->feed);
+    if (feed != NULL && feed->fact == NULL)
+        feed->fact = calloc(1, sizeof(*feed->fact));
+    if (feed == NULL || feed->fact == NULL)
+        return SLUICE_MEMORY;
+    if (run_sequence_event(command->sequence) > feed->fact->covered)
+        feed->fact->covered = run_sequence_event(command->sequence);
+    return change_add(facts, FEED_FACT, (struct slice){&feed->id, sizeof(feed->id)},
+                      (struct slice){feed->fact, sizeof(*feed->fact) + feed->target_count * sizeof(uint32_t)});
 }
 
 enum sluice_status runs__apply(struct machine *self, const struct entry *entry, const struct wire_command *command,
@@ -279,6 +295,8 @@ enum sluice_status runs__apply(struct machine *self, const struct entry *entry, 
     enum sluice_status status = release(&self->runs, run, facts);
     if (status == SLUICE_OK && command->kind == WIRE_COMMAND_FENCE)
         return fence(&self->runs, command, facts);
+    if (status == SLUICE_OK && (run->flags & WIRE_RUN_COVERS) != 0)
+        status = cover(&self->runs, command, facts);
     if (status == SLUICE_OK && run->outbox_size > 0)
         return keep_outbox(&self->runs, entry, command, facts);
     return status;
@@ -395,6 +413,7 @@ enum sluice_status machine_fenced(const struct machine *self, const struct wire_
     size_t offset = 0;
     (void)wire_operation_next(command, &offset, &view);
     struct wire_fenced head = {.cursor = machine_cursor(self, view.key, view.operation->key_size),
+                               .covered = feed->fact->covered,
                                .target_count = feed->target_count};
     enum sluice_status status = bytes_append(out, &head, sizeof(head));
     if (status == SLUICE_OK)

@@ -241,15 +241,17 @@ bool missed__prepare(struct replica *self, uint64_t time)
     }
     for (size_t i = 0; map != NULL && i < map->lambda_count; i++) {
         const struct map_lambda *entry = &map->lambdas[i];
-        if (entry->watch_count == 0 || entry->registered_ns >= time || is_fed(self, entry->name) ||
+        char name[MAP_LAMBDA_NAME_BYTES_MAX + 1];
+        map_cursor_name(entry->name, entry->from_ns, entry->registered_ns, name);
+        if (entry->watch_count == 0 || map_lambda_after(entry) >= time || is_fed(self, name) ||
             (entry->placement != NULL && strcmp(entry->placement, "all") == 0))
             continue;
-        struct subscriber lambda = {.name = entry->name,
-                                    .registered_ns = entry->registered_ns,
-                                    .revision = host_cursor(host, self->group, entry->name) + 1,
+        struct subscriber lambda = {.name = name,
+                                    .registered_ns = map_lambda_after(entry),
+                                    .revision = host_cursor(host, self->group, name) + 1,
                                     .entry = entry};
         uint64_t first = 0;
-        if (versions_revision_after(self->versions, entry->registered_ns, &first) == SLUICE_OK &&
+        if (versions_revision_after(self->versions, lambda.registered_ns, &first) == SLUICE_OK &&
             first > lambda.revision)
             lambda.revision = first;
         done = prepare_for(self, &lambda, time, until_ns) && done;

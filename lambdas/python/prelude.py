@@ -64,32 +64,33 @@ def _finish(result, seconds):
     return _coroutines().run(result, seconds, Deadline)
 
 
-def _decorator(kind, pattern):
+def _decorator(kind, pattern, batch):
     def register(function):
         _refuse_generator(function)
-        _watch(kind, pattern, function)
+        _watch(kind, pattern, function, batch)
         return function
     return register
 
 
-def on_key(key):
-    """Calls the function with (event, context) for each stable change of the key."""
-    return _decorator(1, key)
+def on_key(key, *, batch=False):
+    """Calls the function with (event, context) for each stable change of the key. With `batch`, it is called with
+    (events, context): a list of as many changes as the manifest's `batch` allows, oldest first."""
+    return _decorator(1, key, batch)
 
 
-def on_prefix(prefix):
+def on_prefix(prefix, *, batch=False):
     """... of each key that begins with the prefix."""
-    return _decorator(2, prefix)
+    return _decorator(2, prefix, batch)
 
 
-def on_glob(glob):
+def on_glob(glob, *, batch=False):
     """... of each key that matches: `*` within a segment, `**` across."""
-    return _decorator(3, glob)
+    return _decorator(3, glob, batch)
 
 
-def on_regex(regex):
+def on_regex(regex, *, batch=False):
     """... of each key that the regular expression (RE2) matches as a whole."""
-    return _decorator(4, regex)
+    return _decorator(4, regex, batch)
 
 
 def deltas(apply, diff=None):

@@ -45,25 +45,31 @@ static __thread bool printed; /* since the last flush */
  */
 
 static int run(struct sluice_context *context, const struct sluice_event *event, void *closure);
+static int run_batch(struct sluice_context *context, const struct sluice_event *const *events, size_t count,
+                     void *closure);
 
 static PyObject *prelude_watch(PyObject *module, PyObject *arguments)
 {
-    int kind;
+    int kind, batch;
     const char *pattern;
     PyObject *function;
     (void)module;
-    if (!PyArg_ParseTuple(arguments, "isO", &kind, &pattern, &function))
+    if (!PyArg_ParseTuple(arguments, "isOp", &kind, &pattern, &function, &batch))
         return NULL;
     if (beginning == NULL)
         return PyErr_Format(PyExc_RuntimeError, "watches are registered while the lambda is loaded, not later");
     if (!PyCallable_Check(function))
         return PyErr_Format(PyExc_TypeError, "a function was expected, %R came", function);
+    const struct sluice_host *host = beginning->host;
+    if (batch && (host->size <= offsetof(struct sluice_host, watch_batch) || host->watch_batch == NULL))
+        return PyErr_Format(PyExc_NotImplementedError, "this store is older than batches: upgrade it");
     struct watch *watch = PyMem_Calloc(1, sizeof(*watch));
     if (watch == NULL)
         return PyErr_NoMemory();
     *watch = (struct watch){.next = beginning->watches, .lambda = beginning, .function = Py_NewRef(function)};
     beginning->watches = watch;
-    beginning->refused = beginning->host->watch(beginning->host, kind, pattern, run, watch);
+    beginning->refused =
+        batch ? host->watch_batch(host, kind, pattern, run_batch, watch) : host->watch(host, kind, pattern, run, watch);
     if (beginning->refused != 0)
         return PyErr_Format(PyExc_ValueError, "the store refuses to watch %s", pattern);
     Py_RETURN_NONE;
@@ -366,8 +372,24 @@ static PyObject *finish(PyObject *result, uint64_t timeout_ns)
     return finished;
 }
 
-static int run(struct sluice_context *context, const struct sluice_event *event, void *closure)
+static PyObject *event_list_create(const struct sluice_event *const *events, size_t count, struct memory *memory)
 {
+    PyObject *list = PyList_New((Py_ssize_t)count);
+    for (size_t i = 0; list != NULL && i < count; i++) {
+        PyObject *event = python_event_create(events[i], memory);
+        if (event == NULL)
+            Py_CLEAR(list);
+        else
+            PyList_SET_ITEM(list, (Py_ssize_t)i, event);
+    }
+    return list;
+}
+
+/* With a `count` of 0 the function gets the first event itself, and otherwise a list. */
+static int run_batch(struct sluice_context *context, const struct sluice_event *const *events, size_t count,
+                     void *closure)
+{
+    const struct sluice_event *event = events[0];
     const struct watch *watch = closure;
     const struct sluice_host *host = watch->lambda->host;
     PyGILState_STATE state = enter();
@@ -377,7 +399,7 @@ static int run(struct sluice_context *context, const struct sluice_event *event,
     lambda_now = watch->lambda;
     context_now = context;
     if (memory != NULL) {
-        object = python_event_create(event, memory);
+        object = count == 0 ? python_event_create(event, memory) : event_list_create(events, count, memory);
         view = python_context_create(host, context, memory);
     }
     if (object != NULL && view != NULL) {
@@ -404,6 +426,11 @@ static int run(struct sluice_context *context, const struct sluice_event *event,
         memory_end(memory);
     PyGILState_Release(state);
     return good ? 0 : 1;
+}
+
+static int run(struct sluice_context *context, const struct sluice_event *event, void *closure)
+{
+    return run_batch(context, &event, 0, closure);
 }
 
 /* In a process of its own, which is killed at the deadline. */

@@ -39,6 +39,16 @@ void sim_run_draw(struct sim_run *run, uint32_t group, uint64_t revision, uint32
     run->drawn = true;
 }
 
+void sim_run_join(struct sim_run *run, uint32_t group, uint64_t revision, uint32_t operation)
+{
+    struct sim_effect *effect = &run->effects[run->count];
+    effect->index = run->count++;
+    sim_run_output(group, effect->key);
+    (void)snprintf(effect->value, sizeof(effect->value), "%llu.%u %u %llu 0 1 0", (unsigned long long)revision,
+                   operation, group, (unsigned long long)random_below(&sim.random, UINT32_MAX));
+    run->drawn = true;
+}
+
 void sim_run_adopt(struct sim_run *run, const void *outbox, size_t size)
 {
     struct lambda_write write;

@@ -17,6 +17,7 @@
 struct item {
     uint64_t revision;
     uint32_t operation;
+    uint64_t batch_end; /* the last event of the batch that it runs or finishes; 0: none */
     bool inherited;
     bool writing; /* a request for it is on its way */
     struct sim_run run;
@@ -32,6 +33,7 @@ struct sim_feed {
     struct item queue[QUEUE_MAX];
     uint32_t count;
     bool refused, moving, wanted;
+    uint64_t fresh, covered; /* as in struct run_commit; `covered` once that batch is finished */
     uint64_t passed, handled, durable, durable_since, aged;
 };
 
@@ -160,8 +162,10 @@ static void go_on(struct flight *flight, struct item *item, bool at_once)
     free(flight);
     if (item == NULL)
         return;
-    if (item->run.committed && item->run.sent == item->run.count)
+    if (item->run.committed && item->run.sent == item->run.count) {
+        feed->covered = item->batch_end > feed->covered ? item->batch_end : feed->covered;
         handled(feed, item);
+    }
     again_later(feed, 1 + random_below(&sim.random, at_once ? 100 * NS_PER_US : 50 * NS_PER_MS));
 }
 
@@ -190,6 +194,8 @@ static void committed(void *arg, const struct sluice_answer *answer)
     } else if (item != NULL && answer->status == SLUICE_OK) {
         item->run.committed = true;
         item->run.sent = commit->first_sent && commit->first_status == SLUICE_OK;
+        item->batch_end = commit->preceded ? commit->covered : item->batch_end;
+        flight->feed->fresh = commit->fresh != 0 ? commit->fresh : flight->feed->fresh;
         if (commit->preceded)
             sim_run_adopt(&item->run, commit->outbox, commit->outbox_size);
         sim.totals.outboxes += commit->outbox != NULL;
@@ -220,6 +226,20 @@ static void moved(void *arg, const struct sluice_answer *answer)
     free(flight);
 }
 
+static bool is_inherited(const struct sim_feed *feed, const struct item *item)
+{
+    return item->inherited && (feed->fresh == 0 || run_event(item->revision, item->operation) < feed->fresh);
+}
+
+static void draw_batch(struct sim_feed *feed)
+{
+    uint64_t size = 1 + random_below(&sim.random, RUN_EFFECTS_MAX);
+    for (const struct item *item = feed->queue; item < feed->queue + feed->count && size-- > 0; item++) {
+        sim_run_join(&feed->queue->run, feed->group, item->revision, item->operation);
+        feed->queue->batch_end = run_event(item->revision, item->operation);
+    }
+}
+
 static void describe(struct flight *flight, const struct item *item)
 {
     const struct sim_feed *feed = flight->feed;
@@ -227,9 +247,11 @@ static void describe(struct flight *flight, const struct item *item)
     flight->run = item->run;
     /* A watermark lets the target forget effects: only of a cursor that is older than any effect on its way. */
     *commit = (struct run_commit){.feed = feed_of(feed, feed->durable),
-                                  .event = run_event(item->revision, item->operation),
+                                  .event = item->batch_end != 0 ? item->batch_end
+                                                                : run_event(item->revision, item->operation),
+                                  .covers = item->batch_end != 0,
                                   .watermark = feed->aged == 0 ? 0 : run_sequence(run_event(feed->aged + 1, 0), 0),
-                                  .inherited = item->inherited,
+                                  .inherited = is_inherited(feed, item),
                                   .deterministic = sim_runs_deterministic(),
                                   .states = &flight->state,
                                   .state_count = sim_runs_count(),
@@ -266,7 +288,9 @@ static void take_step(struct sim_feed *feed, struct item *item, struct sluice_cl
         sluice_get(client, &counter, counter_read, flight);
         return;
     }
-    if (!item->run.drawn)
+    if (!item->run.drawn && sim_runs_batches() && !is_inherited(feed, item))
+        draw_batch(feed);
+    else if (!item->run.drawn)
         sim_run_draw(&item->run, feed->group, item->revision, item->operation);
     describe(flight, item);
     if (item->run.committed)
@@ -299,6 +323,8 @@ static void pump(struct sim_feed *feed)
         return;
     }
     sim.user = user;
+    while (feed->count > 0 && run_event(feed->queue->revision, feed->queue->operation) <= feed->covered)
+        handled(feed, feed->queue);
     uint32_t next = sim.disorder && feed->count > 0 ? (uint32_t)random_below(&sim.random, feed->count) : 0;
     if (next < feed->count && !feed->queue[next].writing)
         take_step(feed, &feed->queue[next], user->client);

@@ -32,10 +32,18 @@ static inline bool sim_runs_count(void)
     return sim.seed / 2 % 4 == 1;
 }
 
+/* A third one runs in batches of a random size, where it keeps the shard's order. */
+static inline bool sim_runs_batches(void)
+{
+    return sim.seed / 2 % 4 == 2 && !sim.disorder;
+}
+
 /* The key to which every run of the group's events writes once. */
 size_t sim_run_output(uint32_t group, char out[16]);
 /* Draws the keys, the values and the number of the effects. */
 void sim_run_draw(struct sim_run *run, uint32_t group, uint64_t revision, uint32_t operation);
+/* Adds an event to a batch: its one effect is the output. */
+void sim_run_join(struct sim_run *run, uint32_t group, uint64_t revision, uint32_t operation);
 /* Takes over what is left of an earlier run. */
 void sim_run_adopt(struct sim_run *run, const void *outbox, size_t size);
 /* Visits a key's versions, as any node that holds it shows them. */

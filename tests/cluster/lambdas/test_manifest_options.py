@@ -17,8 +17,8 @@ def copy(event, context):
     context.put("out/" + event.key, bytes(event.value))
 """
 DEFAULTS = {"deterministic": False, "cut": "event", "batch": 0, "batch_ms": 0, "max_hops": 0, "order": "key"}
-CHOSEN = {"deterministic": True, "cut": "origin", "batch": 8, "batch_ms": 5, "max_hops": 40, "order": "latest"}
-FLAGS = "--deterministic", "--cut", "origin", "--batch", 8, "--batch-ms", 5, "--max-hops", 40, "--order", "latest"
+CHOSEN = {"deterministic": True, "cut": "event", "batch": 8, "batch_ms": 5, "max_hops": 40, "order": "latest"}
+FLAGS = "--deterministic", "--batch", 8, "--batch-ms", 5, "--max-hops", 40, "--order", "latest"
 
 
 @pytest.fixture(scope="module")
@@ -66,8 +66,8 @@ def test_options_follow_versions_and_the_identity_follows_the_name(cluster, sour
         (("config", "copy", '{"watch": "other/"}'), CHOSEN),
         (("put", source), DEFAULTS),
         (("rollback", "copy"), CHOSEN),
-        (("put", source, "--canary", 0.5, "--max-hops", 7), CHOSEN),
-        (("canary", "copy", "promote"), {**DEFAULTS, "order": "latest", "max_hops": 7}),
+        (("put", source, "--canary", 0.5, "--max-hops", 7, "--cut", "origin"), CHOSEN),
+        (("canary", "copy", "promote"), {**DEFAULTS, "order": "latest", "max_hops": 7, "cut": "origin"}),
         (("rollback", "copy"), CHOSEN),
     ]:
         works(cluster, "lambda", *arguments)
@@ -88,6 +88,7 @@ def test_options_follow_versions_and_the_identity_follows_the_name(cluster, sour
     ({"batch": "8"}, 400, "batch must be a whole number"),
     ({"max_hops": -1}, 400, "max_hops must be a whole number"),
     ({"max_hops": 2**32 + 1}, 400, "max_hops must be a whole number"),
+    ({"batch": 2, "cut": "origin"}, 400, "different origins"),
     ({"batch_ms": 5}, 400, "batch_ms needs a batch"),
     ({"from": "yesterday"}, 400, "from must be a time"),
     ({"from": "2200-01-01T00:00:00Z"}, 422, "in the future"),
@@ -130,7 +131,7 @@ def test_a_restore_keeps_options_and_identities_and_repeats_no_backfill(source, 
     with Empty(nodes=1) as store:
         store.http().put("in/x", b"1")
         works(store, "lambda", "put", source, *FLAGS, "--from", "-1h")
-        assert send(store, "PUT", "/v1/graphs/g", graph("copy", batch=3, **{"from": 1})).status == 200
+        assert send(store, "PUT", "/v1/graphs/g", {"vertices": graph("copy", batch=3, **{"from": 1})["vertices"]}).status == 200
         works(store, "backup", tmp_path / "backups")
         wanted = definitions(store)
     with Empty(nodes=1) as target:

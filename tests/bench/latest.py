@@ -1,0 +1,58 @@
+#!/usr/bin/env python3
+"""Measures how old a slow model's results are, with the orders "key" and "latest", on three nodes.
+
+    SLUICE_BUILD=build tests/bench/latest.py [SECONDS]
+
+A camera puts 30 frames a second, and each run takes 100 ms. A result's age is the time from its frame's commit to its
+own. The target for "latest" is less than two run times.
+"""
+
+import os
+import pathlib
+import statistics
+import subprocess
+import sys
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+
+from harness import BUILD, Cluster
+
+RUN_S = 0.1
+FRAMES_PER_S = 30
+MODEL = f"""
+import time
+from sluice_lambda import on_key
+
+@on_key("cam/a")
+def run(event, context):
+    time.sleep({RUN_S})
+    context.put(f"seen/{{event.time_ns}}", b"")
+"""
+
+
+def measure(order: str, frame: bytes, seconds: float) -> None:
+    with Cluster() as cluster:
+        client = cluster.http()
+        client.call("PUT", "/v1/pools/cam", '{"kind": "volatile", "shards": 1}', Content_Type="application/json")
+        model = cluster.directory / "model.py"
+        model.write_text(MODEL)
+        environment = {**os.environ, "SLUICE_URL": f"http://127.0.0.1:{cluster.http_port}"}
+        subprocess.run([BUILD / "sluice", "lambda", "put", model, "--order", order], env=environment, check=True, capture_output=True)
+        started, frames = time.monotonic(), 0
+        while time.monotonic() < started + seconds:
+            time.sleep(max(0.0, started + frames / FRAMES_PER_S - time.monotonic()))
+            frames += client.put("cam/a", frame).status < 300
+        results = client.call("GET", "/v1/objects?prefix=seen/&limit=10000").json["objects"]
+        ages = [(int(each["time_ns"]) - int(each["key"].removeprefix("seen/"))) / 1e9 / RUN_S for each in results]
+        print(f"{order:<8} {len(frame):>9} {frames:>7} {len(ages):>8} {statistics.median(ages):>11.2f} {max(ages):>8.2f}", flush=True)
+
+
+def main() -> None:
+    print("order        bytes  frames  results  median age  maximum (in run times)")
+    for order, size in ("key", 100_000), ("latest", 100_000), ("latest", 1280 * 720 * 3):
+        measure(order, bytes(size), float(sys.argv[1]) if len(sys.argv) > 1 else 10)
+
+
+if __name__ == "__main__":
+    main()
