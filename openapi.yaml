@@ -1986,6 +1986,7 @@ components:
               error: {description: Why it is not active on this node., type: [string, "null"]}
               runs: {description: "Runs on this node since it started, including runs for other leaders. The lambda's other counters are also given per node.", type: integer}
         isolation: {description: See Manifest., enum: [inprocess, process]}
+        timers: {description: "Its timers, periods, windows and fan-in, with durations in nanoseconds.", type: array, items: {type: string}, examples: [["timer silent", "every 5000000000"]]}
         deltas: {description: Its functions as a delta codec; absent if it is not one., enum: [apply, "apply, diff"]}
         parked: {description: "Events in its dead-letter queue. At most 1,000 are counted per lambda, and 10,000 in total.", type: integer}
         parked_more: {description: "Present if counting stopped at a limit, so that more events may be parked than `parked` says.", const: true}
@@ -2000,6 +2001,7 @@ components:
             properties:
               key: {type: string}
               version: {description: "The object's version, or 0 for an event from a trigger pool.", type: integer}
+              timer: {description: "Present if the event is a timer's: its entry in the lambda's `timers`. `key` is then the timer's key, and `version` that of its record.", type: string}
               shard: {type: integer}
               revision: {type: integer}
               error: {description: The error of the last attempt., type: string}

@@ -504,7 +504,8 @@ bool lambda__schedule_offer(struct lambda_feed *feed, const struct version *vers
         return false;
     pending->message = (struct message){.kind = MESSAGE_VERSION, .schedule = feed->schedule};
     post(feed->host->scheduler, &pending->message);
-    if (live && timer.head.fired)
+    /* A backfill also offers versions from before the registration. The listing fires those that are left. */
+    if (live && timer.head.fired && version->time > feed->registered_ns)
         event_of(feed, &timer, out);
     return true;
 }

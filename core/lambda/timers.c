@@ -46,9 +46,9 @@ static int user_timer(struct sluice_context *context, const char *name, const ch
 {
     const struct lambda__library *library = lambda__running.library;
     char text[LAMBDA__TIMED_BYTES];
-    if (name == NULL || library == NULL || context->event->object.key == NULL)
+    if (name == NULL || library == NULL || lambda__running.event == NULL)
         return SLUICE_LAMBDA_INVALID;
-    key = key == NULL ? context->event->object.key : key + (key[0] == '/');
+    key = key == NULL ? lambda__running.event->object.key : key + (key[0] == '/');
     (void)snprintf(text, sizeof(text), "timer %.70s", name);
     if (!lambda__timer_init(timer, text, key) ||
         lambda__timed_find(library->watches, library->watch_count, text, key) == library->watch_count)
@@ -63,7 +63,7 @@ int lambda__timer_set(struct sluice_context *context, const char *name, const ch
     int result = due_ns > INT64_MAX ? SLUICE_LAMBDA_INVALID : user_timer(context, name, key, &timer, &entry);
     if (result != 0)
         return result;
-    timer.head.since = context->event->object.time_ns;
+    timer.head.since = lambda__running.event->object.time_ns;
     timer.head.due = due_ns > timer.head.since ? due_ns : timer.head.since;
     return entry_set(context, entry, &timer);
 }

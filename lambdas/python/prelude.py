@@ -187,6 +187,5 @@ def _refuse(error):
 
 _extend("_sluice_queries")
 _timers = _extend("_sluice_timers")
-_timers.check_handler = _refuse_generator
 on_timer, every, on_window, on_all = _timers.on_timer, _timers.every, _timers.on_window, _timers.on_all
 _streams.install(_current, _print)

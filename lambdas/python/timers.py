@@ -5,6 +5,7 @@ from __future__ import annotations
 import operator
 
 from _sluice_lambda import _timed  # type: ignore[import-not-found]
+from sluice_lambda import _refuse_generator  # type: ignore[import-not-found]
 
 TYPE_CHECKING = False  # the typing module is slow to import
 if TYPE_CHECKING:
@@ -15,7 +16,6 @@ if TYPE_CHECKING:
     Decorator = Callable[[Handler], Handler]
 
 PATTERN_KINDS = {"key": 1, "prefix": 2, "glob": 3, "regex": 4}  # as in api/sluice_lambda.h
-check_handler: Callable[[Handler], None]  # set by the prelude
 
 
 def _nanoseconds(name: str, seconds: Any) -> int:
@@ -28,13 +28,17 @@ def _nanoseconds(name: str, seconds: Any) -> int:
     return round(float(seconds) * 1e6) * 1000
 
 
+def _adapted(function: Handler, first: Handler) -> Handler:
+    return lambda event, context: function(first(event, context), context)
+
+
 def _decorator(what: tuple[object, ...], first: Callable[[Any, Any], Any] | None = None) -> Decorator:
     """`first` makes the handler's first argument from the event and the context."""
     def register(function: Handler) -> Handler:
         if not callable(function):
             raise TypeError(f"a handler must be a function, not {function!r}")
-        check_handler(function)
-        _timed(what, function if first is None else lambda event, context: function(first(event, context), context))
+        _refuse_generator(function)
+        _timed(what, function if first is None else _adapted(function, first))
         return function
     return register
 

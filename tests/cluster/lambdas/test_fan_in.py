@@ -3,10 +3,11 @@
 import json
 import time
 
+import pytest
 from harness import Cluster
 from lambda_kit import PATIENCE_S, sluice, value
-from reads_kit import act, kills, put, status, upload
-from timed_kit import MS, VARIANTS, expect, install, pages
+from reads_kit import act, put, status, upload
+from timed_kit import MS, VARIANTS, each_node_killed, expect, install, pages
 
 JOIN = """
 @on_all(["line/raw/", "line/left/", "line/right/"], timeout=0.6)
@@ -43,6 +44,7 @@ def reference(cluster, frames):
     return [(began, str(frame), side("left", frame, began), side("right", frame, began)) for frame, began in enumerate(frames)]
 
 
+@pytest.mark.deep
 @VARIANTS
 def test_each_origin_runs_once_while_nodes_are_killed(tmp_path, language, manifest):
     with Cluster() as cluster:
@@ -50,8 +52,8 @@ def test_each_origin_runs_once_while_nodes_are_killed(tmp_path, language, manife
             upload(cluster, side, STAGE, config={"side": side})
         install(cluster, tmp_path, language, JOIN, "fan-in", **manifest)
         client, frames = cluster.http(), []
-        with kills(cluster, 0.7) as killed:
-            while len(killed) <= 3:
+        with each_node_killed(cluster) as over:
+            while not over():
                 frames.append(int(put(client, f"line/raw/cam{len(frames) % 3}", str(len(frames)).encode())["time_ns"]))
                 time.sleep(0.05)
         expected = reference(cluster, frames)

@@ -5,10 +5,11 @@ import random
 import time
 
 import pytest
-from harness import Cluster
+from harness import BUILD, Cluster
 from lambda_kit import PATIENCE_S, sluice, value
-from reads_kit import act, fresh_name, kills, put, status, upload
-from timed_kit import MS, REPORT, VARIANTS, expect, install, parked, reports, state_keys
+from mixed import RELEASED_LEVEL, Mixed
+from reads_kit import act, fresh_name, put, status, upload
+from timed_kit import MS, REPORT, VARIANTS, each_node_killed, expect, install, parked, reports, state_keys
 
 WATCHDOG = """
 @on_prefix("in/")
@@ -45,8 +46,8 @@ def test_silences_and_ticks_are_exact_while_nodes_are_killed(tmp_path, language,
     with Cluster() as cluster:
         install(cluster, tmp_path, language, WATCHDOG + TICKS, "timers", **manifest)
         times = {}
-        with kills(cluster, 0.7) as killed:
-            write(cluster, times, lambda: len(killed) > 3)
+        with each_node_killed(cluster) as over:
+            write(cluster, times, over)
         assert 12 < len(silences(times)) < sum(map(len, times.values()))
         expect(cluster, "silent", silences(times))
         now = time.time_ns()
@@ -62,6 +63,7 @@ def cluster():
         yield started
 
 
+@pytest.mark.deep
 def test_a_backlog_neither_raises_nor_hides_a_silence_and_removal_deletes_the_state(cluster):
     upload(cluster, "timed", REPORT + WATCHDOG + """
 @on_prefix("in/")
@@ -128,7 +130,8 @@ def test_a_parked_timer_is_replayed_at_its_time_and_can_set_itself_again(cluster
         ("on_window('a/', size=1, step=2)", [], "at most its size"),
         ("on_window('a/', size=10, step=0.01)", [], "at least a hundredth"),
         ("on_window('a/', glob='a/*', size=1)", [], "exactly one of"),
-        ("on_window('a/', size=1)", ["--batch", "4"], "neither batches nor"),
+        ("on_window('a/', size=1)", ["--batch", "4"], "without batch"),
+        ("on_window('a/', size=1)", ["--order", "latest"], "a run for every event"),
         ("on_all(['a/'], timeout=1)", [], "2 to 16 inputs"),
         ("on_all(list(map(str, range(17))), timeout=1)", [], "2 to 16 inputs"),
     ],
@@ -152,3 +155,23 @@ def start(event, context):
 """)
     put(cluster.http(), "lost/in", b"")
     assert b"needs an @on_timer handler" in value(cluster, "lost/out")
+
+
+@pytest.mark.deep
+def test_timers_wait_for_the_cluster_level(released, tmp_path):
+    (tmp_path / "ticks.py").write_text(REPORT + TICKS)
+    with Mixed(released) as mixed:
+        mixed.wait_level(RELEASED_LEVEL)
+        mixed.gateway.kill()
+        mixed.gateway.command[0] = str(BUILD / "sluice-gateway")
+        mixed.gateway.start()
+        *upgraded, last = mixed.nodes
+        for node in upgraded:
+            mixed.run(node, BUILD / "sluiced")
+            mixed.wait_ready()
+        mixed.nodes[last].kill()  # it would refuse the upload too, because it has no `every`
+        assert "need cluster level 4" in sluice(mixed, "lambda", "put", tmp_path / "ticks.py").stderr
+        mixed.run(last, BUILD / "sluiced")
+        mixed.wait_level(RELEASED_LEVEL + 1)
+        assert sluice(mixed, "lambda", "put", tmp_path / "ticks.py").returncode == 0
+        mixed.wait_for(lambda: reports(mixed, "tick"), PATIENCE_S, "there is no tick")

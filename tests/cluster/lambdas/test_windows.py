@@ -4,11 +4,12 @@ import collections
 import random
 import time
 
+import pytest
 from harness import Cluster
 from lambda_kit import sluice
 from ledger import make_pool
-from reads_kit import kills, put
-from timed_kit import MS, VARIANTS, expect, install, parked
+from reads_kit import put
+from timed_kit import MS, VARIANTS, each_node_killed, expect, install, parked
 
 LATENESS = 700 * MS
 SHAPES = [(200 * MS, 200 * MS), (500 * MS, 150 * MS)]
@@ -36,8 +37,8 @@ def test_windows_equal_the_reference_while_nodes_are_killed(tmp_path, language, 
         make_pool(cluster, "in", lateness=str(LATENESS), shards=3)
         install(cluster, tmp_path, language, TOTALS, "windows", **manifest)
         client, chance, on_time, late = cluster.http(), random.Random(5), [], 0
-        with kills(cluster, 0.7) as killed:
-            while len(killed) <= 3:
+        with each_node_killed(cluster) as over:
+            while not over():
                 key, number = f"in/cow{chance.randrange(5)}", chance.randrange(1000)
                 event_time = time.time_ns() + chance.randrange(-900 * MS, 100 * MS)
                 event_time -= event_time % chance.choice([1, 50 * MS])  # many on a boundary, and some equal
@@ -50,6 +51,7 @@ def test_windows_equal_the_reference_while_nodes_are_killed(tmp_path, language, 
         expect(cluster, "window", reference(on_time))
 
 
+@pytest.mark.deep
 def test_a_window_needs_a_lateness_follows_a_raised_one_and_ignores_deletions(tmp_path):
     with Cluster(nodes=1) as cluster:
         make_pool(cluster, "in")

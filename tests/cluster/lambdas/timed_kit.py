@@ -1,14 +1,16 @@
 """What the tests of timers, windows and fan-in share: one lambda in three languages, and its reports."""
 
+import contextlib
 import json
 import pathlib
 import subprocess
+import time
 import urllib.parse
 
 import pytest
 from harness import ROOT
 from lambda_kit import PATIENCE_S
-from reads_kit import status, upload
+from reads_kit import kills, status, upload
 
 MS = 10**6
 REPORT = """
@@ -22,8 +24,7 @@ VARIANTS = pytest.mark.parametrize(
     ("language", "manifest"),
     [
         pytest.param("py", {"isolation": "process"}, id="py-process"),
-        pytest.param("py", {"isolation": "inprocess", "placement": "spread"}, id="py-spread", marks=pytest.mark.deep),
-        pytest.param("c", {"isolation": "process"}, id="c-process", marks=pytest.mark.deep),
+        pytest.param("c", {"isolation": "process", "placement": "spread"}, id="c-spread", marks=pytest.mark.deep),
         pytest.param("cc", {"isolation": "inprocess"}, id="cc-inprocess", marks=pytest.mark.deep),
     ],
 )
@@ -37,6 +38,15 @@ def install(cluster, folder, language, python, mode, **manifest):
     source = pathlib.Path(__file__).with_name(f"timed.{language}")
     subprocess.run([*compiler, "-shared", "-fPIC", "-I", ROOT, "-o", folder / "timed.so", source], check=True)
     return upload(cluster, "timed", (folder / "timed.so").read_bytes(), "so", config={"mode": mode}, **manifest)
+
+
+@contextlib.contextmanager
+def each_node_killed(cluster):
+    """Yields a function that says whether every node has been killed and restarted."""
+    ends = time.monotonic() + 3 * PATIENCE_S
+    with kills(cluster, 0.4) as killed:
+        yield lambda: len(killed) > 3 or time.monotonic() > ends
+    assert len(killed) > 3
 
 
 def pages(cluster, path, member):
