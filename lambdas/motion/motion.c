@@ -1,5 +1,5 @@
-/* Says when something moves before a camera: compares each JPEG frame with the one before it, read from the store as it
- * was at the frame's time, and puts what changed.
+/* Says when something moves before a camera: compares each JPEG or PGM frame with the one before it, read from the
+ * store as it was at the frame's time, and puts what changed.
  *
  *     cc -O2 -shared -fPIC -I. -o motion.so lambdas/motion/motion.c -ljpeg -ljansson
  *
@@ -15,6 +15,7 @@
 #include <jansson.h>
 
 #include "lambdas/kit/jpeg.h"
+#include "lambdas/kit/pgm.h"
 
 #define WIDTH_MIN      160u /* frames are compared at about this width: noise averages out, and it is quick */
 #define FRAMES_BACK    3u   /* a damaged frame is passed over */
@@ -107,6 +108,12 @@ static int put_event(const struct motion *self, struct sluice_context *context, 
     return result;
 }
 
+static enum kit_jpeg_result decode(const struct sluice_lambda_object *frame, struct kit_image *out)
+{
+    return kit_is_pgm(frame->value, frame->size) ? kit_pgm_decode(frame->value, frame->size, WIDTH_MIN, out)
+                                                 : kit_jpeg_decode(frame->value, frame->size, WIDTH_MIN, 1, out);
+}
+
 /* The newest good frame before this one. 1: found; 0: there is none; below 0: the store can't say now. */
 static int frame_before(const struct motion *self, struct sluice_context *context,
                         const struct sluice_lambda_object *frame, struct kit_image *out)
@@ -121,7 +128,7 @@ static int frame_before(const struct motion *self, struct sluice_context *contex
                              (unsigned long long)(frame->version - back), frame->key, result);
             return result;
         }
-        enum kit_jpeg_result decoded = kit_jpeg_decode(before.value, before.size, WIDTH_MIN, 1, out);
+        enum kit_jpeg_result decoded = decode(&before, out);
         if (decoded == KIT_JPEG_OK)
             return 1;
         if (decoded == KIT_JPEG_MEMORY)
@@ -140,7 +147,7 @@ static int look(struct sluice_context *context, const struct sluice_event *event
     if (frame->deleted || !output_key(self, frame->key, key))
         return 0;
     host->counter(context, "frames", 1);
-    enum kit_jpeg_result decoded = kit_jpeg_decode(frame->value, frame->size, WIDTH_MIN, 1, &now);
+    enum kit_jpeg_result decoded = decode(frame, &now);
     if (decoded == KIT_JPEG_MEMORY) {
         host->fail(context, "no memory for a frame of %u x %u", now.full_width, now.full_height);
         return SLUICE_LAMBDA_MEMORY;

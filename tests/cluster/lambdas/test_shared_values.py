@@ -5,11 +5,10 @@ import random
 import subprocess
 
 import pytest
-from harness import ROOT, Cluster
+from harness import BUILD, ROOT, Cluster
 from lambda_kit import PATIENCE_S
-from reads_kit import fresh_name, put, result, status, upload
+from reads_kit import ISOLATIONS, fresh_name, put, result, status, upload
 
-ISOLATIONS = ["inprocess", "process"]
 SIZE = 700_001
 
 # `file_of` names the memory file behind a buffer by its inode, and tells the mapping's permissions.
@@ -210,6 +209,7 @@ def test_frames_are_replicated_and_survive_a_restart(fabric, placement):
         assert [value(cluster, f"{name}/frame/3", number) for number in range(1, 9)] == [frame(number) for number in range(1, 9)]
 
 
+@pytest.mark.deep
 def test_a_node_with_few_descriptors_falls_back_to_copies():
     cluster = Cluster(nodes=1)
     cluster.nodes[1].command[:0] = ["prlimit", "--nofile=256:256"]
@@ -220,3 +220,16 @@ def test_a_node_with_few_descriptors_falls_back_to_copies():
             put(cluster.http(), f"{name}/frame/0", frame(number, 300_000))
         assert [value(cluster, f"{name}/frame/3", number) for number in range(1, 25)] == [frame(number, 300_000) for number in range(1, 25)]
         assert value(cluster, f"{name}/seen/3", 24) == b"null"
+
+
+def test_the_motion_example_compares_raw_frames(cluster):
+    def picture(left):
+        rows = [bytes(left) + b"\xff" * 64 + bytes(704 - left) if 100 <= y < 228 else bytes(768) for y in range(576)]
+        return b"P5\n768 576\n255\n" + b"".join(rows)
+
+    upload(cluster, "motion", (BUILD / "lambdas/motion.so").read_bytes(), "so", isolation="process")
+    damaged = [b"P5", b"P5 -1 -1 255\n", b"P5 1 1 65535\n12", picture(0)[:-1]]
+    for body in *damaged, picture(96), picture(320):
+        put(cluster.http(), "farm/gate/camera", body)
+    assert result(cluster, "motion", "farm/gate/motion")["box"] == {"x": 96, "y": 100, "width": 288, "height": 128}
+    assert int(status(cluster, "motion")["counters"]["damaged"]) == len(damaged)
