@@ -309,6 +309,18 @@ static int sleep_ms(struct gateway *self)
     return ms < INT32_MAX ? (int)ms : INT32_MAX;
 }
 
+/* libmicrohttpd reads about 7 KiB of a body per run, and a turn of the loop costs as much again. */
+static void run_http(struct gateway *self)
+{
+    enum { RUNS_MAX = 32, FULL_READ_BYTES = 4096 };
+    for (int i = 0; i < RUNS_MAX; i++) {
+        uint64_t before = self->metrics.received_bytes;
+        (void)MHD_run(self->daemon);
+        if (self->uploading == NULL || self->metrics.received_bytes < before + FULL_READ_BYTES)
+            return;
+    }
+}
+
 /* Answers come in bundles: all requests that are there are read, then all answers that are there are written. */
 static void turn(struct gateway *self, bool http)
 {
@@ -316,7 +328,7 @@ static void turn(struct gateway *self, bool http)
     run_timers(self);
     run_jobs(self);
     if (http)
-        (void)MHD_run(self->daemon);
+        run_http(self);
     sluice_process(self->client);
     stream__wake_some(self);
     for (int i = 0; self->resumed && i < 4; i++) {
