@@ -249,7 +249,7 @@ struct sluice_host {
      * run's buffers and new values total at most 128 MiB. NULL beyond these limits, or when memory is out. */
     void *(*buffer)(struct sluice_context *context, uint64_t size);
     /* Keeps one value valid beyond the run without a copy, in either isolation, until unpin is called with the result:
-     * once for each call, on any thread. `value` is an output buffer, or a value of 256 KiB or more from the event or
+     * once for each call, on any thread. `value` is an output buffer, or a value of 64 KiB or more from the event or
      * from a get. NULL if the store does not share this value: copy it then. The store copies an output buffer that is
      * still pinned when the run ends. */
     void *(*pin)(struct sluice_context *context, const void *value);

@@ -313,11 +313,22 @@ static uint64_t body_limit(const struct request *request)
     return HTTP_JSON_BYTES_MAX;
 }
 
-/* A node in this process takes a shared value as it is. */
-static void collect_shared(struct collect *self, uint64_t size)
+#define SHARED_BODIES_BYTES_MAX (128u << 20)
+
+/* A node in this process takes a shared value as it is. Its pages exist before the body has come, so only a few bodies
+ * at a time get one. */
+static void collect_shared(struct request *request, uint64_t size)
 {
-    self->value = (struct sluice_value *)(void *)shared_create(size, 0);
-    self->capacity = self->value == NULL ? 0 : (uint32_t)size;
+    uint64_t reserved = size;
+    if (size < SHARED_BYTES_MIN)
+        return;
+    for (const struct peer *peer = request->gateway->uploading; peer != NULL; peer = peer->next)
+        if (shared_is_value((struct buf *)(void *)peer->request->body.value))
+            reserved += peer->request->body.capacity;
+    if (reserved > SHARED_BODIES_BYTES_MAX)
+        return;
+    request->body.value = (struct sluice_value *)(void *)shared_create(size, 0);
+    request->body.capacity = request->body.value == NULL ? 0 : (uint32_t)size;
 }
 
 static bool check_length(struct request *request)
@@ -334,7 +345,7 @@ static bool check_length(struct request *request)
     }
     bool gathered = request->operation->body != BODY_NONE && request->operation->body != BODY_LAMBDA;
     if (request->operation->body == BODY_VALUE)
-        collect_shared(&request->body, size);
+        collect_shared(request, size);
     if (gathered && size > 0 && !collect__reserve(&request->body, size, request->body_limit)) {
         reply__problem(request, SLUICE_BUSY, "there is no memory for a body of this size now; try again");
         return false;

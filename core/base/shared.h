@@ -10,7 +10,7 @@
 
 #include "core/base/buf.h"
 
-#define SHARED_BYTES_MIN (256u << 10) /* a smaller value is cheaper to copy than to map */
+#define SHARED_BYTES_MIN (64u << 10) /* a smaller value is cheaper to copy than to map */
 
 /* Off by default, for the whole process: new pages of a memory file cost more than those of the heap. */
 void shared_enable(bool enabled);
@@ -40,7 +40,8 @@ uint32_t shared_crc_extend(uint32_t crc, const struct buf *buf, uint32_t size);
  * A descriptor gives access to one value. The value's memory is reused only after the kernel has confirmed that no
  * process has such a descriptor or a mapping of it any more. */
 
-/* Read-only, and borrowed from the value. -1: none can be opened. */
+/* Read-only, and borrowed from the value. -1: none can be opened, the kernel has no leases, or other
+ * processes already keep 1 GiB of released values. */
 int shared_read_fd(struct buf *value);
 /* For the creator, to have the value filled: readable and writable, and the caller closes it. -1 as above. */
 int shared_open_to_write(struct buf *value);

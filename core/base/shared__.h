@@ -8,13 +8,14 @@
 
 /* Lies at the end of a private page, so that `buf.data` is the start of the file's mapping. */
 struct shared__file {
-    struct shared__file *next; /* among the spares */
+    struct shared__file *next; /* among the spares, or the held files */
     size_t bytes;
     uint64_t writer;
     uint64_t spare_since_ns;
     int fd;
     _Atomic int read_fd;   /* -1: not opened yet */
     atomic_bool lent;      /* another process may have it */
+    bool held;             /* it has outlived its value in such a process */
     uint32_t checked, crc; /* of the first `checked` bytes */
     struct buf buf;
 };

@@ -6,6 +6,9 @@
  * A sandboxed process cannot be forced to unmap a file, and must not see the next value in it. The kernel grants a
  * write lease only if no other open file description exists, and a mapping keeps its description open. So a lease
  * proves that a file is private again. A file has no permissions, so that a process cannot open it anew through /proc.
+ *
+ * A process that keeps a file keeps all of its pages, however little address space it spends on that. So such files are
+ * counted, and beyond a limit no file is lent.
  */
 #include "core/base/shared__.h"
 
@@ -27,7 +30,9 @@
 #endif
 
 #define HUGE_PAGE          ((size_t)2 << 20)
+#define LARGE_BYTES_MIN    ((size_t)512 << 10)
 #define SPARE_BYTES_MAX    ((size_t)256 << 20)
+#define HELD_BYTES_MAX     ((size_t)1 << 30)
 #define SPARE_NS           (3 * NS_PER_S)
 #define PREPARED_COUNT     2u
 #define PREPARED_BYTES_MAX ((size_t)32 << 20)
@@ -35,14 +40,19 @@
 static struct {
     atomic_bool enabled;
     atomic_uint files_left;
+    unsigned files_for_large; /* the last ones are kept for the values that cost most to copy */
     pthread_once_t once;
+    bool has_leases;
     pthread_mutex_t open_lock; /* while a file has permissions */
 
     pthread_mutex_t lock; /* never held during a system call */
     pthread_cond_t wake;
     struct shared__file *spares; /* the newest first */
     size_t spare_bytes;
-    size_t wanted_bytes; /* the size of which the thread prepares spares; 0: none */
+    struct shared__file *held; /* released here, but kept by another process */
+    atomic_size_t held_bytes;
+    uint64_t held_look_ns; /* when the thread looks at those again */
+    size_t wanted_bytes;   /* the size of which the thread prepares spares; 0: none */
 } pool = {.once = PTHREAD_ONCE_INIT,
           .open_lock = PTHREAD_MUTEX_INITIALIZER,
           .lock = PTHREAD_MUTEX_INITIALIZER,
@@ -117,7 +127,7 @@ static struct shared__file *file_create(size_t bytes)
 {
     unsigned left = atomic_load(&pool.files_left);
     do {
-        if (left == 0)
+        if (left <= (bytes < LARGE_BYTES_MIN ? pool.files_for_large : 0))
             return NULL;
     } while (!atomic_compare_exchange_weak(&pool.files_left, &left, left - 1));
     int fd = memory_file(bytes);
@@ -154,6 +164,8 @@ static void file_destroy(struct shared__file *self)
 
 int shared__open(struct shared__file *self, int access)
 {
+    if (!pool.has_leases || atomic_load(&pool.held_bytes) >= HELD_BYTES_MAX)
+        return -1;
     atomic_store(&self->lent, true);
     int fd = reopen(self->fd, access); /* root needs no permission */
     if (fd >= 0)
@@ -167,17 +179,33 @@ int shared__open(struct shared__file *self, int access)
     return fd;
 }
 
+/* Opening the file during the lease signals its holder, by default fatally. SIGURG is ignored. */
+static bool lease_granted(int fd)
+{
+    return fcntl(fd, F_SETSIG, SIGURG) == 0 && fcntl(fd, F_SETLEASE, F_WRLCK) == 0 &&
+           fcntl(fd, F_SETLEASE, F_UNLCK) == 0;
+}
+
 bool shared__reclaim(struct shared__file *self)
 {
     if (!atomic_load(&self->lent))
         return true;
     close_read_fd(self);
-    /* Opening the file during the lease signals its holder, by default fatally. SIGURG is ignored. */
-    if (fcntl(self->fd, F_SETSIG, SIGURG) != 0 || fcntl(self->fd, F_SETLEASE, F_WRLCK) != 0 ||
-        fcntl(self->fd, F_SETLEASE, F_UNLCK) != 0)
+    if (!lease_granted(self->fd))
         return false;
     atomic_store(&self->lent, false);
     return true;
+}
+
+static void hold_back(struct shared__file *self)
+{
+    if (!self->held)
+        atomic_fetch_add(&pool.held_bytes, self->bytes);
+    self->held = true;
+    pthread_mutex_lock(&pool.lock);
+    self->next = pool.held;
+    pool.held = self;
+    pthread_mutex_unlock(&pool.lock);
 }
 
 /* ---- Spares; under the lock ---- */
@@ -228,35 +256,56 @@ static void populate(struct shared__file *self)
         data[at] = 0;
 }
 
-/* Waits for work. Returns a spare to destroy, or else sets `*bytes` to the size of one to prepare. */
+/* Under the lock, which it releases meanwhile. The sleep is rounded up to seconds. */
+static void sleep_for(uint64_t ns)
+{
+    struct timespec limit;
+    clock_gettime(CLOCK_MONOTONIC, &limit);
+    limit.tv_sec += (time_t)(ns / NS_PER_S) + 1;
+    (void)pthread_cond_clockwait(&pool.wake, &pool.lock, CLOCK_MONOTONIC, &limit);
+}
+
+/* Waits for work. Returns a list of files to free, or else sets `*bytes` to the size of the spares to prepare. */
 static struct shared__file *next_work(size_t *bytes)
 {
     struct shared__file *surplus = NULL;
     pthread_mutex_lock(&pool.lock);
-    for (;;) {
+    while (surplus == NULL) {
+        uint64_t now_ns = clock_monotonic_ns();
+        struct shared__file **oldest = &pool.spares;
+        while (*oldest != NULL && (*oldest)->next != NULL)
+            oldest = &(*oldest)->next;
         *bytes = pool.wanted_bytes;
         pool.wanted_bytes = 0;
         if (*bytes != 0 && !spares_suffice(*bytes))
             break;
-        struct shared__file **oldest = &pool.spares;
-        if (*oldest == NULL) {
-            pthread_cond_wait(&pool.wake, &pool.lock);
-            continue;
-        }
-        while ((*oldest)->next != NULL)
-            oldest = &(*oldest)->next;
-        uint64_t until_ns = (*oldest)->spare_since_ns + SPARE_NS, now_ns = clock_monotonic_ns();
-        if (pool.spare_bytes > SPARE_BYTES_MAX || now_ns >= until_ns) {
+        if (*oldest != NULL && (pool.spare_bytes > SPARE_BYTES_MAX || now_ns >= (*oldest)->spare_since_ns + SPARE_NS)) {
             surplus = spare_remove(oldest);
-            break;
+        } else if (pool.held != NULL && now_ns >= pool.held_look_ns) {
+            pool.held_look_ns = now_ns + NS_PER_S;
+            surplus = pool.held;
+            pool.held = NULL;
+        } else if (pool.held != NULL) {
+            sleep_for(0);
+        } else if (*oldest != NULL) {
+            sleep_for((*oldest)->spare_since_ns + SPARE_NS - now_ns);
+        } else {
+            pthread_cond_wait(&pool.wake, &pool.lock);
         }
-        struct timespec limit;
-        clock_gettime(CLOCK_MONOTONIC, &limit);
-        limit.tv_sec += (time_t)((until_ns - now_ns) / NS_PER_S) + 1;
-        (void)pthread_cond_clockwait(&pool.wake, &pool.lock, CLOCK_MONOTONIC, &limit);
     }
     pthread_mutex_unlock(&pool.lock);
     return surplus;
+}
+
+static void free_unless_held(struct shared__file *file)
+{
+    if (!shared__reclaim(file)) {
+        hold_back(file);
+        return;
+    }
+    if (file->held)
+        atomic_fetch_sub(&pool.held_bytes, file->bytes);
+    file_destroy(file);
 }
 
 static void *tend(void *arg)
@@ -265,11 +314,12 @@ static void *tend(void *arg)
     for (;;) {
         size_t bytes;
         struct shared__file *file = next_work(&bytes);
-        if (file != NULL) {
-            file_destroy(file);
-            continue;
+        unsigned wanted = file == NULL ? PREPARED_COUNT : 0;
+        for (struct shared__file *next; file != NULL; file = next) {
+            next = file->next;
+            free_unless_held(file);
         }
-        for (unsigned i = 0; i < PREPARED_COUNT && (file = file_create(bytes)) != NULL; i++) {
+        for (; wanted > 0 && (file = file_create(bytes)) != NULL; wanted--) {
             populate(file);
             shared__give_back(file);
         }
@@ -282,9 +332,14 @@ static void start(void)
 {
     pthread_t thread;
     sigset_t all, before;
+    int probe = memory_file(1);
+    pool.has_leases = probe >= 0 && lease_granted(probe);
+    if (probe >= 0)
+        close(probe);
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
     if (pthread_create(&thread, NULL, tend, NULL) == 0) {
+        pool.files_for_large = files_for_values() / 2;
         atomic_store(&pool.files_left, files_for_values());
         pthread_detach(thread);
     }
@@ -324,7 +379,8 @@ struct shared__file *shared__take(size_t size, uint64_t writer)
             return file_create(bytes);
         if (shared__reclaim(self))
             return self;
-        file_destroy(self); /* its pages stay with the process that has kept it */
+        hold_back(self);
+        pthread_cond_signal(&pool.wake);
     }
 }
 

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "core/lambda/delivery__.h"
+#include "core/lambda/values__.h"
 
 /* May it be one of several events of a run of `lambda`? */
 static bool may_join(const struct lambda__event *event, const struct lambda *lambda)
@@ -108,6 +109,10 @@ void lambda__batch_open(struct lambda__batch *self, struct sluice_event *view, s
     for (uint32_t i = 0; view->run_traceparent != NULL && i < self->count; i++)
         if (self->members[i].view.traceparent != NULL)
             self->members[i].view.run_traceparent = view->run_traceparent;
+    for (uint32_t i = 0; i < self->count; i++) {
+        const struct sluice_lambda_object *object = &self->members[i].view.object;
+        (void)lambda__value_note(context, self->members[i].owner, object->value, object->size);
+    }
     const struct lambda__member *last = &self->members[self->count - 1];
     *view = last->view;
     context->event_value = last->owner;

@@ -4,6 +4,7 @@
 
 #include "core/base/panic.h"
 #include "core/base/random.h"
+#include "core/base/shared.h"
 #include "core/rdma/fabric__provider.h"
 
 #define RING_SLICE_SHARE 8u /* a slice takes so much of the ring at most, and all that are under way twice that */
@@ -83,6 +84,13 @@ static enum sluice_status begin(struct fabric_link *link, uint64_t stream, uint3
     return link->state == LINK__UP ? SLUICE_OK : SLUICE_CLOSED;
 }
 
+/* A shared value may go by reference, which pays at a smaller size. */
+static bool worth_bulk(const struct fabric_link *link, const struct buf *payload, uint32_t size)
+{
+    return size >= FABRIC_BULK_BYTES_MIN || (link->provider->pull && size >= SHARED_BYTES_MIN &&
+                                             (shared_is_joined(payload) || shared_is_value(payload)));
+}
+
 enum sluice_status fabric_send_stream(struct fabric_link *link, uint64_t stream, uint32_t head_size,
                                       const struct slice *parts, unsigned part_count, struct buf *payload,
                                       uint32_t payload_offset, uint32_t payload_size)
@@ -98,7 +106,7 @@ enum sluice_status fabric_send_stream(struct fabric_link *link, uint64_t stream,
     }
     uint64_t total = parts_bytes + (payload ? payload_size : 0);
     bool in_bulk =
-        payload && payload_size >= FABRIC_BULK_BYTES_MIN && head_size <= parts_bytes &&
+        payload && worth_bulk(link, payload, payload_size) && head_size <= parts_bytes &&
         parts_bytes <= BULK__PARTS_BYTES_MAX &&
         sizeof(struct ring__frame) + sizeof(struct bulk__offer) + parts_bytes <= ring__frame_max(link->writer.size);
     struct fabric__bulk_out *before = last_of(link, stream);

@@ -155,7 +155,7 @@ enum sluice_status fabric_send(struct fabric_link *link, const struct slice *par
  * arrives as the first `head_size` bytes, which must lie within the parts, and one buffer with all the rest. What is
  * smaller, or goes to a peer of an earlier release, arrives in one piece. A message in bulk that is not whole when its
  * link ends is lost. Results as above; AGAIN also where messages in bulk, and what waits for them, reach
- * pending_bytes_max. */
+ * pending_bytes_max. Over shm, a shared value goes in bulk whatever its size. */
 #define FABRIC_BULK_BYTES_MIN (256u << 10)
 enum sluice_status fabric_send_stream(struct fabric_link *link, uint64_t stream, uint32_t head_size,
                                       const struct slice *parts, unsigned part_count, struct buf *payload,

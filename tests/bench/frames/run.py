@@ -224,7 +224,7 @@ def main():
 
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seconds", type=float, default=4, help="measured time of one run")
-    parser.add_argument("--warm-up", type=float, default=1, help="seconds before that")
+    parser.add_argument("--warm-up", type=float, default=1.5, help="seconds before that")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--sizes", type=names, default=list(SIZES), help=", ".join(SIZES))
     parser.add_argument("--work", type=names, default=list(DORA_RATIO_MAX), help="forward, change")

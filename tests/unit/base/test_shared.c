@@ -18,7 +18,7 @@ static void enable(void)
     shared_enable(true);
 }
 
-TestSuite(shared, .init = enable);
+TestSuite(shared, .init = enable, .timeout = 60);
 
 static struct buf *filled(uint32_t size, uint64_t writer, int byte)
 {
@@ -134,6 +134,29 @@ Test(shared, memory_is_reused_unless_a_reader_has_kept_it)
     buf_unref(kept);
 }
 
+Test(shared, nothing_is_lent_while_readers_keep_too_much)
+{
+    const uint32_t size = 256u << 20; /* its pages are never touched */
+    struct buf *kept[4], *value = filled(SIZE, 0, 'v');
+    for (unsigned i = 0; i < 4; i++) {
+        struct buf *large = shared_create(size, 0);
+        kept[i] = shared_map(shared_read_fd(large), 1, false);
+        buf_unref(large);
+    }
+    /* The thread finds the last one only after it has been a spare for a while; taking it is quicker. */
+    struct buf *next = shared_create(size, 0);
+    for (int fd; (fd = shared_open_to_write(value)) >= 0; usleep(1000))
+        close(fd);
+    cr_assert_eq(shared_read_fd(value), -1);
+    buf_unref(kept[0]);
+    while (shared_read_fd(value) < 0)
+        usleep(1000);
+    for (unsigned i = 1; i < 4; i++)
+        buf_unref(kept[i]);
+    buf_unref(next);
+    buf_unref(value);
+}
+
 Test(shared, nobody_sees_the_rest_of_an_earlier_value)
 {
     struct stat info;
@@ -161,6 +184,7 @@ Test(shared, values_leave_most_descriptors_to_others)
         count++;
     cr_assert_eq(getrlimit(RLIMIT_NOFILE, &files), 0);
     cr_assert(count > 0 && count <= 2048 && count <= files.rlim_cur / 16);
+    buf_unref(filled(1u << 20, 0, 'v')); /* smaller values have not taken all */
     while (count > 0)
         buf_unref(values[--count]);
     buf_unref(filled(SIZE, 0, 'v'));
