@@ -39,6 +39,7 @@ def measure(order: str, frame: bytes, seconds: float) -> None:
         model.write_text(MODEL)
         environment = {**os.environ, "SLUICE_URL": f"http://127.0.0.1:{cluster.http_port}"}
         subprocess.run([BUILD / "sluice", "lambda", "put", model, "--order", order], env=environment, check=True, capture_output=True)
+        cluster.wait_for(lambda: client.call("GET", "/v1/lambdas/model").json["state"] == "active", 60, "the model is not loaded")
         started, frames = time.monotonic(), 0
         while time.monotonic() < started + seconds:
             time.sleep(max(0.0, started + frames / FRAMES_PER_S - time.monotonic()))
