@@ -1971,6 +1971,18 @@ components:
         conflicts: {description: Runs that were repeated because another run changed their state., type: integer}
         stale_writes: {description: "Puts over a newer version than their run had read. Each may have lost an update; use state instead.", type: integer}
         skipped: {description: "Events that retention removed before the lambda could process them. An upper bound where the leader could not count them, which the lambda's log then says.", type: integer}
+        superseded: {description: "Events that the order `latest` skipped.", type: integer}
+        throttled: {description: Events that were delayed because a long chain of lambda runs had caused them., type: integer}
+        backfill:
+          description: "Only if the lambda was uploaded with `from`."
+          type: object
+          required: [from, done, total, finished, gap]
+          properties:
+            from: {type: string, format: date-time}
+            done: {description: Log entries that it has passed., type: integer}
+            total: {description: "Log entries between `from` and the upload, in the shards that responded.", type: integer}
+            finished: {type: boolean}
+            gap: {description: "Why some of that history is missing, if any is.", type: [string, "null"]}
         placement: {description: "See Manifest. With `all`, the counters are sums over all nodes.", enum: [leader, spread, all]}
         order: {description: See Manifest., enum: [key, shard, free, latest]}
         identity: {description: "Distinguishes the lambda from removed ones of the same name. Upgrades, rollbacks and restores keep it.", type: string}
