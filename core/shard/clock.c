@@ -44,10 +44,8 @@ bool clock__skewed(const struct host *self)
 
 bool clock__in_doubt(const struct host *self)
 {
-    const struct steady *steady = &self->clocks.steady;
-    /* While the cluster time leads the wall clocks, nothing but heartbeats keeps the nodes' times together. */
-    return steady->state != STEADY_OK || !steady->majority_heard || !steady->own_agrees || steady->stepping_ns != 0 ||
-           steady_lead_ns(steady) > (int64_t)STEADY_TOLERANCE_NS;
+    /* While the cluster time differs from the wall clock, nothing but heartbeats keeps the nodes' times together. */
+    return !self->clocks.steady.settled;
 }
 
 bool clock__may_reach(struct host *self, uint64_t time)
