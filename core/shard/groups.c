@@ -188,6 +188,7 @@ static enum sluice_status note_whole_from(struct replica *self)
                                       .ballot = self->paxos.options.instance};
     if (self->memory_only)
         return SLUICE_OK;
+    self->placement_ticket = UINT64_MAX;
     self->dirty = true;
     host__busy(self);
     return host->env.persist(host->env.arg, &record);

@@ -133,6 +133,7 @@ struct replica {
     struct host__sleepers *sleepers; /* NULL: there are no readers */
     struct host__ticket *tickets;    /* ring of window entries: submitted, not yet durable */
     uint32_t ticket_first, ticket_count, ticket_capacity;
+    uint64_t placement_ticket;    /* of the commit that records the placement; 0: durable; UINT64_MAX: not submitted */
     uint64_t persist_sequence;    /* highest handed to the disk in this round */
     uint64_t stable_noted;        /* stable index that the segments know of */
     uint64_t load_bytes;          /* of requests that wait here, and of entries that are not stable yet */

@@ -357,8 +357,10 @@ void install__message(struct replica *self, uint16_t from, const void *data, siz
         acknowledge(self, from, snapshot.id, SLUICE_OK, PEER_SNAPSHOT_BEHIND);
         return;
     }
+    /* The store becomes durable independently of the write-ahead log. If it got ahead of the record of the placement, a
+     * restart would take this replica for one of an earlier placement and erase what it has acknowledged. */
     if (status == SLUICE_OK && snapshot.type == PEER_SNAPSHOT_FINISH && snapshot.upto > applied &&
-        !flushed_before(self)) {
+        (!flushed_before(self) || self->placement_ticket != 0)) {
         acknowledge(self, from, snapshot.id, SLUICE_OK, PEER_SNAPSHOT_GOING);
         return;
     }

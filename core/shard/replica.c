@@ -574,12 +574,16 @@ void replica__submitted(struct replica *self, uint64_t ticket)
     }
     uint32_t at = (self->ticket_first + self->ticket_count++) % self->ticket_capacity;
     self->tickets[at] = (struct host__ticket){.ticket = ticket, .sequence = self->persist_sequence};
+    if (self->placement_ticket == UINT64_MAX)
+        self->placement_ticket = ticket;
     self->dirty = false;
 }
 
 void replica__persisted(struct replica *self, uint64_t ticket)
 {
     uint64_t sequence = 0;
+    if (self->placement_ticket <= ticket)
+        self->placement_ticket = 0;
     while (self->ticket_count > 0 && self->tickets[self->ticket_first].ticket <= ticket) {
         sequence = self->tickets[self->ticket_first].sequence;
         self->ticket_first = (self->ticket_first + 1) % self->ticket_capacity;

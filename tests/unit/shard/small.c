@@ -391,7 +391,7 @@ static void step(void)
             lanes_step(id);
             if (!node->up)
                 continue;
-            if (node->tickets < node->submitted) {
+            if (node->tickets < node->submitted && !node->stalled) {
                 node->tickets = node->submitted;
                 host_persisted(node->host, node->tickets);
             }

@@ -158,6 +158,25 @@ Test(snapshot, a_replica_that_missed_much_gets_a_snapshot_and_then_follows)
     put_many(60);
 }
 
+Test(snapshot, none_is_installed_before_the_placement_is_durable)
+{
+    put_many(600);
+    returning = (uint16_t)(small_wait_leader() % 3 + 1);
+    struct small_node *node = &small.nodes[returning];
+    const struct host_group placed = {.group = 1, .epoch = 1, .since = 2, .replicas = {1, 2, 3}, .replica_count = 3};
+    host_group_remove(node->host, 1, true);
+    small_run(10 * SMALL_MS);
+    node->stalled = true;
+    cr_assert_eq(host_group_add(node->host, &placed), SLUICE_OK);
+    small_run(300 * SMALL_MS);
+    cr_assert_gt(entries_seen, 500);
+    cr_assert_eq(node->host->figures.snapshots_installed, 0);
+    node->stalled = false;
+    cr_assert(small_until(caught_up, 5000 * SMALL_MS));
+    cr_assert_eq(node->host->figures.snapshots_installed, 1);
+    same_state(returning);
+}
+
 Test(snapshot, a_replica_that_missed_little_is_fed)
 {
     put_many(60);
