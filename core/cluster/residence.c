@@ -215,12 +215,18 @@ static void want_retention(struct participant *self, const struct map *map, cons
     host_group_retain(self->host, shard->id, &wanted);
 }
 
+/* A restarted node can see maps from before its replica was placed. They say nothing about that replica. */
+static bool predates(const struct participant *self, const struct map *map, uint32_t group)
+{
+    return map->epoch < host_group_since(self->host, group);
+}
+
 static void follow_shard(struct participant *self, const struct map *map, const struct map_shard *shard)
 {
     const struct map_replica *own = map_replica_find(shard, self->options.node);
     uint64_t epoch = 0;
     bool here = host_group_has(self->host, shard->id, &epoch);
-    if (here && own == NULL)
+    if (here && own == NULL && !predates(self, map, shard->id))
         leave(self, shard->id);
     if (own == NULL)
         return;
@@ -249,7 +255,8 @@ static void follow_map_group(struct participant *self, const struct map *map)
     const struct map_replica *own = map_replica_find(&map->group, self->options.node);
     bool doubted = residence__doubted(self, map);
     /* Only on somebody else's word: the log itself may be behind. */
-    bool told = self->told_map != NULL && self->told_map->epoch >= map->epoch, leaves = doubted && told;
+    bool told = self->told_map != NULL && self->told_map->epoch >= map->epoch && !predates(self, map, MAP_GROUP);
+    bool leaves = doubted && told;
     self->doubt_at_ns = doubted && !told ? 0 : UINT64_MAX;
     if (leaves) {
         LOG_INFO("cluster", "this node does not keep the cluster map any more%s",

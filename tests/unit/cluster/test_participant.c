@@ -362,3 +362,33 @@ Test(participant, a_node_that_joined_hears_no_map_from_before)
     }
     free(message);
 }
+
+/* Node 2 holds a replica that map `since` placed. It is told the present map, which does not name it. */
+static bool keeps_replica_placed_by(uint64_t since)
+{
+    const char *text = participant_map_text(participant);
+    struct peer_header header = {.magic = PEER_MAGIC, .version = PEER_VERSION, .kind = PEER_KIND_NODE + 1};
+    struct bytes message = {0};
+    peer_header_seal(&header, text, strlen(text));
+    cr_assert_eq(bytes_append(&message, &header, sizeof(header)), SLUICE_OK);
+    cr_assert_eq(bytes_append(&message, text, strlen(text)), SLUICE_OK);
+    struct host *second_host = make_host(2);
+    struct participant *second = make(2, second_host, 0, 1);
+    const struct host_group group = {.group = 1, .epoch = 1, .since = since, .replicas = {1}, .replica_count = 1};
+    cr_assert_eq(host_group_add(second_host, &group), SLUICE_OK);
+    cr_assert(participant_message(second, 1, message.data, message.size));
+    participant_follow(second);
+    bool kept = host_group_has(second_host, 1, NULL);
+    participant_destroy(second);
+    host_destroy(second_host);
+    bytes_free(&message);
+    return kept;
+}
+
+Test(participant, a_map_from_before_a_placement_does_not_remove_the_replica)
+{
+    change("{\"change\":\"node_add\",\"node\":2,\"addresses\":[\"shm:two\"]}");
+    uint64_t epoch = participant_map(participant)->epoch;
+    cr_assert(keeps_replica_placed_by(epoch + 1));
+    cr_assert_not(keeps_replica_placed_by(epoch - 1));
+}
