@@ -13,14 +13,14 @@ struct lambda__value;
 /* ---- The node ---- */
 
 /* Opens the socket and sends the channel's file over it. Returns the process's end, or -1. */
-int lambda__loans_open(struct lambda__process *process, int channel_fd);
+int lambda__loans_open(struct lambda__process *self, int channel_fd);
 /* Lends an object's value read-only. `*pointer` lies in the channel and addresses `size` unused bytes there. The
  * process redirects it to its mapping, or else fills those bytes. Returns the shared value's bytes; NULL: the caller
  * has to fill them. */
-const void *lambda__lend(struct lambda__process *process, struct sluice_context *context, const void *data,
-                         uint64_t size, const void **pointer);
+const void *lambda__lend(struct lambda__process *self, struct sluice_context *context, const void *data, uint64_t size,
+                         const void **pointer);
 /* Answers CHANNEL_OUTPUT. */
-int lambda__lend_output(struct lambda__process *process, struct sluice_context *context, uint64_t size);
+int lambda__lend_output(struct lambda__process *self, struct sluice_context *context, uint64_t size);
 
 /* ---- The process ---- */
 
