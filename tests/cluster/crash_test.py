@@ -127,6 +127,7 @@ def test_a_store_of_one_process_comes_back_by_itself():
         finally:
             up.terminate()
             up.wait(30)
+            print(log.read_text(errors="replace")[-2000:])
 
 
 if __name__ == "__main__":
