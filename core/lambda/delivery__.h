@@ -55,6 +55,8 @@ static inline bool lambda__chain_long(const struct lambda__event *event)
 uint64_t lambda__chain_due(struct lambda__event *event);
 /* For an event of a long chain that was picked and is not `sending`: parks it if the lambda has max_hops. */
 void lambda__chain_pick(struct lambda__event *event);
+/* For an event that is about to run: reports a loop that branches, whose chains never get long. */
+void lambda__chain_sample(const struct lambda__event *event);
 
 /* backfill.c */
 /* Adds the progress of the feed's backfill, if it has one, to the feed's entry in the status. */

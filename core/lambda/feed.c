@@ -389,6 +389,8 @@ static struct lambda__event *before_run(struct lambda__event *event)
         event = lambda__latest_pick(event);
     if (!event->sending && lambda__chain_long(event))
         lambda__chain_pick(event);
+    if (!event->sending && lambda__chain_length(event) > 0)
+        lambda__chain_sample(event);
     return event;
 }
 

@@ -298,6 +298,13 @@ struct lambda__arrival {
     struct graph_time step; /* from the event here to what was written there because of it: the edge's own */
 };
 
+/* The events of one origin that a lambda has run, see lambda__chain_sample. */
+struct lambda__branching {
+    uint64_t origin, events;
+    uint64_t seen_ns;
+    uint64_t lengths; /* bit n: one of them came from a chain of n runs, modulo 64 */
+};
+
 /* What belongs to a name over all its versions. Lives as long as the host. */
 struct lambda__slot {
     struct lambda__slot *next;
@@ -319,8 +326,9 @@ struct lambda__slot {
     struct lambda__statistics statistics;
     struct lambda__arrival *arrivals; /* NULL: it is no stage */
     size_t arrival_count;
-    atomic_bool cycles;                     /* it is a stage in a marked cycle; read without the lock */
-    uint64_t throttled_ns;                  /* when the event that was throttled last may begin */
+    atomic_bool cycles;    /* it is a stage in a marked cycle; read without the lock */
+    uint64_t throttled_ns; /* when the event that was throttled last may begin */
+    struct lambda__branching branching;
     uint32_t graph_crc;                     /* of the document that they follow */
     char last_failure[LAMBDA__ERROR_BYTES]; /* of a run */
     /* host->report_lock */

@@ -16,6 +16,16 @@ def run(event, context):
     if left := int(bytes(event.value)):
         context.put(event.key, str(left - 1))
 """
+BRANCHING = """
+from sluice_lambda import config, on_prefix
+
+widths = config()["widths"] + [0]
+
+@on_prefix(config()["watch"])
+def run(event, context):
+    for branch in range(widths[event.hops]):
+        context.put(f"{event.key}.{branch}", "")
+"""
 OBSERVER = """
 from sluice_lambda import on_prefix
 
@@ -49,6 +59,17 @@ def test_a_runaway_loop_is_reported_and_throttled_while_other_keys_go_on(cluster
     cluster.wait_for(lambda: version(cluster, "loop/b") == 51 and version(cluster, "loop/a") > before + 3, PATIENCE_S, "it stops")
     assert version(cluster, "loop/a") - before <= 10 * (time.monotonic() - started) + 2
     assert sluice(cluster, "lambda", "rm", "loop").returncode == 0
+
+
+@pytest.mark.deep
+def test_a_loop_that_branches_is_reported_but_a_wide_stage_is_not(cluster, tmp_path):
+    upload(cluster, tmp_path, "wide.py", BRANCHING, "--config", '{"watch": "wide/", "widths": [2, 520]}')
+    put(cluster, "wide/a", b"")
+    assert wait_idle(cluster, "wide", 1043)["last_error"] is None
+    upload(cluster, tmp_path, "twice.py", BRANCHING, "--config", json.dumps({"watch": "twice/", "widths": [2] * 14}))
+    put(cluster, "twice/a", b"")
+    assert "several keys that it watches" in wait_status(cluster, "twice", lambda now: now["last_error"])["last_error"]
+    assert sluice(cluster, "lambda", "rm", "twice").returncode == 0
 
 
 def test_a_marked_cycle_counts_neither_for_its_stages_nor_for_other_lambdas(cluster, tmp_path):
