@@ -595,6 +595,12 @@ bool lambda__read_from(const json_t *value, uint64_t *out)
     return good;
 }
 
+/* Read as nanoseconds, a recent time in a coarser unit lies early in 1970, and would backfill all history. */
+static bool has_wrong_unit(uint64_t from_ns)
+{
+    return from_ns >= 1000000000u && from_ns < 10000000000000000u;
+}
+
 /* Only what a backup writes. */
 static bool is_identity(const char *text)
 {
@@ -616,6 +622,9 @@ static bool take_options(struct lambda_job *self, const json_t *manifest)
         why = "identity must be a 64-bit number in decimal, as a backup has it";
     else if (from != NULL && !lambda__read_from(from, &self->from_ns))
         why = "from must be a time: RFC 3339, or nanoseconds since 1970";
+    else if (from != NULL && has_wrong_unit(self->from_ns))
+        why = "from looks like seconds, milliseconds or microseconds; give nanoseconds since 1970 or RFC 3339, or 0 "
+              "for all history";
     else if ((from != NULL || identity != NULL) && self->share != 0)
         why = "from and identity cannot be given for a canary, which shares the events and the state of the current "
               "version";

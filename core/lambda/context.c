@@ -389,6 +389,9 @@ static int context_write(struct sluice_context *self, const struct sluice_lambda
     const uint32_t known = SLUICE_LAMBDA_IF_ABSENT | SLUICE_LAMBDA_IF_PRESENT | SLUICE_LAMBDA_REMOVE;
     if (write == NULL || (write->flags & ~known) != 0 || write->patch > SLUICE_LAMBDA_CUSTOM)
         return SLUICE_LAMBDA_INVALID;
+    if ((write->flags & SLUICE_LAMBDA_IF_ABSENT) != 0 &&
+        (write->if_version != 0 || (write->flags & SLUICE_LAMBDA_IF_PRESENT) != 0))
+        return SLUICE_LAMBDA_INVALID; /* no object meets both conditions */
     const struct lambda__effect effect = {
         .key = write->key,
         .value = write->value,

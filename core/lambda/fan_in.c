@@ -97,6 +97,14 @@ static bool is_event(const struct input *input, const struct sluice_lambda_objec
     return input != NULL && input->version == event->version && strcmp(input->key, event->key) == 0;
 }
 
+static bool is_input(const struct inputs *self, const struct sluice_lambda_object *event)
+{
+    for (uint32_t i = 0; i < self->count; i++)
+        if (is_event(&self->each[i], event))
+            return true;
+    return false;
+}
+
 static bool watched(const struct inputs *self, const char *key)
 {
     for (uint32_t i = 0; i < self->count; i++)
@@ -115,6 +123,10 @@ static int input_came(struct sluice_context *context, const struct inputs *input
     timer->head.slot = (uint32_t)(lambda__mix(timer->head.origin.id) % SLOTS + 1);
     if (view->object.time_ns > timer->head.due) {
         lambda__count(context->feed->slot, "late_inputs", 1);
+        return 0;
+    }
+    if (!is_input(inputs, &view->object)) {
+        lambda__count(context->feed->slot, "extra_inputs", 1);
         return 0;
     }
     if (inputs->present < inputs->count)

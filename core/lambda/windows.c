@@ -49,21 +49,37 @@ static int extreme(struct sluice_context *context, uint64_t at, uint64_t from, u
     return result;
 }
 
+/* `*out` is 0 if the pool of the event's key has no lateness. */
 static int lateness_of(struct sluice_context *context, uint64_t *out)
 {
     const struct lambda_env *env = &context->host->options.env;
-    const char *key = context->event->object.key;
     if (!lambda__env_enter(context->host))
         return SLUICE_LAMBDA_UNAVAILABLE;
-    enum sluice_status status = env->lateness(env->arg, key, out);
+    enum sluice_status status = env->lateness(env->arg, context->event->object.key, out);
     lambda__env_leave(context->host);
-    if (status != SLUICE_OK || *out != 0)
-        return lambda__code_of(status);
+    return lambda__code_of(status);
+}
+
+static int require_lateness(struct sluice_context *context, uint64_t *out)
+{
+    int result = lateness_of(context, out);
+    if (result != 0 || *out != 0)
+        return result;
     (void)snprintf(context->error, sizeof(context->error),
                    "a window of %.1024s can never close, because its pool has no lateness; set one with `sluice pool "
-                   "put PREFIX --lateness SECONDS`",
-                   key);
+                   "put POOL --lateness SECONDS`, where POOL is / for a key in the root pool",
+                   context->event->object.key);
     return SLUICE_LAMBDA_INVALID;
+}
+
+/* Without this count, input with a wrong clock or unit would give no windows and no sign of the cause. */
+static void count_if_late(struct sluice_context *context)
+{
+    const struct sluice_lambda_object *event = &context->event->object;
+    uint64_t lateness;
+    if (event->time_ns > event->object_time_ns && lateness_of(context, &lateness) == 0 && lateness != 0 &&
+        event->time_ns - event->object_time_ns > lateness)
+        lambda__count(context->feed->slot, "late_versions", 1);
 }
 
 static uint64_t closing_time(const struct lambda__timer *timer, uint64_t lateness)
@@ -114,9 +130,13 @@ enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t i
         !lambda__timer_init(&timer, watch->text, event->key))
         return LAMBDA__CALL;
     int result = event->version == 0 ? SLUICE_LAMBDA_INVALID : new_windows(context, &timer.timed, &first, &last, &any);
-    if (result != 0 || !any)
-        return result == 0 ? LAMBDA__CALL : lambda__timed_fail(context, "opening a window", result);
-    result = lateness_of(context, &lateness);
+    if (result != 0)
+        return lambda__timed_fail(context, "opening a window", result);
+    if (!any) {
+        count_if_late(context);
+        return LAMBDA__CALL;
+    }
+    result = require_lateness(context, &lateness);
     uint64_t open = timer.timed.span / timer.timed.step + lateness / timer.timed.step + 8;
     for (uint64_t start = first; result == 0 && start <= last; start += timer.timed.step) {
         timer.head.since = start;
@@ -132,7 +152,7 @@ enum lambda__begun lambda__window_close(struct sluice_context *context, const st
 {
     struct lambda__timer later = *timer;
     uint64_t lateness;
-    int result = lateness_of(context, &lateness);
+    int result = require_lateness(context, &lateness);
     if (result != 0)
         return lambda__timed_fail(context, "closing a window", result);
     later.head.due = closing_time(timer, lateness);

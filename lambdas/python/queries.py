@@ -12,6 +12,7 @@ if TYPE_CHECKING:
 # As in api/sluice_lambda.h.
 AT, NEAREST, RANGE = 1, 2, 3
 EVENT_TIME, PREFIX, DESCENDING, VALUES = 1, 2, 4, 8
+WRONG_UNIT = range(10**9, 10**16)  # no commit is this early; event times can be, because sensors choose them
 
 
 def _whole(name: str, number: Any, least: int, unit: str = " of nanoseconds") -> int:
@@ -55,11 +56,15 @@ def listing(context: Any, prefix: str, *, event_time: int, **others: object) -> 
 
 def snapshot(context: Any, keys: Iterable[str], *, event_time: int, **others: object) -> list[Any]:
     _alone("snapshot", others)
+    if isinstance(keys, str):
+        raise TypeError("snapshot takes a list of keys")
     return [get(context, key, event_time=event_time) for key in keys]
 
 
-def nearest(context: Any, key: str, event_time: int, tolerance: int) -> Any:
-    """The version whose event time is nearest to event_time, at most tolerance nanoseconds away; None if there is none."""
+def nearest(context: Any, key: str, event_time: int, tolerance: Any) -> Any:
+    """The version whose event time is nearest to event_time, within tolerance (nanoseconds or a timedelta), or None."""
+    if hasattr(tolerance, "total_seconds"):
+        tolerance = round(tolerance.total_seconds() * 1e6) * 1000
     time, within = _whole("event_time", event_time, 1), _whole("tolerance", tolerance, 0)
     return next(_objects(context, "nearest", NEAREST, EVENT_TIME | VALUES, key, time, within, 0, 0, 0), None)
 
@@ -80,6 +85,9 @@ def versions(context: Any, key: str | None = None, start: int | None = None, end
     low = 0 if start is None else _whole("start", start, 0)
     high = 0 if end is None else _whole("end", end, 0)
     most = 0 if limit is None else _whole("limit", limit, 0, "")
+    if clock == "commit" and (low in WRONG_UNIT or high in WRONG_UNIT):
+        wrong = low if low in WRONG_UNIT else high
+        raise ValueError(f"commit timestamps are nanoseconds since 1970; {wrong} looks like seconds, milliseconds or microseconds")
     if end == 0 or limit == 0:
         return iter(())
     flags = EVENT_TIME * (clock == "event") | PREFIX * (key is None) | DESCENDING * bool(descending) | VALUES * bool(values)

@@ -16,6 +16,8 @@ if TYPE_CHECKING:
     Decorator = Callable[[Handler], Handler]
 
 PATTERN_KINDS = {"key": 1, "prefix": 2, "glob": 3, "regex": 4}  # as in api/sluice_lambda.h
+SECONDS_MAX = 366 * 86_400
+TIMESTAMP_MIN = 10**16  # April 1970 in nanoseconds; today in seconds, milliseconds or microseconds is less
 
 
 def _nanoseconds(name: str, seconds: Any) -> int:
@@ -23,9 +25,19 @@ def _nanoseconds(name: str, seconds: Any) -> int:
         seconds = seconds.total_seconds()
     if isinstance(seconds, bool) or not hasattr(seconds, "__float__"):
         raise TypeError(f"{name} must be a number of seconds or a timedelta, not {seconds!r}")
-    if not 0 <= seconds < 2**62 / 1e9:
-        raise ValueError(f"{name} must be from 0 to 4.6e9 seconds, not {seconds!r}")
+    if not 0 <= seconds <= SECONDS_MAX:
+        raise ValueError(f"{name} must be a duration in seconds of at most 366 days, not {seconds!r}")
     return round(float(seconds) * 1e6) * 1000
+
+
+def _timestamp(at: Any) -> int:
+    try:
+        time = operator.index(at)
+    except TypeError:
+        raise TypeError(f"at must be whole nanoseconds since 1970, not {at!r}") from None
+    if not TIMESTAMP_MIN <= time < 2**63:
+        raise ValueError(f"at must be nanoseconds since 1970, from 10**16 to 2**63 - 1, not {time}")
+    return time
 
 
 def _adapted(function: Handler, first: Handler) -> Handler:
@@ -103,9 +115,7 @@ def set_timer(context: Any, name: str, after: float | None = None, *, at: int | 
     timestamp, or to the timestamp `at` in nanoseconds."""
     if (after is None) == (at is None):
         raise TypeError("set_timer takes either after (seconds) or at (nanoseconds since 1970)")
-    time = _nanoseconds("after", after) if at is None else operator.index(at)
-    if not 0 <= time < 2**63:
-        raise ValueError(f"at must be from 0 to 2**63 - 1, not {time}")
+    time = _nanoseconds("after", after) if at is None else _timestamp(at)
     context._timer_change(False, name, key, time, at is None)
 
 

@@ -12,18 +12,32 @@ bool python_bytes_borrow(PyObject *value, Py_buffer *view)
     return text != NULL && PyBuffer_FillInfo(view, value, (void *)(uintptr_t)text, size, 1, PyBUF_SIMPLE) == 0;
 }
 
-/* For "O&": None is 0, and any other value must be a positive integer. */
-static int positive(PyObject *given, void *out)
+/* None is 0, and any other value must be a positive integer. `rule` says so in the error. */
+static int positive(PyObject *given, uint64_t *out, const char *rule)
 {
     if (given == Py_None)
         return 1;
     PyObject *index = PyNumber_Index(given);
+    PyObject *error = index == NULL ? PyExc_TypeError : PyExc_ValueError;
     long long number = index == NULL ? -1 : PyLong_AsLongLong(index);
     Py_XDECREF(index);
-    if (number <= 0 && !PyErr_Occurred())
-        PyErr_SetString(PyExc_ValueError, "a version, or a time in nanoseconds since 1970, is above 0");
-    *(uint64_t *)out = (uint64_t)number;
+    if (number <= 0) {
+        PyErr_Clear();
+        PyErr_Format(error, "%s, not %R", rule, given);
+    }
+    *out = (uint64_t)number;
     return number > 0;
+}
+
+/* Converters for "O&". */
+static int event_time(PyObject *given, void *out)
+{
+    return positive(given, out, "event_time must be whole nanoseconds since 1970, above 0 and below 2**63");
+}
+
+static int version(PyObject *given, void *out)
+{
+    return positive(given, out, "if_version must be a version above 0 (put has if_absent=True for a missing object)");
 }
 
 static int send(const struct context *self, const struct sluice_lambda_write *write, bool triggers)
@@ -87,8 +101,10 @@ PyObject *python_put(PyObject *context, PyObject *arguments, PyObject *names)
     PyObject *value;
     int if_absent = 0;
     if (!PyArg_ParseTupleAndKeywords(arguments, names, "sO|z$O&O&p", keywords, &write.key, &value, &write.content_type,
-                                     positive, &write.object_time_ns, positive, &write.if_version, &if_absent))
+                                     event_time, &write.object_time_ns, version, &write.if_version, &if_absent))
         return NULL;
+    if (if_absent && write.if_version != 0)
+        return PyErr_Format(PyExc_ValueError, "put %s: if_version and if_absent exclude each other", write.key);
     write.flags = if_absent ? SLUICE_LAMBDA_IF_ABSENT : 0;
     return write_value(context, &write, value, "put");
 }
@@ -113,8 +129,8 @@ PyObject *python_patch(PyObject *context, PyObject *arguments, PyObject *names)
     struct sluice_lambda_write write = {.patch = SLUICE_LAMBDA_CUSTOM};
     PyObject *value;
     const char *format;
-    if (!PyArg_ParseTupleAndKeywords(arguments, names, "sOs|$O&O&", keywords, &write.key, &value, &format, positive,
-                                     &write.object_time_ns, positive, &write.if_version))
+    if (!PyArg_ParseTupleAndKeywords(arguments, names, "sOs|$O&O&", keywords, &write.key, &value, &format, event_time,
+                                     &write.object_time_ns, version, &write.if_version))
         return NULL;
     while (write.patch > 0 && strcmp(formats[write.patch], format) != 0)
         write.patch--;
@@ -129,7 +145,7 @@ PyObject *python_remove(PyObject *context, PyObject *arguments, PyObject *names)
     static char *keywords[] = {"key", "if_version", NULL};
     const struct context *self = (const struct context *)context;
     struct sluice_lambda_write write = {.flags = SLUICE_LAMBDA_REMOVE};
-    if (!PyArg_ParseTupleAndKeywords(arguments, names, "s|$O&", keywords, &write.key, positive, &write.if_version) ||
+    if (!PyArg_ParseTupleAndKeywords(arguments, names, "s|$O&", keywords, &write.key, version, &write.if_version) ||
         !python_usable(self))
         return NULL;
     int result = send(self, &write, false);

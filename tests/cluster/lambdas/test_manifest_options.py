@@ -91,6 +91,8 @@ def test_options_follow_versions_and_the_identity_follows_the_name(cluster, sour
     ({"batch": 2, "cut": "origin"}, 400, "different origins"),
     ({"batch_ms": 5}, 400, "batch_ms needs a batch"),
     ({"from": "yesterday"}, 400, "from must be a time"),
+    ({"from": 1_700_000_000}, 400, "from looks like seconds"),
+    ({"from": "1700000000000000"}, 400, "from looks like seconds"),
     ({"from": "2200-01-01T00:00:00Z"}, 422, "in the future"),
     ({"from": 1, "placement": "all"}, 400, "durable cursor"),
     ({"from": 1, "canary": 0.5}, 400, "canary"),

@@ -1,0 +1,105 @@
+"""Wrong units and options that do not fit together give an error or a counter, never a silently wrong result."""
+
+import time
+import uuid
+
+import pytest
+from harness import Cluster
+from lambda_kit import PATIENCE_S, value
+from ledger import make_pool
+from reads_kit import put, status, upload
+
+EVALUATE = """
+import time
+from datetime import timedelta
+from sluice_lambda import on_prefix, on_timer
+
+@on_prefix("ask/")
+def run(event, context):
+    try:
+        result = repr(eval(bytes(event.value)))
+    except Exception as error:
+        result = f"{type(error).__name__}: {error}"
+    context.put("answer/" + event.key, result)
+
+@on_timer("t")
+def due(event, context):
+    pass
+"""
+WINDOW = """
+from sluice_lambda import on_window
+
+@on_window("in/", size=3600)
+def run(window, context):
+    pass
+"""
+BRANCH = """
+from sluice_lambda import on_key
+
+@on_key("frame")
+def run(event, context):
+    context.put("left/a", event.value)
+    context.put("right/a", event.value)
+    context.put("right/b", event.value)
+"""
+JOIN = """
+from sluice_lambda import on_all
+
+@on_all(["left/", "right/"], timeout=60)
+def run(inputs, context):
+    context.put("joined", inputs[1].key)
+"""
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(nodes=1) as running:
+        upload(running, "evaluate", EVALUATE)
+        yield running
+
+
+@pytest.mark.parametrize(("expression", "answer"), [
+    ("context.set_timer('t', 500_000_000)", "ValueError: after must be a duration in seconds"),
+    ("context.set_timer('t', time.time() + 10)", "ValueError: after must be a duration in seconds"),
+    ("context.set_timer('t', timedelta(days=366))", "None"),
+    ("context.set_timer('t', at=int(time.time()) + 10)", "ValueError: at must be nanoseconds"),
+    ("context.set_timer('t', at=time.time())", "TypeError: at must be whole nanoseconds"),
+    ("context.set_timer('t', at=event.time_ns - 1)", "None"),
+    ("context.put('k', 'v', event_time=time.time())", "TypeError: event_time must be whole nanoseconds"),
+    ("context.put('k', 'v', if_version=0)", "ValueError: if_version must be a version above 0 (put has if_absent=True"),
+    ("context.put('k', 'v', if_version=1, if_absent=True)", "ValueError: put k: if_version and if_absent exclude"),
+    ("context.range(event.key, end=int(time.time()))", "ValueError: commit timestamps are nanoseconds"),
+    ("context.range(event.key, int(time.time() * 1000))", "ValueError: commit timestamps are nanoseconds"),
+    ("len(list(context.range(event.key, 1)))", "1"),
+    ("len(list(context.range(event.key, 10**10, clock='event')))", "1"),
+    ("context.nearest(event.key, event.time_ns + 10**9, timedelta(seconds=1)).version", "1"),
+    ("context.nearest(event.key, event.time_ns + 10**9, timedelta(seconds=0.999))", "None"),
+    ("context.snapshot('key', event_time=event.time_ns)", "TypeError: snapshot takes a list"),
+])
+def test_a_wrong_argument_is_refused_with_its_cause(cluster, expression, answer):
+    key = f"ask/{uuid.uuid4()}"
+    put(cluster.http(), key, expression.encode())
+    assert value(cluster, "answer/" + key).decode().startswith(answer)
+
+
+def counters(cluster, name, events):
+    cluster.wait_for(lambda: status(cluster, name)["events"] >= events, PATIENCE_S, "events are missing")
+    return status(cluster, name)["counters"]
+
+
+def test_a_window_counts_late_versions(cluster):
+    make_pool(cluster, "in", lateness=str(60 * 10**9))
+    upload(cluster, "window", WINDOW)
+    now = time.time_ns()
+    for event_time in now, now - 1, now // 10**9, now - 61 * 10**9, None:
+        put(cluster.http(), "in/a", b"1", event_time)
+    assert counters(cluster, "window", 5) == {"late_versions": 2}
+
+
+def test_a_fan_in_counts_the_writes_that_it_ignores(cluster):
+    upload(cluster, "branch", BRANCH)
+    upload(cluster, "join", JOIN)
+    put(cluster.http(), "frame", b"1")
+    assert value(cluster, "joined") == b"right/a"
+    cluster.wait_for(lambda: status(cluster, "join")["counters"], PATIENCE_S, "nothing is counted")
+    assert status(cluster, "join")["counters"] == {"extra_inputs": 1}
