@@ -94,7 +94,7 @@ def test_a_slow_pipeline_reads_other_pools_at_its_cut_and_its_origin_on_any_node
         (cluster.directory / "gate").touch()
         assert value(cluster, "out/result") == b"at the cut"
         assert value(cluster, "second") == b"at the cut"
-        assert [lambda_status(cluster, name)["failures"] for name in ("reader", "next")] == [0, 0]
+        assert [lambda_status(cluster, name)["parked"] for name in ("reader", "next")] == [0, 0]
         cluster.wait_for(lambda: client.get("cam/frame", "?version=1").status == 410, PATIENCE_S, "history stays after the event")
 
 
