@@ -1,0 +1,23 @@
+/* Any bytes as a timer's registration and as its stored record. A record that is accepted is written back unchanged. */
+#include <string.h>
+
+#include "core/lambda/timed__.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    char text[LAMBDA__TIMED_BYTES] = "";
+    struct lambda__timer timer;
+    uint8_t written[LAMBDA__TIMER_BYTES];
+    memcpy(text, data, size < sizeof(text) ? size : sizeof(text) - 1);
+    if (lambda__timer_init(&timer, text, "key"))
+        ASSERT(lambda__timer_read(&timer, written, lambda__timer_write(&timer, written)));
+    if (!lambda__timer_read(&timer, data, size))
+        return 0;
+    ASSERT(lambda__timer_write(&timer, written) == size && memcmp(written, data, size) == 0);
+    struct lambda__timer_name name;
+    lambda__timer_name(&timer, &name);
+    ASSERT(strlen(name.text) < sizeof(name.text));
+    return 0;
+}
