@@ -792,7 +792,7 @@ static enum sluice_status finish(struct edit *edit)
     if (status == SLUICE_MEMORY)
         return status;
     if (status != SLUICE_OK)
-        change__refuse(edit, SLUICE_INVALID, "the change would leave a map that makes no sense: %s", error);
+        change__refuse(edit, SLUICE_INVALID, "the change is not valid: %s", error);
     if (change->outcome != SLUICE_OK) {
         free(change->text);
         change->text = NULL;
