@@ -29,6 +29,8 @@ def whole(cluster):
             assert node.running(), f"{node.name} has ended with {node.child.returncode}"
         return [replica for shard in cluster.status()["shards"] for replica in shard["replicas"]]
     cluster.wait_for(lambda: all(replica["member"] and not replica["learner"] and replica["lag"] == 0 for replica in replicas()), LOOP_S, "a replica is missing")
+    # During a handover both leaders may run the same event, and both would crash.
+    cluster.wait_for(lambda: all(shard["leader"] == shard["replicas"][0]["node"] for shard in cluster.status()["shards"]), LOOP_S, "a leader has not returned")
 
 
 def disabled(cluster, words):
