@@ -87,6 +87,7 @@ def hand_on(event, context):
 """
 
 
+@pytest.mark.deep
 def test_a_stall_is_reported_and_its_outbox_survives_the_loss_of_every_process(tmp_path):
     (tmp_path / "hand_on.py").write_text(HAND_ON)
     frame = os.urandom(300_000)

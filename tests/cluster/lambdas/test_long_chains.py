@@ -84,6 +84,7 @@ def test_a_marked_cycle_counts_neither_for_its_stages_nor_for_other_lambdas(clus
         assert (now["throttled"], now["parked"], now["last_error"]) == (0, 0, None)
 
 
+@pytest.mark.deep
 def test_max_hops_parks_at_the_same_hop_across_a_failover(cluster, tmp_path):
     install(cluster, tmp_path, "bounded", "--max-hops", 600, "--placement", "spread")
     put(cluster, "bounded/a", b"-1")

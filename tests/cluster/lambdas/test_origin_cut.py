@@ -103,6 +103,7 @@ def test_a_replay_keeps_the_origin(cluster):
 
 
 @pytest.mark.parametrize("isolation", ISOLATIONS)
+@pytest.mark.deep
 def test_a_join_equals_a_single_process_on_input_out_of_order(cluster, isolation):
     name, client, dice = fresh_name(), cluster.http(), random.Random(isolation)
     upload(cluster, name, JOIN, isolation=isolation, config={"name": name})

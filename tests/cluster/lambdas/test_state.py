@@ -78,19 +78,16 @@ def build(folder, name):
     return folder / "count.so"
 
 
-def deep(*values):
-    return pytest.param(*values, marks=pytest.mark.deep)
-
-
 @pytest.mark.parametrize(
     ("name", "options"),
     [
         ("count.py", "--isolation process"),
-        deep("count.py", "--placement spread"),
-        deep("count.c", "--isolation inprocess"),
-        deep("count.cc", "--isolation process"),
+        ("count.py", "--placement spread"),
+        ("count.c", "--isolation inprocess"),
+        ("count.cc", "--isolation process"),
     ],
 )
+@pytest.mark.deep
 def test_counts_per_key_and_per_barn_are_exact_while_nodes_are_killed(tmp_path, name, options):
     with Cluster() as cluster:
         install(cluster, build(tmp_path, name), *options.split())
@@ -104,7 +101,8 @@ def test_counts_per_key_and_per_barn_are_exact_while_nodes_are_killed(tmp_path, 
             assert (int(published.body), int(published.headers["Sluice-Version"])) == (total, total), counted
 
 
-@pytest.mark.parametrize("kind", ["persistent", deep("trigger")])
+@pytest.mark.parametrize("kind", ["persistent", "trigger"])
+@pytest.mark.deep
 def test_a_burst_on_one_name_is_counted_exactly(tmp_path, kind):
     with Cluster() as cluster:
         make_pool(cluster, "in", kind=kind)

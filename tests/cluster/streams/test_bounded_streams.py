@@ -79,6 +79,7 @@ def at_origin(event, context):
 """
 
 
+@pytest.mark.deep
 def test_a_slow_pipeline_reads_other_pools_at_its_cut_and_its_origin_on_any_node():
     with Cluster(sluiced_options=("--lambda-deadline-ms", 120000)) as cluster:
         make_pool(cluster, "cam", kind="volatile", shards=1, retention={"count": 1})

@@ -69,6 +69,7 @@ def test_starved_nodes_raise_their_timeout_and_keep_their_leaders():
         writers.verify(cluster.http())
 
 
+@pytest.mark.deep
 def test_a_long_timeout_outlasts_a_pause_but_does_not_wait_for_a_killed_leader():
     with Cluster(sluiced_options=("--peer-timeout-ms", 50000)) as cluster:
         assert figures(cluster, "peer_timeout_ms") == [50000] * 3
