@@ -123,6 +123,9 @@ class Cluster:
         self.gateway.start()
         if wait:
             self.wait_ready()
+            # A majority takes writes, but most features need the level that the last founder brings. It may never come.
+            with contextlib.suppress(AssertionError):
+                self.wait_for(lambda: self.status().get("level") != 1, 5, "the level does not rise")
         return self
 
     def http(self, timeout=30):
