@@ -334,7 +334,8 @@ void sim_run_seed(uint64_t seed, uint64_t steps)
     sim.client_count = 0;
     sim.ending = true;
     run_in_peace(2 * NS_PER_S);
-    for (uint32_t more = 0; more < 20 && !sim_check_lambdas(false); more++)
+    /* Runs in random order conflict on their counter, so a backlog can take over a minute. */
+    for (uint32_t more = 0; more < 60 && !sim_check_lambdas(false); more++)
         run_in_peace(2 * NS_PER_S);
     (void)sim_check_lambdas(true);
     for (uint32_t more = 0; more < 200 && !sim_at_rest(); more++)
