@@ -56,7 +56,9 @@ units := $(patsubst tests/unit/%/,%,$(sort $(dir $(wildcard tests/unit/*/test_*.
 fuzzers := $(patsubst tests/fuzz/%.c,%,$(wildcard tests/fuzz/fuzz_*.c))
 single := $(basename $(wildcard tests/bench/*.c tests/cluster/*.c tests/rdma-vm/*.c)) # one file, one program
 
-sources = $(sort $(wildcard $(addsuffix /*.c,$(1)) $(addsuffix /*.cc,$(1))))
+# The archive of core/lambda includes its subfolders.
+with_subfolders = $(1) $(addsuffix /*,$(filter core/lambda,$(1)))
+sources = $(sort $(wildcard $(foreach d,$(call with_subfolders,$(1)),$(d)/*.c $(d)/*.cc)))
 objects = $(patsubst %,$(out)/%.o,$(call sources,$(1)))
 library = $(out)/lib$(notdir $(1)).a
 
@@ -116,7 +118,7 @@ $(out)/gateway/status.c.o: openapi.yaml
 $(foreach d,$(folders),$(eval $(call library,$(d)): $(call objects,$(d))))
 $(call library,protocol): $(proto_c:=.o)
 $(libraries) $(check_library): $(out)/sources
-	$(call say,AR,$@)rm -f $@; $(AR) rcs $@ $(filter %.o,$^)
+	$(call say,AR,$@)rm -f $@; $(AR) qcs $@ $(filter %.o,$^)
 
 # One C++ linker for all: RocksDB, RE2 and gRPC are C++ inside. What a program does not use is not linked.
 link = $(CXX) $(mode) $(LDFLAGS) -pthread -o $@ $(filter %.o,$^) $(filter %.a,$^) -Wl,--as-needed $(libs) $(LDLIBS)
