@@ -7,7 +7,9 @@
 #include "core/base/crc.h"
 #include "core/base/text.h"
 
-#define COMMAND_BYTES (1u << 20) /* that a command takes, or one version */
+#define COMMAND_BYTES (1u << 20)        /* that a command takes, or one version */
+#define LEAD_MAX_NS   (3 * NS_PER_S)    /* a backup that is no further ahead of the cluster's clocks is waited for */
+#define LEAD_SLACK_NS (100 * NS_PER_MS) /* for the difference between the clocks of the nodes */
 
 struct part {
     struct restore_job *restore;
@@ -16,6 +18,9 @@ struct part {
     struct wire_command *command; /* under way */
     size_t next, *items;          /* of this shard, in order */
     size_t count, first;          /* first: of the command under way */
+    struct timer again;
+    bool waited;
+    uint64_t sent_time; /* the latest timestamp that the client had seen when it sent the command */
 };
 
 struct restore_job {
@@ -33,6 +38,7 @@ static void restore_deinit(struct job *job)
     struct restore_job *self = (struct restore_job *)job;
     for (size_t i = 0; i < self->part_count; i++) {
         ask__cancel(&self->parts[i].ask);
+        timer__stop(&job->client->timers, &self->parts[i].again);
         free(self->parts[i].command);
         free(self->parts[i].items);
     }
@@ -120,15 +126,42 @@ static bool build(struct part *part)
 
 static void send_next(struct part *part);
 
+static void send_again(struct timer *timer)
+{
+    struct part *part = LIST__OF(timer, struct part, again);
+    part->next = part->first;
+    send_next(part);
+}
+
+/* A shard refuses versions that are not in its past. Clocks differ a little, so a fresh backup can have some. */
+static bool waits_for_clock(struct part *part)
+{
+    struct sluice_client *client = part->restore->job.client;
+    uint64_t newest = 0, now = client->seen_time;
+    for (size_t i = part->first; i < part->next; i++) {
+        uint64_t time = part->restore->versions[part->items[i]].time_ns;
+        newest = time > newest ? time : newest;
+    }
+    if (part->waited || newest < part->sent_time || newest > now + LEAD_MAX_NS)
+        return false;
+    part->waited = true;
+    part->again.fire = send_again;
+    timer__set(&client->timers, &part->again, clock_monotonic_ns() + (newest > now ? newest - now : 0) + LEAD_SLACK_NS);
+    return true;
+}
+
 static void came(struct ask *ask, const struct reply *reply)
 {
     struct part *part = ask->owner;
     struct restore_job *self = part->restore;
     if (reply->status == SLUICE_OK) {
         ask->client->restored_time = ask->client->seen_time;
+        part->waited = false;
         send_next(part);
         return;
     }
+    if (reply->status == SLUICE_CONFLICT && waits_for_clock(part))
+        return;
     if (reply->status != SLUICE_CONFLICT) {
         /* Whether it was applied or not: it may be repeated. */
         job__fail_reply(&self->job, reply);
@@ -162,6 +195,7 @@ static void send_next(struct part *part)
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the versions");
         return;
     }
+    part->sent_time = self->job.client->seen_time;
     job__ask(&self->job, &part->ask, WIRE_WRITE, came);
     part->ask.owner = part;
     write__ask(&part->ask, part->command, part->shard);

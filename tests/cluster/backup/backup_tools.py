@@ -4,7 +4,6 @@ import json
 import os
 import struct
 import subprocess
-import time
 
 from harness import BUILD, Empty
 
@@ -33,9 +32,6 @@ class Store(Empty):
 
     def works(self, *arguments, **options):
         done = self.run(*arguments, **options)
-        if b"clocks have not reached" in done.stderr:  # another store's timestamps may briefly lead this one's
-            time.sleep(1)
-            done = self.run(*arguments, **options)
         assert done.returncode == 0, (arguments, done.stderr.decode())
         return done.stdout
 
