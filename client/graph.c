@@ -18,9 +18,10 @@ struct graph_job {
     struct timer again;
     struct job *preparing; /* a stage, while that is under way */
     struct graph *graph;
-    size_t at;          /* the vertex that is looked at */
-    json_t *stages;     /* of the change */
-    json_t *identities; /* of the stages by vertex, from a backup; NULL: the map chooses them */
+    size_t at;                  /* the vertex that is looked at */
+    json_t *stages;             /* of the change */
+    json_t *identities;         /* of the stages by vertex, from a backup; NULL: the map chooses them */
+    uint64_t batching, joining; /* vertices with batches and with a fan-in, as the bits of masks */
     uint64_t settled_by_ns;
 };
 
@@ -311,6 +312,8 @@ static bool within(int kind, const char *text, const char *prefix)
 static bool check_watch(struct graph_job *self, const struct graph_vertex *vertex, int kind, const char *text)
 {
     char words[CLIENT_DETAIL_BYTES];
+    if (text != NULL && kind == MAP_WATCH_TIMED && strncmp(text, "fan-in ", 7) == 0)
+        self->joining |= UINT64_C(1) << self->at;
     if (text != NULL && (kind >= MAP_WATCH_DELTAS || within(kind, text, vertex->prefix)))
         return true;
     snprintf(words, sizeof(words),
@@ -397,6 +400,24 @@ static bool runs(const struct map_lambda *stage, const struct map_lambda *image,
            has_overrides(stage, overrides);
 }
 
+/* Fails the job if a batch feeds a fan-in. All writes of a batch have one origin, so only one event would be joined. */
+static bool check_batches(struct graph_job *self)
+{
+    char words[CLIENT_DETAIL_BYTES];
+    for (size_t i = 0; i < self->graph->vertex_count; i++) {
+        uint64_t joins = (self->batching >> i & 1) == 0 ? 0 : graph_downstream(self->graph, i) & self->joining;
+        if (joins == 0)
+            continue;
+        snprintf(words, sizeof(words),
+                 "vertices[%zu], \"%s\", runs in batches, so the fan-in \"%s\" would join only one event of each "
+                 "batch; give the vertex \"batch\": 1",
+                 i, self->graph->vertices[i].name, self->graph->vertices[__builtin_ctzll(joins)].name);
+        job__fail(&self->job, SLUICE_UNPROCESSABLE, words);
+        return false;
+    }
+    return true;
+}
+
 static void send_put(struct graph_job *self)
 {
     char *text = graph_text(self->graph);
@@ -431,6 +452,9 @@ static void next_stage(struct graph_job *self)
             job__fail(&self->job, SLUICE_UNPROCESSABLE, words);
             return;
         }
+        struct lambda_options options = image->options;
+        graph_stage_options(self->graph, vertex, &options);
+        self->batching |= (uint64_t)(options.batch > 1) << self->at;
         json_t *overrides = overrides_of(self, vertex, image, stage);
         if (overrides == NULL) {
             job__fail(&self->job, SLUICE_MEMORY, "no memory; nothing was changed");
@@ -454,7 +478,8 @@ static void next_stage(struct graph_job *self)
         json_array_append_new(self->stages, json_pack("{s:s, s:I, s:s}", "name", name, "version",
                                                       (json_int_t)stage->version, "image", vertex->lambda));
     }
-    send_put(self);
+    if (check_batches(self))
+        send_put(self);
 }
 
 static void put_go(struct job *job)

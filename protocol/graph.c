@@ -262,7 +262,7 @@ static enum sluice_status check_circles(const struct reading *reading)
                   (size_t)(edge - graph->edges), way, used < sizeof(way) ? graph->vertices[at].name : "...");
 }
 
-bool graph_in_cycle(const struct graph *self, size_t vertex)
+uint64_t graph_downstream(const struct graph *self, size_t vertex)
 {
     uint64_t woken = 0, before;
     do {
@@ -274,7 +274,12 @@ bool graph_in_cycle(const struct graph *self, size_t vertex)
                 woken |= (uint64_t)wakes(self, &unmarked, to) << to;
         }
     } while (woken != before);
-    return (woken >> vertex & 1) != 0;
+    return woken;
+}
+
+bool graph_in_cycle(const struct graph *self, size_t vertex)
+{
+    return (graph_downstream(self, vertex) >> vertex & 1) != 0;
 }
 
 /* ---- The whole ---- */

@@ -56,6 +56,8 @@ char *graph_text(const struct graph *self);
 /* Changes the options of a vertex's lambda into those of its stage: the graph overrides the lambda, and the vertex
  * overrides both. */
 void graph_stage_options(const struct graph *self, const struct graph_vertex *vertex, struct lambda_options *options);
+/* The vertices that this one's writes wake, directly or through others, as the bits of a mask. */
+uint64_t graph_downstream(const struct graph *self, size_t vertex);
 /* Can what the vertex writes wake it again? In a graph that was accepted, every such cycle has a marked edge. */
 bool graph_in_cycle(const struct graph *self, size_t vertex);
 /* The lambda as which a vertex runs. */

@@ -92,10 +92,10 @@ def join(inputs, context):
     context.put("joined/" + inputs[0].key, "joined")
 """)
     vertices = [{"name": side, "prefix": "line/raw/", "lambda": "stage", "config": {"side": side}} for side in ("left", "right")]
-    (tmp_path / "line.json").write_text(json.dumps({
-        "cut": "origin",
-        "vertices": [*vertices, {"name": "join", "prefix": "line/", "lambda": "join"}, {"name": "out", "prefix": "joined/"}],
-        "edges": [{"from": "left", "to": "join"}, {"from": "right", "to": "join"}, {"from": "join", "to": "out"}]}))
+    graph = {"cut": "origin",
+             "vertices": [*vertices, {"name": "join", "prefix": "line/", "lambda": "join"}, {"name": "out", "prefix": "joined/"}],
+             "edges": [{"from": "left", "to": "join"}, {"from": "right", "to": "join"}, {"from": "join", "to": "out"}]}
+    (tmp_path / "line.json").write_text(json.dumps(graph))
     with Cluster(nodes=1) as cluster:
         for command in (["lambda", "put", tmp_path / "stage.py", "--for-graphs"], ["lambda", "put", tmp_path / "join.py", "--for-graphs"],
                         ["graph", "apply", tmp_path / "line.json"]):
@@ -105,3 +105,7 @@ def join(inputs, context):
             put(cluster.http(), "line/raw/cam", str(frame).encode(), 10**18 + frame)
             value(cluster, f"joined/line/left/{frame}")
             assert cluster.http().get(f"joined/line/left/{frame}", f"?at={10**18 + frame}&clock=object").status == 200
+        vertices[1] |= {"batch": 4, "cut": "event"}
+        for name in ("line", "other"):  # the fan-in of one is running, and that of the other is new
+            refused = cluster.http().call("PUT", f"/v1/graphs/{name}", json.dumps(graph), Content_Type="application/json")
+            assert refused.status == 422 and 'so the fan-in "join" would join only one' in str(refused.json), refused.body
