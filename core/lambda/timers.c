@@ -56,12 +56,20 @@ static int user_timer(struct sluice_context *context, const char *name, const ch
     return entry_find(context, timer, entry);
 }
 
+/* Has a later event set the timer already? Runs can overtake each other, and the later event decides. */
+static bool set_later(const struct lambda__effect *entry)
+{
+    struct lambda__timer held;
+    return lambda__timer_read(&held, entry->value, entry->value_size) &&
+           held.head.since > lambda__running.event->object.time_ns;
+}
+
 int lambda__timer_set(struct sluice_context *context, const char *name, const char *key, uint64_t due_ns)
 {
     struct lambda__timer timer;
     struct lambda__effect *entry;
     int result = due_ns > INT64_MAX ? SLUICE_LAMBDA_INVALID : user_timer(context, name, key, &timer, &entry);
-    if (result != 0)
+    if (result != 0 || set_later(entry))
         return result;
     timer.head.since = lambda__running.event->object.time_ns;
     timer.head.due = due_ns > timer.head.since ? due_ns : timer.head.since;
@@ -73,7 +81,7 @@ int lambda__timer_cancel(struct sluice_context *context, const char *name, const
     struct lambda__timer timer;
     struct lambda__effect *entry;
     int result = user_timer(context, name, key, &timer, &entry);
-    if (result == 0)
+    if (result == 0 && !set_later(entry))
         lambda__state_clear(entry);
     return result;
 }
@@ -249,6 +257,7 @@ enum lambda__begun lambda__timed_begin(struct sluice_context *context, const str
     }
     size_t index = lambda__timed_find(lambda->wanted, lambda->wanted_count, timer->text, timer->key);
     if (index == lambda->wanted_count) {
+        lambda__count(lambda->slot, "dropped_timers", 1);
         lambda__print(lambda->slot, "%s is dropped: this version of the lambda has no handler for it",
                       lambda__event_label(event).text);
         return LAMBDA__SKIP;

@@ -85,6 +85,40 @@ def remember(event, context):
     cluster.wait_for(lambda: state_keys(cluster) == [], PATIENCE_S, "the state stays")
 
 
+@pytest.mark.deep
+def test_an_overtaken_event_neither_moves_nor_cancels_a_timer_and_a_dropped_timer_is_counted(cluster):
+    name = fresh_name()
+    source = f"""
+from sluice_lambda import on_prefix, on_timer
+
+@on_prefix("{name}/in/")
+def heard(event, context):
+    if event.key.endswith("cancel"):
+        context.cancel_timer("first", key="k")
+    else:
+        context.set_timer("first", 6, key="k")
+    assert READY or event.key.endswith("late")
+
+@on_timer("first")
+def first(event, context):
+    context.put("{name}/fired", str(event.time_ns))
+"""
+    upload(cluster, name, source.replace("READY", "False"))
+    for key in ("set", "cancel"):
+        put(cluster.http(), f"{name}/in/{key}", b"")
+    cluster.wait_for(lambda: len(status(cluster, name).get("parked_events", [])) == 2, PATIENCE_S, "they are not parked")
+    upload(cluster, name, source.replace("READY", "True"))
+    late = int(put(cluster.http(), f"{name}/in/late", b"")["time_ns"])
+    cluster.wait_for(lambda: state_keys(cluster, name), PATIENCE_S, "the timer is not set")
+    assert sluice(cluster, "lambda", "replay", name).returncode == 0
+    assert int(value(cluster, f"{name}/fired")) == late + 6000 * MS
+
+    put(cluster.http(), f"{name}/in/late", b"")
+    cluster.wait_for(lambda: state_keys(cluster, name), PATIENCE_S, "the timer is not set")
+    upload(cluster, name, source.replace("READY", "True").replace('"first"', '"second"'))
+    cluster.wait_for(lambda: status(cluster, name)["counters"].get("dropped_timers") == 1, PATIENCE_S, "no timer is dropped")
+
+
 RETRIES = """
 from sluice_lambda import on_prefix, on_timer
 
