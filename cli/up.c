@@ -19,6 +19,7 @@ enum {
     OPTION_TOKENS,
     OPTION_CERTIFICATE,
     OPTION_KEY,
+    OPTION_LARGE_UPLOADS,
     OPTION_INSECURE
 };
 
@@ -37,6 +38,8 @@ static const struct argp_option options[] = {
     {"tls-certificate", OPTION_CERTIFICATE, "FILE", 0, "Serve HTTPS with this certificate (PEM)", 0},
     {"tls-key", OPTION_KEY, "FILE", 0, "Private key of the certificate (PEM)", 0},
     {"insecure", OPTION_INSECURE, NULL, 0, "Allow a non-loopback address without tokens or without TLS", 0},
+    {"large-uploads", OPTION_LARGE_UPLOADS, NULL, 0,
+     "Receive large values faster, with 256 KiB per HTTP connection instead of 14", 0},
     {"verbose", 'v', NULL, 0, "Also print the logs of the processes", 0},
     {0},
 };
@@ -91,6 +94,9 @@ static error_t parse(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_INSECURE:
         self->insecure = true;
+        return 0;
+    case OPTION_LARGE_UPLOADS:
+        self->large_uploads = true;
         return 0;
     case ARGP_KEY_ARG:
         argp_error(state, "no argument was expected; came: %s", arg);

@@ -17,7 +17,7 @@ struct up {
     const char *tokens, *certificate, *key;
     const char *log_level;
     const char *program; /* as this program was called, for examples */
-    bool insecure, verbose;
+    bool insecure, large_uploads, verbose;
     unsigned nodes; /* 0: as the directory says */
     bool tcp, fabric_set;
     uint32_t restart_after_s;

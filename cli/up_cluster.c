@@ -235,6 +235,8 @@ static void prepare_gateway(const struct up *up, struct process *process)
     add_option(process, "--tls-certificate", up->certificate);
     add_option(process, "--tls-key", up->key);
     add_option(process, "--log-level", up->log_level);
+    if (up->large_uploads)
+        add_argument(process, "--large-uploads");
     if (up->insecure)
         add_argument(process, "--insecure");
     bytes_free(&nodes);

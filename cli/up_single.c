@@ -72,6 +72,7 @@ static int with_gateway(const struct up *self, struct node *node, const char *ad
                                             .tokens_path = self->tokens,
                                             .tls_certificate_path = self->certificate,
                                             .tls_key_path = self->key,
+                                            .large_uploads = self->large_uploads,
                                             .insecure = self->insecure};
     struct gateway *gateway = NULL;
     char error[512];

@@ -26,6 +26,7 @@ struct gateway_options {
     uint32_t connections_max;                        /* 0: 20,000, or what the limit of open files allows */
     uint32_t grpc_connections_max;                   /* the same for gRPC */
     uint32_t drain_ms;                               /* how long transfers may go on after gateway_stop; 0: 5 s */
+    bool large_uploads;                              /* larger buffers for HTTP connections */
     bool embedded;                                   /* a node runs in this process, and needs open files too */
     const char *tokens_path;                         /* JSON (see README.md); NULL: no tokens, everything is allowed */
     const char *tls_certificate_path, *tls_key_path; /* PEM; both or neither */

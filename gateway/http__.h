@@ -18,11 +18,12 @@
 #include "gateway/service__.h"
 
 #define HTTP_VALUE_BYTES_MAX  (64u << 20)
-#define HTTP_TARGET_BYTES_MAX 6144u       /* 414 beyond; a key of 1,024 bytes needs 3,072 when encoded */
-#define HTTP_HEADER_BYTES_MAX (8u << 10)  /* 431 beyond */
-#define HTTP_POOL_BYTES       (14u << 10) /* of a connection: headers both ways, read and chunk buffers */
-#define HTTP_JSON_BYTES_MAX   (1u << 20)  /* bodies that carry no values */
-#define HTTP_BACKUP_BYTES_MAX (16u << 20) /* a page of a backup, without the largest of its values */
+#define HTTP_TARGET_BYTES_MAX 6144u        /* 414 beyond; a key of 1,024 bytes needs 3,072 when encoded */
+#define HTTP_HEADER_BYTES_MAX (8u << 10)   /* 431 beyond */
+#define HTTP_POOL_BYTES       (14u << 10)  /* of a connection: headers both ways, read and chunk buffers */
+#define HTTP_LARGE_POOL_BYTES (256u << 10) /* libmicrohttpd reads half a pool at a time, and clears it per request */
+#define HTTP_JSON_BYTES_MAX   (1u << 20)   /* bodies that carry no values */
+#define HTTP_BACKUP_BYTES_MAX (16u << 20)  /* a page of a backup, without the largest of its values */
 #define HTTP_DRAIN_BYTES_MAX                                                                                           \
     (1u << 20)                 /* of a refused body, read so that the answer arrives and the connection lives */
 #define HTTP_IDLE_S        60u /* without a byte either way */

@@ -35,6 +35,7 @@ enum key {
     KEY_ORIGIN,
     KEY_VALUE_LIMIT,
     KEY_MEMORY,
+    KEY_LARGE_UPLOADS,
     KEY_CONNECTIONS,
     KEY_GRPC_CONNECTIONS,
     KEY_DRAIN_TIMEOUT,
@@ -67,6 +68,8 @@ static const struct argp_option options[] = {
     {NULL, 0, NULL, 0, "Limits", 3},
     {"value-limit", KEY_VALUE_LIMIT, "BYTES", 0, "Largest accepted value (default and maximum: 64M)", 3},
     {"memory", KEY_MEMORY, "BYTES", 0, "Memory for request and response bodies in flight (default: 1G)", 3},
+    {"large-uploads", KEY_LARGE_UPLOADS, NULL, 0,
+     "Receive large values faster, with 256 KiB per HTTP connection instead of 14", 3},
     {"connections", KEY_CONNECTIONS, "COUNT", 0, "Maximum number of HTTP connections (default: 20000)", 3},
     {"grpc-connections", KEY_GRPC_CONNECTIONS, "COUNT", 0,
      "gRPC connections (default 20000). The limit of open files can lower both counts", 3},
@@ -183,6 +186,9 @@ static error_t parse_option(int key, char *text, struct argp_state *state)
         break;
     case KEY_MEMORY:
         to->memory_max = size_of(state, text);
+        break;
+    case KEY_LARGE_UPLOADS:
+        to->large_uploads = true;
         break;
     case KEY_CONNECTIONS:
         to->connections_max = count_of(state, text);

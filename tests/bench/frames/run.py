@@ -36,6 +36,7 @@ PIPELINES = ("python-inprocess", "python-process", "c-inprocess", "c-process")
 # Nodes, fabric and kind of pool; no nodes: `sluice up`, whose node and gateway share a process.
 SETUPS = {
     "up": (0, "shm", "volatile"),
+    "large-uploads": (0, "shm", "volatile"),  # with that option
     "gateway": (1, "shm", "volatile"),
     "libsluice": (1, "shm", "volatile"),  # the camera and the last stage are a libsluice client
     "three-shm": (3, "shm", "volatile"),
@@ -77,7 +78,7 @@ def store(setup, folder):
         return
     port, grpc = free_ports(2)
     command = [BUILD / "sluice", "up", "--data", folder / "data", "--http", f"127.0.0.1:{port}", "--grpc", f"127.0.0.1:{grpc}"]
-    process = Process("up", command, folder / "up.log").start()
+    process = Process("up", command + ["--large-uploads"] * (setup == "large-uploads"), folder / "up.log").start()
     try:
         Cluster.wait_for(lambda: Http(port).put("_ready", b"1").status < 300, 20, "the store takes no writes")
         yield port, None, [process.child.pid]
@@ -205,7 +206,7 @@ def ratio(rounds, above, below, limit):
 def report(work, size_name, rounds):
     for name in rounds[0]:
         p50, p99 = (statistics.median(each[name][figure] for each in rounds) for figure in ("p50", "p99"))
-        checked = name.startswith("up-")
+        checked = name.startswith(("up-", "large-uploads-"))
         against_redis = REDIS_RATIO_MAX if checked and size_name != "6.2M" else None
         ratios = [
             ratio(rounds, (name, "p50"), ("dora", "p50"), DORA_RATIO_MAX[work] if checked else None),
@@ -215,7 +216,7 @@ def report(work, size_name, rounds):
             ratio(rounds, (name, "p50"), (name.replace("-c-", "-python-"), "p50"), 1 if checked else None) if "-c-" in name else "-",
         ]
         lost = sum(each[name]["lost"] for each in rounds)
-        print(f"{work:<8}{size_name:<6}{name:<28}{p50:>8.2f}{p99:>8.2f}{lost:>6}" + "".join(f"{each:>11}" for each in ratios), flush=True)
+        print(f"{work:<8}{size_name:<6}{name:<32}{p50:>8.2f}{p99:>8.2f}{lost:>6}" + "".join(f"{each:>11}" for each in ratios), flush=True)
 
 
 def main():
@@ -236,7 +237,7 @@ def main():
     options = parser.parse_args()
     systems = options.peers + [f"{setup}-{pipeline}" for setup in options.setups for pipeline in options.pipelines]
     columns = ("p50/dora", "p50/redis", "p99/redis", "p99/p50", "C/Python")
-    print(f"{'frames (! marks a missed target)':<42}{'p50 ms':>8}{'p99 ms':>8}{'lost':>6}" + "".join(f"{each:>10} " for each in columns), flush=True)
+    print(f"{'frames (! marks a missed target)':<46}{'p50 ms':>8}{'p99 ms':>8}{'lost':>6}" + "".join(f"{each:>10} " for each in columns), flush=True)
     for work in options.work:
         for size_name in options.sizes:
             rounds = [{} for _ in range(options.rounds)]

@@ -333,6 +333,27 @@ Test(http_input, long_targets_and_headers_have_their_own_statuses)
     EXPECT(&server, 431, "GET", "/healthz", enormous, NULL);
 }
 
+Test(http_input, large_upload_buffers_keep_values_and_limits)
+{
+    static struct server large;
+    struct gateway_options options = {.large_uploads = true};
+    server_start(&large, &options);
+    static char value[1000003], header[70000] = "X-Long: ";
+    for (size_t i = 0; i < sizeof(value); i++)
+        value[i] = (char)(i % 251);
+    struct answer answer;
+    http_call(&large, "PUT", "/v1/objects/k", NULL, value, sizeof(value), &answer);
+    cr_expect_eq(answer.status, 201);
+    answer_free(&answer);
+    http_call(&large, "GET", "/v1/objects/k", NULL, NULL, 0, &answer);
+    cr_expect(answer.size == sizeof(value) && memcmp(answer.body, value, sizeof(value)) == 0);
+    answer_free(&answer);
+    memset(header + 8, 'a', 60000);
+    strcpy(header + 60008, "\r\n");
+    EXPECT(&large, 431, "GET", "/healthz", header, NULL);
+    server_stop(&large);
+}
+
 Test(http_input, an_oversized_value_is_413_before_its_body_is_read)
 {
     struct answer answer;
