@@ -41,6 +41,7 @@ RUN apt-get update \
         librocksdb7.8 \
         libssl3 \
         libstdc++6 \
+        libzip4 \
         libzstd1 \
         python3 \
         python3-numpy \
