@@ -1782,7 +1782,7 @@ components:
         public_key: {description: "The Ed25519 public key in PEM, without the BEGIN and END lines.", type: string}
     LambdaName: {type: string, pattern: "^[A-Za-z0-9_-][A-Za-z0-9_.-]{0,47}$"}
     LambdaOptions:
-      description: How a lambda's events are delivered and committed. Values other than the defaults need cluster level 4.
+      description: How a lambda's events are delivered and committed, and its limits. A limit of 0 selects the default, and one above a node's cap is refused with 422. The limits from `memory_mib` on imply the isolation `process`. Values other than the defaults need cluster level 4.
       type: object
       properties:
         deterministic: {description: "Every run of an event makes the same writes, so Sluice need not record them before it applies them.", type: boolean, default: false}
@@ -1790,6 +1790,15 @@ components:
         batch: {description: "The most events that a batch handler gets in one run; 0 means 1.", type: integer, minimum: 0, maximum: 256, default: 0}
         batch_ms: {description: How long an event waits for its batch to fill., type: integer, minimum: 0, maximum: 10000, default: 0}
         max_hops: {description: "An event that a chain of this many lambda runs or more has caused is parked; 0 means no limit.", type: integer, minimum: 0, maximum: 1000000000, default: 0}
+        load_timeout_ms: {description: "Time limit for loading and initializing the lambda; 5,000 by default. Twice this time is added to the timeout of the request.", type: integer, minimum: 0, maximum: 600000, default: 0}
+        deadline_ms: {description: "Time limit of one run; by default the node's `--lambda-deadline-ms`.", type: integer, minimum: 0, maximum: 600000, default: 0}
+        memory_mib: {description: "Resident memory of each sandboxed process; 1,024 by default.", type: integer, minimum: 0, maximum: 1048576, default: 0}
+        threads: {description: "Threads of a sandbox; 256 by default.", type: integer, minimum: 0, maximum: 4096, default: 0}
+        processes: {description: "Sandboxes per node; by default one per worker.", type: integer, minimum: 0, maximum: 64, default: 0}
+        subprocesses: {description: "Child processes that a sandbox may run at a time; none by default.", type: integer, minimum: 0, maximum: 256, default: 0}
+        scratch_mib: {description: "Size of a sandbox's scratch folder; 64 by default.", type: integer, minimum: 0, maximum: 1048576, default: 0}
+        network: {description: The sandbox may open outbound TCP and UDP connections., type: boolean, default: false}
+        devices: {description: The kinds of accelerator that the sandbox may use., type: array, items: {enum: [cuda, opencl]}, default: []}
     Cut:
       description: "The time at which a run reads. `event`: its event's. `origin`: that of the write that started the pipeline."
       enum: [event, origin]
@@ -1966,6 +1975,7 @@ components:
         state: {description: "`behind`: the lambda is too slow, so retention no longer waits for it and it skips removed versions. `error` says what to do.", enum: [active, loading, failed, disabled, behind]}
         canary: {description: "The canary, if there is one.", allOf: [{$ref: "#/components/schemas/Trial"}]}
         beside_canary: {description: "The current version, for comparison with the canary.", allOf: [{$ref: "#/components/schemas/Trial"}]}
+        warning: {description: "Only if a node's kernel cannot provide the whole sandbox: what is missing.", type: string}
         signed_by: {description: The key that signed its file; absent if the cluster has no keys., type: string}
         stalled: {description: "Events that have been unable to proceed for over 3 seconds, for example because a target shard is unavailable. `last_error` names the cause.", type: integer}
         conflicts: {description: Runs that were repeated because another run changed their state., type: integer}

@@ -235,12 +235,24 @@ static void check_source(const struct argp_state *state, const struct lambda *se
         argp_error(state, "--sign with --object needs --sha256, the hash of the code that you sign");
 }
 
+static json_t *split_list(const char *text)
+{
+    json_t *list = cli_must(json_array());
+    for (size_t size;; text += size + 1) {
+        size = strcspn(text, ",");
+        json_array_append_new(list, cli_must(json_stringn_nocheck(text, size)));
+        if (text[size] == '\0')
+            return list;
+    }
+}
+
 static void read_option(const struct argp_state *state, struct lambda *self, const struct lambda_option *option,
                         const char *arg)
 {
     char flag[32], error[128];
     snprintf(flag, sizeof(flag), "--%s", option->flag);
-    json_t *value = option->kind == LAMBDA_OPTION_FLAG ? json_true()
+    json_t *value = option->kind == LAMBDA_OPTION_FLAG  ? json_true()
+                    : option->kind == LAMBDA_OPTION_SET ? split_list(arg)
                     : option->kind == LAMBDA_OPTION_NUMBER
                         ? json_integer((json_int_t)cli_number(state, flag, arg, 0, option->max))
                         : json_string_nocheck(arg);
@@ -419,7 +431,7 @@ static int lambda_put(int argc, char **argv)
         .args_doc = "FILE\n--object=KEY",
         .doc = "Uploads a shared object, or Python or C source, as a new lambda or as the next version of an existing "
                "one. A node validates it in a temporary process first; if that fails, the previous version keeps "
-               "running. The default timeout is 15 seconds.\v"
+               "running. The default timeout is 15 seconds, plus the time that --load-timeout-ms allows.\v"
                "Examples:\n"
                "  sluice lambda put greet.py\n"
                "  sluice lambda put greet.c\n"
@@ -430,6 +442,7 @@ static int lambda_put(int argc, char **argv)
                "  sluice lambda put alarm.py --placement all\n"
                "  sluice lambda put thumbnail.so --order free\n"
                "  sluice lambda put model.py --order latest --batch 8 --batch-ms 20\n"
+               "  sluice lambda put model.py --load-timeout-ms 60000 --memory-mib 3000 --processes 1\n"
                "  sluice lambda put report.py --from -2h\n"
                "  sluice lambda put shapes.so --sign release.key\n"
                "  sluice lambda put shapes.so --canary 0.05\n"

@@ -24,7 +24,7 @@ struct lambda_job {
     struct job *put;    /* the write of the object, while it is under way */
     struct job *notes;  /* what is parked is being read */
     struct timer again;
-    char *check_body; /* u32 size of the configuration, the configuration, the signature */
+    char *check_body; /* u32 size of the configuration, the configuration, the signature, the limits */
     json_t *config;   /* its text */
     json_t *watches;
     json_t *overrides; /* of the manifest of `made_of`; NULL: none */
@@ -49,6 +49,8 @@ struct lambda_job {
     char sha256[65];
     uint64_t version;
     uint64_t settled_by_ns;
+    uint64_t checked_ns; /* when validation began, and then how long it took */
+    json_t *warning;     /* of the node that validated it; NULL: none */
 };
 
 static void lambda_deinit(struct job *job)
@@ -66,6 +68,7 @@ static void lambda_deinit(struct job *job)
     json_decref(self->config);
     json_decref(self->watches);
     json_decref(self->overrides);
+    json_decref(self->warning);
     sluice_value_unref(self->file);
     sluice_value_unref(self->former);
     free(self->check_body);
@@ -247,8 +250,9 @@ void sluice__lambda_crashed(struct sluice_client *client, const struct sluice_ca
 
 static void uploaded_answer(struct lambda_job *self, const char *state)
 {
-    job__answer_document(&self->job, json_pack("{s:s, s:I, s:s, s:s}", "name", self->job.name, "version",
-                                               (json_int_t)self->version, "sha256", self->sha256, "state", state));
+    job__answer_document(&self->job, json_pack("{s:s, s:I, s:s, s:s, s:O*}", "name", self->job.name, "version",
+                                               (json_int_t)self->version, "sha256", self->sha256, "state", state,
+                                               "warning", self->warning));
 }
 
 /* What a node says of the version that was uploaded. */
@@ -302,7 +306,9 @@ static void named_shows(struct job *job)
         job__fail(job, SLUICE_CONFLICT, "the lambda was removed by somebody else meanwhile");
         return;
     }
-    uint64_t by = clock_monotonic_ns() + SETTLE_NS;
+    /* The nodes take about as long to load it as the validation did. */
+    uint64_t load_ns = self->options.limits.load_timeout_ms != 0 ? 2 * self->checked_ns : 0;
+    uint64_t by = clock_monotonic_ns() + SETTLE_NS + load_ns;
     self->settled_by_ns = by < job->deadline_ns ? by : job->deadline_ns - NS_PER_MS;
     gather_statuses(self, settling);
 }
@@ -473,6 +479,9 @@ static void checked(struct ask *ask, const struct reply *reply)
     const char *isolation = json_string_value(json_object_get(answer, "isolation"));
     bool apart = isolation != NULL && strcmp(isolation, "process") == 0;
     self->watches = json_is_array(watches) ? json_incref(watches) : NULL;
+    json_decref(self->warning);
+    self->warning = json_incref(json_object_get(answer, "warning"));
+    self->checked_ns = clock_monotonic_ns() - self->checked_ns;
     json_decref(answer);
     if (self->isolation[0] == '\0')
         snprintf(self->isolation, sizeof(self->isolation), apart ? "process" : "inprocess");
@@ -541,6 +550,11 @@ static const char *signed_as(const struct lambda_job *self)
     return self->made_of != NULL ? self->made_of : self->job.name;
 }
 
+static bool has_limits(const struct lambda_job *self)
+{
+    return memcmp(&self->options.limits, &(struct lambda_limits){0}, sizeof(struct lambda_limits)) != 0;
+}
+
 static bool take_config(struct lambda_job *self, const json_t *manifest)
 {
     const json_t *config = json_object_get(manifest, "config");
@@ -556,12 +570,14 @@ static bool take_config(struct lambda_job *self, const json_t *manifest)
     size_t proof_size = self->signature[0] == '\0' ? 0 : sizeof(proof);
     snprintf(proof.name, sizeof(proof.name), "%s", signed_as(self));
     memcpy(proof.signature, self->signature, sizeof(self->signature));
-    self->check_body = malloc(sizeof(size) + size + proof_size);
+    size_t limits_size = has_limits(self) ? sizeof(self->options.limits) : 0;
+    self->check_body = malloc(sizeof(size) + size + proof_size + limits_size);
     if (self->check_body != NULL && text != NULL) {
         memcpy(self->check_body, &size, sizeof(size));
         memcpy(self->check_body + sizeof(size), text, size);
         memcpy(self->check_body + sizeof(size) + size, &proof, proof_size);
-        self->check.body_size = sizeof(size) + size + proof_size;
+        memcpy(self->check_body + sizeof(size) + size + proof_size, &self->options.limits, limits_size);
+        self->check.body_size = sizeof(size) + size + proof_size + limits_size;
     }
     free(text);
     if (self->config != NULL && self->check_body != NULL)
@@ -641,6 +657,22 @@ static bool take_options(struct lambda_job *self, const json_t *manifest)
     return why == NULL;
 }
 
+static bool take_limits(struct lambda_job *self)
+{
+    const char *sandboxed = lambda_limits_need_sandbox(&self->options.limits);
+    if (sandboxed != NULL && strcmp(self->isolation, "inprocess") == 0) {
+        job__refuse(&self->job, SLUICE_INVALID,
+                    "the manifest's %s needs the isolation \"process\": an in-process lambda has no sandbox",
+                    sandboxed);
+        return false;
+    }
+    if (sandboxed != NULL && self->isolation[0] == '\0')
+        (void)snprintf(self->isolation, sizeof(self->isolation), "process");
+    /* It is loaded twice: for validation, and for service. */
+    self->job.deadline_ns += 2 * NS_PER_MS * self->options.limits.load_timeout_ms;
+    return true;
+}
+
 static bool take_manifest(struct lambda_job *self, const char *manifest_json)
 {
     static const char *const known[] = {"name",    "config",    "placement", "isolation", "order",
@@ -677,7 +709,8 @@ static bool take_manifest(struct lambda_job *self, const char *manifest_json)
                      sizeof(self->placement)) &&
            take_text(self, manifest, "isolation", "", self->isolation, sizeof(self->isolation)) &&
            take_text(self, manifest, "order", self->share == 0 ? "key" : "", self->order, sizeof(self->order)) &&
-           take_options(self, manifest) && take_signature(self, manifest) && take_config(self, manifest);
+           take_options(self, manifest) && take_limits(self) && take_signature(self, manifest) &&
+           take_config(self, manifest);
     json_decref(manifest);
     return good;
 }
@@ -713,7 +746,9 @@ static void try_out(struct lambda_job *self)
     size_t body_size = self->check.body_size;
     job__ask(&self->job, &self->check, WIRE_LAMBDA_CHECK, checked);
     self->check.flags |= WIRE_FLAG_ADMIN | (strcmp(self->isolation, "process") == 0 ? WIRE_FLAG_ISOLATED : 0) |
-                         (self->signature[0] != '\0' ? WIRE_FLAG_SIGNED : 0);
+                         (self->signature[0] != '\0' ? WIRE_FLAG_SIGNED : 0) |
+                         (has_limits(self) ? WIRE_FLAG_LIMITS : 0);
+    self->checked_ns = clock_monotonic_ns();
     self->check.target = ASK_ANY;
     self->check.body = self->check_body;
     self->check.body_size = body_size;

@@ -18,6 +18,23 @@ const struct lambda_option lambda_option_table[LAMBDA_OPTION_COUNT] = {
      "With --batch: let an event wait this long for its batch to fill (default: 0)", AT(batch_ms)},
     {"max_hops", "max-hops", LAMBDA_OPTION_NUMBER, 1000000000, "N",
      "Park an event that a chain of N or more lambda runs has caused (default: no limit)", AT(max_hops)},
+    {"load_timeout_ms", "load-timeout-ms", LAMBDA_OPTION_NUMBER, LAMBDA_TIME_MS_MAX, "MS",
+     "Time limit for loading and initializing the lambda (default: 5000)", AT(limits.load_timeout_ms)},
+    {"deadline_ms", "deadline-ms", LAMBDA_OPTION_NUMBER, LAMBDA_TIME_MS_MAX, "MS",
+     "Time limit of one run (default: the node's --lambda-deadline-ms)", AT(limits.deadline_ms)},
+    {"memory_mib", "memory-mib", LAMBDA_OPTION_NUMBER, 1u << 20, "N",
+     "Resident memory of a sandboxed process, in MiB (default: 1024)", AT(limits.memory_mib)},
+    {"threads", "threads", LAMBDA_OPTION_NUMBER, 4096, "N", "Threads of a sandbox (default: 256)", AT(limits.threads)},
+    {"processes", "processes", LAMBDA_OPTION_NUMBER, 64, "N",
+     "Sandboxes per node, each of which loads the lambda (default: one per worker)", AT(limits.processes)},
+    {"subprocesses", "subprocesses", LAMBDA_OPTION_NUMBER, 256, "N",
+     "Let a sandbox run up to N child processes at a time (default: none)", AT(limits.subprocesses)},
+    {"scratch_mib", "scratch-mib", LAMBDA_OPTION_NUMBER, 1u << 20, "N",
+     "Size of a sandbox's scratch folder, in MiB (default: 64)", AT(limits.scratch_mib)},
+    {"network", "network", LAMBDA_OPTION_FLAG, 1, NULL, "Let a sandbox open outbound TCP and UDP connections",
+     AT(limits.network)},
+    {"devices", "devices", LAMBDA_OPTION_SET, 1, "cuda|opencl",
+     "Let a sandbox use these kinds of accelerator, separated by commas", AT(limits.devices)},
 };
 
 static uint32_t value_of(const struct lambda_options *self, const struct lambda_option *option)
@@ -45,6 +62,17 @@ const struct lambda_option *lambda_option_find(const char *name)
     return NULL;
 }
 
+static bool read_choice(const struct lambda_option *option, const json_t *json, uint32_t *out)
+{
+    for (*out = 0; json_is_string(json) && *out <= option->max; (*out)++) {
+        size_t size;
+        const char *text = choice(option, *out, &size);
+        if (json_string_length(json) == size && memcmp(json_string_value(json), text, size) == 0)
+            return true;
+    }
+    return false;
+}
+
 static bool read_value(const struct lambda_option *option, const json_t *json, uint32_t *out)
 {
     if (option->kind == LAMBDA_OPTION_FLAG) {
@@ -55,13 +83,16 @@ static bool read_value(const struct lambda_option *option, const json_t *json, u
         *out = (uint32_t)json_integer_value(json);
         return json_is_integer(json) && json_integer_value(json) >= 0 && json_integer_value(json) <= option->max;
     }
-    for (*out = 0; json_is_string(json) && *out <= option->max; (*out)++) {
-        size_t size;
-        const char *text = choice(option, *out, &size);
-        if (json_string_length(json) == size && memcmp(json_string_value(json), text, size) == 0)
-            return true;
+    if (option->kind == LAMBDA_OPTION_CHOICE)
+        return read_choice(option, json, out);
+    *out = 0;
+    for (size_t i = 0; i < json_array_size(json); i++) {
+        uint32_t member;
+        if (!read_choice(option, json_array_get(json, i), &member))
+            return false;
+        *out |= 1u << member;
     }
-    return false;
+    return json_is_array(json);
 }
 
 bool lambda_options_read(struct lambda_options *self, const json_t *object, char *error, size_t size)
@@ -80,6 +111,8 @@ bool lambda_options_read(struct lambda_options *self, const json_t *object, char
             (void)snprintf(error, size, "%s must be true or false", option->name);
         else if (option->kind == LAMBDA_OPTION_NUMBER)
             (void)snprintf(error, size, "%s must be a whole number from 0 to %u", option->name, option->max);
+        else if (option->kind == LAMBDA_OPTION_SET)
+            (void)snprintf(error, size, "%s must be a list of %s", option->name, option->argument);
         else
             (void)snprintf(error, size, "%s must be one of %s", option->name, option->argument);
         return false;
@@ -87,15 +120,29 @@ bool lambda_options_read(struct lambda_options *self, const json_t *object, char
     return true;
 }
 
-static json_t *value_json(const struct lambda_option *option, uint32_t value)
+static json_t *choice_json(const struct lambda_option *option, uint32_t value)
 {
     size_t size;
+    const char *text = choice(option, value, &size);
+    return json_stringn(text, size);
+}
+
+static json_t *value_json(const struct lambda_option *option, uint32_t value)
+{
     if (option->kind == LAMBDA_OPTION_FLAG)
         return json_boolean(value != 0);
     if (option->kind == LAMBDA_OPTION_NUMBER)
         return json_integer(value);
-    const char *text = choice(option, value, &size);
-    return json_stringn(text, size);
+    if (option->kind == LAMBDA_OPTION_CHOICE)
+        return choice_json(option, value);
+    json_t *list = json_array();
+    for (uint32_t member = 0; member <= option->max; member++) {
+        if ((value >> member & 1) != 0 && json_array_append_new(list, choice_json(option, member)) != 0) {
+            json_decref(list);
+            return NULL;
+        }
+    }
+    return list;
 }
 
 bool lambda_options_write(const struct lambda_options *self, bool all, json_t *object)

@@ -1,12 +1,14 @@
-/* The options of a lambda that say how its events are delivered and committed. One table describes them. Manifests,
- * graph vertices, the cluster map, backups and the status all have them as the same JSON members, and `sluice lambda
- * put` derives its options from the table. They are used from MAP_LEVEL_OPTIONS on. */
+/* The options of a lambda that say how its events are delivered and committed, and its limits. One table describes
+ * them. Manifests, graph vertices, the cluster map, backups and the status all have them as the same JSON members, and
+ * `sluice lambda put` derives its options from the table. They are used from MAP_LEVEL_OPTIONS on. */
 #ifndef SLUICE_LAMBDA_OPTIONS_H
 #define SLUICE_LAMBDA_OPTIONS_H
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+
+#include "protocol/lambda_limits.h"
 
 struct json_t;
 
@@ -21,23 +23,26 @@ struct lambda_options {
     uint32_t batch;         /* the most events in one run; 0 means 1 */
     uint32_t batch_ms;      /* how long an event waits for its batch to fill */
     uint32_t max_hops;      /* an event with at least this many hops is parked; 0: no limit */
+    struct lambda_limits limits;
 };
 
-enum lambda_option_kind { LAMBDA_OPTION_FLAG, LAMBDA_OPTION_CHOICE, LAMBDA_OPTION_NUMBER };
+enum lambda_option_kind { LAMBDA_OPTION_FLAG, LAMBDA_OPTION_CHOICE, LAMBDA_OPTION_NUMBER, LAMBDA_OPTION_SET };
 
 struct lambda_option {
     const char *name; /* in JSON */
     const char *flag; /* on the command line */
     enum lambda_option_kind kind;
-    uint32_t max;         /* of a number */
-    const char *argument; /* in help texts; for a choice, its values in order, separated by | */
+    uint32_t max;         /* of a number; of a choice or a set, the index of its last value */
+    const char *argument; /* in help texts; for a choice or a set, its values in order, separated by | */
     const char *help;
     size_t offset;
 };
 #define LAMBDA_OPTION_COUNT (sizeof(struct lambda_options) / sizeof(uint32_t))
 extern const struct lambda_option lambda_option_table[LAMBDA_OPTION_COUNT];
 /* For messages that list what a document may contain. */
-#define LAMBDA_OPTION_NAMES "deterministic, cut, batch, batch_ms, max_hops"
+#define LAMBDA_OPTION_NAMES                                                                                            \
+    "deterministic, cut, batch, batch_ms, max_hops, load_timeout_ms, deadline_ms, memory_mib, threads, processes, "    \
+    "subprocesses, scratch_mib, network, devices"
 
 /* NULL if no option has this name. */
 const struct lambda_option *lambda_option_find(const char *name);

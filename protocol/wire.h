@@ -43,9 +43,9 @@ enum wire_type {
                      newer, and again with each change */
     WIRE_MAP_CHANGE = 9,     /* body: JSON {"change": …}; to the map group's leader. Reply: JSON */
     WIRE_STATUS = 10,        /* Reply: JSON, this node's status */
-    WIRE_LAMBDA_CHECK = 11,  /* body: u32 config size, config JSON, wire_signed if the flag SIGNED is set, shared
-                                object: tries it in a throw-away process.
-                                Reply: JSON {"watches":[…],"isolation"?:"process"} or UNPROCESSABLE with the loader's
+    WIRE_LAMBDA_CHECK = 11,  /* body: u32 config size, config JSON, wire_signed if the flag SIGNED is set, struct
+                                lambda_limits if LIMITS is, shared object: tries it in a throw-away process. Reply: JSON
+                                {"watches":[…],"isolation"?:"process","warning"?:…} or UNPROCESSABLE with the loader's
                                 words; STALE_MAP while the node's map is older than header.map_epoch */
     WIRE_LAMBDA_STATUS = 12, /* body: name or empty. Reply: JSON: state and counters of lambdas on this node */
     WIRE_LAMBDA_LOG = 13,    /* body: name. WIRE_EVENTs with one text line each, until WIRE_CANCEL */
@@ -98,6 +98,7 @@ _Static_assert(sizeof(struct wire_header) == 64, "frozen layout");
 #define WIRE_FLAG_SIGNED   256u /* lambda check: with a signature */
 #define WIRE_FLAG_TRACES                                                                                               \
     512u /* request: records may carry trace contexts. Nodes of before level WIRE_TRACES_LEVEL have none to give */
+#define WIRE_FLAG_LIMITS 4096u /* lambda check: with limits; from MAP_LEVEL_OPTIONS on */
 
 /* Both are texts that end with a zero byte. */
 struct wire_signed {

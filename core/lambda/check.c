@@ -21,6 +21,7 @@ struct lambda__check {
     char *config;
     size_t config_size;
     struct signature_claim claim;
+    struct lambda_limits wanted, limits; /* by the manifest, and in effect */
     lambda_checked done;
     void *arg;
     uint64_t number;
@@ -121,7 +122,7 @@ static enum sluice_status try_out(struct lambda__check *self, const char *file, 
 }
 
 /* Why the file is not even tried; NULL: it may be. */
-static const char *objection(const struct lambda__check *self, char words[LAMBDA__ERROR_BYTES])
+static const char *objection(struct lambda__check *self, char words[LAMBDA__ERROR_BYTES])
 {
     char sha256[65];
     const char *why = NULL;
@@ -130,6 +131,8 @@ static const char *objection(const struct lambda__check *self, char words[LAMBDA
         if (signature_admit(&self->claim, sha256, &why) != SLUICE_OK)
             return why;
     }
+    if (!lambda__limits_resolve(self->host, &self->wanted, &self->limits, words))
+        return words;
     return lambda__file_error(self->file->data, self->file->size, words);
 }
 
@@ -178,7 +181,8 @@ static void *check(void *arg)
 }
 
 enum sluice_status lambda_host_check(struct lambda_host *self, struct buf *file, const char *config, size_t config_size,
-                                     const struct signature_claim *claim, bool jailed, lambda_checked done, void *arg)
+                                     const struct signature_claim *claim, bool jailed,
+                                     const struct lambda_limits *limits, lambda_checked done, void *arg)
 {
     struct lambda__check *fresh = calloc(1, sizeof(*fresh));
     if (fresh == NULL)
@@ -194,6 +198,8 @@ enum sluice_status lambda_host_check(struct lambda_host *self, struct buf *file,
     fresh->host = self;
     fresh->file = buf_ref(file);
     fresh->jailed = jailed;
+    if (limits != NULL)
+        fresh->wanted = *limits;
     fresh->done = done;
     fresh->arg = arg;
 

@@ -318,6 +318,23 @@ static void defaults(struct lambda_host_options *options)
         options->queue_events_max = 1024;
     if (options->queue_bytes_max == 0)
         options->queue_bytes_max = 16u << 20;
+    /* A longer --lambda-deadline-ms raises the default cap. */
+    bool capped = options->caps.deadline_ms != 0;
+    lambda_caps_complete(&options->caps);
+    if (!capped && options->caps.deadline_ms < options->deadline_ns / NS_PER_MS)
+        options->caps.deadline_ms = (uint32_t)(options->deadline_ns / NS_PER_MS);
+}
+
+bool lambda__limits_resolve(const struct lambda_host *host, const struct lambda_limits *wanted,
+                            struct lambda_limits *out, char error[LAMBDA__ERROR_BYTES])
+{
+    const struct lambda_limits usual = {.load_timeout_ms = (uint32_t)(host->options.check_ns / NS_PER_MS),
+                                        .deadline_ms = (uint32_t)(host->options.deadline_ns / NS_PER_MS),
+                                        .memory_mib = 1024,
+                                        .threads = 256,
+                                        .processes = UINT32_MAX,
+                                        .scratch_mib = 64};
+    return lambda_limits_resolve(wanted, &usual, &host->options.caps, out, error, LAMBDA__ERROR_BYTES);
 }
 
 /* Makes the directory, or empties it of what a former process left. */

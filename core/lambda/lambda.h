@@ -194,6 +194,10 @@ struct lambda_host_options {
     uint64_t queue_bytes_max;  /* of a feed's values; 0: 16 MiB */
     uint16_t node;             /* names the steps of traces where every replica runs a lambda */
     bool gathers;              /* the reactor calls lambda_host_rest or lambda_host_call after it has offered events */
+
+    struct lambda_limits caps; /* the most that a manifest may ask for; 0: the default cap */
+    const char *environment;   /* names of variables that sandboxes inherit, separated by commas, or NULL. Not copied */
+    const char *scratch_directory; /* holds their scratch folders; NULL: see sandbox/scratch.h. Not copied */
 };
 
 /* Copies the options and starts the threads. On failure `error` says why. */
@@ -381,9 +385,10 @@ typedef void (*lambda_checked)(void *arg, enum sluice_status status, const char 
 /* Loads and initialises `file` in a throw-away process, within limits of time and memory, and calls `done` on a thread
  * of the host; also when the host is destroyed meanwhile (CLOSED). `jailed`: it may do there what a lambda in a process
  * of its own may. BUSY when several checks run: `done` is not called then. `claim` is judged first: code that may not
- * run here is not tried either. */
+ * run here is not tried either. `limits` are the manifest's, or NULL. */
 enum sluice_status lambda_host_check(struct lambda_host *self, struct buf *file, const char *config, size_t config_size,
-                                     const struct signature_claim *claim, bool jailed, lambda_checked done,
+                                     const struct signature_claim *claim, bool jailed,
+                                     const struct lambda_limits *limits, lambda_checked done,
                                      void *arg) SLUICE_MUST_CHECK;
 
 /* A host runs users' code in its own program, started again. So main calls this before anything else, and returns what

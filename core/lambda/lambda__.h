@@ -201,6 +201,10 @@ void lambda__processes_kill(struct lambda__process *first);
 /* Lets them shut down first. */
 void lambda__processes_end(struct lambda__process *first);
 
+/* host.c: the limits in effect for a manifest's. False: one exceeds this node's cap, and `error` says which. */
+bool lambda__limits_resolve(const struct lambda_host *host, const struct lambda_limits *wanted,
+                            struct lambda_limits *out, char error[LAMBDA__ERROR_BYTES]);
+
 /* elf.c: NULL, or why these bytes can't be a lambda on this machine (within `words`). */
 const char *lambda__file_error(const void *data, size_t size, char words[LAMBDA__ERROR_BYTES]);
 
@@ -249,8 +253,9 @@ struct lambda {
     enum lambda_placement placement;
     enum lambda__order order;
     struct lambda_options options;
-    uint64_t identity; /* under which its state is filed */
-    uint64_t from_ns;  /* as in struct map_lambda */
+    struct lambda_limits limits; /* in effect on this node */
+    uint64_t identity;           /* under which its state is filed */
+    uint64_t from_ns;            /* as in struct map_lambda */
     char cursor[LAMBDA_NAME_BYTES_MAX + 1];
     bool latest; /* its order is "latest", see latest.c */
     /* host->lock */

@@ -50,6 +50,7 @@ struct lambda *lambda__create(struct lambda_host *host, struct lambda__slot *slo
     self->placement = lambda__placed(entry);
     self->order = lambda__ordered(entry);
     self->options = entry->options;
+    (void)lambda__limits_resolve(host, &self->options.limits, &self->limits, self->error); /* judged by load */
     self->identity = entry->identity;
     self->from_ns = entry->from_ns;
     map_cursor_name(slot->name, entry->from_ns, self->registered_ns, self->cursor);
@@ -191,6 +192,8 @@ static enum sluice_status load(struct lambda_host *host, struct lambda *self, ch
         snprintf(error, error_size, "%s", lambda__timed_error(self));
         return SLUICE_UNPROCESSABLE;
     }
+    if (!lambda__limits_resolve(host, &self->options.limits, &(struct lambda_limits){0}, error))
+        return SLUICE_FORBIDDEN;
     if (!self->isolated && !host->options.allow_inprocess) {
         snprintf(error, error_size,
                  "this node does not run lambdas in its process (allow-inprocess): upload it with the isolation "

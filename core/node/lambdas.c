@@ -64,6 +64,9 @@ enum sluice_status lambdas__start(struct node *self)
         .compiler = self->options.allow_compiler ? "/usr/bin/cc" : NULL,
         .workers = self->options.lambda_workers,
         .deadline_ns = self->options.lambda_deadline_ms * NS_PER_MS,
+        .caps = self->options.lambda_caps,
+        .environment = self->options.lambda_environment,
+        .scratch_directory = self->options.lambda_scratch_path,
         .node = self->options.id,
         .gathers = true,
     };
@@ -535,10 +538,12 @@ static void start_check(struct node *node, struct fabric_link *link, const struc
     uint32_t config_size = 0;
     struct wire_signed proof = {0};
     const uint32_t proof_size = (header->flags & WIRE_FLAG_SIGNED) != 0 ? sizeof(proof) : 0;
+    struct lambda_limits limits = {0};
+    const uint32_t limits_size = (header->flags & WIRE_FLAG_LIMITS) != 0 ? sizeof(limits) : 0;
     static const char malformed[] =
-        "an upload is a 4-byte size, the configuration, the signature if there is one, and the shared object";
-    if (header->body_size < 4 + proof_size ||
-        (memcpy(&config_size, body, 4), config_size > header->body_size - 4 - proof_size)) {
+        "an upload is a 4-byte size, the configuration, the signature and the limits if any, and the shared object";
+    if (header->body_size < 4 + proof_size + limits_size ||
+        (memcpy(&config_size, body, 4), config_size > header->body_size - 4 - proof_size - limits_size)) {
         host_reply(node->host, link, header, SLUICE_INVALID, 0, malformed, sizeof(malformed) - 1);
         return;
     }
@@ -548,7 +553,8 @@ static void start_check(struct node *node, struct fabric_link *link, const struc
         host_reply(node->host, link, header, SLUICE_STALE_MAP, 0, behind, sizeof(behind) - 1);
         return;
     }
-    const uint32_t file_at = 4 + config_size + proof_size;
+    const uint32_t file_at = 4 + config_size + proof_size + limits_size;
+    memcpy(&limits, body + file_at - limits_size, limits_size);
     struct signature_claim claim;
     memcpy(&proof, body + 4 + config_size, proof_size);
     proof.name[sizeof(proof.name) - 1] = proof.signature[sizeof(proof.signature) - 1] = '\0';
@@ -560,8 +566,8 @@ static void start_check(struct node *node, struct fabric_link *link, const struc
         *check = (struct node__check){.node = node, .link = link, .header = *header, .next = self->checks};
         self->checks = check;
         bool jailed = !node->options.allow_inprocess || (header->flags & WIRE_FLAG_ISOLATED) != 0;
-        status =
-            lambda_host_check(self->host, file, (const char *)body + 4, config_size, &claim, jailed, checked, check);
+        status = lambda_host_check(self->host, file, (const char *)body + 4, config_size, &claim, jailed, &limits,
+                                   checked, check);
         if (status != SLUICE_OK)
             self->checks = check->next;
     }

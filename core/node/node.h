@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "api/sluice_status.h"
+#include "protocol/lambda_limits.h"
 
 struct node;
 
@@ -55,6 +56,9 @@ struct node_options {
                       */
     uint64_t peer_timeout_ms;     /* a silent peer counts as alive for at least this long; 0: 60 */
     uint64_t peer_timeout_max_ms; /* observed delays raise the peer timeout up to this; 0: 3,000 */
+    struct lambda_limits lambda_caps;
+    const char *lambda_environment; /* see lambda_host_options for these */
+    const char *lambda_scratch_path;
 };
 
 /* A program that holds a node calls this before anything else in main: a node starts its own program once more to try

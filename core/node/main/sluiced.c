@@ -55,6 +55,9 @@ enum {
     OPTION_PEER_TIMEOUT,
     OPTION_PEER_TIMEOUT_MAX,
     OPTION_LAMBDA_NICE,
+    OPTION_LAMBDA_CAPS,
+    OPTION_LAMBDA_ENV,
+    OPTION_LAMBDA_SCRATCH,
     OPTION_TLS_CA,
     OPTION_TLS_CERT,
     OPTION_TLS_KEY,
@@ -112,7 +115,17 @@ static const struct argp_option options[] = {
     {"lambda-workers", OPTION_WORKERS, "N", 0, "Threads that run lambdas (default: one per CPU, at most 4)", 0},
     {"lambda-nice", OPTION_LAMBDA_NICE, "N", 0,
      "Run user code with a nice value this much above the node's, 0 to 19 (default: 5)", 0},
-    {"lambda-deadline-ms", OPTION_LAMBDA_DEADLINE, "N", 0, "Time limit of one lambda run (default: 5000)", 0},
+    {"lambda-deadline-ms", OPTION_LAMBDA_DEADLINE, "N", 0,
+     "Time limit of one lambda run, unless its manifest sets one (default: 5000)", 0},
+    {"lambda-caps", OPTION_LAMBDA_CAPS, "NAME=VALUE,...", 0,
+     "The most that a manifest may ask for; may be repeated (default: load_timeout_ms=120000, deadline_ms=60000, "
+     "memory_mib=4096, threads=1024, processes=64, subprocesses=0, scratch_mib=1024, network=no)",
+     0},
+    {"lambda-env", OPTION_LAMBDA_ENV, "NAME,...", 0,
+     "Environment variables that sandboxed lambdas inherit (default: none)", 0},
+    {"lambda-scratch-dir", OPTION_LAMBDA_SCRATCH, "DIR", 0,
+     "Directory for the scratch folders of sandboxes (default: in the data directory; /tmp if the node runs as root)",
+     0},
     {"allow-inprocess", OPTION_INPROCESS, "yes|no", 0,
      "Let lambdas run in this process, without a sandbox (default: no)", 0},
     {"allow-compiler", OPTION_COMPILER, "yes|no", 0,
@@ -131,6 +144,7 @@ static const char doc[] =
     "SLUICE_CACHE_BYTES, SLUICE_VOLATILE_BYTES, SLUICE_HISTORY_MS_MIN, "
     "SLUICE_SEGMENT_BYTES, SLUICE_CATCH_UP_RATE, SLUICE_RELAY, SLUICE_FREE_PERCENT, SLUICE_LAMBDA_WORKERS, "
     "SLUICE_PEER_TIMEOUT_MS, SLUICE_PEER_TIMEOUT_MAX_MS, SLUICE_LAMBDA_NICE, "
+    "SLUICE_LAMBDA_CAPS, SLUICE_LAMBDA_ENV, SLUICE_LAMBDA_SCRATCH_DIR, "
     "SLUICE_LAMBDA_DEADLINE_MS, SLUICE_ALLOW_INPROCESS, SLUICE_ALLOW_COMPILER, SLUICE_LOG_LEVEL.\n\n"
     "Three nodes on one host:\n"
     "  export SLUICE_PEERS=1=shm:a,2=shm:b,3=shm:c\n"
@@ -288,6 +302,16 @@ static bool set(struct settings *settings, const char *name, const char *value)
         node->free_percent_min = (uint32_t)parsed;
     } else if (strcmp(name, "lambda-deadline-ms") == 0) {
         return number(settings, name, value, 1, 600000, &node->lambda_deadline_ms);
+    } else if (strcmp(name, "lambda-caps") == 0) {
+        char expected[160];
+        return lambda_caps_parse(&node->lambda_caps, value, expected, sizeof(expected)) ||
+               fail(settings, name, expected, value);
+    } else if (strcmp(name, "lambda-env") == 0) {
+        if (value[strspn(value, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_, ")] != '\0')
+            return fail(settings, name, "names of environment variables, separated by commas", value);
+        return (node->lambda_environment = keep(settings, name, value)) != NULL;
+    } else if (strcmp(name, "lambda-scratch-dir") == 0) {
+        return (node->lambda_scratch_path = keep(settings, name, value)) != NULL;
     } else if (strcmp(name, "lambda-workers") == 0) {
         if (!number(settings, name, value, 1, 64, &parsed))
             return false;
@@ -358,6 +382,9 @@ static bool from_environment(struct settings *settings)
                  {"SLUICE_FREE_PERCENT", "free-percent"},
                  {"SLUICE_LAMBDA_WORKERS", "lambda-workers"},
                  {"SLUICE_LAMBDA_DEADLINE_MS", "lambda-deadline-ms"},
+                 {"SLUICE_LAMBDA_CAPS", "lambda-caps"},
+                 {"SLUICE_LAMBDA_ENV", "lambda-env"},
+                 {"SLUICE_LAMBDA_SCRATCH_DIR", "lambda-scratch-dir"},
                  {"SLUICE_ALLOW_INPROCESS", "allow-inprocess"},
                  {"SLUICE_ALLOW_COMPILER", "allow-compiler"},
                  {"SLUICE_LOG_LEVEL", "log-level"}};
