@@ -156,6 +156,8 @@ $(out)/tests/unit-rdma: $(patsubst %,$(out)/core/rdma/main/%.c.o,histogram judge
 # A card made of memory stands in for libibverbs and librdmacm, between peers like those of the other providers' tests.
 $(out)/tests/unit-verbs: $(patsubst %,$(out)/tests/unit/rdma/%.c.o,peer certificates)
 $(unit_programs): LDLIBS += -lcriterion
+# Optimizing the tests themselves would take a third of the build's time.
+$(out)/tests/unit/%.c.o: CFLAGS += $(if $(filter release,$(MODE)),-Og)
 $(foreach u,$(units),$(eval $(out)/tests/unit-$(u): | $(filter $(out)/tests/unit/$(u)/%,$(fixtures))))
 # The example lambdas are loaded like any other; their tests make images.
 $(out)/tests/unit-lambdas: LDLIBS += -ljpeg
