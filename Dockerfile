@@ -39,6 +39,7 @@ RUN apt-get update \
         librdmacm1 \
         libre2-9 \
         librocksdb7.8 \
+        libseccomp2 \
         libssl3 \
         libstdc++6 \
         libzip4 \
