@@ -276,6 +276,12 @@ struct sluice_host {
      * manifest's `batch` says how many there can be. Reads are as of the batch's last event. */
     int (*watch_batch)(const struct sluice_host *host, int kind, const char *pattern, sluice_batch_callback callback,
                        void *closure);
+    /* The absolute path of the read-only folder that holds the files of the lambda's bundle. NULL if it is no bundle.
+     */
+    const char *directory;
+    /* For adapters: the path of `source` within that folder, and the folder of the lambda's own packages or NULL. */
+    const char *entry;
+    const char *packages;
 };
 
 /* Exported by every lambda. `config_json` is the manifest's `config` ("{}" without one). `*state` is handed to

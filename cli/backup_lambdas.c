@@ -1,10 +1,12 @@
 #include "cli/backup_lambdas.h"
 
 #include <openssl/sha.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "cli/backup_file.h"
 #include "core/base/crc.h"
+#include "protocol/bundle.h"
 #include "protocol/hex.h"
 #include "protocol/parked.h"
 #include "protocol/run.h"
@@ -15,6 +17,8 @@ void backup_lambdas_free(struct backup_lambdas *self)
     json_decref(self->files);
     json_decref(self->parked);
     json_decref(self->state);
+    json_decref(self->wheels);
+    json_decref(self->needs);
     *self = (struct backup_lambdas){.keep = self->keep};
 }
 
@@ -25,6 +29,8 @@ void backup_lambdas_start(struct backup_lambdas *self, json_t *begin)
     self->files = cli_must(json_object());
     self->parked = cli_must(json_object());
     self->state = cli_must(json_object());
+    self->wheels = cli_must(json_object());
+    self->needs = cli_must(json_object());
 }
 
 static void put_bytes(const struct backup_lambdas *self, json_t *object, const char *name,
@@ -35,6 +41,32 @@ static void put_bytes(const struct backup_lambdas *self, json_t *object, const c
         cli_must(NULL);
 }
 
+static void note_needs(struct backup_lambdas *self, const char *name, const struct backup_view *view)
+{
+    char error[BUNDLE_ERROR_BYTES], key[WHEELS_KEY_BYTES];
+    struct bundle bundle;
+    if (!bundle_is(view->value, view->record.value_size) ||
+        !bundle_open(&bundle, view->value, view->record.value_size, error))
+        return;
+    json_t *chunks = cli_must(json_object());
+    for (const struct wheel *wheel = bundle.wheels; wheel != NULL && wheel->name != NULL; wheel++)
+        for (uint32_t i = 0; i < wheel_chunks(wheel); i++) {
+            snprintf(key, sizeof(key), WHEELS_PREFIX "%s/%u", wheel->sha256, i);
+            if (json_object_set_new(chunks, key, json_string(wheel->name)) != 0)
+                cli_must(NULL);
+        }
+    if (json_object_set_new(self->needs, name, chunks) != 0)
+        cli_must(NULL);
+    bundle_close(&bundle);
+}
+
+static void take_chunk(struct backup_lambdas *self, const struct backup_view *view)
+{
+    char *key = cli_must(strndup(view->key, view->record.key_size));
+    put_bytes(self, self->wheels, key, view);
+    free(key);
+}
+
 static void take_file(struct backup_lambdas *self, const struct backup_view *view)
 {
     uint8_t digest[SHA256_DIGEST_LENGTH];
@@ -43,6 +75,7 @@ static void take_file(struct backup_lambdas *self, const struct backup_view *vie
         self->newest_ns = view->record.time;
     hex_write(cli_must(SHA256(view->value, view->record.value_size, digest)), sizeof(digest), name);
     put_bytes(self, self->files, name, view);
+    note_needs(self, name, view);
 }
 
 /* A note is named after the event's place in a shard's log, which the restored store will use again. */
@@ -78,6 +111,8 @@ void backup_lambdas_take(struct backup_lambdas *self, const void *body, size_t s
     while (backup_record_next(body, size, &offset, &view))
         if (is_below(&view, RUN_STATE_POOL "/"))
             take_state(self, &view);
+        else if (is_below(&view, WHEELS_PREFIX))
+            take_chunk(self, &view);
         else if (!is_below(&view, PARKED_PREFIX))
             take_file(self, &view);
         else if (until_ns == 0 || view.record.time <= until_ns)
@@ -89,9 +124,19 @@ json_t *backup_lambdas_list(const struct backup_lambdas *self, const char *name)
     return json_object_get(json_object_get(self->begin, "content"), name);
 }
 
-static bool has_file(const struct backup_lambdas *self, const json_t *lambda)
+/* What the backup lacks of this version; NULL: nothing. */
+static const char *missing(const struct backup_lambdas *self, const json_t *lambda)
 {
-    return lambda == NULL || json_object_get(self->files, backup_text(lambda, "sha256")) != NULL;
+    const char *key;
+    json_t *wheel;
+    if (lambda == NULL)
+        return NULL;
+    json_object_foreach(json_object_get(self->needs, backup_text(lambda, "sha256")), key, wheel)
+    {
+        if (json_object_get(self->wheels, key) == NULL)
+            return json_string_value(wheel);
+    }
+    return json_object_get(self->files, backup_text(lambda, "sha256")) == NULL ? "the file" : NULL;
 }
 
 bool backup_lambdas_complete(const struct cli_common *common, const struct backup_lambdas *self, const char *where)
@@ -101,10 +146,11 @@ bool backup_lambdas_complete(const struct cli_common *common, const struct backu
     bool complete = true;
     json_array_foreach(backup_lambdas_list(self, "lambdas"), i, lambda)
     {
-        if (has_file(self, lambda) && has_file(self, json_object_get(lambda, "canary")))
+        const char *what = missing(self, lambda);
+        if (what == NULL && (what = missing(self, json_object_get(lambda, "canary"))) == NULL)
             continue;
-        cli_complain(common, "%s lacks the file of lambda %s, which the store no longer had; upload that lambda again",
-                     where, backup_text(lambda, "name"));
+        cli_complain(common, "%s lacks %s of lambda %s, which the store no longer had; upload that lambda again", where,
+                     what, backup_text(lambda, "name"));
         complete = false;
     }
     return complete;

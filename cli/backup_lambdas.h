@@ -11,6 +11,8 @@ struct backup_lambdas {
     json_t *files;      /* by SHA-256; the strings hold raw bytes, and are empty unless `keep` is set */
     json_t *parked;     /* notes of parked events, by the key under which they are restored */
     json_t *state;      /* by key: [content type, raw bytes]; empty unless `keep` is set */
+    json_t *wheels;     /* by key, like `files` */
+    json_t *needs;      /* by the SHA-256 of a bundle: the names of its wheels, by the keys of their chunks */
     uint64_t newest_ns; /* the time of the latest upload */
     bool keep;          /* keep the contents of files and notes */
 };
@@ -21,7 +23,7 @@ void backup_lambdas_start(struct backup_lambdas *self, json_t *begin);
 void backup_lambdas_take(struct backup_lambdas *self, const void *body, size_t size, uint64_t until_ns);
 /* "lambdas", "graphs" or "keys": a borrowed array, or NULL if the backup was made without them. */
 json_t *backup_lambdas_list(const struct backup_lambdas *self, const char *name);
-/* Is the file of every lambda there? False after a complaint that starts with `where`. */
+/* Are the file and the wheels of every lambda there? False after a complaint that starts with `where`. */
 bool backup_lambdas_complete(const struct cli_common *common, const struct backup_lambdas *self, const char *where);
 void backup_lambdas_free(struct backup_lambdas *self);
 

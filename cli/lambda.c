@@ -1,9 +1,11 @@
 /* lambda: code that the store runs when objects change. */
 #include <ctype.h>
+#include <libgen.h>
 #include <openssl/sha.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/bundle.h"
 #include "cli/http.h"
 #include "protocol/hex.h"
 #include "protocol/lambda_name.h"
@@ -26,6 +28,7 @@ enum {
     OPTION_FORCE,
     OPTION_FROM,
     OPTION_NO_WAIT,
+    OPTION_ENVIRONMENT,
     OPTION_TABLE /* and the following ones: the rows of lambda_option_table */
 };
 
@@ -45,7 +48,9 @@ struct lambda {
     uint64_t version;                          /* of that object, or 0 */
     char sha256[2 * SHA256_DIGEST_LENGTH + 1]; /* of that object, or "" */
     char from[CLI_TIME_BYTES];                 /* --from, or "" */
+    const char *environment;                   /* --environment, or NULL */
     struct lambda_options options;
+    json_t *given; /* those of the options that are on the command line, or NULL */
     json_t *config;
     double canary; /* --canary, or 0 */
     bool for_graphs, force, no_wait;
@@ -161,7 +166,10 @@ static int lambda_get(int argc, char **argv)
 /* --- put --------------------------------------------------------------------------------------------------------- */
 
 static const struct argp_option put_options[] = {
-    {"name", OPTION_NAME, "NAME", 0, "Name of the lambda (default: the file name without .so, .py or .c)", 0},
+    {"name", OPTION_NAME, "NAME", 0,
+     "Name of the lambda (default: that in a bundle's sluice.json, or the name of the file or folder)", 0},
+    {"environment", OPTION_ENVIRONMENT, "NAME", 0,
+     "Take Python packages from this virtual or conda environment, which is installed on the nodes", 0},
     {"object", OPTION_OBJECT, "KEY", 0,
      "Take the code from this object in the store instead of from FILE. The lambda keeps a copy, so later changes to "
      "the object do not affect it",
@@ -224,6 +232,17 @@ static void read_sha256(const struct argp_state *state, struct lambda *self, con
         self->sha256[i] = (char)tolower((unsigned char)arg[i]);
 }
 
+static bool is_folder(const char *path)
+{
+    return strcmp(path, "-") != 0 && path[0] != '\0' && cli_folder_holds(path, ".");
+}
+
+static bool is_python(const char *path)
+{
+    const char *dot = strrchr(path, '.');
+    return dot != NULL && strcmp(dot, ".py") == 0;
+}
+
 static void check_source(const struct argp_state *state, const struct lambda *self)
 {
     if ((self->object == NULL) == (self->argument == NULL))
@@ -231,6 +250,9 @@ static void check_source(const struct argp_state *state, const struct lambda *se
                    self->object == NULL ? "a FILE was expected, or --object KEY" : "give FILE or --object, not both");
     if (self->object == NULL && (self->version != 0 || self->sha256[0] != '\0'))
         argp_error(state, "--version and --sha256 need --object");
+    if (self->environment != NULL &&
+        (self->object != NULL || !(is_folder(self->argument) || is_python(self->argument))))
+        argp_error(state, "--environment needs a folder or a .py file");
     if (self->object != NULL && self->sign != NULL && self->sha256[0] == '\0')
         argp_error(state, "--sign with --object needs --sha256, the hash of the code that you sign");
 }
@@ -259,7 +281,10 @@ static void read_option(const struct argp_state *state, struct lambda *self, con
     json_t *object = cli_must(json_pack("{s:o}", option->name, value));
     if (!lambda_options_read(&self->options, object, error, sizeof(error)))
         argp_error(state, "%s%s; came: %s", flag, error + strlen(option->name), arg);
-    json_decref(object);
+    if (self->given != NULL)
+        json_object_update_missing(object, self->given);
+    json_decref(self->given);
+    self->given = object;
 }
 
 static error_t parse_put(int key, char *arg, struct argp_state *state)
@@ -272,6 +297,9 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
     switch (key) {
     case OPTION_NO_WAIT:
         self->no_wait = true;
+        return 0;
+    case OPTION_ENVIRONMENT:
+        self->environment = arg;
         return 0;
     case OPTION_FROM:
         cli_store_time(state, arg, self->from);
@@ -388,6 +416,8 @@ static int upload(const struct lambda *self, const char *name, struct bytes *fil
         json_object_set_new(manifest, "from", json_string(self->from));
     if (!lambda_options_write(&self->options, false, manifest))
         cli_must(NULL);
+    if (bundle_is(file->data, file->size) && self->given != NULL)
+        json_object_update(manifest, self->given); /* a default value replaces the bundle's too */
     if (self->canary > 0)
         json_object_set_new(manifest, "canary", json_real(self->canary));
     if (self->for_graphs)
@@ -416,6 +446,37 @@ static int upload(const struct lambda *self, const char *name, struct bytes *fil
     return code;
 }
 
+static int read_source(struct lambda *self, struct bytes *file)
+{
+    if (self->object != NULL)
+        return CLI_OK;
+    bool packs = is_folder(self->argument) || self->environment != NULL;
+    if (!packs && !cli_read_file(&self->common, self->argument, file))
+        return CLI_ERROR;
+    if ((packs || bundle_is(file->data, file->size)) && self->common.timeout_ms == TRIAL_TIMEOUT_MS)
+        self->common.timeout_ms = CLI_PATIENCE_MS;
+    const struct cli_bundle bundle = {.path = self->argument, .environment = self->environment, .secret = self->sign};
+    return packs ? cli_bundle_pack(&self->common, &bundle, file) : CLI_OK;
+}
+
+static char *choose_name(const struct lambda *self, const struct bytes *file)
+{
+    char *name = self->name != NULL ? cli_must(strdup(self->name)) : bundle_name(file->data, file->size);
+    if (name != NULL)
+        return name;
+    char *path = cli_must(strdup(self->object != NULL ? self->object : self->argument));
+    if (self->object == NULL && is_folder(path)) {
+        const char *last = basename(path);
+        char *real = last[strspn(last, ".")] == '\0' ? realpath(self->argument, NULL) : NULL;
+        name = strdup(real != NULL ? basename(real) : last);
+        free(real);
+    } else {
+        name = lambda_name_from_path(path);
+    }
+    free(path);
+    return cli_must(name);
+}
+
 static int lambda_put(int argc, char **argv)
 {
     struct argp_option options[LAMBDA_OPTION_COUNT + sizeof(put_options) / sizeof(put_options[0])];
@@ -428,14 +489,19 @@ static int lambda_put(int argc, char **argv)
         .options = options,
         .parser = parse_put,
         .children = cli_common_child,
-        .args_doc = "FILE\n--object=KEY",
+        .args_doc = "FILE\nFOLDER\n--object=KEY",
         .doc = "Uploads a shared object, or Python or C source, as a new lambda or as the next version of an existing "
-               "one. A node validates it in a temporary process first; if that fails, the previous version keeps "
-               "running. The default timeout is 15 seconds, plus the time that --load-timeout-ms allows.\v"
+               "one. A folder or a zip archive is a bundle of modules, libraries and data; pip resolves a folder's "
+               "requirements.txt or pyproject.toml. A node validates it in a temporary process first; if that fails, "
+               "the previous version keeps "
+               "running. The default timeout is 15 seconds, or 60 for a bundle, plus the time that --load-timeout-ms "
+               "allows.\v"
                "Examples:\n"
                "  sluice lambda put greet.py\n"
                "  sluice lambda put greet.c\n"
                "  sluice lambda put shapes.so\n"
+               "  sluice lambda put classify/\n"
+               "  sluice lambda put detect.py --environment vision\n"
                "  sluice lambda put --object releases/shapes.so --version 3\n"
                "  sluice lambda put shapes.so --name cows --config '{\"watch\":\"farm/*/photo\"}'\n"
                "  sluice lambda put risky.so --isolation process\n"
@@ -450,10 +516,11 @@ static int lambda_put(int argc, char **argv)
     struct lambda self = {.common.timeout_ms = TRIAL_TIMEOUT_MS, .expected = "FILE"};
     struct bytes file = {0};
     cli_parse(&argp, argc, argv, &self);
-    char *name = cli_must(self.name != NULL ? strdup(self.name)
-                                            : lambda_name_from_path(self.object != NULL ? self.object : self.argument));
-    int code = self.object != NULL || cli_read_file(&self.common, self.argument, &file) ? upload(&self, name, &file)
-                                                                                        : CLI_ERROR;
+    int code = read_source(&self, &file);
+    char *name = choose_name(&self, &file);
+    if (code == CLI_OK)
+        code = upload(&self, name, &file);
+    json_decref(self.given);
     json_decref(self.config);
     bytes_free(&file);
     free(name);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/bundle.h"
 #include "cli/http.h"
 #include "cli/restore.h"
 #include "protocol/map.h"
@@ -10,8 +11,9 @@
 struct installer {
     const struct cli_common *common;
     const struct backup_lambdas *backup;
-    json_t *here; /* the target's answer to GET /v1/lambdas */
-    int code;     /* of the first failure */
+    json_t *here;   /* the target's answer to GET /v1/lambdas */
+    json_t *stored; /* the keys of the wheels' chunks that have been written */
+    int code;       /* of the first failure */
 };
 
 static bool call(struct installer *self, struct http_request *request)
@@ -136,12 +138,38 @@ static json_t *manifest_of(const json_t *lambda, const char *name, bool for_grap
     return manifest;
 }
 
+static bool store_wheels(struct installer *self, const json_t *lambda)
+{
+    const char *key;
+    json_t *wheel;
+    int code = CLI_OK;
+    json_object_foreach(json_object_get(self->backup->needs, backup_text(lambda, "sha256")), key, wheel)
+    {
+        const json_t *chunk = json_object_get(self->backup->wheels, key);
+        if (code != CLI_OK || chunk == NULL || json_object_get(self->stored, key) != NULL)
+            continue;
+        if (json_object_size(self->stored) == 0)
+            code = cli_wheels_pool(self->common);
+        if (code == CLI_OK)
+            code = cli_wheels_put(self->common, key, json_string_value(chunk), json_string_length(chunk));
+        if (code == CLI_OK)
+            json_object_set_new(self->stored, key, json_true());
+    }
+    if (self->code == CLI_OK)
+        self->code = code;
+    return code == CLI_OK;
+}
+
 static bool upload(struct installer *self, const json_t *lambda, const char *name, bool for_graphs)
 {
     const json_t *file = json_object_get(self->backup->files, backup_text(lambda, "sha256"));
     if (file == NULL)
         return false; /* backup_lambdas_complete has reported it */
+    if (!store_wheels(self, lambda))
+        return false;
     json_t *manifest = manifest_of(lambda, name, for_graphs);
+    if (bundle_is(json_string_value(file), json_string_length(file)))
+        json_object_set_new(manifest, "bundle_defaults", json_false());
     char *text = cli_must(json_dumps(manifest, JSON_COMPACT));
     struct http_request request = {.method = "POST", .path = "/v1/lambdas", .what = name};
     request.mime = cli_must(curl_mime_init(http_handle()));
@@ -286,13 +314,15 @@ static void install_key(struct installer *self, const json_t *key)
 
 int restore_lambdas(const struct cli_common *common, const struct backup_lambdas *backup)
 {
-    struct installer self = {.common = common, .backup = backup};
+    struct installer self = {.common = common, .backup = backup, .stored = cli_must(json_object())};
     const char *key;
     json_t *item;
     size_t i;
     json_array_foreach(backup_lambdas_list(backup, "keys"), i, item) install_key(&self, item);
-    if (self.code != CLI_OK)
+    if (self.code != CLI_OK) {
+        json_decref(self.stored);
         return self.code;
+    }
     json_array_foreach(backup_lambdas_list(backup, "graphs"), i, item) install_graph(&self, item);
     bool reachable = refresh(&self);
     json_array_foreach(backup_lambdas_list(backup, "lambdas"), i, item)
@@ -306,5 +336,6 @@ int restore_lambdas(const struct cli_common *common, const struct backup_lambdas
             (void)ask(&self, "PUT", "/v1/objects/", key, "", json_string_value(item));
     }
     json_decref(self.here);
+    json_decref(self.stored);
     return backup_lambdas_complete(common, backup, "the backup") ? self.code : CLI_ERROR;
 }

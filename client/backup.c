@@ -78,7 +78,7 @@ static const struct map_pool *pool_with_new_history(const struct map *map, uint6
 {
     for (size_t i = 0; i < map->pool_count; i++)
         if (map->pools[i].history > after_ns && map->pools[i].history == map->pools[i].live_ns &&
-            !run_is_state_pool(map->pools[i].prefix))
+            !run_is_internal_pool(map->pools[i].prefix))
             return &map->pools[i];
     return NULL;
 }

@@ -76,7 +76,7 @@ static void order_done(struct ask *ask, const struct reply *reply)
     if (reply->status == SLUICE_GONE) {
         const struct map *map = self->job.client->map;
         const struct map_shard *shard = map_shard_find(map, ask->shard);
-        self->gone = self->gone || shard == NULL || !run_is_state_pool(map->pools[shard->pool].prefix);
+        self->gone = self->gone || shard == NULL || !run_is_internal_pool(map->pools[shard->pool].prefix);
     } else if (reply->status != SLUICE_OK && reply->status != SLUICE_STALE_MAP) {
         job__fail_reply(&self->job, reply);
         return;

@@ -8,7 +8,9 @@
 #include <string.h>
 
 #include "client/client__.h"
+#include "client/lambda_bundle__.h"
 #include "client/lambda_object__.h"
+#include "protocol/bundle.h"
 #include "protocol/signature.h"
 
 #define SETTLE_NS       (2 * NS_PER_S) /* so long an upload waits until the nodes have loaded it */
@@ -299,6 +301,11 @@ static void settle_again(struct timer *timer)
     gather_statuses(LIST__OF(timer, struct lambda_job, again), settling);
 }
 
+static bool is_bundle(const struct lambda_job *self)
+{
+    return bundle_is(sluice_value_data(self->file), self->file_size);
+}
+
 static void named_shows(struct job *job)
 {
     struct lambda_job *self = (struct lambda_job *)job;
@@ -307,7 +314,7 @@ static void named_shows(struct job *job)
         return;
     }
     /* The nodes take about as long to load it as the validation did. */
-    uint64_t load_ns = self->options.limits.load_timeout_ms != 0 ? 2 * self->checked_ns : 0;
+    uint64_t load_ns = self->options.limits.load_timeout_ms != 0 || is_bundle(self) ? 2 * self->checked_ns : 0;
     uint64_t by = clock_monotonic_ns() + SETTLE_NS + load_ns;
     self->settled_by_ns = by < job->deadline_ns ? by : job->deadline_ns - NS_PER_MS;
     gather_statuses(self, settling);
@@ -685,6 +692,8 @@ static bool take_manifest(struct lambda_job *self, const char *manifest_json)
     if (!good)
         job__refuse(&self->job, SLUICE_INVALID, "the manifest is a JSON object: line %d, column %d: %s", where.line,
                     where.column, manifest == NULL ? where.text : "another type came");
+    if (good && self->file != NULL)
+        good = lambda_bundle__complete(&self->job, sluice_value_data(self->file), self->file_size, manifest);
     json_object_foreach(manifest, name, value)
     {
         size_t i = 0;
@@ -727,6 +736,7 @@ static void try_out(struct lambda_job *self)
         status = map_order_admit(self->job.client->map, self->order, words, sizeof(words));
     const char *used = self->from_ns != 0          ? "from"
                        : self->identity[0] != '\0' ? "identity"
+                       : is_bundle(self)           ? "a bundle"
                                                    : lambda_options_used(&self->options);
     if (status == SLUICE_OK)
         status = map_option_admit(self->job.client->map, used, words, sizeof(words));

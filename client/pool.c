@@ -357,8 +357,8 @@ void sluice_pool_delete(struct sluice_client *client, const struct sluice_call *
         job__refuse(&self->job, SLUICE_CONFLICT, "the root pool cannot be removed");
         return;
     }
-    if (run_is_state_pool(self->prefix)) {
-        job__refuse(&self->job, SLUICE_CONFLICT, "the pool of the lambdas' state cannot be removed");
+    if (run_is_internal_pool(self->prefix)) {
+        job__refuse(&self->job, SLUICE_CONFLICT, "the pools of the lambdas' state and wheels cannot be removed");
         return;
     }
     self->force = force;
@@ -381,7 +381,7 @@ static void get_go(struct job *job)
     }
     json_t *pools = json_array();
     for (size_t i = 0; i < map->pool_count; i++)
-        if (!run_is_state_pool(map->pools[i].prefix))
+        if (!run_is_internal_pool(map->pools[i].prefix))
             json_array_append_new(pools, pool_json(&map->pools[i]));
     job__answer_document(job, json_pack("{s:o}", "pools", pools));
 }

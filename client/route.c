@@ -102,7 +102,7 @@ bool route__shards_of_prefix(const struct sluice_client *self, const char *prefi
         size_t length = strlen(pool->prefix);
         /* Or it lies within the prefix: "farm/" begins with it. */
         bool within = length >= size && length > 0 && memcmp(pool->prefix, prefix, size) == 0 &&
-                      (wire_key_internal(prefix, size) || !run_is_state_pool(pool->prefix));
+                      (wire_key_internal(prefix, size) || !run_is_internal_pool(pool->prefix));
         if (pool != around && (!within || pool->state != MAP_POOL_LIVE))
             continue;
         memcpy(shards + *count, pool->shards, pool->shard_count * sizeof(*shards));
@@ -123,7 +123,7 @@ uint32_t sluice_pool_after(const struct sluice_client *client, uint32_t pool)
     uint32_t next = 0;
     for (size_t i = 0; client->map != NULL && i < client->map->pool_count; i++) {
         uint32_t number = number_of(&client->map->pools[i]);
-        if (number > pool && (next == 0 || number < next) && !run_is_state_pool(client->map->pools[i].prefix))
+        if (number > pool && (next == 0 || number < next) && !run_is_internal_pool(client->map->pools[i].prefix))
             next = number;
     }
     return next;

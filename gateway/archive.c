@@ -57,11 +57,11 @@ struct archive_writer {
     bool unchecked;                   /* resumed from a mark: the history may have changed meanwhile */
 
     bool lambdas;
-    bool preface;        /* their files, parked events and state are being sent, between BEGIN and the first mark */
+    bool preface; /* their files, parked events, state and wheels are being sent, between BEGIN and the first mark */
     json_t *definitions; /* of lambdas, graphs and keys */
     size_t file;         /* two for each lambda: the version in service, then its canary */
     bool in_service;     /* retention has dropped that file, so its copy is being read */
-    bool at_state;       /* the parked events have been sent */
+    size_t listed;       /* how many of `lambda_prefixes` have been sent */
 };
 
 /* --- What is asked for -------------------------------------------------------------------------------------------- */
@@ -404,7 +404,9 @@ static void ask_page(struct archive_writer *self)
     sluice_range(self->client, &range, on_page, self);
 }
 
-/* --- Lambdas: their files, then their parked events, then their state --- */
+/* --- Lambdas: their files, then their parked events, then their state, then their wheels --- */
+
+static const char *const lambda_prefixes[] = {PARKED_PREFIX, RUN_STATE_POOL "/", WHEELS_PREFIX};
 
 static void ask_preface(struct archive_writer *self);
 
@@ -416,9 +418,7 @@ static void on_parked(void *arg, const struct sluice_answer *answer)
         return;
     put_objects(self, answer, BACKUP_LAMBDAS, &out);
     keep_cursor(self, answer, &out);
-    if (answer->cursor == NULL && !self->at_state) {
-        self->at_state = true;
-    } else if (answer->cursor == NULL) {
+    if (answer->cursor == NULL && ++self->listed == sizeof(lambda_prefixes) / sizeof(lambda_prefixes[0])) {
         self->preface = false;
         put_mark(self, &out);
     }
@@ -476,13 +476,15 @@ static void ask_preface(struct archive_writer *self)
     while (self->file < files && file_definition(self, self->file) == NULL)
         self->file++;
     if (self->file == files) {
-        const char *prefix = self->at_state ? RUN_STATE_POOL "/" : PARKED_PREFIX;
+        const char *prefix = lambda_prefixes[self->listed];
+        /* Like the lambdas' files, wheels are those of the present. */
+        uint64_t at = strcmp(prefix, WHEELS_PREFIX) == 0 ? 0 : self->plan.at;
         const struct sluice_list list = {.call = call,
                                          .prefix = prefix,
                                          .prefix_size = strlen(prefix),
                                          .limit = PAGE_RECORDS,
                                          .cursor = self->cursor,
-                                         .at_ns = self->plan.at,
+                                         .at_ns = at,
                                          .values = true};
         sluice_list(self->client, &list, on_parked, self);
         return;

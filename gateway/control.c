@@ -5,6 +5,7 @@
 
 #include "core/base/text.h"
 #include "gateway/http__.h"
+#include "protocol/bundle.h"
 #include "protocol/lambda_name.h"
 #include "protocol/map.h"
 
@@ -253,6 +254,8 @@ static bool read_manifest(struct request *request, struct upload *self, char **o
                        "the part file is missing or empty, and the manifest names no \"object\" instead");
         return false;
     }
+    if (self->name == NULL && name == NULL)
+        self->name = bundle_name(collect__data(&self->file), self->file.size);
     bool implied = self->name == NULL && name == NULL;
     if (implied)
         name = self->implied_name;

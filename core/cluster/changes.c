@@ -294,11 +294,15 @@ static enum sluice_status pool_again(struct edit *edit, struct map_pool *pool, c
     return status != SLUICE_OK ? status : pool_reply(edit, pool, false);
 }
 
-/* The one pool that may lie below _sluice/. Its affinity keeps each lambda's state in one shard. */
-static bool is_state_pool(const struct map *map, const char *prefix, const struct policy *policy)
+/* The pools that may lie below _sluice/. One keeps each lambda's state in one shard, and the other one all wheels. */
+static bool is_internal_pool(const struct map *map, const char *prefix, const struct policy *policy)
 {
-    return map->level >= RUN_LEVEL && strcmp(prefix, RUN_STATE_POOL) == 0 && policy->kind == MAP_POOL_PERSISTENT &&
-           policy->affinity != NULL && strcmp(policy->affinity, RUN_STATE_AFFINITY) == 0;
+    if (map->level < RUN_LEVEL || policy->kind != MAP_POOL_PERSISTENT)
+        return false;
+    if (strcmp(prefix, WHEELS_POOL) == 0)
+        return policy->shards == 1;
+    return strcmp(prefix, RUN_STATE_POOL) == 0 && policy->affinity != NULL &&
+           strcmp(policy->affinity, RUN_STATE_AFFINITY) == 0;
 }
 
 static enum sluice_status apply_pool_begin(struct edit *edit)
@@ -320,7 +324,7 @@ static enum sluice_status apply_pool_begin(struct edit *edit)
         return SLUICE_OK;
     if (pool != NULL)
         return pool_again(edit, pool, &policy);
-    if (strncmp(prefix, "_sluice", 7) == 0 && !is_state_pool(map, prefix, &policy) &&
+    if (strncmp(prefix, "_sluice", 7) == 0 && !is_internal_pool(map, prefix, &policy) &&
         (prefix[7] == '/' || prefix[7] == '\0')) {
         change__refuse(edit, SLUICE_FORBIDDEN, "keys below _sluice/ are the store's own");
         return SLUICE_OK;
@@ -408,8 +412,8 @@ static enum sluice_status apply_pool_remove(struct edit *edit, bool abort_only)
         change__refuse(edit, SLUICE_CONFLICT, "the root pool cannot be removed");
         return SLUICE_OK;
     }
-    if (!abort_only && strcmp(pool->prefix, RUN_STATE_POOL) == 0) {
-        change__refuse(edit, SLUICE_CONFLICT, "the pool of the lambdas' state cannot be removed");
+    if (!abort_only && run_is_internal_pool(pool->prefix)) {
+        change__refuse(edit, SLUICE_CONFLICT, "the pools of the lambdas' state and wheels cannot be removed");
         return SLUICE_OK;
     }
     if (abort_only && pool->state == MAP_POOL_LIVE) {

@@ -154,6 +154,9 @@ enum sluice_status lambda__file_make(const struct lambda_host *host, const char 
                                      const atomic_bool *stopped, char error[LAMBDA__ERROR_BYTES])
 {
     char folder[FOLDER_BYTES];
+    bundle_layout_remove(path);
+    if (bundle_is(data, size))
+        return bundle_install(host->bundles, path, data, size, stopped != NULL, error);
     if (lambda__language(data, size) != LAMBDA__C)
         return lambda__file_write(path, data, size, error, LAMBDA__ERROR_BYTES);
     if (host->options.compiler == NULL) {

@@ -55,7 +55,6 @@ static const char *other_kind(const uint8_t *data, size_t size)
     } kinds[] = {
         {"#!", 2, "a script"},
         {"!<arch>\n", 8, "a static archive (.a)"},
-        {"PK\003\004", 4, "a zip archive"},
         {"\037\213", 2, "a gzip file"},
         {"\0asm", 4, "a WebAssembly module"},
         {"\317\372\355\376", 4, "a Mach-O file (macOS)"},
@@ -86,14 +85,14 @@ static bool cut_off(const uint8_t *bytes, size_t size, const Elf64_Ehdr *header)
 const char *lambda__file_error(const void *data, size_t size, char words[LAMBDA__ERROR_BYTES])
 {
     static const char wanted[] = "a lambda is a shared object (cc -shared -fPIC), C that includes "
-                                 "sluice_lambda.h, or Python that imports sluice_lambda";
+                                 "sluice_lambda.h, Python that imports sluice_lambda, or a zip archive";
     const uint8_t *bytes = data;
     char number[2][32];
     if (size == 0) {
         snprintf(words, LAMBDA__ERROR_BYTES, "the file is empty; %s", wanted);
         return words;
     }
-    if (lambda__language(data, size) != LAMBDA__BINARY)
+    if (lambda__language(data, size) != LAMBDA__BINARY || bundle_is(data, size))
         return NULL;
     if (size < SELFMAG || memcmp(bytes, ELFMAG, SELFMAG) != 0) {
         snprintf(words, LAMBDA__ERROR_BYTES, "this is %s; %s", other_kind(bytes, size), wanted);

@@ -250,6 +250,7 @@ enum sluice_status lambda_host_apply_map(struct lambda_host *self, const struct 
     enum sluice_status status = SLUICE_OK;
     bool changed = false;
     atomic_store(&self->level, map->level);
+    bundle_cache_follow(self->bundles, map);
     pthread_mutex_lock(&self->lock);
     for (struct lambda__slot *slot = self->slots; slot != NULL; slot = slot->next) {
         bool kept = false;
@@ -360,6 +361,7 @@ static void host_free(struct lambda_host *self)
         lambda__slot_clear(slot);
         free(slot);
     }
+    bundle_cache_destroy(self->bundles);
     lambda__crash_unwatch(self);
     lambda__spares_free(self);
     pthread_cond_destroy(&self->spawn_wake);
@@ -433,6 +435,9 @@ enum sluice_status lambda_host_create(const struct lambda_host_options *options,
         goto fail;
     self->options.directory = self->directory;
     self->options.program = self->program;
+    self->bundles = bundle_cache_create(&self->options);
+    if (self->bundles == NULL)
+        goto fail;
     lambda__crash_watch(self);
     status = lambda__spawner_start(self);
     if (status != SLUICE_OK)
@@ -477,6 +482,7 @@ void lambda_host_destroy(struct lambda_host *self)
 {
     if (self == NULL)
         return;
+    bundle_cache_stop(self->bundles);
     lambda__checks_stop(self);
     lambda__scheduler_stop(self);
     pthread_mutex_lock(&self->lock);

@@ -23,6 +23,7 @@
 #include "protocol/map.h"
 #include "protocol/run.h"
 #include "protocol/signature.h"
+#include "protocol/wheels.h"
 
 #define LAMBDA_NAME_BYTES_MAX  MAP_LAMBDA_NAME_BYTES_MAX
 #define LAMBDA_FILE_BYTES_MAX  (64u << 20)
@@ -157,6 +158,12 @@ struct lambda_env {
     enum sluice_status (*cursor)(void *arg, const struct run_feed *feed);
     /* The uploaded file: object _sluice/lambdas/NAME, that version. */
     enum sluice_status (*fetch)(void *arg, const char *name, uint64_t version, struct lambda_object *out);
+    /* The wheels in the store; all three may be NULL. A claim keeps the wheel for a while. NOT_FOUND: it is not
+     * complete. Collecting deletes those that no lambda uses and that were not claimed within `keep_ns`; one thread
+     * does it. */
+    enum sluice_status (*wheel_claim)(void *arg, const struct wheel *wheel);
+    enum sluice_status (*wheel_chunk)(void *arg, const struct wheel *wheel, uint32_t chunk, struct lambda_object *out);
+    void (*wheels_collect)(void *arg, uint64_t keep_ns, const atomic_bool *stopped);
     void (*release)(void *arg, void *owner);
     /* Asks, and returns at once: lambda_host_ran is called once with what comes of it, from any thread but not from
      * within. False: that node can't be asked. NULL: none can. */
@@ -198,6 +205,10 @@ struct lambda_host_options {
     struct lambda_limits caps; /* the most that a manifest may ask for; 0: the default cap */
     const char *environment;   /* names of variables that sandboxes inherit, separated by commas, or NULL. Not copied */
     const char *scratch_directory; /* holds their scratch folders; NULL: see sandbox/scratch.h. Not copied */
+
+    const char *python_environments; /* the folder of those that a bundle may name, or NULL. Not copied */
+    uint64_t wheel_keep_ns;          /* so long unused wheels and unpacked bundles are kept; 0: one hour */
+    uint32_t free_percent;           /* of the disk, that unpacking leaves free */
 };
 
 /* Copies the options and starts the threads. On failure `error` says why. */

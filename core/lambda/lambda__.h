@@ -16,6 +16,7 @@
 #include "core/base/clock.h"
 #include "core/base/panic.h"
 #include "core/base/pattern.h"
+#include "core/lambda/bundle/bundle.h"
 #include "core/lambda/lambda.h"
 #include "protocol/graph.h"
 #include "protocol/graph_time.h"
@@ -70,6 +71,8 @@ struct lambda__source {
     char *text;           /* NULL: the file is no source, load it as it is */
     size_t size;
     char adapter[PATH_MAX]; /* what to load instead */
+    struct bundle_layout bundle;
+    const char *folders[3]; /* that its sandbox may read, ending with NULL */
 };
 /* On failure `error` says why, and nothing is left behind. */
 enum sluice_status lambda__source_open(const char *path, struct lambda__source *out, char *error,
@@ -81,8 +84,9 @@ char *lambda__file_read(const char *path, size_t *size);
 /* --- compile.c ------------------------------------------------------------------------------------------------------
  */
 
-/* Writes the file that is to be loaded: an upload as it is, or what the compiler makes of one in C. UNPROCESSABLE: it
- * can't, in the compiler's own words; DEADLINE: it took too long. `stopped` (or NULL) ends it. */
+/* Writes the file that is to be loaded: an upload as it is, a bundle's entry, or what the compiler makes of one in C.
+ * UNPROCESSABLE: it can't, in the compiler's own words; DEADLINE: it took too long. `stopped` ends it, and is NULL
+ * unless an upload is being validated. */
 enum sluice_status lambda__file_make(const struct lambda_host *host, const char *path, const void *data, size_t size,
                                      const atomic_bool *stopped, char error[LAMBDA__ERROR_BYTES]) SLUICE_MUST_CHECK;
 /* Removes all that lies in a folder of the host's. */
@@ -640,6 +644,7 @@ struct lambda_host {
     struct lambda__cached *cached;
     size_t cached_bytes;
 
+    struct bundle_cache *bundles;
     struct lambda__scheduler *scheduler; /* NULL: the env has no timers */
 
     pthread_mutex_t spawn_lock;

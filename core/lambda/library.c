@@ -150,6 +150,9 @@ enum sluice_status lambda__library_read(struct lambda__library *self, const char
     enum sluice_status status = lambda__source_open(path, &self->source, error, error_size);
     self->host.source = self->source.text;
     self->host.source_size = self->source.size;
+    self->host.directory = self->source.bundle.directory;
+    self->host.entry = self->source.bundle.entry;
+    self->host.packages = self->source.bundle.packages;
     return status;
 }
 
@@ -160,9 +163,14 @@ const char *lambda__library_file(const struct lambda__library *self, const char 
 
 enum sluice_status lambda__library_load(struct lambda__library *self, const char *path, char *error, size_t error_size)
 {
-    self->handle = dlopen(path, RTLD_NOW | RTLD_LOCAL);
+    char words[BUNDLE_ERROR_BYTES];
+    const struct bundle_layout *bundle = &self->source.bundle;
+    self->handle = bundle->libraries ? bundle_dlopen(bundle, words) : dlopen(path, RTLD_NOW | RTLD_LOCAL);
     if (self->handle == NULL) {
-        loader_words(self, path, error, error_size);
+        if (bundle->libraries)
+            snprintf(error, error_size, "%s", words);
+        else
+            loader_words(self, path, error, error_size);
         lambda__source_close(&self->source);
         return SLUICE_UNPROCESSABLE;
     }
@@ -196,6 +204,12 @@ fail:
 enum sluice_status lambda__library_open(struct lambda__library *self, const char *path, char *error, size_t error_size)
 {
     enum sluice_status status = lambda__library_read(self, path, error, error_size);
+    const char *why = bundle_inprocess_error(self->source.bundle.python, self->source.bundle.libraries);
+    if (why != NULL) {
+        snprintf(error, error_size, "%s", why);
+        lambda__source_close(&self->source);
+        return SLUICE_UNPROCESSABLE;
+    }
     return status != SLUICE_OK ? status
                                : lambda__library_load(self, lambda__library_file(self, path), error, error_size);
 }

@@ -124,14 +124,21 @@ enum sluice_status lambda__source_open(const char *path, struct lambda__source *
     if (fd >= 0)
         close(fd);
     memset(out, 0, sizeof(*out));
-    if (got == sizeof(magic) && memcmp(magic, "\177ELF", sizeof(magic)) == 0)
+    if (!bundle_layout_read(path, &out->bundle)) {
+        snprintf(error, error_size, "the layout of its bundle cannot be read");
+        return SLUICE_IO;
+    }
+    out->folders[0] = out->bundle.root;
+    out->folders[1] = out->bundle.environment;
+    if (!out->bundle.python && got == sizeof(magic) && memcmp(magic, "\177ELF", sizeof(magic)) == 0)
         return SLUICE_OK;
     out->text = lambda__file_read(path, &out->size);
     if (out->text == NULL) {
         snprintf(error, error_size, "its file can't be read: %s", strerror(errno));
+        lambda__source_close(out);
         return SLUICE_IO;
     }
-    if (lambda__language(out->text, out->size) != LAMBDA__PYTHON) {
+    if (!out->bundle.python && lambda__language(out->text, out->size) != LAMBDA__PYTHON) {
         lambda__source_close(out); /* the loader will say what is wrong with it */
         return SLUICE_OK;
     }
@@ -149,4 +156,6 @@ void lambda__source_close(struct lambda__source *self)
 {
     free(self->text);
     self->text = NULL;
+    self->folders[0] = NULL;
+    bundle_layout_free(&self->bundle);
 }

@@ -92,7 +92,8 @@ struct node__lambdas {
     bool host_open;
     bool closed; /* no feeds, checks or tails any more */
     atomic_bool room, changed;
-    atomic_bool state_pool; /* RUN_STATE_POOL is known to be live */
+    atomic_bool state_pool;     /* RUN_STATE_POOL is known to be live */
+    struct json_t *wheel_users; /* lambda_wheels.c */
 };
 
 struct lambda_env lambda_env__make(struct node__lambdas *self);
@@ -105,6 +106,10 @@ void lambda_env__release(void *arg, void *owner);
 void lambda_writes__offer(struct lambda_env *env);
 /* lambda_timers.c: fills in state_list, state_write and lateness. */
 void lambda_timers__offer(struct lambda_env *env);
+/* lambda_wheels.c: fills in wheel_claim, wheel_chunk and wheels_collect. */
+void lambda_wheels__offer(struct lambda_env *env);
+/* After the host has stopped. */
+void lambda_wheels__free(struct node__lambdas *self);
 /* Creates RUN_STATE_POOL unless it is there. */
 enum sluice_status lambda_writes__state_pool(struct node__lambdas *self,
                                              const struct lambda_call *call) SLUICE_MUST_CHECK;

@@ -67,6 +67,9 @@ enum sluice_status lambdas__start(struct node *self)
         .caps = self->options.lambda_caps,
         .environment = self->options.lambda_environment,
         .scratch_directory = self->options.lambda_scratch_path,
+        .python_environments = self->options.python_environments,
+        .wheel_keep_ns = self->options.wheel_keep_ms * NS_PER_MS,
+        .free_percent = self->options.free_percent_min,
         .node = self->options.id,
         .gathers = true,
     };
@@ -749,6 +752,7 @@ void lambdas__stop(struct node *node)
     if (self->host != NULL)
         lambda_host_destroy(self->host);
     self->host = NULL;
+    lambda_wheels__free(self);
     inner_destroy(self->inner);
     self->inner = NULL;
     sem_destroy(&done);

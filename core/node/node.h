@@ -59,6 +59,8 @@ struct node_options {
     struct lambda_limits lambda_caps;
     const char *lambda_environment; /* see lambda_host_options for these */
     const char *lambda_scratch_path;
+    const char *python_environments;
+    uint64_t wheel_keep_ms;
 };
 
 /* A program that holds a node calls this before anything else in main: a node starts its own program once more to try

@@ -58,6 +58,8 @@ enum {
     OPTION_LAMBDA_CAPS,
     OPTION_LAMBDA_ENV,
     OPTION_LAMBDA_SCRATCH,
+    OPTION_PYTHON_ENVIRONMENTS,
+    OPTION_WHEEL_KEEP,
     OPTION_TLS_CA,
     OPTION_TLS_CERT,
     OPTION_TLS_KEY,
@@ -126,6 +128,10 @@ static const struct argp_option options[] = {
     {"lambda-scratch-dir", OPTION_LAMBDA_SCRATCH, "DIR", 0,
      "Directory for the scratch folders of sandboxes (default: in the data directory; /tmp if the node runs as root)",
      0},
+    {"python-environments", OPTION_PYTHON_ENVIRONMENTS, "DIR", 0,
+     "Directory of the virtual or conda environments that lambdas may name (default: none)", 0},
+    {"wheel-keep-ms", OPTION_WHEEL_KEEP, "N", 0,
+     "Keep unused wheels and unpacked bundles this long; must exceed the longest upload (default: 3600000)", 0},
     {"allow-inprocess", OPTION_INPROCESS, "yes|no", 0,
      "Let lambdas run in this process, without a sandbox (default: no)", 0},
     {"allow-compiler", OPTION_COMPILER, "yes|no", 0,
@@ -145,6 +151,7 @@ static const char doc[] =
     "SLUICE_SEGMENT_BYTES, SLUICE_CATCH_UP_RATE, SLUICE_RELAY, SLUICE_FREE_PERCENT, SLUICE_LAMBDA_WORKERS, "
     "SLUICE_PEER_TIMEOUT_MS, SLUICE_PEER_TIMEOUT_MAX_MS, SLUICE_LAMBDA_NICE, "
     "SLUICE_LAMBDA_CAPS, SLUICE_LAMBDA_ENV, SLUICE_LAMBDA_SCRATCH_DIR, "
+    "SLUICE_PYTHON_ENVIRONMENTS, SLUICE_WHEEL_KEEP_MS, "
     "SLUICE_LAMBDA_DEADLINE_MS, SLUICE_ALLOW_INPROCESS, SLUICE_ALLOW_COMPILER, SLUICE_LOG_LEVEL.\n\n"
     "Three nodes on one host:\n"
     "  export SLUICE_PEERS=1=shm:a,2=shm:b,3=shm:c\n"
@@ -312,6 +319,10 @@ static bool set(struct settings *settings, const char *name, const char *value)
         return (node->lambda_environment = keep(settings, name, value)) != NULL;
     } else if (strcmp(name, "lambda-scratch-dir") == 0) {
         return (node->lambda_scratch_path = keep(settings, name, value)) != NULL;
+    } else if (strcmp(name, "python-environments") == 0) {
+        return (node->python_environments = keep(settings, name, value)) != NULL;
+    } else if (strcmp(name, "wheel-keep-ms") == 0) {
+        return number(settings, name, value, 1000, UINT64_C(366) * 86400000, &node->wheel_keep_ms);
     } else if (strcmp(name, "lambda-workers") == 0) {
         if (!number(settings, name, value, 1, 64, &parsed))
             return false;
@@ -385,6 +396,8 @@ static bool from_environment(struct settings *settings)
                  {"SLUICE_LAMBDA_CAPS", "lambda-caps"},
                  {"SLUICE_LAMBDA_ENV", "lambda-env"},
                  {"SLUICE_LAMBDA_SCRATCH_DIR", "lambda-scratch-dir"},
+                 {"SLUICE_PYTHON_ENVIRONMENTS", "python-environments"},
+                 {"SLUICE_WHEEL_KEEP_MS", "wheel-keep-ms"},
                  {"SLUICE_ALLOW_INPROCESS", "allow-inprocess"},
                  {"SLUICE_ALLOW_COMPILER", "allow-compiler"},
                  {"SLUICE_LOG_LEVEL", "log-level"}};

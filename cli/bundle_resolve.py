@@ -1,0 +1,109 @@
+"""Puts the wheels that a bundle requires into a folder. `sluice lambda put` embeds this script and runs it with python3.
+
+usage: FOLDER OUTPUT PLATFORM    (PLATFORM is JSON, as in sluice.json, and has "python")
+Exits with 3 if the bundle's pyproject.toml declares no dependencies.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import pathlib
+import platform
+import shutil
+import subprocess
+import sys
+from typing import NoReturn
+
+NO_REQUIREMENTS = 3
+PROBE = "import importlib.util, sys; print('%d.%d' % sys.version_info[:2], importlib.util.find_spec('pip') is not None)"
+LEGACY_TAGS = {17: "manylinux2014", 12: "manylinux2010", 5: "manylinux1"}
+
+
+def say(message: str) -> None:
+    print(f"sluice lambda put: {message}", file=sys.stderr, flush=True)
+
+
+def fail(message: str) -> NoReturn:
+    say(message)
+    sys.exit(1)
+
+
+def project_dependencies(path: pathlib.Path) -> list[str] | None:
+    try:
+        import tomllib
+    except ImportError:
+        fail("reading pyproject.toml needs python3 3.11 or later; use requirements.txt instead")
+    try:
+        document = tomllib.loads(path.read_text(encoding="utf-8-sig"))
+    except (OSError, ValueError) as error:
+        fail(f"pyproject.toml cannot be read: {error}")
+    project, tools = document.get("project", {}), document.get("tool", {})
+    if not isinstance(project, dict) or not isinstance(tools, dict):
+        fail("pyproject.toml: project and tool must be tables")
+    dependencies = project.get("dependencies")
+    if dependencies is None and ("dependencies" in document or "dependencies" in project.get("dynamic", [])
+                                 or "dependencies" in tools.get("poetry", {})):
+        fail("pyproject.toml has its dependencies elsewhere than under [project]; export them to requirements.txt")
+    if dependencies is not None and not (isinstance(dependencies, list) and all(isinstance(each, str) for each in dependencies)):
+        fail("pyproject.toml: dependencies must be a list of strings")
+    if dependencies and "sources" in tools.get("uv", {}):
+        fail("pip would ignore [tool.uv.sources] in pyproject.toml; export the dependencies to requirements.txt")
+    return dependencies
+
+
+def requirement_arguments(folder: pathlib.Path) -> list[str]:
+    if (folder / "requirements.txt").exists():
+        return ["--requirement", "requirements.txt"]
+    dependencies = project_dependencies(folder / "pyproject.toml")
+    if dependencies is None:
+        sys.exit(NO_REQUIREMENTS)
+    for lock in "uv.lock", "poetry.lock", "pdm.lock", "pylock.toml":
+        if (folder / lock).exists():
+            say(f"{lock} is ignored; export it to requirements.txt to use its versions")
+    return ["--", *dependencies] if dependencies else []
+
+
+def find_python(version: str) -> str:
+    """pip evaluates markers such as python_version for the interpreter that runs it, whatever it downloads for."""
+    for candidate in dict.fromkeys([sys.executable, shutil.which(f"python{version}"), f"/usr/bin/python{version}"]):
+        if candidate and os.access(candidate, os.X_OK):
+            probe = subprocess.run([candidate, "-c", PROBE], cwd="/", capture_output=True, text=True, check=False)
+            if probe.stdout.split() == [version, "True"]:
+                return os.path.abspath(candidate)
+    fail(f"resolving requirements needs Python {version} with pip, as python3 or python{version} in PATH")
+
+
+def version_number(version: str) -> int:
+    return int(version.split(".")[1])
+
+
+def pip_command(target: dict[str, str]) -> list[str]:
+    """The pip command, without its output folder. A wheel that is built here runs only on nodes like this machine."""
+    own_glibc = version_number(os.confstr("CS_GNU_LIBC_VERSION") or "2.0")
+    machine = target.get("machine", platform.machine())
+    glibc = version_number(target["glibc"]) if "glibc" in target else own_glibc
+    if machine == platform.machine() and glibc >= own_glibc:
+        return ["wheel", "--wheel-dir"]
+    tags = [tag for minor in range(glibc, 4, -1) for tag in (f"manylinux_2_{minor}", LEGACY_TAGS.get(minor)) if tag]
+    return ["download", "--only-binary=:all:", *(f"--platform={tag}_{machine}" for tag in tags), "--dest"]
+
+
+def main() -> None:
+    folder, output, target = pathlib.Path(sys.argv[1]).resolve(), os.path.abspath(sys.argv[2]), json.loads(sys.argv[3])
+    requirements = requirement_arguments(folder)
+    if not requirements:
+        return
+    options = ["--quiet", "--disable-pip-version-check", "--no-input"]
+    if (folder / "wheels").is_dir():
+        options += ["--find-links", "wheels"]
+    # `-m pip` would put the bundle's own modules first on pip's path.
+    start = "import sys; sys.path[:] = filter(None, sys.path); import runpy; runpy.run_module('pip', run_name='__main__')"
+    command = [find_python(target["python"]), "-c", start, *pip_command(target), output, *options, *requirements]
+    say("resolving the requirements with pip")
+    if subprocess.run(command, cwd=folder, stdout=sys.stderr, check=False).returncode != 0:
+        fail("pip could not provide the requirements; nothing was uploaded")
+
+
+if __name__ == "__main__":
+    main()
