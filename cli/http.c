@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "core/base/clock.h"
+#include "protocol/lambda_limits.h"
 
 #define PAUSE_MS_FIRST     50u
 #define PAUSE_MS_MAX       2000u
@@ -278,12 +279,21 @@ static long buffered_upload_s(const struct http_request *request)
     return request->mime != NULL || seconds > UPLOAD_SECONDS_MAX ? UPLOAD_SECONDS_MAX : (long)seconds;
 }
 
+/* The store adds the time that lambdas may take to load to the timeout of these requests, and the CLI may not know it.
+ */
+static long loading_s(const struct http_request *request)
+{
+    bool changes = strcmp(request->method, "POST") == 0 || strcmp(request->method, "PUT") == 0;
+    bool loads = strncmp(request->path, "/v1/lambdas", 11) == 0 || strncmp(request->path, "/v1/graphs", 10) == 0;
+    return changes && loads && request->silence_s == 0 ? 2 * (LAMBDA_TIME_MS_MAX / 1000) : 0;
+}
+
 /* Sends until there is an answer that stands, or the time has passed. */
 static CURLcode send_until(const struct cli_common *common, struct http_request *request, struct http_answer *answer)
 {
     uint64_t deadline = clock_monotonic_ns() + common->timeout_ms * NS_PER_MS, pause = PAUSE_MS_FIRST;
     long silence_s = request->silence_s != 0 ? request->silence_s : (long)(common->timeout_ms / 1000) + SILENCE_SECONDS;
-    silence_s += buffered_upload_s(request);
+    silence_s += buffered_upload_s(request) + loading_s(request);
     for (uint64_t left_ms = common->timeout_ms;;) {
         struct curl_slist *headers = with_timeout(request, left_ms);
         CURLcode code = perform(common, request, headers, silence_s, answer);

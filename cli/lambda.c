@@ -364,6 +364,8 @@ static int show_upload(const struct lambda *self, const char *name, const json_t
         cli_print_json(json);
     else if (json != NULL)
         printf("%s: version %s, %s\n", name, cli_member(json, "version", version), cli_member(json, "state", scratch));
+    if (json_is_string(json_object_get(json, "warning")))
+        cli_complain(&self->common, "warning: %s", cli_member(json, "warning", scratch));
     if (json != NULL && !self->common.json && self->object != NULL)
         printf("from version %s of the object, SHA-256 %s\n",
                cli_member(json_object_get(json, "object"), "version", version), cli_member(json, "sha256", scratch));

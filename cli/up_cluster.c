@@ -14,6 +14,7 @@
 #include "cli/up.h"
 #include "core/base/clock.h"
 #include "core/base/panic.h"
+#include "protocol/lambda_limits.h"
 
 #define READY_POLL_NS  (100 * NS_PER_MS)
 #define READY_WAIT_NS  (60 * NS_PER_S)
@@ -213,6 +214,7 @@ static void prepare_node(const struct up *up, struct process *process, unsigned 
     }
     add_option(process, "--allow-inprocess", "yes");
     add_option(process, "--allow-compiler", "yes");
+    add_option(process, "--lambda-caps", LAMBDA_CAPS_TRUSTED);
     add_option(process, "--log-level", up->log_level);
     free(data);
 }

@@ -104,14 +104,16 @@ int up_single(struct up *self)
     const char *listen = address;
     char *data = up_path(self, "node1");
     up_address(self, 1, address);
-    const struct node_options options = {.size = sizeof(options),
-                                         .id = 1,
-                                         .data_path = data,
-                                         .cluster_name = self->cluster,
-                                         .listen = &listen,
-                                         .listen_count = 1,
-                                         .allow_inprocess = true,
-                                         .allow_compiler = true};
+    struct node_options options = {.size = sizeof(options),
+                                   .id = 1,
+                                   .data_path = data,
+                                   .cluster_name = self->cluster,
+                                   .listen = &listen,
+                                   .listen_count = 1,
+                                   .allow_inprocess = true,
+                                   .allow_compiler = true,
+                                   .lambda_environment = getenv("SLUICE_LAMBDA_ENV")};
+    (void)lambda_caps_parse(&options.lambda_caps, LAMBDA_CAPS_TRUSTED, NULL, 0);
     struct node *node = NULL;
     int code = CLI_ERROR;
     log_set_level((enum log_level)log_level_parse(self->log_level != NULL ? self->log_level : "warn"));

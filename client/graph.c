@@ -464,6 +464,9 @@ static void next_stage(struct graph_job *self)
             uint64_t now = clock_monotonic_ns();
             uint64_t left_ms = self->job.deadline_ns > now ? (self->job.deadline_ns - now) / NS_PER_MS : 0;
             const struct sluice_call call = {.timeout_ms = left_ms == 0 ? 1 : (uint32_t)left_ms, .admin = true};
+            /* As for an upload, the time that it may take to load is added to the timeout. */
+            self->job.deadline_ns +=
+                2 * NS_PER_MS * (uint64_t)json_integer_value(json_object_get(overrides, "load_timeout_ms"));
             self->preparing = lambda__prepare(self->job.client, &call, vertex->lambda, name, vertex->config, overrides,
                                               prepared, self);
             json_decref(overrides);

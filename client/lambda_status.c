@@ -63,6 +63,8 @@ static const char *add_node(json_t *document, const struct gather_node *node, co
     add_counters(json_object_get(document, "counters"), json_object_get(entry, "counters"));
     if (json_is_array(json_object_get(entry, "cursors")))
         json_array_extend(json_object_get(document, "cursors"), json_object_get(entry, "cursors"));
+    if (json_is_string(json_object_get(entry, "warning")))
+        json_object_set(document, "warning", json_object_get(entry, "warning"));
     if (json_is_string(last_error))
         json_object_set(document, "last_error", (json_t *)(uintptr_t)last_error);
     if (json_is_string(error)) {

@@ -171,7 +171,8 @@ int shared__open(struct shared__file *self, int access)
     if (fd >= 0)
         return fd;
     pthread_mutex_lock(&pool.open_lock);
-    if (fchmod(self->fd, S_IRUSR | S_IWUSR) == 0) {
+    /* A sandbox of the same user may have the file already, and must not be able to open it for writing meanwhile. */
+    if (fchmod(self->fd, access == O_RDONLY ? S_IRUSR : S_IRUSR | S_IWUSR) == 0) {
         fd = reopen(self->fd, access);
         (void)fchmod(self->fd, 0);
     }

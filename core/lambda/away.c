@@ -95,7 +95,8 @@ void lambda__away_choose(struct lambda__event *event)
     struct lambda *lambda = event->lambda;
     if (!may_leave(event))
         return;
-    bool here = lambda->running < lambda->host->options.workers && lambda->overdue < LAMBDA__OVERDUE_MAX;
+    bool here = lambda->running < lambda->host->options.workers && lambda->running < lambda->limits.processes &&
+                lambda->overdue < LAMBDA__OVERDUE_MAX;
     uint64_t now = clock_monotonic_ns(), most = here ? weight(event, feed->own) : 0;
     for (unsigned i = 0; i < feed->peer_count; i++) {
         uint64_t its = weight(event, feed->peers[i]);
@@ -179,7 +180,9 @@ void lambda__away_go(struct lambda_host *host, struct lambda__event *event)
     uint8_t *body = request_make(event, &errand.size);
     bool asked = false;
     errand.body = body;
-    errand.timeout_ms = (uint32_t)(host->options.away_ns / NS_PER_MS);
+    const uint64_t own_ns = 3 * NS_PER_MS * event->lambda->options.limits.deadline_ms;
+    const uint64_t away_ns = own_ns > host->options.away_ns ? own_ns : host->options.away_ns;
+    errand.timeout_ms = (uint32_t)(away_ns / NS_PER_MS);
     pthread_mutex_lock(&host->lock);
     feed->held--;
     event->lambda->running--;
@@ -190,7 +193,7 @@ void lambda__away_go(struct lambda_host *host, struct lambda__event *event)
         return;
     }
     errand.ticket = event->ticket = ++host->tickets;
-    lambda__wait(host, event, clock_monotonic_ns() + host->options.away_ns);
+    lambda__wait(host, event, clock_monotonic_ns() + away_ns);
     lambda__feed_settle(feed);
     pthread_mutex_unlock(&host->lock);
     /* The event may be anybody's from here on. */

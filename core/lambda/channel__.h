@@ -88,7 +88,6 @@ struct channel {
     _Atomic uint32_t noted;          /* bytes of notes that the process has ever written; wraps around */
     _Atomic uint32_t heard;          /* bytes of those that the node has read */
     _Atomic uint32_t step;           /* of loading: CHILD_STEP_… */
-    _Atomic uint32_t forbidden;      /* 1 and the number of the system call that ended the process */
     struct channel_request request;  /* of the process */
     uint32_t node;                   /* its process id */
     uint32_t task;                   /* of the node: enum channel_task */

@@ -76,15 +76,17 @@ static enum sluice_status understand(const struct bytes *report, struct bytes *t
 
 static enum sluice_status judge(struct lambda__check *self, const struct lambda__ended *ended, struct bytes *text)
 {
-    double seconds = (double)self->host->options.check_ns / (double)NS_PER_S;
+    double seconds = self->limits.load_timeout_ms / 1000.0;
     const char *step = step_name(&ended->said);
     int killed_by = WIFSIGNALED(ended->status) ? WTERMSIG(ended->status) : 0;
     enum sluice_status status = SLUICE_UNPROCESSABLE, printed;
     if (atomic_load(&self->cancelled)) {
         status = SLUICE_CLOSED;
         printed = bytes_printf(text, "the node is stopping");
+    } else if (ended->exceeded != NULL) {
+        printed = bytes_printf(text, "%s exceeded %s", step, ended->exceeded);
     } else if (killed_by == SIGXCPU || (!ended->in_time && killed_by == SIGKILL)) {
-        printed = bytes_printf(text, "%s did not return within %.3g s", step, seconds);
+        printed = bytes_printf(text, "%s did not return within %.3g s (load_timeout_ms)", step, seconds);
     } else if (killed_by == SIGKILL) {
         printed = bytes_printf(text, "%s was killed; it may have needed too much memory", step);
     } else if (killed_by != 0) {
@@ -100,24 +102,53 @@ static enum sluice_status judge(struct lambda__check *self, const struct lambda_
     return printed == SLUICE_OK ? status : printed;
 }
 
+static bool needs_process(const char *file)
+{
+    struct bundle_layout layout;
+    if (!bundle_layout_read(file, &layout))
+        return true;
+    bool needs = bundle_inprocess_error(layout.python, layout.libraries) != NULL;
+    bundle_layout_free(&layout);
+    return needs;
+}
+
+static struct sandbox *sandbox_for(struct lambda__check *self, char error[LAMBDA__ERROR_BYTES])
+{
+    const struct lambda_host_options *options = &self->host->options;
+    if (!self->jailed) {
+        /* In the node it has no limits, so its validation gets the most that any lambda can have. */
+        self->limits.memory_mib = options->caps.memory_mib;
+        self->limits.scratch_mib = options->caps.scratch_mib;
+    }
+    return sandbox_create(options, &self->limits, self->jailed, error, LAMBDA__ERROR_BYTES);
+}
+
 static enum sluice_status try_out(struct lambda__check *self, const char *file, const char *config, struct bytes *text)
 {
-    const char *const arguments[LAMBDA__SPAWN_ARGUMENTS] = {CHILD_CHECK, file, config,
-                                                            self->jailed ? CHILD_JAILED : NULL};
     char error[LAMBDA__ERROR_BYTES] = "no memory";
     struct lambda__ended ended;
+    struct sandbox *sandbox = NULL;
     enum sluice_status status =
         lambda__file_make(self->host, file, self->file->data, self->file->size, &self->cancelled, error);
     if (status == SLUICE_DEADLINE)
         status = atomic_load(&self->cancelled) ? SLUICE_CLOSED : SLUICE_UNPROCESSABLE;
     if (status == SLUICE_OK)
         status = lambda__file_write(config, self->config, self->config_size, error, sizeof(error));
-    if (status == SLUICE_OK)
-        status = lambda__spawn_wait(self->host, arguments, &self->cancelled, &ended, error);
-    if (status != SLUICE_OK)
-        return bytes_append(text, error, strlen(error)) == SLUICE_OK ? status : SLUICE_MEMORY;
-    status = judge(self, &ended, text);
-    bytes_free(&ended.said);
+    if (status == SLUICE_OK) {
+        self->jailed = self->jailed || needs_process(file);
+        const char *const arguments[LAMBDA__SPAWN_ARGUMENTS] = {CHILD_CHECK, file, config,
+                                                                self->jailed ? CHILD_JAILED : NULL};
+        sandbox = sandbox_for(self, error);
+        status = sandbox == NULL ? SLUICE_UNPROCESSABLE
+                                 : lambda__spawn_wait(self->host, arguments, sandbox, &self->cancelled, &ended, error);
+    }
+    if (status == SLUICE_OK) {
+        status = judge(self, &ended, text);
+        bytes_free(&ended.said);
+    } else if (bytes_append(text, error, strlen(error)) != SLUICE_OK) {
+        status = SLUICE_MEMORY;
+    }
+    sandbox_destroy(sandbox);
     return status;
 }
 

@@ -10,8 +10,8 @@
 #include "core/lambda/child__.h"
 #include "core/lambda/jail__.h"
 #include "core/lambda/lambda__.h"
+#include "core/lambda/sandbox/sandbox.h"
 
-#define CPU_SECONDS  5
 #define CONFIG_BYTES (1u << 20)
 
 static void say(const char *text, size_t size)
@@ -59,7 +59,7 @@ static void say_json(json_t *value)
     json_decref(value);
 }
 
-static json_t *result(const struct lambda__library *library, bool jailed)
+static json_t *result(const struct lambda__library *library, bool jailed, const char *warning)
 {
     json_t *out = json_object(), *watches = json_array();
     for (size_t i = 0; i < library->watch_count; i++) {
@@ -71,6 +71,8 @@ static json_t *result(const struct lambda__library *library, bool jailed)
     json_object_set_new(out, "watches", watches);
     if (jailed)
         json_object_set_new(out, "isolation", json_string("process"));
+    if (warning != NULL)
+        json_object_set_new(out, "warning", json_string(warning));
     return out;
 }
 
@@ -81,32 +83,21 @@ static json_t *failure(const char *error)
     return out;
 }
 
-/* In a signal handler: no memory is asked for. */
-static void forbidden(uint32_t call)
-{
-    char text[256], name[32];
-    int size =
-        snprintf(text, sizeof(text),
-                 "{\"error\":\"it made the system call %s, which is not for lambdas in processes of their own\"}\n",
-                 jail_call_name(call, name));
-    say(text, (size_t)size);
-    _exit(0);
-}
-
 int child__check(int argc, char **argv)
 {
     static struct lambda__library library;
     char error[LAMBDA__ERROR_BYTES], name[32];
     const char *config = read_config(argv[3]), *path = argv[2];
     step(CHILD_STEP_JAIL);
-    jail_limit(CHILD_MEMORY, JAIL_FILE_BYTES, CPU_SECONDS);
+    const struct lambda_limits limits = jail_limit_lambda(true);
     bool jailed = argc > 4 && strcmp(argv[4], CHILD_JAILED) == 0;
+    const char *warning = jailed ? sandbox_warning() : NULL;
     bool good = lambda__library_read(&library, path, error, sizeof(error)) == SLUICE_OK;
     path = lambda__library_file(&library, path);
     if (jailed) {
         int file = open(path, O_RDONLY | O_CLOEXEC);
         path = jail_path(file, name);
-        jail_enter(file, forbidden);
+        jail_enter(&limits, file, library.source.folders);
     }
     step(CHILD_STEP_LOAD);
     json_t *said = NULL;
@@ -118,7 +109,7 @@ int child__check(int argc, char **argv)
             said = failure(error);
     }
     if (said == NULL) {
-        said = result(&library, jailed);
+        said = result(&library, jailed, warning);
         step(CHILD_STEP_SHUTDOWN);
         lambda__library_close(&library);
     }

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -9,6 +10,8 @@
 
 int lambda_child_main(int argc, char **argv)
 {
+    /* For in-process lambdas too. Otherwise ONNX Runtime writes a device ID and reports to its maker. */
+    (void)setenv("ORT_DISABLE_TELEMETRY", "1", 0);
     bool check = argc > 1 && strcmp(argv[1], CHILD_CHECK) == 0;
     bool compile = argc > 1 && strcmp(argv[1], CHILD_COMPILE) == 0;
     if (!check && !compile && (argc < 2 || strcmp(argv[1], CHILD_RUN) != 0))
@@ -20,6 +23,7 @@ int lambda_child_main(int argc, char **argv)
                           : "run a lambda in a process of its own");
         return 2;
     }
+    (void)fcntl(CHILD_FD, F_SETFD, FD_CLOEXEC);
     (void)close_range(CHILD_FD + 1, ~0u, 0);
     return compile ? child__compile(argv) : check ? child__check(argc, argv) : child__run(argc, argv);
 }

@@ -7,7 +7,7 @@
 #define CHILD_COMPILE "--lambda-compile" /* COMPILER FOLDER: see compile_child.c */
 #define CHILD_FD      LAMBDA__SPAWN_FD   /* what it talks to the node over */
 #define CHILD_JAILED  "jailed"
-#define CHILD_MEMORY  (1ull << 30)
+#define CHILD_MEMORY  (1ull << 30) /* of a compiler */
 
 /* In the compiler's folder. The first one is what its errors call the upload. */
 #define COMPILE_SOURCE "lambda.c"

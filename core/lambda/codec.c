@@ -42,7 +42,7 @@ enum sluice_status lambda_host_code(struct lambda_host *self, const char *name, 
     struct lambda__process *process = lambda__process_take(lambda, coding->stopped, error);
     status = SLUICE_UNAVAILABLE;
     if (process != NULL) {
-        uint64_t until_ns = clock_monotonic_ns() + self->options.deadline_ns;
+        uint64_t until_ns = clock_monotonic_ns() + lambda__deadline_ns(lambda);
         if (coding->until_ns != 0 && coding->until_ns < until_ns)
             until_ns = coding->until_ns;
         status = lambda__process_code(process, lambda->slot, coding, until_ns, made, error);

@@ -130,7 +130,7 @@ static enum sluice_status compile(const struct lambda_host *host, const char fol
     const char *const arguments[LAMBDA__SPAWN_ARGUMENTS] = {CHILD_COMPILE, host->options.compiler, folder};
     char made[FOLDER_BYTES + sizeof(COMPILE_OBJECT)];
     struct lambda__ended ended;
-    enum sluice_status status = lambda__spawn_wait(host, arguments, stopped, &ended, error);
+    enum sluice_status status = lambda__spawn_wait(host, arguments, NULL, stopped, &ended, error);
     if (status != SLUICE_OK)
         return status;
     status = judge(host, &ended, error);

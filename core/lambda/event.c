@@ -123,7 +123,7 @@ struct sluice_event lambda__event_view(const struct lambda__event *event)
                 .shard = feed->shard,
                 .deleted = event->deleted,
             },
-        .timeout_ns = feed->host->options.deadline_ns,
+        .timeout_ns = lambda__deadline_ns(event->lambda),
         .origin_time_ns = event->origin.time,
         .origin_object_time_ns = event->origin.object_time,
         .hops = event->origin.hops,

@@ -45,7 +45,7 @@ enum sluice_status lambda_host_run(struct lambda_host *self, const char *name, u
         goto fail;
     guest->done = done;
     guest->arg = arg;
-    guest->until_ns = clock_monotonic_ns() + WAIT_DEADLINES * self->options.deadline_ns;
+    guest->until_ns = clock_monotonic_ns() + WAIT_DEADLINES * lambda__deadline_ns(lambda);
     guest->feed.host = self;
     guest->feed.slot = lambda->slot;
     guest->feed.shard = shard;

@@ -324,6 +324,14 @@ static void defaults(struct lambda_host_options *options)
     lambda_caps_complete(&options->caps);
     if (!capped && options->caps.deadline_ms < options->deadline_ns / NS_PER_MS)
         options->caps.deadline_ms = (uint32_t)(options->deadline_ns / NS_PER_MS);
+    if (capped && options->deadline_ns > options->caps.deadline_ms * NS_PER_MS)
+        options->deadline_ns = options->caps.deadline_ms * NS_PER_MS;
+}
+
+uint64_t lambda__deadline_ns(const struct lambda *self)
+{
+    return self->options.limits.deadline_ms != 0 ? self->limits.deadline_ms * NS_PER_MS
+                                                 : self->host->options.deadline_ns;
 }
 
 bool lambda__limits_resolve(const struct lambda_host *host, const struct lambda_limits *wanted,
@@ -335,7 +343,16 @@ bool lambda__limits_resolve(const struct lambda_host *host, const struct lambda_
                                         .threads = 256,
                                         .processes = UINT32_MAX,
                                         .scratch_mib = 64};
-    return lambda_limits_resolve(wanted, &usual, &host->options.caps, out, error, LAMBDA__ERROR_BYTES);
+    if (!lambda_limits_resolve(wanted, &usual, &host->options.caps, out, error, LAMBDA__ERROR_BYTES))
+        return false;
+    /* An OpenCL runtime compiles kernels, and starts a linker for that. */
+    if ((out->devices & LAMBDA_DEVICE_OPENCL) != 0 && out->subprocesses < 4)
+        out->subprocesses = 4;
+    if ((wanted->scratch_mib == 0 && wanted->devices == 0) || sandbox_warning() == NULL)
+        return true;
+    snprintf(error, LAMBDA__ERROR_BYTES, "%s needs Landlock, which this node's kernel does not have",
+             wanted->devices != 0 ? "devices" : "scratch_mib");
+    return false;
 }
 
 /* Makes the directory, or empties it of what a former process left. */

@@ -62,9 +62,9 @@ static void wake_waiting(struct lambda_host *self, uint64_t now, uint64_t *until
 
 static void watch_runs(struct lambda_host *self, uint64_t now, uint64_t *until)
 {
-    uint64_t deadline = self->options.deadline_ns;
     for (struct lambda__run *run = self->runs; run != NULL; run = run->next) {
         struct lambda *lambda = run->event->lambda;
+        uint64_t deadline = lambda__deadline_ns(lambda);
         if (run->abandoned || lambda->isolated) /* a process is killed at its deadline by whoever waits for it */
             continue;
         if (!run->overdue && now > run->started_ns + deadline) {

@@ -18,6 +18,7 @@
 #include "core/base/pattern.h"
 #include "core/lambda/bundle/bundle.h"
 #include "core/lambda/lambda.h"
+#include "core/lambda/sandbox/sandbox.h"
 #include "protocol/graph.h"
 #include "protocol/graph_time.h"
 
@@ -152,23 +153,30 @@ bool lambda__watches_equal(const struct lambda__library *self, const struct lamb
 #define LAMBDA__SPAWN_ARGUMENTS 4u
 #define LAMBDA__SPAWN_FD        3 /* what `fd` is there */
 
-/* It ends with the thread that calls this. `arguments` end with NULL where they are fewer. UNAVAILABLE with words. */
+/* It ends with the thread that calls this. `arguments` end with NULL where they are fewer. `sandbox`, which is NULL for
+ * a compiler, watches it from then on. UNAVAILABLE with words. */
 enum sluice_status lambda__spawn(const struct lambda_host *host, const char *const arguments[LAMBDA__SPAWN_ARGUMENTS],
-                                 int fd, pid_t *pid, char error[LAMBDA__ERROR_BYTES]) SLUICE_MUST_CHECK;
+                                 struct sandbox *sandbox, int fd, pid_t *pid,
+                                 char error[LAMBDA__ERROR_BYTES]) SLUICE_MUST_CHECK;
+/* Kills it and its process group. Returns its status, as of waitpid. */
+int lambda__spawn_reap(pid_t pid);
 /* What a process said until it ended. */
 struct lambda__ended {
     struct bytes said;
-    int status;   /* as of waitpid */
-    bool in_time; /* false: it had to be killed */
+    int status;           /* as of waitpid */
+    bool in_time;         /* false: it had to be killed */
+    const char *exceeded; /* as of sandbox_unwatch */
 };
-/* Starts one and waits for its end: options.check_ns at most, and no longer than `stopped` (or NULL) is false. What it
- * may have started ends with it. Where this fails there is nothing to free. */
+/* Starts one and waits for its end: the sandbox's load timeout or options.check_ns at most, and no longer than
+ * `stopped` (or NULL) is false. What it may have started ends with it. Where this fails there is nothing to free. */
 enum sluice_status lambda__spawn_wait(const struct lambda_host *host,
-                                      const char *const arguments[LAMBDA__SPAWN_ARGUMENTS], const atomic_bool *stopped,
-                                      struct lambda__ended *out, char error[LAMBDA__ERROR_BYTES]) SLUICE_MUST_CHECK;
+                                      const char *const arguments[LAMBDA__SPAWN_ARGUMENTS], struct sandbox *sandbox,
+                                      const atomic_bool *stopped, struct lambda__ended *out,
+                                      char error[LAMBDA__ERROR_BYTES]) SLUICE_MUST_CHECK;
 /* It ends with the host. */
 enum sluice_status lambda__spawn_lasting(struct lambda_host *self, const char *const arguments[LAMBDA__SPAWN_ARGUMENTS],
-                                         int fd, pid_t *pid, char error[LAMBDA__ERROR_BYTES]) SLUICE_MUST_CHECK;
+                                         struct sandbox *sandbox, int fd, pid_t *pid,
+                                         char error[LAMBDA__ERROR_BYTES]) SLUICE_MUST_CHECK;
 enum sluice_status lambda__spawner_start(struct lambda_host *self) SLUICE_MUST_CHECK;
 void lambda__spawner_stop(struct lambda_host *self);
 /* What such a process was at, by the letter that it gave last. */
@@ -184,6 +192,8 @@ struct lambda__slot;
 
 /* Makes `library` match what the map says, and starts the first process. On failure library_close undoes it. */
 enum sluice_status lambda__processes_start(struct lambda *self, char error[LAMBDA__ERROR_BYTES]) SLUICE_MUST_CHECK;
+/* If that returned AGAIN and left self->loading set, this continues it, with the same results. */
+enum sluice_status lambda__processes_resume(struct lambda *self, char error[LAMBDA__ERROR_BYTES]) SLUICE_MUST_CHECK;
 /* One that has nothing to do, or a new one. NULL: `error` says why none can be had. `stopped` hurries it. */
 struct lambda__process *lambda__process_take(struct lambda *lambda, const atomic_bool *stopped,
                                              char error[LAMBDA__ERROR_BYTES]) SLUICE_MUST_CHECK;
@@ -261,7 +271,9 @@ struct lambda {
     uint64_t identity;           /* under which its state is filed */
     uint64_t from_ns;            /* as in struct map_lambda */
     char cursor[LAMBDA_NAME_BYTES_MAX + 1];
-    bool latest; /* its order is "latest", see latest.c */
+    bool latest;                     /* its order is "latest", see latest.c */
+    struct lambda__process *loading; /* its first process, until that is ready; the loader's */
+    atomic_uint process_count;       /* idle, at work or starting */
     /* host->lock */
     struct lambda__process *idle; /* the one that was at work last is the first */
     enum lambda__state state;
@@ -277,6 +289,9 @@ struct lambda {
     struct lambda__trial trial;
     char last_failure[LAMBDA__ERROR_BYTES]; /* of a run */
 };
+
+/* Of one run. */
+uint64_t lambda__deadline_ns(const struct lambda *self);
 
 struct lambda__statistics {
     uint64_t events, runs, failures, parked, effects, refused, skipped;

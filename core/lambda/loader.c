@@ -15,6 +15,7 @@
 #include "protocol/hex.h"
 
 #define FETCH_PAUSE_NS    (500 * NS_PER_MS) /* the shard that holds the file may have no leader yet */
+#define LOADING_PAUSE_NS  (20 * NS_PER_MS)  /* its first process is still loading it */
 #define INSTANCE_PAUSE_NS (100 * NS_PER_MS) /* a former instance of the same file is still in use */
 
 /* --- Lambdas in memory ----------------------------------------------------------------------------------------------
@@ -185,9 +186,22 @@ static enum sluice_status fetch(struct lambda_host *host, struct lambda *self, c
     return status;
 }
 
+/* After lambda__processes_start or lambda__processes_resume. */
+static enum sluice_status started(struct lambda *self, enum sluice_status status)
+{
+    if (status == SLUICE_OK || self->loading != NULL)
+        return status;
+    lambda__library_close(&self->library);
+    (void)unlink(self->path);
+    /* A machine that has no process or time to spare now has them later. */
+    return status == SLUICE_UNAVAILABLE || status == SLUICE_MEMORY || status == SLUICE_DEADLINE ? SLUICE_AGAIN : status;
+}
+
 static enum sluice_status load(struct lambda_host *host, struct lambda *self, char error[LAMBDA__ERROR_BYTES])
 {
     const size_t error_size = LAMBDA__ERROR_BYTES;
+    if (self->loading != NULL)
+        return started(self, lambda__processes_resume(self, error));
     if (lambda__timed_error(self) != NULL) {
         snprintf(error, error_size, "%s", lambda__timed_error(self));
         return SLUICE_UNPROCESSABLE;
@@ -213,15 +227,8 @@ static enum sluice_status load(struct lambda_host *host, struct lambda *self, ch
     enum sluice_status status = fetch(host, self, error);
     if (status != SLUICE_OK)
         return status;
-    if (self->isolated) {
-        status = lambda__processes_start(self, error);
-        if (status == SLUICE_OK)
-            return SLUICE_OK;
-        /* A machine that has no process or time to spare now has them later. */
-        if (status == SLUICE_UNAVAILABLE || status == SLUICE_MEMORY || status == SLUICE_DEADLINE)
-            status = SLUICE_AGAIN;
-        goto fail_after_open;
-    }
+    if (self->isolated)
+        return started(self, lambda__processes_start(self, error));
     status = lambda__library_open(&self->library, self->path, error, error_size);
     if (status != SLUICE_OK)
         goto fail;
@@ -264,9 +271,21 @@ void lambda__loader_push(struct lambda_host *self, struct lambda *lambda)
 static bool instance_in_use(const struct lambda_host *self, const struct lambda *lambda)
 {
     for (const struct lambda *each = self->instances; each != NULL; each = each->next_instance)
-        if (each->slot == lambda->slot && each->version == lambda->version)
+        if (each != lambda && each->slot == lambda->slot && each->version == lambda->version)
             return true;
     return false;
+}
+
+/* False: it is not an instance. */
+static bool instance_remove(struct lambda_host *self, const struct lambda *lambda)
+{
+    struct lambda **link = &self->instances;
+    while (*link != NULL && *link != lambda)
+        link = &(*link)->next_instance;
+    if (*link == NULL)
+        return false;
+    *link = lambda->next_instance;
+    return true;
 }
 
 void lambda__tell_changed(struct lambda_host *self)
@@ -355,14 +374,15 @@ static void job_load(struct lambda_host *self, struct lambda *lambda)
         postpone(self, lambda, "waits for runs of its former instance to return", INSTANCE_PAUSE_NS);
         return;
     }
+    (void)instance_remove(self, lambda);
     enum sluice_status status = load(self, lambda, error);
-    if (status == SLUICE_AGAIN) {
-        postpone(self, lambda, error, FETCH_PAUSE_NS);
-        return;
-    }
-    if (status == SLUICE_OK) {
+    if (status == SLUICE_OK || lambda->loading != NULL) {
         lambda->next_instance = self->instances;
         self->instances = lambda;
+    }
+    if (status == SLUICE_AGAIN) {
+        postpone(self, lambda, error, lambda->loading != NULL ? LOADING_PAUSE_NS : FETCH_PAUSE_NS);
+        return;
     }
     install(self, lambda, status, error);
     lambda_unref(lambda);
@@ -370,11 +390,8 @@ static void job_load(struct lambda_host *self, struct lambda *lambda)
 
 static void job_unload(struct lambda_host *self, struct lambda *lambda)
 {
-    struct lambda **link = &self->instances;
-    while (*link != NULL && *link != lambda)
-        link = &(*link)->next_instance;
-    if (*link != NULL) {
-        *link = lambda->next_instance;
+    if (instance_remove(self, lambda)) {
+        lambda__processes_kill(lambda->loading);
         lambda__processes_end(lambda->idle);
         lambda__library_close(&lambda->library);
         (void)unlink(lambda->path);

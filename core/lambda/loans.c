@@ -68,6 +68,9 @@ const void *lambda__lend(struct lambda__process *self, struct sluice_context *co
 
 int lambda__lend_output(struct lambda__process *self, struct sluice_context *context, uint64_t size)
 {
+    /* A driver can pin the pages and write to them after the process has unmapped them. It fills its own memory. */
+    if (self->has_devices)
+        return SLUICE_LAMBDA_MEMORY;
     struct buf *buf = lambda__values_charge(context, size) ? shared_create(size, self->writer) : NULL;
     struct lambda__value *value = lambda__value_add(context, buf, size, LAMBDA__VALUE_OUTPUT);
     int fd = value == NULL ? -1 : shared_open_to_write(value->buf);

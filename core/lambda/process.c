@@ -14,7 +14,6 @@
 #include <unistd.h>
 
 #include "core/lambda/child__.h"
-#include "core/lambda/jail__.h"
 #include "core/lambda/loans__.h"
 
 #define LINES_MAX      1024u             /* of a run */
@@ -75,18 +74,11 @@ static bool dead(const struct lambda__process *self)
 /* Kills what is left of it, and says what became of it. */
 static void bury(struct lambda__process *self, char words[LAMBDA__ERROR_BYTES])
 {
-    char name[32];
-    int status = 0;
-    /* Before its number is free for others. */
-    (void)kill(-self->pid, SIGKILL);
-    (void)kill(self->pid, SIGKILL);
-    while (waitpid(self->pid, &status, 0) < 0 && errno == EINTR)
-        continue;
+    const char *exceeded = sandbox_unwatch(self->sandbox);
+    int status = lambda__spawn_reap(self->pid);
     self->pid = 0;
-    uint32_t forbidden = atomic_load(&self->channel->forbidden);
-    if (forbidden != 0)
-        snprintf(words, LAMBDA__ERROR_BYTES, "ended by the system call %s, which is not for lambdas,",
-                 jail_call_name(forbidden - 1, name));
+    if (exceeded != NULL)
+        snprintf(words, LAMBDA__ERROR_BYTES, "killed for exceeding %s", exceeded);
     else if (WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL)
         snprintf(words, LAMBDA__ERROR_BYTES, "killed by signal 9 (SIGKILL, perhaps for want of memory)");
     else if (WIFSIGNALED(status))
@@ -110,17 +102,22 @@ static void keep_to(struct lambda__process *self, int processor)
     self->processor = processor;
 }
 
-bool process__next(struct lambda__process *self, uint64_t until_ns, struct lambda__slot *slot,
-                   const atomic_bool *stopped, struct channel_request *out, char words[LAMBDA__ERROR_BYTES])
+static void give_turn(struct lambda__process *self)
 {
     struct channel *channel = self->channel;
-    bool hurried = false;
     /* This thread is about to sleep, and its processor runs the next one sooner than another wakes: see near.c. */
     if (self->follows)
         keep_to(self, sched_getcpu());
     channel->loan_count = self->loan_count;
     self->loan_count = 0;
     channel_pass(channel, CHANNEL_PROCESS);
+}
+
+static bool await_turn(struct lambda__process *self, uint64_t until_ns, struct lambda__slot *slot,
+                       const atomic_bool *stopped, struct channel_request *out, char words[LAMBDA__ERROR_BYTES])
+{
+    struct channel *channel = self->channel;
+    bool hurried = false;
     uint64_t look_ns = self->follows ? LAMBDA__NEAR_NS : LOOK_NS;
     for (uint64_t now = clock_monotonic_ns(); now < until_ns; now = clock_monotonic_ns()) {
         bool said = channel_wait(channel, CHANNEL_NODE, until_ns - now < look_ns ? until_ns - now : look_ns);
@@ -153,6 +150,13 @@ bool process__next(struct lambda__process *self, uint64_t until_ns, struct lambd
     self->late = true;
     snprintf(words, LAMBDA__ERROR_BYTES, "killed at its deadline");
     return false;
+}
+
+bool process__next(struct lambda__process *self, uint64_t until_ns, struct lambda__slot *slot,
+                   const atomic_bool *stopped, struct channel_request *out, char words[LAMBDA__ERROR_BYTES])
+{
+    give_turn(self);
+    return await_turn(self, until_ns, slot, stopped, out, words);
 }
 
 char *process__text(struct lambda__process *self, struct lambda__arena *arena, const struct channel_request *request)
@@ -188,73 +192,105 @@ static bool introduce(struct lambda__process *self, const struct lambda *lambda)
 
 static void process_free(struct lambda__process *self)
 {
-    channel_destroy(self->channel);
-    close(self->socket);
+    if (self->channel != NULL)
+        channel_destroy(self->channel);
+    if (self->socket >= 0)
+        close(self->socket);
+    sandbox_destroy(self->sandbox);
     free(self);
 }
 
-static enum sluice_status process_start(struct lambda *lambda, const atomic_bool *stopped, struct lambda__process **out,
-                                        char error[LAMBDA__ERROR_BYTES])
+/* Starts a process, which begins to load the lambda. */
+static enum sluice_status process_launch(struct lambda *lambda, struct lambda__process **out,
+                                         char error[LAMBDA__ERROR_BYTES])
 {
     struct lambda_host *host = lambda->host;
     const char *const arguments[LAMBDA__SPAWN_ARGUMENTS] = {CHILD_RUN, lambda->path};
-    char words[LAMBDA__ERROR_BYTES];
-    struct channel_request said;
     int fd = -1;
     struct lambda__process *self = calloc(1, sizeof(*self));
     enum sluice_status status = SLUICE_MEMORY;
     snprintf(error, LAMBDA__ERROR_BYTES, "no memory for a process, or no file");
     if (self == NULL)
         return status;
+    self->socket = -1;
+    self->has_devices = lambda->limits.devices != 0;
     self->channel = channel_create(&fd);
     if (self->channel == NULL)
         goto fail;
     self->channel->node = (uint32_t)getpid();
     self->channel->reads_only = lambda->placement == LAMBDA_ALL;
-    self->socket = -1;
     int child_socket = lambda__loans_open(self, fd);
     close(fd);
     if (child_socket < 0)
-        goto fail_after_channel;
+        goto fail;
     if (introduce(self, lambda))
-        status = lambda__spawn_lasting(host, arguments, child_socket, &self->pid, error);
+        self->sandbox = sandbox_create(&host->options, &lambda->limits, true, error, LAMBDA__ERROR_BYTES);
+    if (self->sandbox != NULL)
+        status = lambda__spawn_lasting(host, arguments, self->sandbox, child_socket, &self->pid, error);
     close(child_socket);
     if (status != SLUICE_OK)
-        goto fail_after_channel;
-    status = SLUICE_UNPROCESSABLE;
-    if (!process__next(self, clock_monotonic_ns() + host->options.check_ns, NULL, stopped, &said, words)) {
-        snprintf(error, LAMBDA__ERROR_BYTES, "its process was %.300s in %s", words,
-                 lambda__step_name((char)atomic_load(&self->channel->step)));
+        goto fail;
+    self->load_until_ns = clock_monotonic_ns() + lambda->limits.load_timeout_ms * NS_PER_MS;
+    give_turn(self);
+    *out = self;
+    return SLUICE_OK;
+
+fail:
+    process_free(self);
+    return status;
+}
+
+/* Waits until a launched process has loaded the lambda. On failure it is freed. */
+static enum sluice_status process_await(struct lambda__process *self, const atomic_bool *stopped,
+                                        char error[LAMBDA__ERROR_BYTES])
+{
+    char words[LAMBDA__ERROR_BYTES];
+    struct channel_request said;
+    enum sluice_status status = SLUICE_UNPROCESSABLE;
+    /* The node may come late to a process that was in time. */
+    uint64_t soon_ns = clock_monotonic_ns() + LOOK_NS;
+    if (!await_turn(self, self->load_until_ns > soon_ns ? self->load_until_ns : soon_ns, NULL, stopped, &said, words)) {
+        snprintf(error, LAMBDA__ERROR_BYTES, "its process was %.300s in %s%s", words,
+                 lambda__step_name((char)atomic_load(&self->channel->step)), self->late ? " (load_timeout_ms)" : "");
         status = self->late ? SLUICE_DEADLINE : SLUICE_UNPROCESSABLE;
-        goto fail_after_channel;
-    }
-    if (said.operation != CHANNEL_READY) {
+    } else if (said.operation != CHANNEL_READY) {
         struct lambda__arena arena = {0};
         const char *text = process__text(self, &arena, &said);
         snprintf(error, LAMBDA__ERROR_BYTES, "%s", text == NULL ? "no memory" : text);
         lambda__arena_free(&arena);
         bury(self, words);
-        goto fail_after_channel;
+    } else {
+        self->base = said.number;
+        self->follows = said.count == 1;
+        self->processor = -1;
+        error[0] = '\0';
+        return SLUICE_OK;
     }
-    self->base = said.number;
-    self->follows = said.count == 1;
-    self->processor = -1;
-    *out = self;
-    error[0] = '\0';
-    return SLUICE_OK;
+    process_free(self);
+    return status;
+}
 
-fail_after_channel:
-    if (self->socket >= 0)
-        close(self->socket);
-    channel_destroy(self->channel);
-fail:
-    free(self);
+enum sluice_status lambda__processes_resume(struct lambda *self, char error[LAMBDA__ERROR_BYTES])
+{
+    struct lambda__process *first = self->loading;
+    /* One thread loads all lambdas, and the others shall not wait for a slow one. */
+    bool slow = self->limits.load_timeout_ms * NS_PER_MS > self->host->options.check_ns;
+    if (slow && !channel_wait(first->channel, CHANNEL_NODE, LOOK_NS) && !dead(first) &&
+        clock_monotonic_ns() < first->load_until_ns) {
+        error[0] = '\0';
+        return SLUICE_AGAIN;
+    }
+    self->loading = NULL;
+    enum sluice_status status = process_await(first, NULL, error);
+    if (status == SLUICE_OK) {
+        atomic_store(&self->process_count, 1);
+        (void)lambda__process_rest(self, first);
+    }
     return status;
 }
 
 enum sluice_status lambda__processes_start(struct lambda *self, char error[LAMBDA__ERROR_BYTES])
 {
-    struct lambda__process *first;
     /* Which keys it is called for says the map, not the process. And the map has it from a process that ran users'
      * code. */
     if (self->wanted_count > LAMBDA_WATCHES_MAX) {
@@ -266,14 +302,22 @@ enum sluice_status lambda__processes_start(struct lambda *self, char error[LAMBD
             snprintf(error, LAMBDA__ERROR_BYTES, "%s is no pattern that this node knows", self->wanted[i].text);
             return SLUICE_UNPROCESSABLE;
         }
-    enum sluice_status status = process_start(self, NULL, &first, error);
-    if (status == SLUICE_OK)
-        (void)lambda__process_rest(self, first);
-    return status;
+    enum sluice_status status = process_launch(self, &self->loading, error);
+    return status == SLUICE_OK ? lambda__processes_resume(self, error) : status;
 }
 
 /* --- Rest and end ---------------------------------------------------------------------------------------------------
  */
+
+/* Stops or continues it together with its subprocesses. */
+static void halt(struct lambda__process *self, bool halted)
+{
+    if (self->halted == halted)
+        return;
+    self->halted = halted;
+    (void)kill(-self->pid, halted ? SIGSTOP : SIGCONT);
+    sandbox_pause(self->sandbox, halted);
+}
 
 /* Lets it shut down, for a moment. */
 static void part(struct lambda__process *self)
@@ -281,8 +325,7 @@ static void part(struct lambda__process *self)
     struct channel_request said;
     char words[LAMBDA__ERROR_BYTES];
     self->channel->task = CHANNEL_END;
-    if (self->halted)
-        (void)kill(self->pid, SIGCONT);
+    halt(self, false);
     /* It has nothing to say any more; its end is waited for. */
     if (process__next(self, clock_monotonic_ns() + FAREWELL_NS, NULL, NULL, &said, words))
         bury(self, words);
@@ -292,6 +335,7 @@ bool lambda__process_rest(struct lambda *lambda, struct lambda__process *process
 {
     struct lambda_host *host = lambda->host;
     if (process->pid == 0) {
+        atomic_fetch_sub(&lambda->process_count, 1);
         process_free(process);
         return false;
     }
@@ -307,29 +351,52 @@ bool lambda__process_rest(struct lambda *lambda, struct lambda__process *process
     return true;
 }
 
+/* Its place in process_count has been taken. */
+static struct lambda__process *process_add(struct lambda *lambda, const atomic_bool *stopped,
+                                           char error[LAMBDA__ERROR_BYTES])
+{
+    struct lambda__process *process;
+    if (process_launch(lambda, &process, error) == SLUICE_OK && process_await(process, stopped, error) == SLUICE_OK)
+        return process;
+    atomic_fetch_sub(&lambda->process_count, 1);
+    return NULL;
+}
+
 struct lambda__process *lambda__process_take(struct lambda *lambda, const atomic_bool *stopped,
                                              char error[LAMBDA__ERROR_BYTES])
 {
     struct lambda_host *host = lambda->host;
     char words[LAMBDA__ERROR_BYTES];
     struct lambda__process *process;
-    for (;;) {
+    for (uint64_t waited_ms = 0;;) {
         pthread_mutex_lock(&host->lock);
         process = lambda->idle;
+        bool add = process == NULL && atomic_load(&lambda->process_count) < lambda->limits.processes;
+        if (add)
+            atomic_fetch_add(&lambda->process_count, 1);
         if (process != NULL)
             lambda->idle = process->next;
         pthread_mutex_unlock(&host->lock);
-        if (process == NULL)
-            return process_start(lambda, stopped, &process, error) == SLUICE_OK ? process : NULL;
+        if (add)
+            return process_add(lambda, stopped, error);
+        /* Runs are scheduled within the limit, but calls of a delta codec are not. */
+        if (process == NULL &&
+            (++waited_ms > lambda->limits.deadline_ms || (stopped != NULL && atomic_load(stopped)))) {
+            snprintf(error, LAMBDA__ERROR_BYTES, "all of its %u processes are busy", lambda->limits.processes);
+            return NULL;
+        }
+        if (process == NULL) {
+            (void)usleep(1000);
+            continue;
+        }
         if (!dead(process))
             break;
         bury(process, words);
         lambda__print(lambda->slot, "a process of it was %s while it had nothing to do", words);
+        atomic_fetch_sub(&lambda->process_count, 1);
         process_free(process);
     }
-    if (process->halted)
-        (void)kill(process->pid, SIGCONT);
-    process->halted = false;
+    halt(process, false);
     return process;
 }
 
@@ -339,7 +406,8 @@ static void look_at(struct lambda *lambda, uint64_t now, uint64_t *until, struct
     for (struct lambda__process **link = &lambda->idle; *link != NULL;) {
         struct lambda__process *each = *link;
         uint64_t limit = each->idle_since_ns + (each->halted ? LAMBDA__EXTRA_IDLE_NS : HALT_NS);
-        bool extra = each != lambda->idle;
+        /* A lambda that has chosen their number keeps them, because it may be slow to load. */
+        bool extra = each != lambda->idle && lambda->options.limits.processes == 0;
         hear(each, lambda->slot); /* its threads may print between runs */
         if (each->halted && !extra) {
             link = &each->next;
@@ -347,9 +415,9 @@ static void look_at(struct lambda *lambda, uint64_t now, uint64_t *until, struct
             *until = limit < *until ? limit : *until;
             link = &each->next;
         } else if (!each->halted) {
-            each->halted = true;
-            (void)kill(each->pid, SIGSTOP);
+            halt(each, true);
         } else {
+            atomic_fetch_sub(&lambda->process_count, 1);
             *link = each->next;
             each->next = *surplus;
             *surplus = each;

@@ -10,7 +10,10 @@
 struct lambda__process {
     struct lambda__process *next; /* lambda->idle */
     struct channel *channel;
+    struct sandbox *sandbox;
     pid_t pid;
+    uint64_t load_until_ns;
+    bool has_devices;
     bool late;     /* killed at a deadline */
     bool halted;   /* with SIGSTOP: it has had nothing to do for a while */
     bool follows;  /* runs on the processor of whoever gives it the turn */

@@ -307,6 +307,8 @@ static json_t *slot_json(struct lambda__slot *slot)
     json_object_set_new(out, "lag_ns", number(lag_ns));
     json_object_set_new(out, "run_ns", number(slot->statistics.run_ns));
     json_object_set_new(out, "overdue", number(lambda == NULL ? 0 : lambda->overdue));
+    if (lambda != NULL && lambda->isolated && sandbox_warning() != NULL)
+        json_object_set_new(out, "warning", json_string(sandbox_warning()));
     if (slot->arrival_count > 0) {
         json_object_set_new(out, "times", lambda__arrivals_json(slot, false));
         json_object_set_new(out, "steps", lambda__arrivals_json(slot, true));

@@ -44,6 +44,8 @@ void lambda__run_begin(struct lambda_host *host, struct lambda__run *run, struct
     *run = (struct lambda__run){.event = event, .feed = feed};
     run->started_ns = now != 0 ? now : clock_monotonic_ns();
     lambda__keeper_due(host, run->started_ns + lambda__keeper_pause(host));
+    if (!event->lambda->isolated && event->lambda->options.limits.deadline_ms != 0)
+        lambda__keeper_due(host, run->started_ns + lambda__deadline_ns(event->lambda));
     if (feed->guest != NULL && lambda__guest_late(feed->guest, run->started_ns))
         atomic_store(&feed->stopped, true);
     if (event->sending || event->node != 0 || atomic_load(&feed->stopped))
@@ -104,7 +106,7 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
                                          .shard = feed->shard,
                                          .epoch = feed->epoch,
                                          .at = event->time,
-                                         .deadline_ns = run->started_ns + host->options.deadline_ns};
+                                         .deadline_ns = run->started_ns + lambda__deadline_ns(event->lambda)};
     memset(&context->arena, 0, sizeof(context->arena));
     memset(&context->outbox, 0, sizeof(context->outbox));
     context->owned = NULL;
@@ -135,10 +137,10 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
         lambda__effects_match_reads(context);
     run->ended_ns = clock_monotonic_ns();
     uint64_t took = run->ended_ns - run->started_ns;
-    if (took <= host->options.deadline_ns)
+    if (took <= lambda__deadline_ns(event->lambda))
         return true;
     snprintf(context->error, sizeof(context->error), "it took %.3f s; the deadline is %.3f s",
-             (double)took / (double)NS_PER_S, (double)host->options.deadline_ns / (double)NS_PER_S);
+             (double)took / (double)NS_PER_S, (double)lambda__deadline_ns(event->lambda) / (double)NS_PER_S);
     return false;
 }
 

@@ -28,11 +28,6 @@ static struct {
 /* --- Talking to the node --------------------------------------------------------------------------------------------
  */
 
-static void forbidden(uint32_t call)
-{
-    atomic_store(&self.channel->forbidden, call + 1);
-}
-
 static void wait_turn(void)
 {
     while (!channel_wait(self.channel, CHANNEL_PROCESS, UINT64_MAX))
@@ -427,8 +422,8 @@ int child__run(int argc, char **argv)
     self.channel = memory;
     notes.run_thread = pthread_self();
     step(CHILD_STEP_JAIL);
-    jail_limit(CHILD_MEMORY + CHANNEL_BYTES, JAIL_FILE_BYTES, 0);
-    jail_enter(file, forbidden);
+    const struct lambda_limits limits = jail_limit_lambda(false);
+    jail_enter(&limits, file, self.library.source.folders);
     if (getppid() != (pid_t)self.channel->node)
         return 2; /* it died before it could take this process along */
     wait_turn();

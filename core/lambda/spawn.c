@@ -9,6 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "core/base/log.h"
 #include "core/base/thread.h"
 #include "core/lambda/child__.h"
 #include "core/lambda/lambda__.h"
@@ -31,7 +32,7 @@ const char *lambda__signal_name(int number)
 }
 
 enum sluice_status lambda__spawn(const struct lambda_host *host, const char *const arguments[LAMBDA__SPAWN_ARGUMENTS],
-                                 int fd, pid_t *pid, char error[LAMBDA__ERROR_BYTES])
+                                 struct sandbox *sandbox, int fd, pid_t *pid, char error[LAMBDA__ERROR_BYTES])
 {
     posix_spawn_file_actions_t actions;
     posix_spawnattr_t attributes;
@@ -54,12 +55,29 @@ enum sluice_status lambda__spawn(const struct lambda_host *host, const char *con
                  posix_spawnattr_setpgroup(&attributes, 0) | posix_spawnattr_setsigmask(&attributes, &none) |
                  posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGMASK);
     if (failed == 0)
-        failed = posix_spawn(pid, host->program, &actions, &attributes, all, environ);
+        failed = posix_spawn(pid, host->program, &actions, &attributes, all,
+                             sandbox == NULL ? environ : sandbox_environment(sandbox));
+    if (failed == 0 && sandbox != NULL)
+        sandbox_watch(sandbox, *pid);
     if (failed != 0)
         snprintf(error, LAMBDA__ERROR_BYTES, "a process for it can't be started: %s", strerror(failed));
     posix_spawnattr_destroy(&attributes);
     posix_spawn_file_actions_destroy(&actions);
     return failed == 0 ? SLUICE_OK : SLUICE_UNAVAILABLE;
+}
+
+int lambda__spawn_reap(pid_t pid)
+{
+    int status = 0;
+    /* Before its number is free for others: what it may have left running. */
+    (void)kill(-pid, SIGKILL);
+    (void)kill(pid, SIGKILL);
+    while (waitpid(pid, &status, 0) < 0 && errno == EINTR)
+        continue;
+    /* A node that is process 1 of its container inherits the orphans. */
+    while (getpid() == 1 && waitpid(-pid, NULL, 0) > 0)
+        continue;
+    return status;
 }
 
 /* Reads until the child closes its end, the time is up or it is `stopped`. False: it had to be killed. */
@@ -82,8 +100,9 @@ static bool read_all(int fd, pid_t pid, uint64_t until, const atomic_bool *stopp
 }
 
 enum sluice_status lambda__spawn_wait(const struct lambda_host *host,
-                                      const char *const arguments[LAMBDA__SPAWN_ARGUMENTS], const atomic_bool *stopped,
-                                      struct lambda__ended *out, char error[LAMBDA__ERROR_BYTES])
+                                      const char *const arguments[LAMBDA__SPAWN_ARGUMENTS], struct sandbox *sandbox,
+                                      const atomic_bool *stopped, struct lambda__ended *out,
+                                      char error[LAMBDA__ERROR_BYTES])
 {
     int pipes[2];
     pid_t pid;
@@ -92,20 +111,20 @@ enum sluice_status lambda__spawn_wait(const struct lambda_host *host,
         snprintf(error, LAMBDA__ERROR_BYTES, "no pipe can be had: %s", strerror(errno));
         return SLUICE_UNAVAILABLE;
     }
-    enum sluice_status status = lambda__spawn(host, arguments, pipes[1], &pid, error);
+    enum sluice_status status = lambda__spawn(host, arguments, sandbox, pipes[1], &pid, error);
     close(pipes[1]);
     if (status == SLUICE_OK) {
-        out->in_time = read_all(pipes[0], pid, clock_monotonic_ns() + host->options.check_ns, stopped, &out->said);
+        uint64_t limit_ns =
+            sandbox == NULL ? host->options.check_ns : sandbox_limits(sandbox)->load_timeout_ms * NS_PER_MS;
+        out->in_time = read_all(pipes[0], pid, clock_monotonic_ns() + limit_ns, stopped, &out->said);
         /* The pipe may be closed and the process go on. */
         siginfo_t ended = {0};
         for (int i = 0; i < 50 && out->in_time && ended.si_pid == 0; i++)
             if (waitid(P_PID, (id_t)pid, &ended, WEXITED | WNOHANG | WNOWAIT) == 0 && ended.si_pid == 0)
                 usleep(2000);
         out->in_time = out->in_time && ended.si_pid != 0;
-        /* Before its number is free for others: what it may have left running. */
-        kill(-pid, SIGKILL);
-        while (waitpid(pid, &out->status, 0) < 0 && errno == EINTR)
-            continue;
+        out->exceeded = sandbox == NULL ? NULL : sandbox_unwatch(sandbox);
+        out->status = lambda__spawn_reap(pid);
     }
     close(pipes[0]);
     return status;
@@ -117,6 +136,7 @@ enum sluice_status lambda__spawn_wait(const struct lambda_host *host,
 struct lambda__spawn_job {
     struct lambda__spawn_job *next;
     const char *const *arguments;
+    struct sandbox *sandbox;
     int fd;
     pid_t pid;
     char *error;
@@ -137,7 +157,7 @@ static void *spawner(void *arg)
         }
         self->spawn_jobs = job->next;
         pthread_mutex_unlock(&self->spawn_lock);
-        job->status = lambda__spawn(self, job->arguments, job->fd, &job->pid, job->error);
+        job->status = lambda__spawn(self, job->arguments, job->sandbox, job->fd, &job->pid, job->error);
         sem_post(&job->done);
         pthread_mutex_lock(&self->spawn_lock);
     }
@@ -146,9 +166,9 @@ static void *spawner(void *arg)
 }
 
 enum sluice_status lambda__spawn_lasting(struct lambda_host *self, const char *const arguments[LAMBDA__SPAWN_ARGUMENTS],
-                                         int fd, pid_t *pid, char error[LAMBDA__ERROR_BYTES])
+                                         struct sandbox *sandbox, int fd, pid_t *pid, char error[LAMBDA__ERROR_BYTES])
 {
-    struct lambda__spawn_job job = {.arguments = arguments, .fd = fd, .error = error};
+    struct lambda__spawn_job job = {.arguments = arguments, .sandbox = sandbox, .fd = fd, .error = error};
     sem_init(&job.done, 0, 0);
     pthread_mutex_lock(&self->spawn_lock);
     job.next = self->spawn_jobs;
@@ -164,6 +184,9 @@ enum sluice_status lambda__spawn_lasting(struct lambda_host *self, const char *c
 
 enum sluice_status lambda__spawner_start(struct lambda_host *self)
 {
+    sandbox_clean_up(&self->options);
+    if (sandbox_warning() != NULL)
+        LOG_WARN("lambda", "%s", sandbox_warning());
     return pthread_create(&self->spawner, NULL, spawner, self) == 0 ? SLUICE_OK : SLUICE_MEMORY;
 }
 

@@ -504,8 +504,9 @@ def hostile():
 
 
 def test_a_lambda_in_a_process_of_its_own_harms_itself_alone():
-    kinds = {"segv": "killed by signal 11", "abort": "killed by signal 6", "exit": "exit code 3", "loop": "killed at its deadline", "fork": "system call clone",
-             "threads": "killed at its deadline", "hog": "no memory after", "socket": "system call socket", "kill": "system call kill", "log": "killed at its deadline"}
+    kinds = {"segv": "killed by signal 11", "abort": "killed by signal 6", "exit": "exit code 3", "loop": "killed at its deadline", "fork": "fork gives EPERM",
+             "threads": "killed at its deadline", "hog": "no memory after", "socket": "socket gives EPERM", "kill": "kill gives EPERM", "log": "killed at its deadline"}
+    survived = {"fork", "hog", "socket", "kill"}
     with Cluster(nodes=1, sluiced_options=("--lambda-deadline-ms", 1500)) as cluster:
         client = cluster.http()
         install(cluster)
@@ -518,11 +519,11 @@ def test_a_lambda_in_a_process_of_its_own_harms_itself_alone():
             cluster.wait_for(lambda: len(status(cluster, "hostile").get("parked_events", [])) == len(kinds), 180, "not all of them are parked")
         print(f"      {farm.verify()} events of its neighbour meanwhile, each greeted once", flush=True)
         client, seen = cluster.http(), status(cluster, "hostile")
-        assert seen["state"] == "active" and seen["crashes"] == 5 * (len(kinds) - 1), seen
+        assert seen["state"] == "active" and seen["crashes"] == 5 * (len(kinds) - len(survived)), seen
         said = {each["key"]: each["error"] for each in seen["parked_events"]}
         for kind, words in kinds.items():
             assert words in said[f"in/{kind}"], f"{kind}: {said}"
-            assert kind == "hog" or f"in the callback for in/{kind} revision " in said[f"in/{kind}"], said
+            assert kind in survived or f"in the callback for in/{kind} revision " in said[f"in/{kind}"], said
             assert client.get(f"in/{kind}", f"?version={versions[kind]}").body == kind.encode()
         put(client, "in/good", b"well", "good")
         cluster.wait_for(lambda: client.get("out/done").headers["Sluice-Version"] == "2", LOOP_S, "what closes its descriptors, or does no harm, is not handled")
@@ -535,7 +536,7 @@ def test_where_nodes_run_no_lambdas_in_their_process_they_run_in_their_own():
         refused = upload(cluster, "hello", module("hello"), more={"isolation": "inprocess"})
         assert refused.status == 422 and "processes of their own alone" in refused.json["detail"], refused.body
         refused = upload(cluster, "hostile", hostile(), {"socket": 1})
-        assert refused.status == 422 and "system call socket" in refused.json["detail"], refused.body
+        assert refused.status == 422 and "socket gives EPERM" in refused.json["detail"], refused.body
         install(cluster)
         assert status(cluster)["isolation"] == "process"
         client.put("hello/you", b"world")

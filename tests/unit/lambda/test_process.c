@@ -216,15 +216,18 @@ Test(process, an_endless_loop_is_stopped_at_its_deadline)
     bed_destroy(&bed);
 }
 
-Test(process, system_calls_that_reach_others_end_it)
+Test(process, system_calls_that_reach_others_fail)
 {
     struct bed bed = hostile_create(0);
-    harms_itself(&bed, "socket", "ended by the system call socket, which is not for lambdas,");
-    harms_itself(&bed, "kill", "ended by the system call kill, which is not for lambdas,");
-    harms_itself(&bed, "exec", "ended by the system call execve, which is not for lambdas,");
-#if !defined(__SANITIZE_THREAD__) /* which keeps signals back while it forks */
-    harms_itself(&bed, "fork", "ended by the system call clone, which is not for lambdas,");
-#endif
+    static const char *const calls[][2] = {{"socket", "socket gives EPERM"},
+                                           {"kill", "kill gives EPERM"},
+                                           {"exec", "execve gives EPERM"},
+                                           {"fork", "fork gives EPERM"}};
+    for (size_t i = 0; i < sizeof(calls) / sizeof(calls[0]); i++) {
+        handle(&bed, "in/bad", calls[i][0]);
+        cr_expect(fake_status_says(bed.host, "probe", calls[i][1]), "%s", lambda_host_status(bed.host, "probe"));
+    }
+    cr_expect_eq(fake_status(bed.host, "probe", "crashes"), 0);
     bed_destroy(&bed);
 }
 
@@ -268,10 +271,13 @@ Test(process, what_harms_nobody_goes_through)
 {
     struct bed bed = hostile_create(60 * NS_PER_S);
     static const char *const harmless[] = {"close", "limits", "files", "print"};
+    char key[] = "in/tmp/sluice-secret.XXXXXX", *secret = key + strlen("in"); /* "files" tries to read it */
+    cr_assert_eq(close(mkstemp(secret)), 0);
     for (size_t i = 0; i < sizeof(harmless) / sizeof(harmless[0]); i++) {
-        handle(&bed, "in/a", harmless[i]);
+        handle(&bed, key, harmless[i]);
         cr_expect_eq(fake_write_count(bed.fake), i + 1, "%s: %s", harmless[i], lambda_host_status(bed.host, "probe"));
     }
+    cr_expect_eq(unlink(secret), 0);
     cr_expect_eq(fake_status(bed.host, "probe", "crashes"), 0);
     bed_destroy(&bed);
 }
@@ -404,8 +410,7 @@ Test(process, what_cannot_start_says_why)
     EVENTUALLY(fake_status_says(bed.host, "probe", "its process was killed by signal 8 (SIGFPE) in initialize"), "%s",
                lambda_host_status(bed.host, "probe"));
     apply(&bed, "hostile", "process", "{\"socket\":1}");
-    EVENTUALLY(fake_status_says(bed.host, "probe", "ended by the system call socket"), "%s",
-               lambda_host_status(bed.host, "probe"));
+    EVENTUALLY(fake_status_says(bed.host, "probe", "socket gives EPERM"), "%s", lambda_host_status(bed.host, "probe"));
     apply(&bed, "reads", "process", "{}");
     EVENTUALLY(fake_status_says(bed.host, "probe", "initialize returned 1"), "%s",
                lambda_host_status(bed.host, "probe"));

@@ -1,0 +1,137 @@
+/* The files that a child process can use, as Landlock rules. */
+#include <fcntl.h>
+#include <glob.h>
+#include <linux/landlock.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "core/lambda/sandbox/sandbox__.h"
+
+/* Newer than Debian 12's kernel headers. */
+#define ACCESS_REFER    (UINT64_C(1) << 13) /* version 2 */
+#define ACCESS_TRUNCATE (UINT64_C(1) << 14) /* version 3 */
+#define SCOPE_ALL       UINT64_C(3)         /* abstract sockets and signals */
+
+#define EXECUTE    LANDLOCK_ACCESS_FS_EXECUTE
+#define READ       (LANDLOCK_ACCESS_FS_READ_FILE | LANDLOCK_ACCESS_FS_READ_DIR)
+#define READ_WRITE (READ | LANDLOCK_ACCESS_FS_WRITE_FILE | ACCESS_TRUNCATE)
+#define CREATE                                                                                                         \
+    (LANDLOCK_ACCESS_FS_MAKE_REG | LANDLOCK_ACCESS_FS_MAKE_DIR | LANDLOCK_ACCESS_FS_MAKE_SYM |                         \
+     LANDLOCK_ACCESS_FS_REMOVE_FILE | LANDLOCK_ACCESS_FS_REMOVE_DIR | ACCESS_REFER)
+
+/* Each list has shell patterns. */
+static const char software[] = "{/usr,/lib,/lib64,/bin,/etc/ld.so.cache}";
+/* Libraries test whether these exist, and then fail if they cannot read them. */
+static const char *const system_facts[] = {
+    "/etc/{localtime,timezone,locale.alias,fonts,mime.types,os-release,debian_version,matplotlibrc,OpenCL,python3*}",
+    "/etc/ssl/openssl.cnf",
+    "/proc/{self,cpuinfo,meminfo,stat,loadavg}",
+    "/sys/devices/system/{cpu,node}",
+    "/sys/kernel/mm/transparent_hugepage",
+    "/sys/fs/cgroup/{cpu.max,memory.max,cpu/cpu.cfs_quota_us,cpu/cpu.cfs_period_us,memory/memory.limit_in_bytes}",
+    "/dev/{random,urandom}",
+};
+static const char network_facts[] =
+    "/etc/{resolv.conf,hosts,host.conf,nsswitch.conf,gai.conf,services,protocols,ssl/certs}";
+static const char device_facts[] = "{/sys/{bus,class,dev,devices,module},/proc/{devices,modules,driver},/opt/rocm*}";
+
+struct rules {
+    int fd;
+    uint64_t handled;
+};
+
+int sandbox__landlock_version(void)
+{
+    long version = syscall(SYS_landlock_create_ruleset, NULL, 0, LANDLOCK_CREATE_RULESET_VERSION);
+    return version < 0 ? 0 : (int)version;
+}
+
+static struct rules rules_create(void)
+{
+    int version = sandbox__landlock_version();
+    /* An older kernel accepts the longer structure if the rest is zero. */
+    const struct {
+        uint64_t files, network, scoped;
+    } handled = {.files = (ACCESS_REFER - 1) | (version >= 2 ? ACCESS_REFER : 0) | (version >= 3 ? ACCESS_TRUNCATE : 0),
+                 .scoped = version >= SANDBOX_LANDLOCK_SIGNALS ? SCOPE_ALL : 0};
+    return (struct rules){(int)syscall(SYS_landlock_create_ruleset, &handled, sizeof(handled), 0), handled.files};
+}
+
+static void allow_fd(const struct rules *self, int fd, uint64_t access)
+{
+    struct stat facts;
+    if (fstat(fd, &facts) == 0 && !S_ISDIR(facts.st_mode))
+        access &= ~(uint64_t)LANDLOCK_ACCESS_FS_READ_DIR;
+    const struct landlock_path_beneath_attr beneath = {.allowed_access = access & self->handled, .parent_fd = fd};
+    (void)syscall(SYS_landlock_add_rule, self->fd, LANDLOCK_RULE_PATH_BENEATH, &beneath, 0);
+}
+
+/* A path that does not exist is ignored. */
+static void allow_path(const struct rules *self, const char *path, uint64_t access)
+{
+    int fd = open(path, O_PATH | O_CLOEXEC);
+    if (fd < 0)
+        return;
+    allow_fd(self, fd, access);
+    close(fd);
+}
+
+static void allow_matches(const struct rules *self, const char *pattern, uint64_t access)
+{
+    glob_t found = {0};
+    if (glob(pattern, GLOB_BRACE | GLOB_NOSORT, NULL, &found) == 0)
+        for (size_t i = 0; i < found.gl_pathc; i++)
+            allow_path(self, found.gl_pathv[i], access);
+    globfree(&found);
+}
+
+static void allow_devices(const struct rules *self, uint32_t devices)
+{
+    allow_matches(self, device_facts, READ);
+    allow_matches(self, "/dev/nvidia*", READ_WRITE);
+    allow_path(self, "/proc/self/task", READ_WRITE); /* the CUDA driver names its threads there */
+    if ((devices & LAMBDA_DEVICE_OPENCL) != 0) {
+        allow_path(self, "/dev/dri", LANDLOCK_ACCESS_FS_READ_DIR);
+        allow_matches(self, "/dev/{dri/renderD*,kfd}", READ_WRITE);
+    }
+}
+
+int sandbox__files_of_lambda(const struct lambda_limits *limits, int file, const char *const *folders,
+                             const char *scratch)
+{
+    const uint64_t execute = limits->subprocesses > 0 ? EXECUTE : 0;
+    const struct rules self = rules_create();
+    if (self.fd < 0)
+        return -1;
+    allow_fd(&self, file, READ);
+    allow_matches(&self, software, READ | execute);
+    for (size_t i = 0; i < sizeof(system_facts) / sizeof(system_facts[0]); i++)
+        allow_matches(&self, system_facts[i], READ);
+    for (; folders != NULL && *folders != NULL; folders++)
+        allow_path(&self, *folders, READ | execute);
+    allow_matches(&self, "/dev/{null,zero}", READ_WRITE);
+    allow_path(&self, scratch, READ_WRITE | CREATE | execute);
+    if (limits->network != 0)
+        allow_matches(&self, network_facts, READ);
+    if (limits->devices != 0)
+        allow_devices(&self, limits->devices);
+    return self.fd;
+}
+
+int sandbox__files_of_compiler(void)
+{
+    const struct rules self = rules_create();
+    if (self.fd < 0)
+        return -1;
+    allow_matches(&self, software, READ | EXECUTE);
+    allow_path(&self, ".", READ_WRITE | LANDLOCK_ACCESS_FS_MAKE_REG | LANDLOCK_ACCESS_FS_REMOVE_FILE);
+    return self.fd;
+}
+
+bool sandbox__files_enforce(int rules)
+{
+    bool enforced = syscall(SYS_landlock_restrict_self, rules, 0) == 0;
+    close(rules);
+    return enforced;
+}

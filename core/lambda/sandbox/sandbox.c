@@ -1,0 +1,57 @@
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "core/lambda/sandbox/sandbox__.h"
+
+const char *sandbox_warning(void)
+{
+    return sandbox__landlock_version() > 0
+               ? NULL
+               : "this node's kernel has no Landlock, so a sandboxed lambda has no scratch folder and can read every "
+                 "file that its user can, which may include the node's data and keys";
+}
+
+struct sandbox *sandbox_create(const struct lambda_host_options *host, const struct lambda_limits *limits,
+                               bool confined, char *error, size_t error_size)
+{
+    struct sandbox *self = calloc(1, sizeof(*self));
+    (void)snprintf(error, error_size, "no memory for a sandbox");
+    if (self == NULL)
+        return NULL;
+    self->limits = *limits;
+    self->confined = confined;
+    bool has_scratch = confined && sandbox__landlock_version() > 0;
+    if (has_scratch)
+        self->scratch = sandbox__scratch_create(host, error, error_size);
+    if ((!has_scratch || self->scratch != NULL) && sandbox__environment_create(self, host->environment))
+        return self;
+    sandbox_destroy(self);
+    return NULL;
+}
+
+void sandbox_destroy(struct sandbox *self)
+{
+    if (self == NULL)
+        return;
+    (void)sandbox_unwatch(self);
+    if (self->scratch != NULL)
+        sandbox__scratch_remove(self->scratch);
+    free(self->scratch);
+    sandbox__environment_free(self);
+    free(self);
+}
+
+const struct lambda_limits *sandbox_limits(const struct sandbox *self)
+{
+    return &self->limits;
+}
+
+char *const *sandbox_environment(const struct sandbox *self)
+{
+    return self->environment;
+}
+
+void sandbox_exempt(struct sandbox *self, int64_t bytes)
+{
+    atomic_fetch_add(&self->exempt_bytes, bytes);
+}

@@ -1,0 +1,39 @@
+/* The node's side of one child process that runs user code: its environment, its scratch folder, and the limits that
+ * the kernel cannot enforce without cgroups. The child's side is ../jail__.h. */
+#ifndef LAMBDA_SANDBOX_H
+#define LAMBDA_SANDBOX_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "core/lambda/lambda.h"
+
+struct sandbox;
+
+/* Unless it is `confined`, the process gets the node's environment and no scratch folder: it validates an in-process
+ * lambda. NULL with a message in `error`. */
+struct sandbox *sandbox_create(const struct lambda_host_options *host, const struct lambda_limits *limits,
+                               bool confined, char *error, size_t error_size);
+/* Removes the scratch folder. The process must have exited. Accepts NULL. */
+void sandbox_destroy(struct sandbox *self);
+const struct lambda_limits *sandbox_limits(const struct sandbox *self);
+/* For execve. */
+char *const *sandbox_environment(const struct sandbox *self);
+
+/* From now on, the process group that `pid` leads is killed if it exceeds a limit. */
+void sandbox_watch(struct sandbox *self, pid_t pid);
+/* Call this before reaping the process. Returns the limit for which it was killed, as in "it exceeded …", or NULL. */
+const char *sandbox_unwatch(struct sandbox *self);
+/* A stopped process needs no sampling. Does not block. */
+void sandbox_pause(struct sandbox *self, bool paused);
+/* Adjusts how much memory that the node has mapped into the process does not count toward its limit. */
+void sandbox_exempt(struct sandbox *self, int64_t bytes);
+
+/* What this kernel lacks for a complete sandbox, as a message for users; NULL: nothing. */
+const char *sandbox_warning(void);
+/* Removes the scratch folders that an earlier process of this node left behind. */
+void sandbox_clean_up(const struct lambda_host_options *host);
+
+#endif
