@@ -1,11 +1,14 @@
 """Puts the wheels that a bundle requires into a folder. `sluice lambda put` embeds this script and runs it with python3.
 
-usage: FOLDER OUTPUT PLATFORM    (PLATFORM is JSON, as in sluice.json, and has "python")
+usage: FOLDER OUTPUT PLATFORM COMPILER
+PLATFORM is JSON, as in sluice.json, and has "python". COMPILER is the text of bundle_bytecode.py.
 Exits with 3 if the bundle's pyproject.toml declares no dependencies.
 """
 
 from __future__ import annotations
 
+import contextlib
+import hashlib
 import json
 import os
 import pathlib
@@ -89,6 +92,31 @@ def pip_command(target: dict[str, str]) -> list[str]:
     return ["download", "--only-binary=:all:", *(f"--platform={tag}_{machine}" for tag in tags), "--dest"]
 
 
+def file_hash(path: pathlib.Path) -> str:
+    digest = hashlib.sha256()
+    with path.open("rb") as file:
+        for block in iter(lambda: file.read(1 << 20), b""):
+            digest.update(block)
+    return digest.hexdigest()
+
+
+def add_bytecode(wheel: pathlib.Path, python: str, version: str, compiler: str) -> None:
+    """Puts the wheel's bytecode beside it, from the user's cache if possible."""
+    name, release = wheel.name.split("-")[:2]
+    tag = "cp" + version.replace(".", "")
+    output = wheel.with_name(f"{name}__bytecode-{release}-{tag}-none-any.whl")
+    cache = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"))
+    cached = cache / "sluice" / "bytecode" / f"{file_hash(wheel)}.{tag}.whl"
+    with contextlib.suppress(OSError):
+        shutil.copyfile(cached, output)
+        return
+    if subprocess.run([python, "-I", "-c", compiler, wheel, output], check=False).returncode != 0:
+        fail(f"{wheel.name} cannot be compiled; nothing was uploaded")
+    with contextlib.suppress(OSError):
+        cached.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copyfile(output, cached.with_suffix(f".{os.getpid()}")).replace(cached)
+
+
 def main() -> None:
     folder, output, target = pathlib.Path(sys.argv[1]).resolve(), os.path.abspath(sys.argv[2]), json.loads(sys.argv[3])
     requirements = requirement_arguments(folder)
@@ -99,10 +127,13 @@ def main() -> None:
         options += ["--find-links", "wheels"]
     # `-m pip` would put the bundle's own modules first on pip's path.
     start = "import sys; sys.path[:] = filter(None, sys.path); import runpy; runpy.run_module('pip', run_name='__main__')"
-    command = [find_python(target["python"]), "-c", start, *pip_command(target), output, *options, *requirements]
+    python = find_python(target["python"])
+    command = [python, "-c", start, *pip_command(target), output, *options, *requirements]
     say("resolving the requirements with pip")
     if subprocess.run(command, cwd=folder, stdout=sys.stderr, check=False).returncode != 0:
         fail("pip could not provide the requirements; nothing was uploaded")
+    for wheel in sorted(pathlib.Path(output).glob("*.whl")):
+        add_bytecode(wheel, python, target["python"], sys.argv[4])
 
 
 if __name__ == "__main__":

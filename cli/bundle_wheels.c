@@ -16,9 +16,12 @@
 
 #define NO_REQUIREMENTS 3 /* an exit code of the script */
 
-__asm__(".section .rodata\n.global resolve_script\n.hidden resolve_script\nresolve_script:\n"
-        ".incbin \"cli/bundle_resolve.py\"\n.byte 0\n.previous\n");
-extern char resolve_script[];
+#define EMBED(name, path)                                                                                              \
+    __asm__(".section .rodata\n.global " #name "\n.hidden " #name "\n" #name ":\n.incbin \"" path                      \
+            "\"\n.byte 0\n.previous\n");                                                                               \
+    extern char name[] /* NOLINT(bugprone-macro-parentheses): a declaration */
+EMBED(resolve_script, "cli/bundle_resolve.py");
+EMBED(bytecode_script, "cli/bundle_bytecode.py");
 
 /* --- The store --- */
 
@@ -43,7 +46,10 @@ int cli_wheels_pool(const struct cli_common *common)
     if (code != CLI_OK)
         return code;
     http_add_json(common, &request, policy);
-    return call(common, &request);
+    code = call(common, &request);
+    if (code == CLI_ERROR)
+        cli_complain(common, "storing wheels needs the admin role and cluster level %u", BUNDLE_LEVEL);
+    return code;
 }
 
 int cli_wheels_put(const struct cli_common *common, const char *key, const void *data, size_t size)
@@ -177,7 +183,8 @@ static int resolve(const struct cli_common *common, const char *folder, const ch
 {
     char *text = cli_must(json_dumps(platform, 0));
     char *const arguments[] = {
-        "python3", "-I", "-c", resolve_script, (char *)(uintptr_t)folder, (char *)(uintptr_t)output, text, NULL};
+        "python3",       "-I", "-c", resolve_script, (char *)(uintptr_t)folder, (char *)(uintptr_t)output, text,
+        bytecode_script, NULL};
     pid_t pid;
     int status = 0, failed = posix_spawnp(&pid, arguments[0], NULL, NULL, arguments, environ);
     free(text);

@@ -10,8 +10,8 @@ version := $(shell sed -n 's/.*SLUICE_RELEASE "\(.*\)"/\1/p' api/sluice_version.
 
 # `sluice lambda new` embeds these files.
 $(out)/cli/lambda_new.c.o: $(wildcard cli/templates/*) api/sluice_lambda.h api/sluice_lambda.hpp
-# `sluice lambda put` embeds this one.
-$(out)/cli/bundle_wheels.c.o: cli/bundle_resolve.py
+# `sluice lambda put` embeds these.
+$(out)/cli/bundle_wheels.c.o: cli/bundle_resolve.py cli/bundle_bytecode.py
 
 # --- libsluice.so ----------------------------------------------------------------------------------------------------
 

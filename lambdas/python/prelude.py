@@ -27,6 +27,7 @@ import types
 from _sluice_lambda import Context, Deadline, Object, _config, _current, _deltas, _embedded, _extend, _print, _watch  # noqa: F401 - for isinstance and except
 
 _count = 0
+_directory = None  # of the bundle that this process runs
 _streams = _embedded("_sluice_streams")
 _flush = _streams.flush
 _YIELDS = 0x20 | 0x200  # inspect.CO_GENERATOR and CO_ASYNC_GENERATOR; that module is slow to import
@@ -159,6 +160,17 @@ def _begin(source):
     return module
 
 
+def _begin_bundle(module, directory):
+    """Runs the entry of a bundle. If that fails, the process ends."""
+    global _directory
+    _directory = directory
+    sys.modules.setdefault(module.__name__, module)
+    _streams.loaded.append(_current())
+    _coroutines()  # any of its modules may create a loop
+    exec(module.__loader__.get_code(module.__name__), module.__dict__)
+    return module
+
+
 def _end(module, log):
     _streams.loaded.remove(log)
     sys.modules.pop(module.__file__, None)
@@ -176,6 +188,8 @@ def _explain(error):
         error.__traceback__ = error.__traceback__.tb_next
     last = traceback.format_exception_only(error)[-1]
     whole = "".join(traceback.format_exception(error)).removesuffix(last)
+    if _directory is not None:
+        whole = whole.replace(f"{_directory}/", "").replace(f"{_directory.rpartition('/')[0]}/", "")
     return re.sub(r"lambda-\d+\.py", "lambda.py", last + whole).strip()
 
 

@@ -105,7 +105,7 @@ static void *load(struct loading *self, const char *path, int mode)
     size_t size = strlen(self->directory);
     words = words == NULL ? "it cannot be loaded" : words + (strncmp(words, self->directory, size) == 0 ? size + 1 : 0);
     (void)bundle_fail(self->error, "%s%s", words,
-                      strstr(words, "cannot open shared object") == NULL
+                      strstr(words, "cannot open shared object file: No such") == NULL
                           ? ""
                           : "; put it in lib/, and if it has no soname, link with -Wl,-rpath,'$ORIGIN/lib'");
     return NULL;

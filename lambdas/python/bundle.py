@@ -1,0 +1,38 @@
+"""Sets up the imports of a lambda that is a bundle. Such a lambda has its process to itself."""
+
+import importlib.util
+import os
+import site
+import sys
+import types
+
+
+def _includes_system_packages(packages: str) -> bool:
+    """Was the virtual environment created with --system-site-packages?"""
+    try:
+        with open(os.path.join(packages, "../../../pyvenv.cfg"), encoding="utf-8") as file:
+            return "include-system-site-packages=true" in file.read().lower().replace(" ", "").split()
+    except OSError:
+        return False
+
+
+def _refuse_hidden_modules(directory: str) -> None:
+    for file in os.listdir(directory):
+        name = file.removesuffix(".py")
+        is_module = name != file or os.path.isfile(os.path.join(directory, file, "__init__.py"))
+        if is_module and name != "__main__" and name in sys.modules:
+            raise ImportError(f"the bundle's {file} has the name of a module that is already loaded; rename it")
+
+
+def prepare(directory: str, entry: str, packages: str | None) -> types.ModuleType:
+    """Returns the entry's module, which has not run yet. With `packages`, the interpreter started without `site`."""
+    if packages is not None:
+        site.addsitedir(packages)
+        if _includes_system_packages(packages):
+            site.addsitepackages(None)
+    _refuse_hidden_modules(directory)
+    sys.path.insert(0, directory)
+    name = entry.removesuffix(".py").removesuffix("/__init__").replace("/", ".")
+    spec = importlib.util.spec_from_file_location(name, os.path.join(directory, entry))
+    assert spec is not None
+    return importlib.util.module_from_spec(spec)
