@@ -39,6 +39,11 @@ core:
   allowInprocess: true
   # Lambdas may be uploaded as C source, which the nodes compile in a sandbox.
   allowCompiler: false
+  # The most that a lambda's manifest may ask for, such as {memory_mib: 8192, network: true}. The others are
+  # load_timeout_ms, deadline_ms, threads, processes, subprocesses and scratch_mib. Sandboxes count toward the pod's memory.
+  lambdaCaps: {}
+  # Names of variables from extraEnv that sandboxed lambdas inherit.
+  lambdaEnv: []
   # More environment variables for sluiced, as in a pod: [{name: SLUICE_LAMBDA_WORKERS, value: "2"}].
   extraEnv: []
   cacheBytes: 268435456 # recent versions kept in memory; older ones and the index take as much again

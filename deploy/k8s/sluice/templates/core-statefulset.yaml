@@ -92,6 +92,18 @@ spec:
               value: {{ ternary "yes" "no" .allowInprocess | quote }}
             - name: SLUICE_ALLOW_COMPILER
               value: {{ ternary "yes" "no" (.allowCompiler | default false) | quote }}
+            {{- with .lambdaCaps }}
+            {{- $caps := list }}
+            {{- range $name, $value := . }}
+            {{- $caps = append $caps (printf "%s=%v" $name (ternary $value (int64 $value) (kindIs "bool" $value))) }}
+            {{- end }}
+            - name: SLUICE_LAMBDA_CAPS
+              value: {{ join "," $caps | quote }}
+            {{- end }}
+            {{- with .lambdaEnv }}
+            - name: SLUICE_LAMBDA_ENV
+              value: {{ join "," . | quote }}
+            {{- end }}
             - name: SLUICE_LOG_LEVEL
               value: {{ .logLevel | quote }}
             {{- if $root.Values.fabricTls.nodesSecret }}
@@ -102,7 +114,7 @@ spec:
             - name: SLUICE_TLS_KEY
               value: /etc/sluice/fabric-tls/tls.key
             {{- end }}
-            {{- $own := splitList " " "SLUICE_ID SLUICE_DATA SLUICE_LISTEN SLUICE_PEERS POD_NAME SLUICE_ADVERTISE SLUICE_HEALTH SLUICE_CLUSTER_NAME SLUICE_BOOTSTRAP SLUICE_CACHE_BYTES SLUICE_VOLATILE_BYTES SLUICE_PEER_TIMEOUT_MS SLUICE_PEER_TIMEOUT_MAX_MS SLUICE_ALLOW_INPROCESS SLUICE_ALLOW_COMPILER SLUICE_LOG_LEVEL SLUICE_TLS_CA SLUICE_TLS_CERT SLUICE_TLS_KEY" }}
+            {{- $own := splitList " " "SLUICE_ID SLUICE_DATA SLUICE_LISTEN SLUICE_PEERS POD_NAME SLUICE_ADVERTISE SLUICE_HEALTH SLUICE_CLUSTER_NAME SLUICE_BOOTSTRAP SLUICE_CACHE_BYTES SLUICE_VOLATILE_BYTES SLUICE_PEER_TIMEOUT_MS SLUICE_PEER_TIMEOUT_MAX_MS SLUICE_ALLOW_INPROCESS SLUICE_ALLOW_COMPILER SLUICE_LAMBDA_CAPS SLUICE_LAMBDA_ENV SLUICE_LOG_LEVEL SLUICE_TLS_CA SLUICE_TLS_CERT SLUICE_TLS_KEY" }}
             {{- include "sluice.extraEnv" (dict "own" $own "extra" .extraEnv "path" "core.extraEnv") | nindent 12 }}
           ports:
             - name: fabric
