@@ -368,6 +368,8 @@ paths:
         - $ref: "#/components/parameters/Clock"
         - {name: limit, in: query, description: "Maximum number of versions in a page, or in a stream (which has no limit by default).", schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
         - {name: order, in: query, schema: {enum: [asc, desc], default: asc}}
+        - {name: step, in: query, description: "Subsample: send only the versions that are current at `from`, `from` + `step`, and so on up to `to`, each once. The first can be older than `from`. In nanoseconds. Needs a stream, and both bounds as times; excludes `order=desc` and `cursor`.", schema: {type: integer, format: int64, minimum: 1}}
+        - {name: versions, in: query, description: "Send only these versions and ranges, such as `1,5,10-20`, in this order. Each range is read as with `from` and `to`. Needs a stream; excludes `from`, `to`, `step`, `clock=object`, `order=desc` and `cursor`.", schema: {type: string, pattern: "^[0-9]+(-[0-9]+)?(,[0-9]+(-[0-9]+)?)*$"}}
         - $ref: "#/components/parameters/Cursor"
         - {name: data, in: query, description: "Include the values. Requires `Accept: multipart/mixed` or `application/x-ndjson`.", schema: {type: boolean, default: false}}
         - $ref: "#/components/parameters/Timeout"

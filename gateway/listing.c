@@ -5,6 +5,7 @@
 
 #include "core/base/random.h"
 #include "gateway/media.h"
+#include "gateway/sample.h"
 #include "gateway/stream.h"
 
 #define PAGE_RECORDS_MAX 10000u
@@ -130,6 +131,7 @@ struct history_state {
     bool last;     /* there is no further page */
     uint64_t left; /* versions that may still be sent; UINT64_MAX: all */
     char *cursor;
+    struct sample sample;
     char boundary[BOUNDARY_BYTES]; /* drawn by lot: no value can hold it on purpose */
 };
 
@@ -241,7 +243,9 @@ bool history__check(struct request *request)
         reply__problem(request, status, "%s", why);
         return false;
     }
-    return read_history(request, &history, &values) && check_data(request, values);
+    struct sample sample;
+    return read_history(request, &history, &values) && check_data(request, values) &&
+           sample__init(&sample, request, &history, wanted_format(request) != FORMAT_JSON);
 }
 
 static void on_history(void *arg, const struct sluice_answer *answer)
@@ -390,26 +394,31 @@ static void on_page(void *arg, const struct sluice_answer *answer)
         return;
     }
     reply__closed(self->request, answer);
-    if (!self->opened)
+    size_t count = self->sample.seeking ? 0 : answer->object_count;
+    /* A sample's response begins with its first version, so that an error before that has its own status. */
+    if (!self->opened && (count > 0 || !sample__active(&self->sample)))
         open_history(self);
-    for (size_t i = 0; i < answer->object_count && self->left > 0; i++) {
+    for (size_t i = 0; i < count && self->left > 0; i++) {
         struct emit text = {0};
         emit_version(&text, &answer->objects[i], self, answer->at_ns);
         stream__push_text(&self->stream, &text);
         self->left -= self->left != UINT64_MAX;
     }
     free(self->cursor);
-    self->cursor = answer->cursor != NULL ? strdup(answer->cursor) : NULL;
-    if (answer->cursor != NULL && self->cursor == NULL) {
+    bool paged = answer->cursor != NULL && self->sample.step_ns == 0;
+    self->cursor = paged ? strdup(answer->cursor) : NULL;
+    if (paged && self->cursor == NULL) {
         stream__push(&self->stream, NULL);
         return;
     }
-    if (self->cursor != NULL && self->left > 0) {
-        if (answer->object_count == 0)
+    if (self->left > 0 && (paged || sample__advance(&self->sample, answer))) {
+        if (count == 0 || (sample__active(&self->sample) && stream__has_room(&self->stream)))
             ask_page(self);
         return;
     }
     self->last = true;
+    if (!self->opened)
+        open_history(self);
     if (self->format == FORMAT_MULTIPART) {
         struct emit text = {0};
         emit_text(&text, "--");
@@ -448,6 +457,7 @@ static void ask_page(struct history_state *self)
     if (self->cursor != NULL)
         history.cursor = self->cursor;
     history.limit = (uint32_t)(self->left < STREAM_PAGE ? self->left : STREAM_PAGE);
+    sample__narrow(&self->sample, &history);
     self->asking = true;
     sluice_history(self->request->gateway->client, &history, on_page, self);
 }
@@ -462,7 +472,9 @@ static void release_history(struct request *request)
         free_history(self);
 }
 
-static void stream_history(struct request *request, enum format format, bool many, bool values, uint32_t limit)
+/* `sample` is NULL for the history of a prefix. */
+static void stream_history(struct request *request, enum format format, const struct sample *sample, bool values,
+                           uint32_t limit)
 {
     struct history_state *self = calloc(1, sizeof(*self));
     if (self == NULL) {
@@ -471,7 +483,9 @@ static void stream_history(struct request *request, enum format format, bool man
     }
     self->request = request;
     self->format = format;
-    self->many = many;
+    self->many = sample == NULL;
+    if (sample != NULL)
+        self->sample = *sample;
     snprintf(self->boundary, sizeof(self->boundary), "sluice-%016llx%016llx", (unsigned long long)random_os(),
              (unsigned long long)random_os());
     self->values = values || format == FORMAT_MULTIPART;
@@ -484,13 +498,15 @@ static void stream_history(struct request *request, enum format format, bool man
 void history__run(struct request *request)
 {
     struct sluice_history history;
+    struct sample sample;
     bool values;
-    if (!read_history(request, &history, &values))
+    if (!read_history(request, &history, &values) ||
+        !sample__init(&sample, request, &history, wanted_format(request) != FORMAT_JSON))
         return;
     if (wanted_format(request) == FORMAT_JSON)
         sluice_history(request->gateway->client, &history, on_history, request);
     else
-        stream_history(request, wanted_format(request), false, values, history.limit);
+        stream_history(request, wanted_format(request), &sample, values, history.limit);
 }
 
 void range__run(struct request *request)
@@ -502,5 +518,5 @@ void range__run(struct request *request)
     if (wanted_format(request) == FORMAT_JSON)
         sluice_range(request->gateway->client, &range, on_history, request);
     else
-        stream_history(request, wanted_format(request), true, values, range.limit);
+        stream_history(request, wanted_format(request), NULL, values, range.limit);
 }

@@ -7,7 +7,8 @@ static const char *const none[] = {NULL};
 static const char *const put_parameters[] = {"ack", NULL};
 static const char *const get_parameters[] = {"version", "at", "clock", "consistency", "since", NULL};
 static const char *const list_parameters[] = {"prefix", "delimiter", "limit", "cursor", "at", "clock", NULL};
-static const char *const history_parameters[] = {"from", "to", "clock", "limit", "order", "cursor", "data", NULL};
+static const char *const history_parameters[] = {"from",   "to",   "clock", "limit",    "order",
+                                                 "cursor", "data", "step",  "versions", NULL};
 static const char *const range_parameters[] = {"prefix", "from", "to", "limit", "cursor", "data", NULL};
 static const char *const backup_parameters[] = {"at", "history", "since", "cursor", "lambdas", NULL};
 static const char *const restore_parameters[] = {"cut", "step", "backup", "since", "last", "until", "final", NULL};
