@@ -4,3 +4,4 @@ LDLIBS := -l$(python) -Wl,-z,nodelete
 $(out)/lambdas/python/%.o: CFLAGS += -isystem /usr/include/$(python) -DPYTHON_LIBRARY='"lib$(python).so.1.0"'
 $(out)/lambdas/python/python.c.o: $(wildcard lambdas/python/*.py)
 $(out)/protocol/bundle.c.o: CFLAGS += -isystem /usr/include/$(python)
+$(out)/lambdas/python/package.c.o: $(wildcard python/sluice/*.py)

@@ -501,6 +501,7 @@ static PyMethodDef context_methods[] = {
     {"remove", WITH_NAMES(python_remove), "remove(key, *, if_version=None)"},
     {"trigger", WITH_NAMES(python_trigger), "trigger(key, value, content_type=None): like put, for a trigger pool."},
     {"_page", python_query_page, METH_VARARGS, NULL},
+    {"_cut_ns", python_cut, METH_NOARGS, NULL},
     {"_timer_change", python_timer_change, METH_VARARGS, NULL},
     {"_timed_details", python_timed_details, METH_NOARGS, NULL},
     {"buffer", python_buffer, METH_O,

@@ -190,6 +190,7 @@ static PyMethodDef prelude_calls[] = {
     {"_current", prelude_current, METH_NOARGS, NULL},
     {"_print", prelude_print, METH_VARARGS, NULL},
     {"_extend", prelude_extend, METH_O, NULL},
+    {"_package_source", python_package_source, METH_O, NULL},
     {"_timed", prelude_timed, METH_VARARGS, NULL},
     {"_embedded", prelude_embedded, METH_O, NULL},
     {0},
@@ -405,6 +406,7 @@ static int run_batch(struct sluice_context *context, const struct sluice_event *
     if (object != NULL && view != NULL) {
         PyObject *arguments[] = {object, view};
         ((struct context *)view)->event = event;
+        ((struct context *)view)->cut_ns = events[count > 0 ? count - 1 : 0]->object.time_ns;
         uint64_t timeout_ns = event->size > offsetof(struct sluice_event, timeout_ns) ? event->timeout_ns : 0;
         python_run_begin(&self, timeout_ns);
         result = finish(PyObject_Vectorcall(watch->function, arguments, 2, NULL), timeout_ns);

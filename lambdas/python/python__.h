@@ -54,9 +54,15 @@ struct context {
     PyObject_HEAD const struct sluice_host *host;
     struct sluice_context *raw; /* NULL: the run is over */
     const struct sluice_event *event;
+    uint64_t cut_ns; /* the timestamp of the handler's last event */
     struct memory *memory;
     unsigned long thread;
 };
+
+/* The source of a module of the package `sluice`, or None. */
+PyObject *python_package_source(PyObject *module, PyObject *name_object);
+/* Context._cut_ns. */
+PyObject *python_cut(PyObject *context, PyObject *none);
 
 /* False with an exception set: the run is over, or this is another thread. */
 bool python_usable(const struct context *self);

@@ -1,8 +1,12 @@
-"""The time queries of Context. Each is a loop around Context._page, which is host->query."""
+"""The queries of Context. Each time query is a loop around Context._page, which is host->query; tensors and LINQ-style
+queries come from the package `sluice`."""
 
 from __future__ import annotations
 
 import operator
+import sys
+
+from _sluice_lambda import _package_source  # type: ignore[import-not-found]
 
 TYPE_CHECKING = False  # the typing module is slow to import
 if TYPE_CHECKING:
@@ -94,4 +98,41 @@ def versions(context: Any, key: str | None = None, start: int | None = None, end
     return _objects(context, "range", RANGE, flags, prefix if key is None else key, 0, 0, low, high, most)
 
 
-METHODS = {"nearest": nearest, "range": versions, "_get": get, "_list": listing, "_snapshot": snapshot}
+class _BuiltInPackage:
+    """Imports the runtime's copy of `sluice`. It is the last finder, so an installed package of that name wins."""
+
+    def find_spec(self, name: str, path: object = None, target: object = None) -> Any:
+        package, _, module = name.partition(".")
+        if package != "sluice" or (module and path != []) or self.get_source(name) is None:
+            return None
+        from importlib.machinery import ModuleSpec
+
+        return ModuleSpec(name, self, origin="built-in", is_package=not module)  # type: ignore[arg-type]
+
+    def get_source(self, name: str) -> Any:
+        return _package_source(name.partition(".")[2] or "__init__")
+
+    def create_module(self, spec: object) -> None:
+        return None
+
+    def exec_module(self, module: Any) -> None:
+        name = module.__name__
+        exec(compile(self.get_source(name), f"sluice/{name.partition('.')[2] or '__init__'}.py", "exec", dont_inherit=True), module.__dict__)
+
+
+def tensor(context: Any, key: str, **options: Any) -> Any:
+    """The key's history as an array whose first axis is time. The options are those of sluice.Client.tensor."""
+    from sluice import _context
+
+    return _context.tensor(context, key, **options)
+
+
+def query(context: Any, prefix: str = "", kind: Any = None, **options: Any) -> Any:
+    """A query over the objects below a prefix. The options are those of sluice.Client.query."""
+    from sluice import _context
+
+    return _context.query(context, prefix, kind, **options)
+
+
+sys.meta_path.append(_BuiltInPackage())  # type: ignore[arg-type]
+METHODS = {"tensor": tensor, "query": query, "nearest": nearest, "range": versions, "_get": get, "_list": listing, "_snapshot": snapshot}

@@ -1,0 +1,262 @@
+"""The blocking client."""
+
+from __future__ import annotations
+
+import builtins
+import itertools
+import json as json_module
+import os
+import pathlib
+import uuid
+import weakref
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from datetime import timedelta
+from typing import Any, Literal, Self, TypeVar, overload
+
+from . import _http, _objects, _query, _tensor, _time, _values
+from ._errors import Error
+from ._http import Progress, Request, Transport
+from ._objects import Listing, Object, Snapshot
+from ._query import Query, Row
+from ._remote import API_CLOCK, RemoteSource
+from ._source import portions
+from ._time import Clock, Time
+from ._watch import Watch
+from ._writes import Delete, Match, Patch, PatchFormat, Put, Write
+
+T = TypeVar("T")
+DEFAULT_URL = "http://127.0.0.1:8080"
+HISTORY_BYTES = 8 << 20  # of values that `history` holds at a time
+UPLOAD_SECONDS = 60  # a node loads a lambda before it responds
+
+
+class Client:
+    """A connection to a store through one or more of its gateways. Threads can share it.
+
+    The arguments default to $SLUICE_URL, $SLUICE_TOKEN and $SLUICE_CA. A call is retried for `timeout` seconds."""
+
+    def __init__(self, url: str | Sequence[str] | None = None, *, token: str | None = None,
+                 ca: str | os.PathLike[str] | None = None, timeout: float | timedelta = 10) -> None:
+        url = (os.environ.get("SLUICE_URL") or DEFAULT_URL) if url is None else url
+        self._transport = Transport([url] if isinstance(url, str) else url, os.environ.get("SLUICE_TOKEN") if token is None else token,
+                                    ca or os.environ.get("SLUICE_CA") or None, timeout.total_seconds() if isinstance(timeout, timedelta) else timeout)
+        self._source = RemoteSource(self._transport)
+        self._watches: weakref.WeakSet[Watch] = weakref.WeakSet()
+
+    def close(self) -> None:
+        """Closes the watches and the idle connections."""
+        for watch in builtins.list(self._watches):
+            watch.close()
+        self._transport.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    # Writes.
+
+    def _write(self, method: str, write: Write, idempotency_key: str | None, progress: Progress | None = None) -> Object:
+        body, headers = write._request()
+        if method != "POST":
+            headers["Idempotency-Key"] = idempotency_key or uuid.uuid4().hex
+        request = Request(method, _http.path("objects", write.key), {}, headers, body, progress, writes=True)
+        facts = self._transport.call(request, _http.read_json)
+        return _objects.from_json({"content_type": headers["Content-Type"] if isinstance(write, Put) else "", "deleted": method == "DELETE", **facts})
+
+    def put(self, key: str, value: Any, content_type: str | None = None, *, event_time: Time | None = None,
+            if_match: Match | None = None, if_absent: bool = False, content_encoding: str | None = None,
+            progress: Progress | None = None, idempotency_key: str | None = None) -> Object:
+        """Writes a new version and returns its metadata. See `sluice.encode` for the types of value."""
+        write = Put(key, value, content_type, event_time=event_time, if_match=if_match, if_absent=if_absent, content_encoding=content_encoding)
+        return self._write("PUT", write, idempotency_key, progress)
+
+    def patch(self, key: str, patch: Any, format: PatchFormat = "merge", *, event_time: Time | None = None,
+              if_match: Match | None = None, idempotency_key: str | None = None) -> Object:
+        """Applies a patch to the latest version."""
+        return self._write("PATCH", Patch(key, patch, format, event_time=event_time, if_match=if_match), idempotency_key)
+
+    def delete(self, key: str, *, event_time: Time | None = None, if_match: Match | None = None,
+               idempotency_key: str | None = None) -> Object:
+        """Writes a tombstone. Older versions stay readable."""
+        return self._write("DELETE", Delete(key, event_time=event_time, if_match=if_match), idempotency_key)
+
+    def trigger(self, key: str, value: Any, content_type: str | None = None, *, event_time: Time | None = None) -> Object:
+        """Sends an event to a trigger pool, at most once."""
+        return self._write("POST", Put(key, value, content_type, event_time=event_time), None)
+
+    def batch(self, writes: Iterable[Put | Patch | Delete], *, idempotency_key: str | None = None) -> builtins.list[Object]:
+        """Applies all writes or none. Their keys must be in one shard."""
+        operations = [write._operation() for write in writes]
+        headers = {"Content-Type": _values.JSON, "Idempotency-Key": idempotency_key or uuid.uuid4().hex}
+        request = Request("POST", "/v1/batch", {}, headers, json_module.dumps({"operations": operations}).encode(), writes=True)
+        results = self._transport.call(request, _http.read_json)["results"]
+        return [_objects.from_json({"deleted": operation["op"] == "delete", **facts}) for operation, facts in zip(operations, results, strict=True)]
+
+    # Reads.
+
+    def _resolve(self, time: Time | None, clock: Clock, prefix: str) -> int | None:
+        return None if time is None else _time.time_ns(time, clock, lambda: self._source.now(prefix))
+
+    def _instant(self, prefix: str, at: Time | None, event_time: Time | None) -> dict[str, object]:
+        if at is not None and event_time is not None:
+            raise TypeError("give either at or event_time")
+        clock: Clock = "commit" if event_time is None else "event"
+        time = self._resolve(at if event_time is None else event_time, clock, prefix)
+        instant = {"at": None if time is None else _time.to_text(time), "clock": API_CLOCK[clock]}
+        return {name: value for name, value in instant.items() if value is not None}
+
+    def get(self, key: str, *, version: int | None = None, at: Time | None = None, event_time: Time | None = None,
+            progress: Progress | None = None) -> Object:
+        """The latest version, that version, or the one as of a commit timestamp or event time. Raises NotFound."""
+        request = Request("GET", _http.path("objects", key), {"version": version, **self._instant(key, at, event_time)})
+        return self._transport.call(request, lambda response: _from_headers(key, response, _http.read_body(response, progress)))
+
+    def head(self, key: str, *, version: int | None = None, at: Time | None = None, event_time: Time | None = None) -> Object:
+        """Like `get`, without the value."""
+        request = Request("HEAD", _http.path("objects", key), {"version": version, **self._instant(key, at, event_time)})
+        return self._transport.call(request, lambda response: _from_headers(key, response, response.read() or None))
+
+    def list(self, prefix: str = "", *, at: Time | None = None, event_time: Time | None = None, delimiter: str | None = None,
+             limit: int | None = None) -> Listing:
+        """The objects whose keys start with the prefix, at one instant and without values."""
+        listing = Listing()
+        listing.prefixes = []
+        query: dict[str, object] = {"prefix": prefix, "delimiter": delimiter, **self._instant(prefix, at, event_time)}
+        for page in self._source.pages("/v1/objects", query, "objects", limit):
+            listing.extend(map(_objects.from_json, page["objects"]))
+            listing.prefixes += page["prefixes"]
+            listing._describe(page)
+        return listing
+
+    def snapshot(self, keys: Iterable[str] = (), *, prefixes: Iterable[str] = (), at: Time | None = None,
+                 event_time: Time | None = None) -> Snapshot:
+        """Objects with their values, at one instant. The values must not exceed 64 MiB in total."""
+        if isinstance(keys, str) or isinstance(prefixes, str):
+            raise TypeError("snapshot takes lists of keys and prefixes")
+        keys, prefixes = [*keys], [*prefixes]
+        response = self._source.snapshot({"keys": keys, "prefixes": prefixes, **self._instant([*keys, *prefixes, ""][0], at, event_time)})
+        snapshot = Snapshot((each["key"], _objects.from_json(each)) for each in response["objects"])
+        snapshot.missing = response["missing"]
+        snapshot._describe(response)
+        return snapshot
+
+    def history(self, key: str | None = None, start: Time | None = None, end: Time | None = None, *, prefix: str | None = None,
+                clock: Clock = "commit", descending: bool = False, limit: int | None = None, values: bool = True) -> Iterator[Object]:
+        """The versions of a key, or of all keys below a prefix, from start to end inclusive, with deletions."""
+        clock = _time.check_clock(clock)
+        if (key is None) == (prefix is None):
+            raise TypeError("history takes either a key or a prefix")
+        if prefix is not None and (descending or clock == "event"):
+            raise ValueError("a prefix can only be read by commit timestamp, ascending")
+        low, high = (self._resolve(each, clock, key or prefix or "") for each in (start, end))
+        if high == 0:  # which to the store means that there is no bound
+            return
+        if key is not None:
+            found = self._source.history(key, clock, low, high, descending=descending, limit=limit)
+        else:
+            found = self._source.changes("/v1/history", {"prefix": prefix, "from": low or None, "to": high}, limit)
+        if not values:
+            yield from found
+            return
+        for portion in portions(found, HISTORY_BYTES, 1024):
+            ordered = sorted(portion, key=lambda each: (each.key, each.version))
+            loaded = {(each.key, each.version): each for _, versions in itertools.groupby(ordered, lambda each: each.key)
+                      for each in self._source.load([*versions])}
+            yield from (loaded[each.key, each.version] for each in portion)
+
+    def watch(self, prefix: str | None = None, *, key: str | None = None, glob: str | None = None, regex: str | None = None,
+              start: Time | None = None, values: bool = True, events: Literal["put", "delete"] | None = None,
+              content_type: str | None = None, min_size: int | None = None, max_size: int | None = None) -> Watch:
+        """Follows the changes after `start`, which is a cursor or a time; by default, from now."""
+        if [prefix, key, glob, regex].count(None) != 3:
+            raise TypeError("watch takes exactly one of prefix, key, glob and regex")
+        if start is not None and (not isinstance(start, str) or _time.is_text(start)):
+            start = str(self._resolve(start, "commit", prefix or key or (glob or "").partition("*")[0]))
+        query: dict[str, object] = {"prefix": prefix, "key": key, "glob": glob, "regex": regex, "data": values, "events": events,
+                                    "content_type": content_type, "min_size": min_size, "max_size": max_size}
+        watch = Watch(self._transport, self._source, query, start)
+        self._watches.add(watch)
+        return watch
+
+    def tensor(self, key: str, *, clock: Clock = "commit", at: Time | None = None, dtype: Any = None,
+               shape: Sequence[int] | None = None, decode: Callable[[Object], Any] | None = None,
+               cache_bytes: int = _tensor.CACHE_BYTES) -> _tensor.Tensor:
+        """The key's history as an array whose first axis is time. Raw values need `dtype`, other formats `decode`."""
+        return _tensor.create(self._source, key, clock=clock, at=at, dtype=dtype, shape=shape, decode=decode, cache_bytes=cache_bytes)
+
+    @overload
+    def query(self, prefix: str = "", kind: None = None, *, at: Time | None = None, event_time: Time | None = None) -> Query[Row[Any]]: ...
+    @overload
+    def query(self, prefix: str, kind: type[T], *, at: Time | None = None, event_time: Time | None = None) -> Query[Row[T]]: ...
+    def query(self, prefix: str = "", kind: Any = None, *, at: Time | None = None, event_time: Time | None = None) -> Query[Row[Any]]:
+        """The objects below a prefix at one instant, in key order. Each row's `data` is its value, decoded as `kind`."""
+        return _query.create(self._source, prefix, kind, at=at, event_time=event_time)
+
+    # Administration.
+
+    def request(self, method: str, path: str, *, query: Mapping[str, object] | None = None, json: Any = None) -> Any:
+        """Makes any call of openapi.yaml that takes and returns JSON, such as `request("GET", "/v1/cluster")`."""
+        body = None if json is None else _values.encode(json, _values.JSON)[0]
+        request = Request(method.upper(), path, query or {}, {} if body is None else {"Content-Type": _values.JSON}, body, writes=method.upper() != "GET")
+        return self._transport.call(request, _http.read_json)
+
+    def put_pool(self, prefix: str, **policy: Any) -> dict[str, Any]:
+        """Creates a pool or changes its policy. `lateness` and a retention's `age` can be timedeltas."""
+        return dict(self.request("PUT", _http.path("pools", prefix.rstrip("/") or "/"), json=_nanoseconds(policy)))
+
+    def put_lambda(self, path: str | os.PathLike[str] | None = None, *, source: str | bytes | None = None,
+                   progress: Progress | None = None, **manifest: Any) -> dict[str, Any]:
+        """Uploads a file, or `source` with a `name`, and returns its status. `start` stands for the manifest's `from`."""
+        if [path, source, manifest.get("object")].count(None) != 2:
+            raise TypeError("put_lambda takes exactly one of path, source and object")
+        if "start" in manifest:
+            manifest["from"] = str(self._resolve(manifest.pop("start"), "commit", ""))
+        if path is not None:
+            file = pathlib.Path(path)
+            source = file.read_bytes()
+            manifest.setdefault("name", file.stem if file.suffix in (".py", ".so", ".c") else file.name)
+        boundary = uuid.uuid4().hex
+        body = b""
+        for name, filename, value in ("manifest", "", manifest), ("file", '; filename="lambda"', source):
+            if value is not None:
+                body += f'--{boundary}\r\nContent-Disposition: form-data; name="{name}"{filename}\r\n\r\n'.encode() + _values.encode(value)[0] + b"\r\n"
+        request = Request("POST", "/v1/lambdas", {}, {"Content-Type": f"multipart/form-data; boundary={boundary}"},
+                          body + f"--{boundary}--\r\n".encode(), progress, writes=True, seconds=max(UPLOAD_SECONDS, self._transport.timeout))
+        return dict(self._transport.call(request, _http.read_json))
+
+    def get_lambda(self, name: str) -> dict[str, Any]:
+        """The lambda's state, counters and errors."""
+        return dict(self.request("GET", _http.path("lambdas", name)))
+
+    def list_lambdas(self) -> builtins.list[dict[str, Any]]:
+        return [*self.request("GET", "/v1/lambdas")["lambdas"]]
+
+    def configure_lambda(self, name: str, config: Mapping[str, Any]) -> dict[str, Any]:
+        """Runs the same code with another configuration."""
+        return dict(self.request("PUT", _http.path("lambdas", name) + "/config", json=dict(config)))
+
+    def control_lambda(self, name: str, action: Literal["enable", "disable", "rollback", "promote", "replay", "skip"], *,
+                       key: str | None = None, version: int | None = None) -> dict[str, Any]:
+        """`key` and `version` select among the parked events for "replay" and "skip"."""
+        return dict(self.request("POST", f"{_http.path('lambdas', name)}/{action}", query={"key": key, "version": version}))
+
+    def delete_lambda(self, name: str, *, force: bool = False) -> None:
+        self.request("DELETE", _http.path("lambdas", name), query={"force": force})
+
+
+def _from_headers(key: str, response: _http.Response, value: bytes | None) -> Object:
+    headers = response.headers
+    if "Sluice-Version" not in headers:
+        raise Error("the response is not from a Sluice gateway: it has no Sluice-Version header", status=response.status)
+    time_ns, event_time = _time.parse(headers["Sluice-Time"]), headers["Sluice-Object-Time"]
+    return Object(key.removeprefix("/"), int(headers["Sluice-Version"]), time_ns, _time.parse(event_time) if event_time else time_ns,
+                  int(headers["Content-Length"]) if value is None else len(value), headers.get("Content-Type", _values.BYTES), value, False,
+                  int(headers["Sluice-Revision"]), headers["ETag"], headers["Content-Encoding"])
+
+
+def _nanoseconds(policy: Any) -> Any:
+    if isinstance(policy, Mapping):
+        return {name: _nanoseconds(value) for name, value in policy.items()}
+    return str(_time.duration_ns(policy, "a duration")) if _time.is_duration(policy) else policy

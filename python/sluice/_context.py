@@ -1,0 +1,74 @@
+"""A lambda's context as a source. The runtime calls `tensor` and `query` for the methods of those names."""
+
+from __future__ import annotations
+
+import bisect
+from collections.abc import Generator, Iterator, Sequence
+from typing import Any
+
+from . import _query, _tensor
+from ._errors import Gone
+from ._objects import Object, with_value
+from ._source import Source, consecutive, time_of
+from ._time import COMMIT_MIN, Clock
+from ._values import ENCODING_PARAMETER
+
+
+def _metadata(found: Any) -> Object:
+    content_type, _, encoding = found.content_type.partition(ENCODING_PARAMETER)
+    return Object(found.key, found.version, found.time_ns, found.object_time_ns, found.size, content_type, None,
+                  found.deleted, found.revision, content_encoding=encoding or None)
+
+
+class ContextSource(Source):
+    """The node hides everything after the run's cut from these calls."""
+
+    remote = False
+
+    def __init__(self, context: Any) -> None:
+        self.origin = self._context = context
+
+    def now(self, prefix: str) -> int:
+        return int(self._context._cut_ns())
+
+    def history(self, key: str, clock: Clock, start: int | None, end: int | None, *, descending: bool = False,
+                limit: int | None = None) -> Iterator[Object]:
+        if clock == "commit":  # the context takes earlier times for a wrong unit, and refuses later ones
+            start = start and max(start, COMMIT_MIN)
+            end = end and min(max(end, COMMIT_MIN), self.now(key))
+        found = self._context.range(key, start, end, clock=clock, descending=descending, values=False, limit=limit)
+        return map(_metadata, found)
+
+    def sample(self, key: str, clock: Clock, instants: range) -> list[Object]:
+        found = []
+        left = len(instants)
+        while left and instants[left - 1]:
+            current = next(self.history(key, clock, None, instants[left - 1], descending=True, limit=1), None)
+            if current is None:
+                break
+            found.append(current)
+            left = bisect.bisect_left(instants, time_of(current, clock))
+        return found[::-1]
+
+    def listing(self, prefix: str, clock: Clock, time: int) -> Iterator[Object]:
+        if clock == "event":
+            return map(_metadata, self._context.list(prefix, event_time=time))
+        return map(_metadata, self._context.list(prefix, at=time))
+
+    def load(self, versions: Sequence[Object]) -> Generator[Object, None, None]:
+        """Uses ranges, because the values of `get` stay in memory until the run ends."""
+        for run in consecutive(versions):
+            found = self._context.range(run[0].key, run[0].time_ns, run[-1].time_ns)
+            for wanted in run:
+                match = next((each for each in found if each.version == wanted.version), None)
+                if match is None:
+                    raise Gone(f"{wanted.key} version {wanted.version} is no longer kept")
+                yield with_value(wanted, None if match.deleted else bytes(match.value))
+
+
+def tensor(context: Any, key: str, **options: Any) -> _tensor.Tensor:
+    return _tensor.create(ContextSource(context), key, **options)
+
+
+def query(context: Any, prefix: str = "", kind: Any = None, **options: Any) -> _query.Query[_query.Row[Any]]:
+    return _query.create(ContextSource(context), prefix, kind, **options)

@@ -1,0 +1,329 @@
+"""Connections to gateways, and the rules for retrying a request."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import http.client
+import json
+import os
+import random
+import select
+import socket
+import ssl
+import threading
+import time
+import types
+import urllib.parse
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Any, TypeAlias, TypeVar
+
+from . import _errors
+from ._errors import Error, OutcomeUnknown, Unavailable
+
+T = TypeVar("T")
+Progress: TypeAlias = Callable[[int, int], object]
+Response: TypeAlias = http.client.HTTPResponse
+
+BROKEN = (OSError, http.client.HTTPException)
+TIMEOUT_MAX = 600  # seconds; the store remembers an idempotency key for 900
+REQUEST_SECONDS_MAX = 60  # the gateway's limit
+CONNECT_SECONDS = 3
+IDLE_MAX = 32
+PIECE_BYTES = 1 << 20
+# The gateway gives these without looking at the idempotency key, so they say nothing about an earlier attempt.
+_INCONCLUSIVE = (_errors.Unauthenticated, _errors.Forbidden, _errors.StorageFull)
+
+
+class Cancelled(BaseException):
+    """Ends a call on another thread whose result is no longer wanted."""
+
+
+class Cancellation:
+    """Lets one thread interrupt the requests that another makes inside `with cancellation:`."""
+
+    _active = threading.local()
+
+    def __init__(self) -> None:
+        self._lock, self._event = threading.Lock(), threading.Event()
+        self._socket: socket.socket | None = None
+
+    @classmethod
+    def current(cls) -> Cancellation:
+        return getattr(cls._active, "value", None) or cls()
+
+    def __enter__(self) -> None:
+        self._active.value = self
+
+    def __exit__(self, *_: object) -> None:
+        self._active.value = None
+
+    def cancel(self) -> None:
+        with self._lock, contextlib.suppress(OSError):
+            self._event.set()
+            if self._socket is not None:
+                socket.socket.shutdown(self._socket, socket.SHUT_RDWR)  # below TLS, whose state the other thread uses
+
+    def sleep(self, seconds: float) -> None:
+        if self._event.wait(seconds):
+            raise Cancelled
+
+    def guard(self, connection: socket.socket | None) -> None:
+        with self._lock:
+            self._socket = connection
+        if connection is not None:
+            self.sleep(0)
+
+
+@dataclasses.dataclass
+class Request:
+    method: str
+    path: str
+    query: Mapping[str, object] = dataclasses.field(default_factory=dict)
+    headers: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    body: bytes | None = None
+    progress: Progress | None = None
+    writes: bool = False
+    seconds: float | None = None
+    """Replaces the client's timeout."""
+
+    @property
+    def target(self) -> str:
+        given = {name: str(value).lower() if isinstance(value, bool) else value for name, value in self.query.items() if value is not None}
+        return self.path + ("?" + urllib.parse.urlencode(given, safe="/,:", quote_via=urllib.parse.quote) if given else "")
+
+
+def path(route: str, name: str) -> str:
+    """Encodes slashes too, so that no proxy resolves `..` in a key."""
+    if not isinstance(name, str):
+        raise TypeError(f"a key or name must be a str, not {name!r}")
+    if not name:
+        raise _errors.Invalid("a key or name must not be empty")
+    return f"/v1/{route}/{urllib.parse.quote(name, safe='')}"
+
+
+class _Response(http.client.HTTPResponse):
+    def __init__(self, sock: socket.socket, *arguments: Any, **options: Any) -> None:
+        super().__init__(sock, *arguments, **options)
+        self.fp.close()  # streams come in small chunks, and with its buffer each would cost a system call
+        self.fp = sock.makefile("rb", 256 << 10)  # type: ignore[assignment]
+
+    def begin(self) -> None:
+        """http.client takes the end of a connection for the end of the headers, and would return an empty body."""
+        file = self.fp
+
+        def readline(limit: int) -> bytes:
+            line = file.readline(limit)
+            if not line.endswith(b"\n"):
+                raise http.client.RemoteDisconnected("it ended before the response")
+            return line
+
+        self.fp = types.SimpleNamespace(readline=readline, close=file.close)  # type: ignore[assignment]
+        try:
+            super().begin()
+        finally:
+            self.fp = file
+
+
+class _Local(BaseException):
+    """Carries an exception of the user's progress callback past the handlers of network errors."""
+
+
+def _report(progress: Progress | None, done: int, total: int) -> None:
+    try:
+        if progress is not None:
+            progress(done, total)
+    except Exception as error:
+        raise _Local from error
+
+
+def read_body(response: Response, progress: Progress | None = None) -> bytes:
+    if progress is None or not response.length:
+        return response.read()
+    pieces, done, total = [], 0, response.length
+    while done < total:
+        pieces.append(response.read(PIECE_BYTES))
+        if not pieces[-1]:
+            raise http.client.IncompleteRead(b"", total - done)
+        done += len(pieces[-1])
+        _report(progress, done, total)
+    return b"".join(pieces)
+
+
+def read_json(response: Response) -> Any:
+    body = response.read()
+    try:
+        return json.loads(body)
+    except ValueError:
+        raise Error(f"expected JSON from a Sluice gateway, but got {body[:80]!r}", status=response.status) from None
+
+
+def _parse_url(url: str) -> urllib.parse.SplitResult:
+    url = url.strip()
+    parts = urllib.parse.urlsplit(url if "://" in url else "http://" + url)
+    if parts.scheme not in ("http", "https") or not parts.hostname or parts.port == 0 or parts.query or parts.username:
+        raise ValueError("a gateway's URL must look like http://HOST:PORT or https://HOST:PORT, without a user or a query")
+    return parts
+
+
+class Attempts:
+    """Paces the attempts of one call, and decides when it has failed."""
+
+    def __init__(self, seconds: float) -> None:
+        self._seconds = seconds
+        self.restart()
+
+    def restart(self) -> None:
+        """After progress."""
+        self._deadline, self._pause = time.monotonic() + self._seconds, 0.02
+
+    @property
+    def left(self) -> float:
+        return self._deadline - time.monotonic()
+
+    def wait(self, *, forever: bool = False) -> bool:
+        """False if there is no time for another attempt."""
+        pause = self._pause * random.uniform(0.5, 1)
+        self._pause = min(2 * self._pause, 1)
+        if pause >= self.left and not forever:
+            return False
+        Cancellation.current().sleep(pause)
+        return True
+
+
+class Transport:
+    def __init__(self, urls: Sequence[str], token: str | None, ca: str | os.PathLike[str] | None, timeout: float) -> None:
+        self._idle: list[tuple[int, http.client.HTTPConnection]] = []
+        self._lock = threading.Lock()
+        if not 0 < timeout <= TIMEOUT_MAX:
+            raise ValueError(f"timeout must be above 0 and at most {TIMEOUT_MAX} seconds, not {timeout}")
+        if not urls:
+            raise ValueError("a client needs the URL of at least one gateway")
+        token = token and token.strip()
+        if token and not (token.isascii() and token.isprintable()):
+            raise ValueError("a token must be one line of printable ASCII")
+        self.timeout, self._gateways = timeout, [_parse_url(url) for url in urls]
+        self._headers = {"Authorization": f"Bearer {token}"} if token else {}
+        self._tls = ssl.create_default_context(cafile=ca) if any(each.scheme == "https" for each in self._gateways) else None
+        self._current, self._process = 0, os.getpid()
+        self._seen = ""  # the latest Sluice-Time; these texts sort like their times
+
+    def close(self) -> None:
+        with self._lock:
+            idle, self._idle = self._idle, []
+        for _, connection in idle:
+            connection.close()
+
+    __del__ = close
+
+    def _reuse(self, index: int) -> http.client.HTTPConnection | None:
+        if self._process != os.getpid():  # a forked child, such as a data loader's worker, must not share sockets
+            self._process, self._lock = os.getpid(), threading.Lock()
+            self.close()
+        with self._lock:
+            while self._idle:
+                gateway, connection = self._idle.pop()
+                poller = select.poll()
+                poller.register(connection.sock, select.POLLIN)
+                if gateway == index and not poller.poll(0):  # readable means that the gateway has closed it
+                    return connection
+                connection.close()
+        return None
+
+    def _connect(self, index: int, seconds: float) -> http.client.HTTPConnection:
+        url, seconds = self._gateways[index], min(seconds, CONNECT_SECONDS)
+        connection = (http.client.HTTPSConnection(url.netloc, timeout=seconds, context=self._tls) if url.scheme == "https"
+                      else http.client.HTTPConnection(url.netloc, timeout=seconds))
+        connection.response_class = _Response
+        try:
+            connection.connect()
+        except OSError as error:
+            connection.close()
+            self._current = (index + 1) % len(self._gateways)
+            if isinstance(error, ssl.SSLCertVerificationError):
+                raise Error(f"{url.geturl()} is not trusted: {error.verify_message}; see the argument ca", code="untrusted") from None
+            raise Unavailable(f"cannot connect to {url.geturl()}: {error}") from None
+        return connection
+
+    def _send(self, connection: http.client.HTTPConnection, index: int, request: Request, seconds: float) -> Response:
+        headers = {**self._headers, "Sluice-Processing-Timeout": f"{max(round(seconds * 1000), 1)}ms", **request.headers}
+        if self._seen:
+            headers["Sluice-After"] = self._seen  # orders this client's writes across gateways
+        body = memoryview(request.body or b"")
+        if request.body is not None:
+            headers["Content-Length"] = str(len(body))
+
+        def pieces() -> Iterator[memoryview]:
+            for start in range(0, len(body), PIECE_BYTES):
+                yield body[start:start + PIECE_BYTES]
+                _report(request.progress, min(start + PIECE_BYTES, len(body)), len(body))
+
+        # The gateway may refuse a body before it has read all of it, and its response then says why.
+        with contextlib.suppress(BrokenPipeError, ConnectionResetError):
+            connection.request(request.method, self._gateways[index].path.rstrip("/") + request.target, pieces() if body else None, headers)
+        return connection.getresponse()
+
+    @contextlib.contextmanager
+    def attempt(self, request: Request, seconds: float) -> Iterator[Response]:
+        """Yields a successful response. Raises an Error, or one of BROKEN if the request may have arrived."""
+        index, cancellation = self._current, Cancellation.current()
+        # With several gateways, one that hangs must not use up all the time.
+        share = (request.seconds or self.timeout) / (1 if request.seconds else min(len(self._gateways), 2))
+        seconds = max(min(seconds, share, REQUEST_SECONDS_MAX), 0.1)
+        connection = self._reuse(index) or self._connect(index, seconds)
+        response, reusable = None, False
+        try:
+            connection.sock.settimeout(seconds + 1)
+            cancellation.guard(connection.sock)
+            response = self._send(connection, index, request, seconds)
+            if response.status >= 300:
+                error = _errors.from_response(response.status, response.read())
+                if request.method == "HEAD" and response.status == 404:  # which has no body to say more
+                    kind = _errors.Deleted if "Sluice-Version" in response.headers else _errors.NotFound
+                    error = kind(f"{urllib.parse.unquote(request.path)}: {kind.code.replace('_', ' ')}", status=404)
+                reusable = response.status < 500 and response.status != 413
+                raise error
+            self._seen = max(self._seen, response.headers.get("Sluice-Time", ""))
+            yield response
+            reusable = response.isclosed()
+        except BROKEN:
+            self._current = (index + 1) % len(self._gateways)
+            raise
+        finally:
+            cancellation.guard(None)
+            with self._lock:
+                if reusable and connection.sock is not None and len(self._idle) < IDLE_MAX:
+                    self._idle.append((index, connection))
+                else:
+                    connection.close()
+                    if response is not None:
+                        response.close()
+
+    def call(self, request: Request, read: Callable[[Response], T]) -> T:
+        """Retries until the timeout. A write that may have arrived is sent again only with an idempotency key."""
+        attempts, uncertain = Attempts(request.seconds or self.timeout), False
+        key = request.headers.get("Idempotency-Key")
+        while True:
+            try:
+                with self.attempt(request, attempts.left) as response:
+                    return read(response)
+            except _Local as local:
+                raise local.__cause__ or local from None
+            except Error as error:
+                failure = error
+                uncertain |= request.writes and (error.status in (500, 502, 504) or error.code == "outcome_unknown")
+                if not isinstance(error, Unavailable) and not (uncertain and (isinstance(error, _INCONCLUSIVE) or error.status == 500)):
+                    raise
+            except BROKEN as error:
+                failure, uncertain = broken(error), request.writes
+            if not isinstance(failure, Unavailable) or (uncertain and key is None) or not attempts.wait():
+                break
+        if not uncertain:
+            raise failure
+        unknown = OutcomeUnknown(f"{request.method} {urllib.parse.unquote(request.path)} may have been applied: {failure}", status=failure.status)
+        unknown.idempotency_key = key
+        raise unknown from failure
+
+
+def broken(error: BaseException) -> Unavailable:
+    return Unavailable(f"the connection to the gateway failed: {error or type(error).__name__}")

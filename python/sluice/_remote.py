@@ -1,0 +1,133 @@
+"""Reads through a gateway, as a source for tensors and queries."""
+
+from __future__ import annotations
+
+import http.client
+import io
+import itertools
+import json
+from collections.abc import Generator, Iterable, Iterator, Sequence
+from typing import Any
+
+from . import _http, _objects
+from ._errors import Error, Gone, NotFound
+from ._http import Request, Transport
+from ._objects import Object
+from ._source import Source, consecutive
+from ._time import Clock, to_text
+
+PAGE_MAX = 10_000
+RANGE_CHARACTERS = 2_800  # keeps a request with the longest key within the gateway's 6 KiB
+API_CLOCK = {"commit": None, "event": "object"}
+
+
+def _text(time: int | None) -> str | None:
+    return None if time is None else to_text(time)
+
+
+def _parts(response: _http.Response) -> Iterator[tuple[bytes, bytes]]:
+    """The ETag and value of each part of a multipart history."""
+    stream = io.BufferedReader(response, 4096)  # type: ignore[arg-type]
+    try:
+        while not (line := stream.readline()).endswith(b"--\r\n"):
+            headers = {}
+            while len(line := stream.readline()) > 2:
+                name, _, value = line.partition(b": ")
+                headers[name] = value
+            size = int(headers.get(b"Content-Length", -1))
+            if size < 0 or len(value := stream.read(size)) != size or stream.read(2) != b"\r\n":
+                raise http.client.IncompleteRead(b"")
+            yield headers[b"ETag"].strip(), value
+        stream.read()
+    finally:
+        stream.detach()
+
+
+class RemoteSource(Source):
+    remote = True
+
+    def __init__(self, transport: Transport) -> None:
+        self.origin = self._transport = transport
+
+    def pages(self, path: str, query: dict[str, object], member: str, limit: int | None) -> Iterator[dict[str, Any]]:
+        cursor = None
+        while limit is None or limit > 0:
+            request = Request("GET", path, {**query, "cursor": cursor, "limit": min(limit or PAGE_MAX, PAGE_MAX)})
+            page = self._transport.call(request, _http.read_json)
+            yield page
+            cursor = page.get("cursor")
+            if cursor is None:
+                return
+            if limit is not None:
+                limit -= len(page[member]) + len(page.get("prefixes", ()))
+
+    def now(self, prefix: str) -> int:
+        return int(next(self.pages("/v1/objects", {"prefix": prefix}, "objects", 1))["at_ns"])
+
+    def changes(self, path: str, query: dict[str, object], limit: int | None) -> Iterator[Object]:
+        return (_objects.from_json(each) for page in self.pages(path, query, "versions", limit) for each in page["versions"])
+
+    def history(self, key: str, clock: Clock, start: int | None, end: int | None, *, descending: bool = False,
+                limit: int | None = None) -> Iterator[Object]:
+        query: dict[str, object] = {"clock": API_CLOCK[clock], "from": _text(start), "to": _text(end), "order": "desc" if descending else None}
+        found = self.changes(_http.path("history", key), query, limit)
+        try:
+            yield from itertools.islice(found, 1)
+        except NotFound:
+            return
+        yield from found
+
+    def sample(self, key: str, clock: Clock, instants: range) -> list[Object]:
+        query = {"clock": API_CLOCK[clock], "from": to_text(instants[0]), "to": to_text(instants[-1]), "step": min(instants.step, 2**63 - 1)}
+        request = Request("GET", _http.path("history", key), query, {"Accept": "application/x-ndjson"})
+        try:
+            lines = self._transport.call(request, _http.read_body).splitlines()
+        except NotFound:
+            return []
+        return [_objects.from_json(json.loads(line)) for line in lines]
+
+    def listing(self, prefix: str, clock: Clock, time: int) -> Iterator[Object]:
+        pages = self.pages("/v1/objects", {"prefix": prefix, "clock": API_CLOCK[clock], "at": to_text(time)}, "objects", None)
+        return (_objects.from_json(each) for page in pages for each in page["objects"])
+
+    def _stream(self, versions: Sequence[Object], seconds: float) -> Iterator[Object]:
+        """As many of the first versions as one request can name."""
+        ranges, count, length = [], 0, 0
+        for run in consecutive(versions):
+            ranges.append(f"{run[0].version}-{run[-1].version}" if len(run) > 1 else str(run[0].version))
+            count, length = count + len(run), length + len(ranges[-1]) + 1
+            if length > RANGE_CHARACTERS:
+                break
+        request = Request("GET", _http.path("history", versions[0].key), {"versions": ",".join(ranges)}, {"Accept": "multipart/mixed"})
+        with self._transport.attempt(request, seconds) as response:
+            for wanted, part in itertools.zip_longest(versions[:count], _parts(response)):
+                if part is None or part[0] != wanted.etag.encode():
+                    raise Gone(f"{wanted.key} version {wanted.version} is no longer kept")
+                yield _objects.with_value(wanted, None if wanted.deleted else part[1])
+
+    def load(self, versions: Sequence[Object]) -> Generator[Object, None, None]:
+        """After a broken connection, continues with the first version that has not arrived."""
+        attempts, done = _http.Attempts(self._transport.timeout), 0
+        while done < len(versions):
+            try:
+                for each in self._stream(versions[done:], attempts.left):
+                    done += 1
+                    yield each
+                    attempts.restart()
+            except NotFound as error:
+                raise Gone(f"{versions[done].key} version {versions[done].version} is no longer kept") from error
+            except _http.BROKEN as error:
+                if not attempts.wait():
+                    raise error if isinstance(error, Error) else _http.broken(error) from None
+
+    def snapshot(self, document: dict[str, object]) -> dict[str, Any]:
+        request = Request("POST", "/v1/snapshot", headers={"Content-Type": "application/json"}, body=json.dumps(document).encode())
+        response: dict[str, Any] = self._transport.call(request, _http.read_json)
+        return response
+
+    def fetch(self, objects: Sequence[Object], at: int) -> Iterable[Object]:
+        if len(objects) == 1:
+            return list(self.load(objects))
+        response = self.snapshot({"keys": [each.key for each in objects], "at": to_text(at)})
+        found = {(each.key, each.etag): each for each in map(_objects.from_json, response["objects"])}
+        return [found.get((each.key, each.etag)) or list(self.load([each]))[0] for each in objects]

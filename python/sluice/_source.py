@@ -1,0 +1,102 @@
+"""What tensors and queries need from a store. A client and a lambda's context each provide it."""
+
+from __future__ import annotations
+
+import abc
+import threading
+from collections.abc import Generator, Iterable, Iterator, Sequence
+from typing import Any
+
+from . import _time
+from ._objects import Object
+from ._time import Clock
+
+
+class Source(abc.ABC):
+    """Times are nanoseconds above 0 and bounds are inclusive. Only `load` and `fetch` return values."""
+
+    remote: bool
+    """Whether requests are slow enough to read ahead, and may come from any thread."""
+    origin: object
+    """Equal for sources that can share a cut."""
+
+    @abc.abstractmethod
+    def now(self, prefix: str) -> int:
+        """A commit timestamp that covers every write that the caller can know of."""
+
+    @abc.abstractmethod
+    def history(self, key: str, clock: Clock, start: int | None, end: int | None, *, descending: bool = False,
+                limit: int | None = None) -> Iterator[Object]:
+        """A key's versions, with deletions. A key that does not exist has none."""
+
+    @abc.abstractmethod
+    def sample(self, key: str, clock: Clock, instants: range) -> list[Object]:
+        """The versions that are current at the instants, each once and in order."""
+
+    @abc.abstractmethod
+    def listing(self, prefix: str, clock: Clock, time: int) -> Iterator[Object]:
+        """The objects below a prefix as of a time."""
+
+    @abc.abstractmethod
+    def load(self, versions: Sequence[Object]) -> Generator[Object, None, None]:
+        """Distinct versions of one key, given in order of their numbers, with their values."""
+
+    def fetch(self, objects: Sequence[Object], at: int) -> Iterable[Object]:
+        """Objects of a listing with their values. Most of them were the latest versions at `at`."""
+        return [loaded for each in objects for loaded in self.load([each])]
+
+
+class Cut:
+    """The commit timestamp at which a tensor's slice or a query reads. It is fixed on first use."""
+
+    def __init__(self, source: Source, prefix: str, at: _time.Time | None) -> None:
+        self.source, self.explicit = source, at is not None
+        self._prefix, self._at = prefix, at
+        self._time: int | None = None
+        self._leader: Cut | None = None
+        self._lock = threading.Lock()
+        if at is not None:
+            _time.time_ns(at, "commit", lambda: 0)  # a bad argument fails where it is given
+
+    def __call__(self) -> int:
+        with self._lock:
+            if self._time is None:
+                at = self._at if self._leader is None else self._leader()
+                now = self.source.now(self._prefix)  # also closes the time in this prefix's shards
+                self._time = now if at is None else min(now, max(_time.COMMIT_MIN, _time.time_ns(at, "commit", lambda: now)))
+            return self._time
+
+    def adopt(self, other: Cut | None) -> Cut:
+        """The cut at which to read beside `other`: that one, unless this one was given a time of its own."""
+        if other is None or other is self or self.explicit or other.source.origin is not self.source.origin:
+            return self
+        adopted = Cut(self.source, self._prefix, None)
+        adopted._leader = other
+        return adopted
+
+
+def time_of(found: Any, clock: Clock) -> int:
+    return int(found.object_time_ns if clock == "event" else found.time_ns)
+
+
+def consecutive(versions: Sequence[Object]) -> Iterator[Sequence[Object]]:
+    """Splits versions into runs of consecutive numbers."""
+    start = 0
+    for i in range(1, len(versions) + 1):
+        if i == len(versions) or versions[i].version != versions[i - 1].version + 1:
+            yield versions[start:i]
+            start = i
+
+
+def portions(objects: Iterable[Object], size: int, count: int) -> Iterator[list[Object]]:
+    """Splits objects into lists of at most `count`, whose values have at most `size` bytes unless there is only one."""
+    portion: list[Object] = []
+    total = 0
+    for each in objects:
+        if portion and (total + each.size > size or len(portion) == count):
+            yield portion
+            portion, total = [], 0
+        portion.append(each)
+        total += each.size
+    if portion:
+        yield portion

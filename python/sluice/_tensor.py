@@ -1,0 +1,312 @@
+"""The history of a key as an array whose first axis is time."""
+
+from __future__ import annotations
+
+import copy
+import operator
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import TYPE_CHECKING, Any, overload
+
+from . import _time
+from ._errors import NotFound
+from ._frames import Frames, Identity, identity, numeric, own_copy
+from ._objects import Object
+from ._source import Cut, Source
+from ._timeline import Rows, Span, Timeline, check_slice, cut_down
+from ._values import need
+
+if TYPE_CHECKING:
+    from numpy.typing import NDArray
+
+CACHE_BYTES = 256 << 20
+
+
+def create(source: Source, key: str, *, clock: str = "commit", at: _time.Time | None = None, dtype: Any = None,
+           shape: Sequence[int] | None = None, decode: Callable[[Object], Any] | None = None,
+           cache_bytes: int = CACHE_BYTES) -> Tensor:
+    if decode is not None and shape is not None:
+        raise TypeError("a tensor takes either decode or shape")
+    numpy = need("numpy")
+    dtype = None if dtype is None else numpy.dtype(dtype)
+    frames = Frames(Timeline(source, key, _time.check_clock(clock)), dtype, shape, decode, cache_bytes)
+    return Tensor(frames, None if at is None else Cut(source, key, at), dtype)
+
+
+class Tensor:
+    """Index it with times: `cam[t]`, `cam[t, y, x]`, `cam[t0:t1]`, `cam[t0:t1:step]`. `Client.tensor` makes one."""
+
+    def __init__(self, frames: Frames, cut: Cut | None, dtype: Any) -> None:
+        self._frames, self._timeline, self._dtype = frames, frames.timeline, dtype
+        self._cut = cut  # None: live, so each use takes a new one
+        # The rows are all versions in a span, which the store can search, or else what a plan selects.
+        self._axis: Span | Callable[[Cut], Rows] = Span()
+        self._known: Rows | None = None
+        self._steps: tuple[Callable[[Any], Any], ...] = ()
+
+    @property
+    def key(self) -> str:
+        return self._timeline.key
+
+    def __repr__(self) -> str:
+        rows = "" if self._known is None else f", {len(self._known.times)} rows"
+        return f"<Tensor of {self.key} by {self._timeline.clock} time{rows}>"
+
+    # The time axis.
+
+    def _own_cut(self) -> Cut:
+        return self._cut or Cut(self._timeline.source, self.key, None)
+
+    def _view(self, axis: Span | Callable[[Cut], Rows], cut: Cut | None = None) -> Tensor:
+        view = copy.copy(self)
+        view._axis, view._cut, view._known = axis, cut or self._own_cut(), None
+        return view
+
+    def _rows(self, cut: Cut | None = None) -> Rows:
+        cut = cut or self._own_cut()
+        if cut is self._cut and self._known is not None:
+            return self._known
+        if isinstance(self._axis, Span):
+            rows = self._timeline.versions(*self._axis.bounds(self._timeline.clock, cut), cut())
+        else:
+            rows = self._axis(cut)
+        if cut is self._cut:
+            self._known = rows
+        return rows
+
+    def _as_of(self, times: Sequence[int], cut: Cut, *, latest: bool = False) -> Rows:
+        """`latest` saves the request for a cut where a single read follows."""
+        timeline, axis = self._timeline, self._axis
+        if isinstance(axis, Span):
+            start, end = axis.bounds(timeline.clock, cut)
+            limit = _time.LATEST if latest else cut()
+            found = timeline.on_grid(times, limit) if isinstance(times, range) else timeline.at(times, limit)
+        else:
+            start, end, found = None, None, self._rows(cut).as_of(times)
+        low, high = start or 0, _time.LATEST if end is None else end
+        return Rows(times, [each if low <= time <= high else None for time, each in zip(times, found.versions, strict=True)])
+
+    def _slice(self, index: slice) -> Tensor:
+        timeline, axis = self._timeline, self._axis
+        step_ns, stride = check_slice(index, timeline.clock)
+        if not isinstance(axis, Span):
+            return self._view(lambda cut: cut_down(self._rows(cut), *Span().within(index).bounds(timeline.clock, cut), step_ns, stride))
+        span = axis.within(index)
+
+        def plan(cut: Cut) -> Rows:
+            start, end = span.bounds(timeline.clock, cut)
+            if step_ns is None:
+                return cut_down(timeline.versions(start, end, cut()), None, None, None, stride)
+            return timeline.on_grid(timeline.instants(start, end, step_ns, cut()), cut(), from_oldest=start is None)
+
+        return self._view(span if (step_ns, stride) == (None, 1) else plan)
+
+    @overload
+    def __getitem__(self, index: slice) -> Tensor: ...
+    @overload
+    def __getitem__(self, index: object) -> Any: ...
+    def __getitem__(self, index: Any) -> Any:
+        """A slice of times gives a lazy tensor, one time its frame, and a name that member of JSON objects."""
+        first, *rest = index if isinstance(index, tuple) and index else (index,)
+        if first is Ellipsis:
+            first, rest = slice(None), [Ellipsis, *rest]
+        if isinstance(first, str) and not _time.is_text(first):
+            return self._then(*_selectors([first, *rest], self._dtype))
+        selected = self._then(*_selectors(rest, self._dtype)) if rest else self
+        if isinstance(first, slice):
+            return selected._slice(first)
+        cut = self._own_cut()
+        time = _time.time_ns(first, self._timeline.clock, cut)
+        return selected._frame(self._as_of([time], cut, latest=self._cut is None), 0)
+
+    def at(self, times: Iterable[_time.Time], *, tolerance: _time.Duration | None = None) -> Tensor:
+        """A row for each time, with the frame as of then unless it is older than `tolerance`."""
+        given, tolerance_ns, clock = list(times), _time.tolerance_ns(tolerance), self._timeline.clock
+        return self._view(lambda cut: self._as_of([_time.time_ns(each, clock, cut) for each in given], cut).fresh(clock, tolerance_ns))
+
+    @property
+    def iloc(self) -> Positions:
+        """Rows by position: `iloc[-1]` is a frame and `iloc[:10]` a tensor."""
+        return Positions(self)
+
+    def __len__(self) -> int:
+        return len(self._rows().times)
+
+    @property
+    def times(self) -> NDArray[Any]:
+        """The rows' times as datetime64[ns], in UTC."""
+        return _datetimes(self._rows())
+
+    @property
+    def versions(self) -> list[Object | None]:
+        """The metadata of the version that each row shows."""
+        return list(self._rows().versions)
+
+    @property
+    def present(self) -> NDArray[Any]:
+        """Whether each row has a value."""
+        mask: NDArray[Any] = need("numpy").array([each is not None for each in self._rows().versions], bool)
+        return mask
+
+    # The values.
+
+    def _then(self, *steps: Callable[[Any], Any]) -> Tensor:
+        view = copy.copy(self)
+        view._steps += steps
+        return view
+
+    def map(self, function: Callable[[Any], Any]) -> Tensor:
+        """Applies a function to each frame when it is read."""
+        view = self._then(lambda frame: function(own_copy(numeric(frame, self._dtype))))
+        view._dtype = None
+        return view
+
+    def _finish(self, frame: Any, version: Object) -> Any:
+        try:
+            for step in self._steps:
+                frame = step(frame)
+            return numeric(frame, self._dtype)
+        except Exception as error:
+            error.add_note(f"in {version.key} version {version.version}")
+            raise
+
+    def _frame(self, rows: Rows, position: int) -> Any:
+        version = rows.versions[position]
+        if version is None:
+            raise NotFound(f"{self.key} has no value at {_time.to_text(rows.times[position])}")
+        return own_copy(self._finish(self._frames.single(version), version))
+
+    def _iterate(self, rows: Rows) -> Iterator[Any]:
+        frames = self._frames.each([each for each in rows.versions if each is not None])
+        for version in rows.versions:
+            yield None if version is None else own_copy(self._finish(next(frames), version))
+
+    def __iter__(self) -> Iterator[Any]:
+        return self._iterate(self._rows())
+
+    @property
+    def shape(self) -> tuple[int, ...]:
+        """Reads one frame."""
+        rows = self._rows()
+        first = next((i for i, each in enumerate(rows.versions) if each is not None), None)
+        return (len(rows.times), *(() if first is None else need("numpy").shape(self._frame(rows, first))))
+
+    def numpy(self, *, fill: Any = None, progress: Callable[[int, int], object] | None = None) -> NDArray[Any]:
+        """All rows as a new array. Rows without a value get `fill`, which for floats is NaN by default."""
+        rows, frames = self._rows(), self._frames
+        stack = _Stack(rows, progress)
+        cached, missing = frames.split(rows.versions)
+        for name, frame in cached.items():
+            stack.add(name, self._finish(frame, stack.version(name)))
+        for found in frames.timeline.source.load(missing):
+            # One large read must not displace everything else, only to displace its own start as well.
+            keep = max(found.size * len(missing), stack.size) <= frames.cache_bytes // 4
+            stack.add(identity(found), self._finish(frames.decode(found, keep=keep), found))
+        return stack.finish(self.key, fill, self._dtype)
+
+    def __array__(self, dtype: Any = None, copy: bool | None = None) -> NDArray[Any]:
+        array = self.numpy()
+        return array if dtype is None else array.astype(dtype, copy=False)
+
+    def torch(self, *, fill: Any = None) -> Any:
+        """The same as `numpy`, as a torch tensor."""
+        torch, array = need("torch"), self.numpy(fill=fill)
+        return torch.from_numpy(array.astype(array.dtype.newbyteorder("="), copy=False))
+
+    def pandas(self) -> Any:
+        """Indexed by time. JSON objects and vectors give a DataFrame, and other frames a Series."""
+        pandas, rows = need("pandas"), self._rows()
+        index = pandas.DatetimeIndex(_datetimes(rows), name="time").tz_localize("UTC")
+        frames = [each[()] if getattr(each, "ndim", None) == 0 else each for each in self._iterate(rows)]
+        given = [each for each in frames if each is not None]
+        if given and all(isinstance(each, dict) for each in given):
+            return pandas.DataFrame([each or {} for each in frames], index)
+        if given and all(getattr(each, "ndim", None) == 1 for each in given):
+            return pandas.DataFrame([[] if each is None else list(each) for each in frames], index)
+        column = need("numpy").empty(len(frames), object)
+        for i, each in enumerate(frames):
+            column[i] = float("nan") if each is None else each
+        return pandas.Series(column, index, name=self.key).infer_objects()
+
+
+class Positions:
+    """See `Tensor.iloc`."""
+
+    def __init__(self, tensor: Tensor) -> None:
+        self._tensor = tensor
+
+    @overload
+    def __getitem__(self, index: slice) -> Tensor: ...
+    @overload
+    def __getitem__(self, index: int) -> Any: ...
+    def __getitem__(self, index: Any) -> Any:
+        tensor = self._tensor
+        if not isinstance(index, slice):
+            rows = tensor._rows()
+            if not -len(rows.times) <= operator.index(index) < len(rows.times):
+                raise IndexError(f"row {index} is outside a tensor of {len(rows.times)} rows")
+            return tensor._frame(rows, index)
+
+        def plan(cut: Cut) -> Rows:
+            rows = tensor._rows(cut)
+            return rows.pick(range(len(rows.times))[index])
+
+        return tensor._view(plan)
+
+
+def _datetimes(rows: Rows) -> NDArray[Any]:
+    times: NDArray[Any] = need("numpy").array(rows.times, "int64").view("datetime64[ns]")
+    return times
+
+
+def _selectors(indexes: list[Any], dtype: Any) -> list[Callable[[Any], Any]]:
+    """Leading names select members of JSON objects or fields of records; the rest is one NumPy index."""
+    names = next((i for i, each in enumerate(indexes) if not isinstance(each, str)), len(indexes))
+    steps: list[Callable[[Any], Any]] = [operator.itemgetter(name) for name in indexes[:names]]
+    if rest := tuple(indexes[names:]):
+        steps.append(lambda frame: need("numpy").asarray(numeric(frame, dtype))[rest])
+    return steps
+
+
+class _Stack:
+    """Builds the array of `Tensor.numpy` from frames that arrive in any order."""
+
+    def __init__(self, rows: Rows, progress: Callable[[int, int], object] | None) -> None:
+        self._numpy, self._rows, self._progress = need("numpy"), rows, progress
+        self._places: dict[Identity | None, list[int]] = {None: []}
+        for i, each in enumerate(rows.versions):
+            self._places.setdefault(identity(each) if each else None, []).append(i)
+        self._array: Any = None
+        self._done = len(self._places[None])
+        self.size = 0
+
+    def version(self, name: Identity) -> Object:
+        found = self._rows.versions[self._places[name][0]]
+        assert found is not None
+        return found
+
+    def add(self, name: Identity, frame: Any) -> None:
+        if frame is None:  # JSON's null
+            self._places[None] += self._places[name]
+            return
+        frame = self._numpy.asarray(frame)
+        if frame.dtype.kind in "OU":
+            raise TypeError(f'{self.version(name)} is not numeric; select a member with tensor["name"], or use .map, .pandas() or iteration')
+        if self._array is None:
+            self._array = self._numpy.empty((len(self._rows.times), *frame.shape), frame.dtype)
+            self.size = self._array.nbytes
+        if frame.shape != self._array.shape[1:] or frame.dtype != self._array.dtype:
+            raise ValueError(f"{self.version(name)} is {frame.dtype} with the shape {frame.shape}, but other rows are "
+                             f"{self._array.dtype} with the shape {self._array.shape[1:]}; use .map or iteration")
+        for place in self._places[name]:
+            self._array[place] = frame
+        self._done += len(self._places[name])
+        if self._progress:
+            self._progress(self._done, len(self._rows.times))
+
+    def finish(self, key: str, fill: Any, dtype: Any) -> NDArray[Any]:
+        array: NDArray[Any] = self._numpy.empty(len(self._rows.times), dtype) if self._array is None else self._array
+        if empty := self._places[None]:
+            if fill is None and array.dtype.kind not in "fc":
+                raise ValueError(f"{key} has no value at {_time.to_text(self._rows.times[empty[0]])}, and {array.dtype} has no NaN; pass fill=")
+            array[empty] = float("nan") if fill is None else fill
+        return array

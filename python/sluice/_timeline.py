@@ -1,0 +1,157 @@
+"""A tensor's time axis: which version each of its rows shows. No values are read here."""
+
+from __future__ import annotations
+
+import bisect
+import dataclasses
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from . import _time
+from ._objects import Object
+from ._source import Cut, Source, time_of
+from ._time import Clock
+
+ROWS_MAX = 10_000_000
+STRIDE_MAX = 999_999  # a larger whole number is probably meant as nanoseconds
+SEEKS_MAX = 8  # up to this many times are looked up one by one
+
+
+class Rows(NamedTuple):
+    times: Sequence[int]
+    versions: Sequence[Object | None]
+    """None where the key has no value."""
+
+    def pick(self, positions: Sequence[int]) -> Rows:
+        return Rows([self.times[i] for i in positions], [self.versions[i] for i in positions])
+
+    def as_of(self, times: Sequence[int]) -> Rows:
+        """For each time, the row with the latest time up to it."""
+        order = sorted(range(len(self.times)), key=self.times.__getitem__)
+        known = [self.times[i] for i in order]
+        ends = (bisect.bisect_right(known, time) for time in times)
+        return Rows(times, [self.versions[order[end - 1]] if end else None for end in ends])
+
+    def fresh(self, clock: Clock, tolerance_ns: int | None) -> Rows:
+        """Empties the rows whose versions are older than the tolerance."""
+        if tolerance_ns is None:
+            return self
+        return Rows(self.times, [each if each and time - time_of(each, clock) <= tolerance_ns else None
+                                 for time, each in zip(self.times, self.versions, strict=True)])
+
+
+@dataclasses.dataclass(frozen=True)
+class Span:
+    """The times from the latest of `starts` up to, but not including, the earliest of `stops`."""
+
+    starts: tuple[_time.Time, ...] = ()
+    stops: tuple[_time.Time, ...] = ()
+
+    def within(self, index: slice) -> Span:
+        return Span(self.starts + (index.start,) * (index.start is not None), self.stops + (index.stop,) * (index.stop is not None))
+
+    def bounds(self, clock: Clock, cut: Cut) -> tuple[int | None, int | None]:
+        """Both inclusive."""
+        return (max((_time.time_ns(each, clock, cut) for each in self.starts), default=None),
+                min((_time.time_ns(each, clock, cut) - 1 for each in self.stops), default=None))
+
+
+def check_slice(index: slice, clock: Clock) -> tuple[int | None, int]:
+    """Returns the step in nanoseconds, and the stride in rows."""
+    for bound in index.start, index.stop:
+        if bound is not None:
+            _time.time_ns(bound, clock, lambda: 0)
+    step: Any = 1 if index.step is None else index.step
+    if _time.is_duration(step):
+        if (step_ns := _time.duration_ns(step, "step")) > 0:
+            return step_ns, 1
+    elif hasattr(step, "__index__") and 1 <= step <= STRIDE_MAX:
+        return None, int(step)
+    raise ValueError(f"a step must be a positive timedelta, or a number of rows from 1 to {STRIDE_MAX:,}, not {step!r}")
+
+
+def grid(start: int | None, end: int | None, step_ns: int) -> range:
+    if start is None or end is None:
+        return range(0)
+    if (count := (end - start) // step_ns + 1) > ROWS_MAX:
+        raise ValueError(f"this step gives {count:,} rows; the limit is {ROWS_MAX:,}")
+    return range(start, end + 1, step_ns)
+
+
+def cut_down(rows: Rows, start: int | None, end: int | None, step_ns: int | None, stride: int) -> Rows:
+    """Slices rows that are already known."""
+    if step_ns is not None and rows.times:
+        return rows.as_of(grid(min(rows.times) if start is None else start, max(rows.times) if end is None else end, step_ns))
+    low, high = start or 0, _time.LATEST if end is None else end
+    return rows.pick([i for i, time in enumerate(rows.times) if low <= time <= high][::stride])
+
+
+@dataclasses.dataclass(frozen=True)
+class Timeline:
+    """The versions of one key on one clock. Nothing that was committed after `cut` counts."""
+
+    source: Source
+    key: str
+    clock: Clock
+
+    def _rows(self, versions: Sequence[Object]) -> Rows:
+        return Rows([time_of(each, self.clock) for each in versions], [None if each.deleted else each for each in versions])
+
+    def _changes(self, start: int | None, end: int | None, cut: int) -> list[Object]:
+        if self.clock == "commit":
+            end = cut if end is None else min(end, cut)
+        if end is not None and end < (start or 1):
+            return []
+        return [each for each in self.source.history(self.key, self.clock, start or None, end) if each.time_ns <= cut]
+
+    def edge(self, end: int | None, cut: int, *, last: bool) -> Object | None:
+        """The first or last version up to `end`, which may be a deletion."""
+        if self.clock == "commit":
+            end = cut if end is None else min(end, cut)
+        if end is not None and end < 1:
+            return None
+        found = next(self.source.history(self.key, self.clock, None, end, descending=last, limit=1), None)
+        if found is None or found.time_ns <= cut:
+            return found
+        return next((each for each in self.source.history(self.key, self.clock, None, end, descending=last) if each.time_ns <= cut), None)
+
+    def versions(self, start: int | None, end: int | None, cut: int) -> Rows:
+        return self._rows([each for each in self._changes(start, end, cut) if not each.deleted])
+
+    def _check_kept(self, time: int, cut: int) -> None:
+        """Fails if retention has removed the version of that time, which would otherwise look like no value or an older one."""
+        time = max(1, time if self.clock == "event" else min(time, cut))
+        list(self.source.history(self.key, self.clock, time, time, limit=1))
+
+    def at(self, times: Sequence[int], cut: int) -> Rows:
+        seeks = sorted(times) if len(times) <= SEEKS_MAX else [min(times)]
+        found = [each for each in (self.edge(time, cut, last=True) for time in seeks) if each is not None]
+        if seeks and not (self.clock == "commit" and found and found[0].time_ns <= seeks[0]):
+            self._check_kept(seeks[0], cut)
+        if len(times) > SEEKS_MAX:
+            found += self._changes(seeks[0] + 1, max(times), cut)
+        return self._rows(found).as_of(times)
+
+    def on_grid(self, instants: range, cut: int, *, from_oldest: bool = False) -> Rows:
+        """With `from_oldest`, the grid shows the versions that retention has left instead of failing."""
+        if not instants or instants[-1] < 1:
+            return Rows(instants, [None] * len(instants))
+        try:
+            self._check_kept(instants[0], cut)
+        except LookupError:
+            if not from_oldest:
+                raise
+            return self._rows(self._changes(None, instants[-1], cut)).as_of(instants)
+        found = self.source.sample(self.key, self.clock, instants)
+        # By event time, a version that arrived after the cut can hide the one that the cut shows.
+        return self.at(instants, cut) if any(each.time_ns > cut for each in found) else self._rows(found).as_of(instants)
+
+    def instants(self, start: int | None, end: int | None, step_ns: int, cut: int) -> range:
+        """Without bounds, a grid runs from the first version to the cut, or to the last event time."""
+        if start is None and (first := self.edge(end, cut, last=False)):
+            start = time_of(first, self.clock)
+        if self.clock == "commit":
+            end = cut if end is None else min(end, cut)
+        elif end is None and (last := self.edge(None, cut, last=True)):
+            end = last.object_time_ns
+        return grid(start, end, step_ns)

@@ -1,0 +1,240 @@
+"""Python values as bytes with a content type, and back. Nothing is ever unpickled."""
+
+from __future__ import annotations
+
+import codecs
+import functools
+import importlib
+import io
+import json
+import math
+import os
+import re
+import sys
+import zlib
+from typing import Any, Protocol, TypeVar, overload
+
+from . import _json
+
+T = TypeVar("T")
+BYTES, JSON, NPY, TEXT = "application/octet-stream", "application/json", "application/x-npy", "text/plain"
+ENCODING_PARAMETER = ";sluice-encoding="
+INFLATED_BYTES_MAX = 1 << 30
+_PACKAGES = {"numpy": "numpy", "PIL": "Pillow", "pandas": "pandas", "torch": "torch"}
+
+
+class Stored(Protocol):
+    """An object of this package, or an event or object of a lambda."""
+
+    @property
+    def key(self) -> str: ...
+    @property
+    def version(self) -> int: ...
+    @property
+    def deleted(self) -> bool: ...
+    @property
+    def content_type(self) -> str: ...
+    @property
+    def value(self) -> bytes | memoryview | None: ...
+
+
+def need(module: str) -> Any:
+    """Imports an optional dependency."""
+    top = module.partition(".")[0]
+    try:
+        return importlib.import_module(module)
+    except ModuleNotFoundError as error:
+        if error.name != top:
+            raise
+        raise ModuleNotFoundError(f"this needs {_PACKAGES[top]}: pip install {_PACKAGES[top]}, "
+                                  f"or apt install python3-{top.lower()}", name=top) from None
+
+
+def _is(value: object, module: str, name: str) -> bool:
+    return module in sys.modules and isinstance(value, getattr(sys.modules[module], name))
+
+
+@functools.lru_cache(256)
+def media_type(content_type: str) -> str:
+    return content_type.partition(";")[0].strip().lower()
+
+
+def is_json(media: str) -> bool:
+    return media == JSON or media.endswith("+json")
+
+
+def _charset(content_type: str) -> str | None:
+    found = re.search(r';\s*charset="?([\w.:-]+)', content_type, re.IGNORECASE)
+    return found[1] if found else None
+
+
+def _encode_image(image: Any, content_type: str) -> bytes:
+    module = need("PIL.Image")
+    module.init()
+    formats = [name for name, media in module.MIME.items() if media == media_type(content_type) and name in module.SAVE]
+    if not formats:
+        raise ValueError(f"Pillow cannot write an image as {content_type}")
+    out = io.BytesIO()
+    image.save(out, formats[0])
+    return out.getvalue()
+
+
+def _encode_array(array: Any, content_type: str) -> bytes:
+    if array.dtype.hasobject:
+        raise TypeError("an array of Python objects cannot be stored; use a numeric dtype")
+    if _is(array, "numpy.ma", "MaskedArray"):
+        raise TypeError("a masked array would lose its mask; store array.filled(...)")
+    if media_type(content_type).startswith("image/"):
+        return _encode_image(need("PIL.Image").fromarray(array), content_type)
+    if media_type(content_type) != NPY:
+        return bytes(array.tobytes())
+    out = io.BytesIO()
+    need("numpy").save(out, array, allow_pickle=False)
+    return out.getvalue()
+
+
+def _encode_file(path: os.PathLike[str], content_type: str | None) -> tuple[bytes, str]:
+    import mimetypes
+
+    guessed, compression = mimetypes.guess_type(path)
+    if os.fspath(path).lower().endswith(".npy"):
+        guessed = NPY
+    with open(path, "rb") as file:
+        return file.read(), content_type or (guessed if guessed and not compression else BYTES)
+
+
+def encode(value: Any, content_type: str | None = None) -> tuple[bytes, str]:
+    """The bytes and the content type under which a value is stored. Bytes and text are stored as they are."""
+    if isinstance(value, str):
+        return value.encode(_charset(content_type or "") or "utf-8"), content_type or TEXT
+    if isinstance(value, bytes | bytearray | memoryview):
+        return bytes(value), content_type or BYTES
+    if isinstance(value, os.PathLike):
+        return _encode_file(value, content_type)
+    if isinstance(getattr(value, "type", None), str) and callable(getattr(value, "encode", None)):
+        return encode(value.encode(), content_type or value.type)
+    if _is(value, "PIL.Image", "Image"):
+        return _encode_image(value, content_type or "image/png"), content_type or "image/png"
+    if _is(value, "torch", "Tensor"):
+        value = value.detach().cpu().numpy()
+    if _is(value, "numpy", "ndarray") and not is_json(media_type(content_type or NPY)):
+        return _encode_array(value, content_type or NPY), content_type or NPY
+    try:
+        text = json.dumps(value, default=_json.simplify, allow_nan=False, ensure_ascii=False, separators=(",", ":"))
+    except ValueError as error:
+        raise ValueError(f"cannot store this value as JSON: {error}; use None or a NumPy array for NaN") from None
+    return text.encode(), content_type or JSON
+
+
+def _inflate(data: bytes | memoryview, encoding: str) -> bytes:
+    if encoding not in ("gzip", "x-gzip", "deflate"):
+        raise ValueError(f"the content encoding {encoding} is not supported; use .value for the stored bytes")
+    out = b""
+    while data:  # a gzip file can have several members
+        inflater = zlib.decompressobj(zlib.MAX_WBITS | 32)
+        out += inflater.decompress(data, INFLATED_BYTES_MAX + 1 - len(out))
+        if len(out) > INFLATED_BYTES_MAX or not inflater.eof:
+            raise ValueError(f"the {encoding} data is truncated, or expands to more than 1 GiB")
+        data = inflater.unused_data
+    return out
+
+
+def content(found: Stored) -> bytes | memoryview:
+    """The value without its content encoding."""
+    value = found.value
+    if value is None:
+        raise LookupError(f"{found.key} " + ("is deleted" if found.deleted else "was read without its value"))
+    encoding = getattr(found, "content_encoding", None) or found.content_type.partition(ENCODING_PARAMETER)[2]
+    return _inflate(value, encoding.lower()) if encoding else value
+
+
+def text(data: bytes | memoryview, content_type: str) -> str:
+    marked = "utf-16" if data[:2] in (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE) else None
+    try:
+        return str(data, _charset(content_type) or marked or "utf-8").removeprefix("\ufeff")
+    except LookupError as error:
+        raise ValueError(error) from None
+
+
+@functools.lru_cache(64)
+def _npy_layout(header: bytes) -> tuple[tuple[int, ...], bool, Any]:
+    """Cached, because NumPy takes longer to parse a header than to copy a frame."""
+    reader, file = need("numpy.lib.format"), io.BytesIO(header)
+    read = reader.read_array_header_1_0 if reader.read_magic(file) == (1, 0) else reader.read_array_header_2_0
+    try:
+        shape, fortran, dtype = read(file)
+    except Exception as error:  # also those of Python's tokenizer
+        raise ValueError(f"the .npy header is invalid: {error}") from None
+    if dtype.hasobject:
+        raise ValueError("the array holds pickled Python objects, which are never loaded")
+    return shape, fortran, dtype
+
+
+def npy_view(data: bytes | memoryview) -> Any:
+    """The array in a .npy file, without a copy."""
+    if len(data) < 12 or data[:6] != b"\x93NUMPY":
+        raise ValueError("the value is not a .npy file")
+    if data[6] > 2:
+        return need("numpy").load(io.BytesIO(data), allow_pickle=False)
+    length_end = 10 if data[6] == 1 else 12
+    start = length_end + int.from_bytes(data[8:length_end], "little")
+    shape, fortran, dtype = _npy_layout(bytes(data[:start]))
+    if len(data) - start != math.prod(shape) * dtype.itemsize:
+        raise ValueError(f"{len(data) - start} bytes are not an array of {dtype} with the shape {shape}")
+    return sys.modules["numpy"].ndarray(shape, dtype, data, start, order="F" if fortran else "C")
+
+
+def image(data: bytes | memoryview) -> Any:
+    opened = need("PIL.Image").open(io.BytesIO(data))
+    opened.load()
+    return opened
+
+
+def image_array(data: bytes | memoryview) -> Any:
+    """Colors instead of palette indexes."""
+    opened = image(data)
+    if opened.mode in ("P", "PA"):
+        opened = opened.convert("RGBA" if opened.mode == "PA" or "transparency" in opened.info else "RGB")
+    return need("numpy").array(opened)
+
+
+def _decode(found: Stored, kind: Any) -> Any:
+    data, media = content(found), media_type(found.content_type)
+    if isinstance(getattr(kind, "type", None), str) and hasattr(kind, "decode"):
+        if media != media_type(kind.type):
+            raise ValueError(f"it is {found.content_type}, not {kind.type}")
+        return kind.decode(memoryview(data))
+    wants_array = _json.is_array_type(kind)
+    if kind is bytes:
+        return bytes(data)
+    if media == NPY and (kind is None or wants_array):
+        return npy_view(data).copy(order="K")
+    if media.startswith("image/") and wants_array:
+        return image_array(data)
+    if (kind is None and media.startswith("image/") and "svg" not in media) or getattr(kind, "__module__", "") == "PIL.Image":
+        return image(data)
+    if not is_json(media) and (kind is str or (kind is None and media.startswith("text/"))):
+        return text(data, found.content_type)
+    if kind is None and not is_json(media):
+        return bytes(data)
+    parsed = json.loads(text(data, found.content_type))
+    return parsed if kind is None else _json.build(parsed, kind, getattr(kind, "__name__", "the value"))
+
+
+UNDECODABLE = (ValueError, OSError, zlib.error, RecursionError, SyntaxError)  # Pillow raises OSError and SyntaxError
+
+
+def undecodable(found: Stored, error: Exception) -> ValueError:
+    return ValueError(f"cannot decode {found.key} version {found.version} ({found.content_type}): {error}")
+
+
+@overload
+def decode(found: Stored, kind: None = None) -> Any: ...
+@overload
+def decode(found: Stored, kind: type[T]) -> T: ...
+def decode(found: Stored, kind: Any = None) -> Any:
+    """The value as its content type suggests, or as `kind`: a dataclass, a codec, numpy.ndarray, float, str and so on."""
+    try:
+        return _decode(found, kind)
+    except UNDECODABLE as error:
+        raise undecodable(found, error) from error

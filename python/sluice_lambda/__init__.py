@@ -1,0 +1,226 @@
+"""The API of Python lambdas, for editors, type checkers and unit tests. The manual is docs/lambdas/reference.md.
+
+A node provides the real module. Here the decorators register nothing and return the function, so a test can import a
+lambda's file and call its helpers. To run the handlers, use `sluice.testing`.
+"""
+
+from __future__ import annotations
+
+import builtins
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from datetime import timedelta
+from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeAlias, TypeVar, overload
+
+if TYPE_CHECKING:
+    import sluice
+    from numpy.typing import NDArray
+    from sluice._time import Clock, Time
+
+_T = TypeVar("_T")
+_Seconds: TypeAlias = float | timedelta
+
+
+class Deadline(BaseException):
+    """Raised in a run that takes too long."""
+
+
+class Object(Protocol):
+    """One version of an object, or the event that starts a run. Times are nanoseconds since 1970."""
+
+    key: str
+    content_type: str
+    size: int
+    version: int
+    revision: int
+    shard: int
+    deleted: bool
+    time_ns: int
+    """The commit timestamp."""
+    object_time_ns: int
+    """The event time."""
+    value: memoryview
+    """The bytes, without a copy. It is None if the object is deleted, or was read without its value."""
+    attempt: int
+    """Of an event: 1, and more after a failure."""
+    origin_time_ns: int
+    """Of an event: the timestamp of the write that started its pipeline."""
+    origin_object_time_ns: int
+    hops: int
+    """Of an event: the number of lambda runs since that write."""
+    traceparent: str | None
+    run_traceparent: str | None
+
+    def holds(self, codec: type[Any], /) -> bool:
+        """Whether the content type is that of the codec."""
+
+    def decode(self, codec: type[_T], /) -> _T:
+        """The value, decoded by a class with `type`, `encode` and `decode`. For other values, see `sluice.decode`."""
+
+
+class _State(Protocol):
+    """Durable values that all runs of the lambda share."""
+
+    @overload
+    def get(self, name: str) -> bytes | None: ...
+    @overload
+    def get(self, name: str, default: _T) -> bytes | _T: ...
+    def put(self, name: str, value: str | bytes | bytearray | memoryview) -> None: ...
+    def remove(self, name: str) -> None: ...
+
+
+class Context(Protocol):
+    """A run's view of the store. Reads see one cut, and writes are applied once the run has succeeded."""
+
+    @property
+    def state(self) -> _State: ...
+
+    def get(self, key: str, *, version: int = ..., at: int = ..., event_time: int = ...) -> Object | None:
+        """The object as of the run's cut, that version, or as of an earlier commit timestamp or an event time."""
+
+    def list(self, prefix: str, *, at: int = ..., event_time: int = ...) -> builtins.list[Object]:
+        """The objects whose keys start with the prefix, without values."""
+
+    def history(self, key: str, limit: int = 100, *, values: bool = False) -> builtins.list[Object]:
+        """The key's versions, newest first, with deletions."""
+
+    def snapshot(self, keys: Iterable[str], *, at: int = ..., event_time: int = ...) -> builtins.list[Object | None]:
+        """An object or None for each key."""
+
+    def nearest(self, key: str, event_time: int, tolerance: int | timedelta) -> Object | None:
+        """The version whose event time is nearest, within the tolerance in nanoseconds."""
+
+    def range(self, key: str | None = None, start: int | None = None, end: int | None = None, *, prefix: str | None = None,
+              clock: Clock = "commit", descending: bool = False, values: bool = True, limit: int | None = None) -> Iterator[Object]:
+        """The versions of a key, or of all keys below a prefix, from start to end inclusive, with deletions."""
+
+    def tensor(self, key: str, *, clock: Clock = "commit", at: Time | None = None, dtype: Any = None, shape: Sequence[int] | None = None,
+               decode: Callable[[sluice.Object], Any] | None = None, cache_bytes: int = ...) -> sluice.Tensor:
+        """The key's history as an array whose first axis is time."""
+
+    @overload
+    def query(self, prefix: str = "", kind: None = None, *, at: Time | None = None, event_time: Time | None = None) -> sluice.Query[sluice.Row[Any]]: ...
+    @overload
+    def query(self, prefix: str, kind: type[_T], *, at: Time | None = None, event_time: Time | None = None) -> sluice.Query[sluice.Row[_T]]: ...
+
+    def put(self, key: str, value: Any, content_type: str | None = None, *, event_time: int | None = None,
+            if_version: int | None = None, if_absent: bool = False) -> None:
+        """Writes text, any buffer, or an instance of a codec. For other values, pass `*sluice.encode(value)`."""
+
+    def patch(self, key: str, patch: Any, format: Literal["append", "merge", "zstd", "custom"], *, event_time: int | None = None,
+              if_version: int | None = None) -> None: ...
+
+    def remove(self, key: str, *, if_version: int | None = None) -> None: ...
+
+    def trigger(self, key: str, value: Any, content_type: str | None = None) -> None:
+        """Sends an event to a trigger pool."""
+
+    def buffer(self, size: int, /) -> memoryview:
+        """An output buffer to fill completely and then put, which does not copy it."""
+
+    def array(self, shape: int | Sequence[int], dtype: Any = None) -> NDArray[Any]:
+        """An output buffer as a NumPy array, by default of uint8."""
+
+    def set_timer(self, name: str, after: _Seconds | None = None, *, at: int | None = None, key: str | None = None) -> None:
+        """Sets or moves a timer of a key, by default the event's."""
+
+    def cancel_timer(self, name: str, *, key: str | None = None) -> None: ...
+
+    def log(self, text: object, /) -> None: ...
+
+    def count(self, name: str, delta: int = 1, /) -> None:
+        """Adds to a counter in the lambda's status and metrics."""
+
+
+class Window(Protocol):
+    """The event times of one key from start_ns up to, but not including, end_ns."""
+
+    key: str
+    event: Object
+    start_ns: int
+    end_ns: int
+
+    def versions(self, *, values: bool = True) -> Iterator[Object]:
+        """The window's versions in order of event time, without deletions."""
+
+
+class Inputs(list[Object | None]):
+    """One object for each prefix of a fan-in; None for an input that did not come in time."""
+
+    event: Object
+    complete: bool
+
+
+_Handler = TypeVar("_Handler", bound=Callable[[Object, Context], object])
+_BatchHandler = TypeVar("_BatchHandler", bound=Callable[[list[Object], Context], object])
+_WindowHandler = TypeVar("_WindowHandler", bound=Callable[[Window, Context], object])
+_FanInHandler = TypeVar("_FanInHandler", bound=Callable[[Inputs, Context], object])
+
+
+def _unchanged(function: _T) -> _T:
+    return function
+
+
+@overload
+def on_key(key: str, *, batch: Literal[False] = False) -> Callable[[_Handler], _Handler]: ...
+@overload
+def on_key(key: str, *, batch: Literal[True]) -> Callable[[_BatchHandler], _BatchHandler]: ...
+def on_key(key: str, *, batch: bool = False) -> Any:
+    """Calls the function with (event, context) for each change of the key, or with `batch` with (events, context)."""
+    return _unchanged
+
+
+@overload
+def on_prefix(prefix: str, *, batch: Literal[False] = False) -> Callable[[_Handler], _Handler]: ...
+@overload
+def on_prefix(prefix: str, *, batch: Literal[True]) -> Callable[[_BatchHandler], _BatchHandler]: ...
+def on_prefix(prefix: str, *, batch: bool = False) -> Any:
+    """Like `on_key`, for each key that starts with the prefix."""
+    return _unchanged
+
+
+@overload
+def on_glob(glob: str, *, batch: Literal[False] = False) -> Callable[[_Handler], _Handler]: ...
+@overload
+def on_glob(glob: str, *, batch: Literal[True]) -> Callable[[_BatchHandler], _BatchHandler]: ...
+def on_glob(glob: str, *, batch: bool = False) -> Any:
+    """Like `on_key`, for each key that matches: `*` within a segment, `**` across segments."""
+    return _unchanged
+
+
+@overload
+def on_regex(regex: str, *, batch: Literal[False] = False) -> Callable[[_Handler], _Handler]: ...
+@overload
+def on_regex(regex: str, *, batch: Literal[True]) -> Callable[[_BatchHandler], _BatchHandler]: ...
+def on_regex(regex: str, *, batch: bool = False) -> Any:
+    """Like `on_key`, for each key that the RE2 expression matches as a whole."""
+    return _unchanged
+
+
+def on_timer(name: str) -> Callable[[_Handler], _Handler]:
+    """Calls the function with (event, context) when a timer of this name is due."""
+    return _unchanged
+
+
+def every(seconds: _Seconds) -> Callable[[_Handler], _Handler]:
+    """Calls the function with (event, context) at each multiple of the period, once in the whole cluster."""
+    return _unchanged
+
+
+def on_window(prefix: str | None = None, *, size: _Seconds, step: _Seconds | None = None, key: str = "", glob: str = "",
+              regex: str = "") -> Callable[[_WindowHandler], _WindowHandler]:
+    """Calls the function with (window, context) once for each window of each key that has a version in it."""
+    return _unchanged
+
+
+def on_all(prefixes: Iterable[str], *, timeout: _Seconds) -> Callable[[_FanInHandler], _FanInHandler]:
+    """Calls the function with (inputs, context) once an origin has caused a write below every prefix, or after `timeout`."""
+    return _unchanged
+
+
+def deltas(apply: Callable[[memoryview, memoryview], Any], diff: Callable[[memoryview, memoryview], Any] | None = None) -> None:
+    """Makes the lambda a delta codec: apply(value, patch) gives the next value, and diff(value, later) a patch."""
+
+
+def config() -> dict[str, Any]:
+    """The upload's configuration; call it at module level. Outside a node it is empty."""
+    return {}

@@ -1,0 +1,165 @@
+"""Tensors and queries give a lambda what they give a client, and `sluice_lambda` describes the real module."""
+
+import contextlib
+import inspect
+
+import numpy
+import pytest
+import sluice
+import sluice.testing
+import sluice_lambda
+from harness import BUILD, Cluster
+
+
+def observe(source, key):
+    """Runs here with a client, and as part of a lambda with its context."""
+    from datetime import timedelta
+
+    import numpy
+    import sluice
+
+    cam, scale = source.tensor(f"{key}/cam", clock="event"), source.tensor(f"{key}/scale", clock="event")["kg"]
+    by_commit, step = source.tensor(f"{key}/cam"), numpy.timedelta64(25, "ns")
+    second = by_commit.versions[1]
+    cows = source.query(f"{key}/cows/")
+    return {
+        "point": cam[35, 0, 1], "all": cam.numpy(), "grid": cam[0:150:step, 0, 0].numpy(fill=99), "stride": cam[20::3, 1].numpy(),
+        "recent": by_commit[-timedelta(hours=1):, 0, 0].numpy(), "commit": by_commit[second], "days": by_commit[::timedelta(1)].numpy(),
+        "at": source.tensor(f"{key}/cam", clock="event", at=second)[::step].numpy(), "missing": len(source.tensor(f"{key}/none")[::step]),
+        "aligned": sluice.align({"cam": cam[:, 0, 0], "kg": scale}, tolerance=step).numpy(fill=-1),
+        "groups": {barn.key: barn.sum(lambda cow: cow.data["litres"]) for barn in cows.group_by(lambda cow: cow.data["barn"])},
+        "join": cows.join(source.query(f"{key}/scale"), lambda cow: 1, lambda row: 1, lambda cow, row: cow.data["litres"] + row.data["kg"]).to_list(),
+        "event_time": source.query(f"{key}/cows/", event_time=11).count(), "earlier": source.query(f"{key}/", at=second).count(),
+    }
+
+
+@pytest.fixture
+def upload(store, key):
+    yield lambda source, **manifest: store.put_lambda(name=key, source=source, **manifest)
+    with contextlib.suppress(sluice.NotFound):
+        store.delete_lambda(key)
+
+
+@pytest.mark.parametrize("isolation", ["process", pytest.param("inprocess", marks=pytest.mark.deep)])
+def test_a_lambda_sees_what_a_client_saw_at_its_cut(store, key, upload, isolation):
+    for i, time in enumerate([10, 30, 20, 60, 60, 110, 90]):
+        store.put(f"{key}/cam", numpy.full((2, 2), i, "i2"), event_time=time)
+    store.delete(f"{key}/cam", event_time=70)
+    for i in range(3):
+        store.put(f"{key}/scale", {"kg": 600 + i}, event_time=15 + 40 * i)
+        store.put(f"{key}/cows/{i}", {"barn": "ab"[i % 2], "litres": 20 + i}, event_time=10 + i)
+    expected = sluice.encode(observe(store, key))[0]
+    start = store.put(f"{key}/go", "")
+    for name in "cam", "scale", "cows/0", "cows/9":  # after the event, but before its run
+        store.put(f"{key}/{name}", "later", event_time=25)
+    upload(inspect.getsource(observe) + f"""
+import numpy, sluice
+from sluice_lambda import on_key
+@on_key("{key}/go")
+def run(event, context):
+    context.put("{key}/seen", *sluice.encode(observe(context, "{key}")))
+""", isolation=isolation, start=start.time_ns - 1)
+    assert store.wait_for(f"{key}/seen").value == expected
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("isolation", ["process", "inprocess"])
+def test_batches_timers_and_large_tensors(store, key, upload, isolation):
+    store.put_pool(key, shards=1, kind="volatile", retention={"count": 1000})
+    for i in range(80):  # more than the 64 MiB that a run's gets may hold
+        store.put(f"{key}/cam", numpy.full(1 << 20, i, "u1"))
+    upload(f"""
+import numpy, sluice
+from sluice_lambda import on_key, on_timer
+@on_key("{key}/go")
+def run(event, context):
+    context.set_timer("later", 0.01)
+@on_timer("later")
+def later(event, context):
+    context.put("{key}/timer", *sluice.encode([context.tensor("{key}/cam")[:, -1].numpy().sum(), context.query("{key}/go").first().data]))
+""", isolation=isolation)
+    store.put(f"{key}/go", 7)
+    assert store.wait_for(f"{key}/timer").decode() == [sum(range(80)), 7]
+    upload(f"""
+import numpy, sluice
+from sluice_lambda import on_key
+@on_key("{key}/n", batch=True)
+def run(events, context):
+    context.put("{key}/batch", *sluice.encode([sluice.decode(events[0]), *context.tensor("{key}/n")]))
+""", isolation=isolation, batch=3, batch_ms=10_000)
+    for i in range(3):
+        store.put(f"{key}/n", i)
+    assert store.wait_for(f"{key}/batch").decode() == [0, 0, 1, 2]
+    store.request("DELETE", f"/v1/pools/{key}", query={"force": True})
+
+
+@pytest.mark.deep
+def test_old_values_under_retention_and_the_origin_cut(forgetful, key):
+    store = forgetful
+    store.put_pool(key, shards=1, retention={"age": "50ms"})
+    store.put(f"{key}/setting", 1)
+    store.put(f"{key}/setting", 2)
+    for i in range(5):
+        store.put(f"{key}/busy", i)
+    Cluster.wait_for(lambda: len(store.tensor(f"{key}/busy")) == 1, 60, "retention removes versions")
+    store.put_lambda(name=key, source=f"""
+import numpy, sluice
+from sluice_lambda import on_key
+@on_key("{key}-first")
+def first(event, context):
+    context.put("{key}/setting", "3")
+    context.put("{key}-second", "")
+@on_key("{key}-second")
+def second(event, context):
+    context.put("{key}-seen", *sluice.encode([context.query("{key}/", float).select(lambda row: row.data).to_list(), context.tensor("{key}/busy").numpy()]))
+""", cut="origin")
+    store.put(f"{key}-first", "")
+    assert sluice.testing.Store.wait_for(store, f"{key}-seen").decode() == [[4, 3], [4]]
+
+
+def test_the_typed_module_has_the_names_of_the_real_one(store, key, upload):
+    upload(f"""
+import json, types, sluice_lambda
+def names(thing):
+    return sorted(name for name in dir(thing) if name[0] != "_" and not isinstance(getattr(thing, name), types.ModuleType))
+@sluice_lambda.on_key("{key}")
+def run(event, context):
+    context.put("{key}/names", json.dumps([names(each) for each in (sluice_lambda, event, context, context.state)]))
+""")
+    store.put(key, "")
+    module, *classes = store.wait_for(f"{key}/names").decode(list)
+    assert [name for name in module if not hasattr(sluice_lambda, name)] == [], "add them to python/sluice_lambda"
+    for real, typed in zip(classes, (sluice_lambda.Object, sluice_lambda.Context, sluice_lambda._State), strict=True):
+        assert real == sorted(name for name in {*dir(typed), *typed.__annotations__} if name[0] != "_"), "update python/sluice_lambda"
+
+
+def test_lambdas_are_administered(store, key, upload):
+    source = f"""
+from sluice_lambda import config, on_key
+word = config()["word"]
+on_key("{key}")(lambda event, context: context.put("{key}/out", word))
+"""
+    assert upload(source, config={"word": "one"})["version"] == 1
+    with pytest.raises(sluice.Unprocessable, match="KeyError"):
+        upload(source)
+    store.configure_lambda(key, {"word": "two"})
+    store.put(key, "")
+    assert store.wait_for(f"{key}/out").decode() == "two"
+    store.control_lambda(key, "disable")
+    assert store.get_lambda(key)["state"] == "disabled" and key in [each["name"] for each in store.list_lambdas()]
+    with pytest.raises(AssertionError, match=f"did not reach version 2 within 0 s; {key} got"):
+        store.wait_for(f"{key}/out", version=2, timeout=0)
+
+
+def test_a_failed_run_fails_the_wait(store, key, upload):
+    upload(f'from sluice_lambda import on_key\non_key("{key}")(lambda event, context: 1 / 0)')
+    store.put(key, "")
+    with pytest.raises(AssertionError, match=f"(?s)the lambda {key} failed: .*ZeroDivisionError.*line 2"):
+        store.wait_for(f"{key}/out")
+
+
+def test_a_store_that_cannot_start_says_why():
+    with pytest.raises(FileNotFoundError, match="set SLUICE_PROGRAM"):
+        sluice.testing.Store(BUILD / "none")
+    with pytest.raises(RuntimeError, match="up did not start"):
+        sluice.testing.Store("false")
