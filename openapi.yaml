@@ -818,10 +818,10 @@ paths:
       tags: [lambdas]
       operationId: uploadLambda
       summary: >-
-        Uploads a shared object, Python source or C source. A node validates it in a temporary process before it runs. C
-        source needs nodes with `--allow-compiler`.
+        Uploads a shared object, Python source, C source, or a bundle as a zip archive. A node validates it in a temporary
+        process before it runs. C source needs nodes with `--allow-compiler`. Bundles need cluster level 4.
       parameters:
-        - {name: name, in: query, description: "The lambda's name. Required if the body is the file alone. Default: the manifest's name, or else the file name or the last part of the object's key, without .so, .py or .c.", schema: {$ref: "#/components/schemas/LambdaName"}}
+        - {name: name, in: query, description: "The lambda's name. Required if the body is the file alone. Default: the manifest's name, or else that in an uploaded bundle's sluice.json, or else the file name or the last part of the object's key, without .so, .py, .c or .zip.", schema: {$ref: "#/components/schemas/LambdaName"}}
       requestBody:
         required: true
         content:
@@ -830,7 +830,7 @@ paths:
               type: object
               anyOf: [{required: [file]}, {required: [manifest]}]
               properties:
-                file: {description: The shared object or source file., type: string, contentMediaType: application/octet-stream}
+                file: {description: "The shared object, source file or zip archive.", type: string, contentMediaType: application/octet-stream}
                 manifest: {$ref: "#/components/schemas/Manifest"}
           application/json:
             schema: {description: A manifest that names an object., required: [object], allOf: [{$ref: "#/components/schemas/Manifest"}]}
@@ -1810,6 +1810,7 @@ components:
       type: object
       properties:
         name: {$ref: "#/components/schemas/LambdaName"}
+        bundle_defaults: {description: "Take the fields that this manifest lacks from the bundle's sluice.json.", type: boolean, default: true}
         object:
           description: "Take the code from this object instead of from a file. The lambda keeps a copy, so later changes to the object do not affect it. An object that is missing or has another hash is refused with 422."
           oneOf:

@@ -23,6 +23,7 @@ const uint32_t sluice_lambda_abi = SLUICE_LAMBDA_ABI;
 EMBED(python_prelude, "lambdas/python/prelude.py");
 EMBED(python_queries, "lambdas/python/queries.py");
 EMBED(python_timers, "lambdas/python/timers.py");
+EMBED(python_bundle, "lambdas/python/bundle.py");
 EMBED(python_streams, "lambdas/python/streams.py");
 EMBED(python_coroutines, "lambdas/python/coroutines.py");
 
@@ -279,6 +280,11 @@ static bool streams_remember(void)
     return streams.names[0] != NULL && streams.names[1] != NULL;
 }
 
+static bool is_bundle(const struct sluice_host *host)
+{
+    return host->size > offsetof(struct sluice_host, packages) && host->directory != NULL;
+}
+
 static bool interpreter_start(const struct sluice_host *host)
 {
     PyConfig config;
@@ -295,12 +301,14 @@ static bool interpreter_start(const struct sluice_host *host)
     /* Nothing of the node's environment, signals or arguments. */
     PyPreConfig before;
     PyPreConfig_InitIsolatedConfig(&before);
+    before.utf8_mode = 1;
 #ifdef __SANITIZE_ADDRESS__
     before.allocator = PYMEM_ALLOCATOR_MALLOC; /* which the sanitizer sees into */
 #endif
     PyStatus status = Py_PreInitialize(&before);
     PyConfig_InitIsolatedConfig(&config);
     config.write_bytecode = 0;
+    config.site_import = !is_bundle(host) || host->packages == NULL; /* a bundle has its process to itself */
     if (!PyStatus_Exception(status))
         status = PyConfig_SetString(&config, &config.home, L"/usr");
     if (!PyStatus_Exception(status))
@@ -503,6 +511,19 @@ static void lambda_free(struct lambda *self)
     PyMem_Free(self);
 }
 
+/* Runs the lambda's text, and gives its module. */
+static PyObject *begin(const struct sluice_host *host)
+{
+    if (!is_bundle(host))
+        return PyObject_CallMethod(prelude, "_begin", "s#", host->source, (Py_ssize_t)host->source_size);
+    PyObject *loader = module_create("_sluice_bundle", "_sluice_bundle", python_bundle);
+    PyObject *module =
+        loader == NULL ? NULL
+                       : PyObject_CallMethod(loader, "prepare", "ssz", host->directory, host->entry, host->packages);
+    Py_XDECREF(loader);
+    return module == NULL ? NULL : PyObject_CallMethod(prelude, "_begin_bundle", "Ns", module, host->directory);
+}
+
 int sluice_lambda_initialize(const struct sluice_host *host, const char *config_json, void **out)
 {
     if (host->size <= offsetof(struct sluice_host, source) || host->source == NULL) {
@@ -522,7 +543,7 @@ int sluice_lambda_initialize(const struct sluice_host *host, const char *config_
         *self = (struct lambda){.host = host, .config = config_json, .log = log};
         (void)PyCapsule_SetContext(log, (void *)(uintptr_t)host);
         lambda_now = beginning = self;
-        self->module = PyObject_CallMethod(prelude, "_begin", "s#", host->source, (Py_ssize_t)host->source_size);
+        self->module = begin(host);
         beginning = NULL;
         self->config = NULL;
         if (self->module != NULL)

@@ -1,0 +1,109 @@
+"""Bundles under signatures, canaries, rollbacks, graphs, restarts, backups and upgrades, and the collection of their wheels."""
+
+import hashlib
+import json
+import subprocess
+
+import pytest
+from bundle_kit import archive, ask, folder, lambda_files, post, refused, status, stored_wheels, unpacked, wheel, works
+from harness import BUILD, Empty
+from mixed import RELEASED_LEVEL, Mixed
+
+pytestmark = pytest.mark.deep
+VERSION = "load('model').VERSION"
+
+
+def release(tmp_path, version, **manifest):
+    return folder(tmp_path / version / "app", {**lambda_files("app", **manifest), **wheel("model", version)})
+
+
+def chunk(version):
+    (content,) = wheel("model", version).values()
+    return f"_sluice/wheels/{hashlib.sha256(content).hexdigest()}/0"
+
+
+def test_signatures_canaries_rollbacks_and_backups_cover_the_wheels(tmp_path):
+    first, second = release(tmp_path, "1", max_hops=7), release(tmp_path, "2")
+    key = first / "release.key"
+    subprocess.run(["openssl", "genpkey", "-algorithm", "ed25519", "-out", key], check=True)
+    subprocess.run(["openssl", "pkey", "-in", key, "-pubout", "-out", tmp_path / "release.pub"], check=True)
+    with Empty(nodes=3) as store:
+        works(store, "lambda", "key", "add", "release", tmp_path / "release.pub")
+        assert "sign" in refused(store, "lambda", "put", second)
+        assert not unpacked(store, "bundle")
+        works(store, "lambda", "put", first, "--sign", key, "--max-hops", 0)
+        assert ask(store, "app", f"{VERSION}, (HERE / 'release.key').exists()") == "('1', False)"
+        works(store, "lambda", "put", second, "--sign", key)
+        assert ask(store, "app", VERSION) == "2"
+        works(store, "lambda", "rollback", "app", "--timeout", 50)
+        for node in store.nodes.values():
+            node.kill()
+        for node in store.nodes.values():
+            node.start()
+        store.wait_ready()
+        assert ask(store, "app", VERSION) == "1"
+        works(store, "lambda", "put", second, "--sign", key, "--canary", 0.5)
+        store.wait_for(lambda: status(store, "app")["canary"]["state"] == "active", 60, "the canary is not active")
+        assert {ask(store, "app", VERSION) for _ in range(24)} == {"1", "2"}
+        works(store, "backup", tmp_path / "backups")
+        works(store, "backup", "--verify", tmp_path / "backups")
+        works(store, "rm", chunk("2"))
+        assert "lacks model-2-py3-none-any.whl of lambda app" in refused(store, "backup", tmp_path / "incomplete")
+    with Empty(nodes=1) as target:
+        works(target, "restore", tmp_path / "backups")
+        target.wait_for(lambda: status(target, "app")["canary"]["state"] == "active", 60, "the canary is not active")
+        assert {ask(target, "app", VERSION) for _ in range(24)} == {"1", "2"}
+        assert (status(target, "app")["signed_by"], status(target, "app")["max_hops"]) == ("release", 0)
+
+
+def test_wheels_are_collected_when_no_version_needs_them(tmp_path):
+    def settles_at(*versions):
+        store.wait_for(lambda: set(stored_wheels(store)) == set(map(chunk, versions)), 60, f"the store does not have just the wheels {versions}")
+
+    def restart(keep_ms):
+        """Uploads must be shorter than this time, so it is short only while there are none."""
+        store.nodes[1].kill()
+        store.nodes[1].command[-1] = str(keep_ms)
+        store.nodes[1].start()
+        store.wait_ready()
+
+    with Empty(nodes=1, sluiced_options=("--history-ms-min", 100, "--wheel-keep-ms", 3_600_000)) as store:
+        works(store, "lambda", "put", release(tmp_path, "1"))
+        graph = {"vertices": [{"name": "stage", "prefix": "g.stage/", "lambda": "app", "config": {"watch": "g.stage/"}}]}
+        assert store.http().call("PUT", "/v1/graphs/g", json.dumps(graph), Content_Type="application/json", Sluice_Timeout="25s").status == 200
+        for version in "234":
+            works(store, "lambda", "put", release(tmp_path, version))
+        works(store, "lambda", "put", release(tmp_path, "5"), "--canary", 0.5)
+        refused(store, "lambda", "put", release(tmp_path, "6", config={}), "--name", "broken")
+        settles_at(*"123456")
+        restart(1000)
+        settles_at(*"1345")
+        store.wait_for(lambda: store.http().get(chunk("2"), "?version=1").status in (404, 410), 60, "the store keeps the deleted chunk")
+        works(store, "lambda", "canary", "app", "drop")
+        works(store, "lambda", "rollback", "app", "--timeout", 50)
+        settles_at(*"134")
+        store.wait_for(lambda: len(unpacked(store, "wheel")) == len(unpacked(store, "bundle")) == 2, 60, "the node keeps unused files")
+        assert (ask(store, "app", VERSION), ask(store, "g.stage", VERSION)) == ("3", "1")
+        works(store, "lambda", "rm", "app", "--force")
+        settles_at()
+        restart(3_600_000)
+        works(store, "lambda", "put", release(tmp_path, "2"))
+        assert ask(store, "app", VERSION) == "2"
+
+
+def test_bundles_wait_for_the_cluster_level(released, tmp_path):
+    path = release(tmp_path, "1")
+    with Mixed(released) as mixed:
+        mixed.wait_level(RELEASED_LEVEL)
+        mixed.gateway.kill()
+        mixed.gateway.command[0] = str(BUILD / "sluice-gateway")
+        mixed.gateway.start()
+        mixed.wait_ready()
+        assert "a bundle needs cluster level 4" in post(mixed, "app", archive(lambda_files("app"))).json["detail"]
+        assert "cluster level 4" in refused(mixed, "lambda", "put", path)
+        for node in mixed.nodes:
+            mixed.run(node, BUILD / "sluiced")
+            mixed.wait_ready()
+        mixed.wait_level(RELEASED_LEVEL + 1)
+        works(mixed, "lambda", "put", path)
+        assert ask(mixed, "app", VERSION) == "1"
