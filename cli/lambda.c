@@ -426,6 +426,10 @@ static int upload(const struct lambda *self, const char *name, struct bytes *fil
         json_object_set_new(manifest, "enabled", json_false());
     char *text = cli_must(json_dumps(manifest, JSON_COMPACT));
     struct http_request request = {.method = "POST", .path = "/v1/lambdas", .what = name};
+    /* A bundle can have a load timeout that this manifest does not show. */
+    if (self->object == NULL && !bundle_is(file->data, file->size))
+        request.silence_s =
+            (self->common.timeout_ms + 2L * self->options.limits.load_timeout_ms + TRIAL_TIMEOUT_MS) / 1000;
     struct http_answer answer = {0};
     request.mime = cli_must(curl_mime_init(http_handle()));
     add_part(request.mime, "manifest", "application/json", NULL, text, strlen(text));

@@ -506,6 +506,8 @@ def hostile():
 def test_a_lambda_in_a_process_of_its_own_harms_itself_alone():
     kinds = {"segv": "killed by signal 11", "abort": "killed by signal 6", "exit": "exit code 3", "loop": "killed at its deadline", "fork": "fork gives EPERM",
              "threads": "killed at its deadline", "hog": "no memory after", "socket": "socket gives EPERM", "kill": "kill gives EPERM", "log": "killed at its deadline"}
+    if os.geteuid() != 0:  # then the kernel does not count the sandbox's threads apart from others
+        kinds["threads"] = "its limit of 256 threads"
     survived = {"fork", "hog", "socket", "kill"}
     with Cluster(nodes=1, sluiced_options=("--lambda-deadline-ms", 1500)) as cluster:
         client = cluster.http()

@@ -66,6 +66,13 @@ def test_the_compiler_and_extra_variables(default):
 
 
 @pytest.mark.deep
+def test_the_caps_of_lambdas():
+    values = 'core.lambdaCaps={"memory_mib":1048576,"network":true,"subprocesses":0},core.lambdaEnv=["A","B"]'
+    found = variables(workload(manifests("--set-json", values), "StatefulSet"))
+    assert (found["SLUICE_LAMBDA_CAPS"], found["SLUICE_LAMBDA_ENV"]) == ("memory_mib=1048576,network=true,subprocesses=0", "A,B")
+
+
+@pytest.mark.deep
 def test_extra_variables_cannot_override_those_of_the_chart():
     objects = manifests("--set", "fabricTls.nodesSecret=a,fabricTls.gatewaysSecret=b")
     for part, kind in (("core", "StatefulSet"), ("gateway", "Deployment")):

@@ -9,6 +9,17 @@
 #include "gateway/emit.h"
 #include "gateway/media.h"
 #include "gateway/parse.h"
+#include "protocol/lambda_limits.h"
+
+static void try_caps(const char *text)
+{
+    struct lambda_limits caps = {0};
+    char error[160] = "";
+    if (lambda_caps_parse(&caps, text, error, sizeof(error)))
+        ASSERT(caps.deadline_ms <= LAMBDA_TIME_MS_MAX && caps.network <= 1 && caps.devices == 0);
+    else
+        ASSERT(error[0] != '\0');
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -189,6 +200,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     memcpy(text, data + 1, size - 1);
     text[size - 1] = '\0';
     readers[data[0] % (sizeof(readers) / sizeof(readers[0]))](text, size - 1);
+    try_caps(text);
     free(text);
     return 0;
 }

@@ -43,7 +43,7 @@ class Probe:
         self.cluster, self.name = cluster, name
 
     def try_upload(self, *options, load=""):
-        source = self.cluster.directory / "probe.py"
+        source = self.cluster.directory / f"{self.name}.py"
         source.write_text(PROBE)
         config = json.dumps({"watch": f"in/{self.name}/", "load": textwrap.dedent(load)})
         isolation = () if "--isolation" in options else ("--isolation", "process")
