@@ -10,6 +10,7 @@ import marshal
 import sys
 import warnings
 import zipfile
+from typing import cast
 
 CHECKED_HASH = (0b11).to_bytes(4, "little")  # PEP 552: the interpreter ignores bytecode whose source differs
 
@@ -19,7 +20,8 @@ def bytecode(source: bytes, name: str) -> bytes | None:
         code = compile(source, name, "exec", dont_inherit=True, optimize=0)
     except (SyntaxError, ValueError, RecursionError):  # templates, and code for other versions
         return None
-    return importlib.util.MAGIC_NUMBER + CHECKED_HASH + importlib.util.source_hash(source) + marshal.dumps(code)
+    source_hash = cast(bytes, importlib.util.source_hash(source))  # older type stubs say int
+    return importlib.util.MAGIC_NUMBER + CHECKED_HASH + source_hash + marshal.dumps(code)
 
 
 def main() -> None:

@@ -75,9 +75,11 @@ static bool hash_file(struct bundle__job *job, const char *path, char out[65])
     bool good = hash != NULL && file != NULL && EVP_DigestInit(hash, EVP_sha256()) == 1;
     for (size_t got; good && (got = fread(buffer, 1, sizeof(buffer), file)) > 0;)
         good = EVP_DigestUpdate(hash, buffer, got) == 1;
-    good = (good && !ferror(file) && EVP_DigestFinal(hash, buffer, NULL) == 1) || bundle__io_failed(job, path);
+    good = good && !ferror(file) && EVP_DigestFinal(hash, buffer, NULL) == 1;
     if (good)
         hex_write(buffer, 32, out);
+    else
+        (void)bundle__io_failed(job, path);
     if (file != NULL)
         (void)fclose(file);
     EVP_MD_CTX_free(hash);

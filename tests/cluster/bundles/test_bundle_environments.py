@@ -51,6 +51,7 @@ def test_lambdas_get_their_own_versions_and_share_equal_wheels(cluster, tmp_path
     assert "_sluice" not in works(cluster, "pool", "ls").stdout
 
 
+@pytest.mark.deep
 def test_a_stored_wheel_with_other_contents_is_not_loaded(cluster, tmp_path):
     (content,) = (files := wheel("changed", "1")).values()
     works(cluster, "pool", "put", "_sluice/wheels", "--shards", 1, "--policy", '{"retention": {"count": 1}}')
@@ -62,6 +63,7 @@ def test_a_stored_wheel_with_other_contents_is_not_loaded(cluster, tmp_path):
     works(cluster, "lambda", "put", path)
 
 
+@pytest.mark.deep
 def test_an_installed_environment(cluster, environments, tmp_path):
     venv.create(tmp_path / "venv")
     (environments / "vision").symlink_to(folder(tmp_path / "venv", {f"{SITE}/numpy.py": "VERSION = 'installed'"}))
