@@ -1983,6 +1983,11 @@ components:
         stalled: {description: "Events that have been unable to proceed for over 3 seconds, for example because a target shard is unavailable. `last_error` names the cause.", type: integer}
         conflicts: {description: Runs that were repeated because another run changed their state., type: integer}
         stale_writes: {description: "Puts over a newer version than their run had read. Each may have lost an update; use state instead.", type: integer}
+        resource_hits: {description: Resources (such as models) that a run found in the cache., type: integer}
+        resource_loads: {description: Resources that were loaded., type: integer}
+        resource_load_ns: {description: Time spent reading and loading resources., type: integer}
+        resource_evictions: {description: Resources that were evicted from the cache., type: integer}
+        resource_bytes: {description: "Memory of the cached resources, on all devices.", type: integer}
         skipped: {description: "Events that retention removed before the lambda could process them. An upper bound where the leader could not count them, which the lambda's log then says.", type: integer}
         superseded: {description: "Events that the order `latest` skipped.", type: integer}
         throttled: {description: Events that were delayed because a long chain of lambda runs had caused them., type: integer}

@@ -162,6 +162,44 @@ struct sluice_lambda_write {
     uint32_t patch; /* the value is a patch in this format */
 };
 
+/* What a resource's loader is given, and what it returns. A field beyond `size` does not exist in that store. */
+struct sluice_load {
+    uint32_t size;
+    uint32_t device_index; /* the number in the device's name */
+    const char *device;    /* to load on: "cpu", or a name such as "cuda:0" */
+    uint64_t timeout_ns;   /* a load that takes longer has failed */
+    /* The value is read-only, and valid until the unload. The rest is valid until the loader returns. */
+    struct sluice_lambda_object object;
+    /* Keeps the value. A loader that is done with the bytes sooner sets it to NULL, and calls host->unpin itself. */
+    void *pin;
+    void *loaded;     /* result: what runs get */
+    uint64_t bytes;   /* result: its memory on the device, for the budget; the object's size at first */
+    char error[1024]; /* result: why the loader fails */
+};
+
+#define SLUICE_RESOURCE_EXCLUSIVE 1u /* runs do not share an instance at the same time; the store loads several */
+
+/* An object that is loaded once and used by many runs, such as a model. The store knows a resource by the address of
+ * this struct, so make it static, or keep it in the lambda's state. */
+struct sluice_resource {
+    uint32_t size; /* sizeof(struct sluice_resource) */
+    uint32_t flags;
+    const char *key;    /* NULL: each run names one */
+    const char *device; /* kinds or names, the preferred one first: "cuda,cpu". NULL: "cpu" */
+    /* Runs on the thread of the run that asks, and must not use that run's context. Returns 0, or else cleans up. */
+    int (*load)(struct sluice_load *load, void *closure);
+    /* Optional. Any thread, once no run uses `loaded`, and before shutdown. A process that is killed skips it. */
+    void (*unload)(void *loaded, void *closure);
+    void *closure;
+};
+
+/* The result of host->resource. It is valid until the callback returns, and `error` until the run's next call. */
+struct sluice_loaded {
+    void *loaded;
+    uint64_t version;  /* of the object */
+    const char *error; /* why the call failed; NULL if it did not */
+};
+
 /* What the store offers. A field beyond `size` does not exist in that store. */
 struct sluice_host {
     uint32_t abi; /* SLUICE_LAMBDA_ABI of the store */
@@ -282,6 +320,11 @@ struct sluice_host {
     /* For adapters: the path of `source` within that folder, and the folder of the lambda's own packages or NULL. */
     const char *entry;
     const char *packages;
+    /* Within a callback: what the resource's loader has made of the key's version at the run's cut. A NULL key means
+     * the resource's own. The first run that needs a version loads it, under the load timeout instead of its deadline.
+     * A run can use 64 resources. If the callback returns this call's error, the run fails with `out->error`. */
+    int (*resource)(struct sluice_context *context, const struct sluice_resource *resource, const char *key,
+                    struct sluice_loaded *out);
 };
 
 /* Exported by every lambda. `config_json` is the manifest's `config` ("{}" without one). `*state` is handed to

@@ -964,6 +964,7 @@ class context
         return found;
     }
 
+    template <class T> friend class resource;
     const sluice_host *host_;
     sluice_context *raw_;
     uint64_t now_;
@@ -1286,6 +1287,106 @@ template <class Apply> void deltas(Apply apply)
 template <class Apply, class Diff> void deltas(Apply apply, Diff diff)
 {
     detail::deltas(std::move(apply), std::move(diff));
+}
+
+/* --- Resources: objects that are loaded once and used by many runs ----------------------------------------------- */
+
+/* What a loader is given. Its value() is valid until the loader's result is destroyed. */
+class load : public object
+{
+  public:
+    load(const sluice_host *host, sluice_load &raw) : object(raw.object), host_(host), load_(raw) {}
+    /* To load on: "cpu", or a name such as "cuda:0". */
+    std::string device() const { return load_.device; }
+    unsigned device_index() const { return load_.device_index; }
+    /* The memory that the result takes on the device, if that is not the object's size. */
+    void charge(uint64_t bytes) { load_.bytes = bytes; }
+    /* The loader has copied what it needs: value() is invalid from now on. */
+    void release() { host_->unpin(std::exchange(load_.pin, nullptr)); }
+
+  private:
+    const sluice_host *host_;
+    sluice_load &load_;
+};
+
+struct resource_options {
+    std::string device = "cpu"; /* kinds or names, the preferred one first: "cuda,cpu" */
+    bool exclusive = false;     /* runs do not share a result at the same time */
+};
+
+/* Copies refer to the same resource. */
+template <class T> class resource
+{
+  public:
+    resource(const sluice_host *host, std::string key, std::function<T(load &)> loader, resource_options options)
+        : shared_(std::make_shared<shared>(host, std::move(key), std::move(loader), std::move(options)))
+    {
+    }
+    /* What the loader made of the key's version at the run's cut; valid until the closure returns. Other runs use it at
+     * the same time, unless the resource is exclusive. Throws if there is no such object, or the loader does. */
+    T &get(const context &run) const { return get(run, nullptr); }
+    T &get(const context &run, const std::string &key) const { return get(run, key.c_str()); }
+    T &get(const context &run, const char *key) const
+    {
+        sluice_loaded out;
+        if (int result = run.host_->resource(run.raw_, &shared_->raw, key, &out))
+            throw error(result, out.error);
+        return static_cast<instance *>(out.loaded)->value;
+    }
+
+  private:
+    struct shared : std::enable_shared_from_this<shared> {
+        shared(const sluice_host *host_, std::string key_, std::function<T(load &)> loader_, resource_options options_)
+            : host(host_), key(std::move(key_)), loader(std::move(loader_)), options(std::move(options_))
+        {
+            raw.size = sizeof(raw);
+            raw.flags = options.exclusive ? SLUICE_RESOURCE_EXCLUSIVE : 0;
+            raw.key = key.empty() ? nullptr : key.c_str();
+            raw.device = options.device.c_str();
+            raw.load = call;
+            raw.unload = [](void *loaded, void *) { delete static_cast<instance *>(loaded); };
+            raw.closure = this;
+        }
+        const sluice_host *host;
+        std::string key;
+        std::function<T(load &)> loader;
+        resource_options options;
+        sluice_resource raw{};
+    };
+    struct instance {
+        std::shared_ptr<shared> owner;
+        T value;
+    };
+
+    static int call(sluice_load *raw, void *closure) noexcept
+    {
+        auto *self = static_cast<shared *>(closure);
+        try {
+            load given(self->host, *raw);
+            raw->loaded = new instance{self->shared_from_this(), self->loader(given)};
+            return 0;
+        } catch (const std::exception &failure) {
+            const std::string_view what = failure.what();
+            raw->error[what.copy(raw->error, sizeof(raw->error) - 1)] = '\0';
+        } catch (...) {
+            return 2;
+        }
+        return 1;
+    }
+
+    std::shared_ptr<shared> shared_;
+};
+
+/* Within SLUICE_LAMBDA: a resource of what loader(sluice::load &) returns. With an empty key, each run names one. */
+template <class F> auto make_resource(std::string key, F loader, resource_options options = {})
+{
+    if (detail::beginning == nullptr)
+        throw error(SLUICE_LAMBDA_INVALID, "resources are declared in the block of SLUICE_LAMBDA");
+    const sluice_host *host = detail::beginning->host;
+    if (host->size <= offsetof(sluice_host, resource))
+        throw error(SLUICE_LAMBDA_UNAVAILABLE, "this store has no resources: upgrade it");
+    return resource<std::invoke_result_t<const F &, load &>>(host, std::move(key), std::move(loader),
+                                                             std::move(options));
 }
 
 } // namespace sluice

@@ -95,6 +95,25 @@ static void show_nodes(const json_t *nodes)
     cli_table_print(&table);
 }
 
+/* Only where a node has an accelerator; "cpu" is always the first device. */
+static void show_devices(const json_t *nodes)
+{
+    char id[CLI_NUMBER_BYTES], name[CLI_NUMBER_BYTES], used[CLI_NUMBER_BYTES], budget[CLI_NUMBER_BYTES];
+    size_t i;
+    const json_t *node;
+    json_array_foreach(nodes, i, node)
+    {
+        const json_t *devices = json_object_get(node, "devices");
+        for (size_t k = 1; k < json_array_size(devices); k++) {
+            const json_t *device = json_array_get(devices, k);
+            cli_member_size(device, "used_bytes", used);
+            cli_member_size(device, "budget_bytes", budget);
+            printf("node %s has the device %s: resources use %s of %s\n", cli_member(node, "id", id),
+                   cli_member(device, "name", name), used, budget);
+        }
+    }
+}
+
 static void show_unready(const json_t *nodes)
 {
     char scratch[CLI_NUMBER_BYTES];
@@ -245,6 +264,7 @@ static int cluster_show(int argc, char **argv)
         cli_print_json(json);
     } else if (code == CLI_OK) {
         show_nodes(json_object_get(json, "nodes"));
+        show_devices(json_object_get(json, "nodes"));
         show_unready(json_object_get(json, "nodes"));
         show_rollout(json);
         show_clocks(json_object_get(json, "nodes"));

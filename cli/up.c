@@ -20,6 +20,8 @@ enum {
     OPTION_CERTIFICATE,
     OPTION_KEY,
     OPTION_LARGE_UPLOADS,
+    OPTION_RESOURCE_BYTES,
+    OPTION_DEVICE,
     OPTION_INSECURE
 };
 
@@ -40,6 +42,8 @@ static const struct argp_option options[] = {
     {"insecure", OPTION_INSECURE, NULL, 0, "Allow a non-loopback address without tokens or without TLS", 0},
     {"large-uploads", OPTION_LARGE_UPLOADS, NULL, 0,
      "Receive large values faster, with 256 KiB per HTTP connection instead of 14", 0},
+    {"resource-bytes", OPTION_RESOURCE_BYTES, "N", 0, "Memory of each node for cached models (default: 2147483648)", 0},
+    {"device", OPTION_DEVICE, "NAME=BYTES", 0, "An accelerator of each node, as for sluiced; may be repeated", 0},
     {"verbose", 'v', NULL, 0, "Also print the logs of the processes", 0},
     {0},
 };
@@ -98,6 +102,15 @@ static error_t parse(int key, char *arg, struct argp_state *state)
     case OPTION_LARGE_UPLOADS:
         self->large_uploads = true;
         return 0;
+    case OPTION_RESOURCE_BYTES:
+        self->resource_bytes = cli_number(state, "--resource-bytes", arg, 1u << 20, UINT64_C(1) << 44);
+        return 0;
+    case OPTION_DEVICE: {
+        const char *expected = device_list_add(&self->devices, arg);
+        if (expected != NULL)
+            argp_error(state, "--device: %s was expected; came: %s", expected, arg);
+        return 0;
+    }
     case ARGP_KEY_ARG:
         argp_error(state, "no argument was expected; came: %s", arg);
         return 0;

@@ -5,6 +5,7 @@
 #include <sys/types.h>
 
 #include "cli/cli.h"
+#include "protocol/device.h"
 
 #define UP_NODES_MAX     9u
 #define UP_ADDRESS_BYTES 128
@@ -21,6 +22,8 @@ struct up {
     unsigned nodes; /* 0: as the directory says */
     bool tcp, fabric_set;
     uint32_t restart_after_s;
+    uint64_t resource_bytes; /* 0: the default */
+    struct device_list devices;
     int lock_fd;
     char cluster[40]; /* the cluster's name, unlike any other's */
     uint16_t ports[UP_NODES_MAX];

@@ -194,6 +194,19 @@ static bool founded(const struct up *up)
     return found;
 }
 
+static void add_resource_options(const struct up *up, struct process *process)
+{
+    struct bytes devices = {0};
+    char number[CLI_NUMBER_BYTES];
+    snprintf(number, sizeof(number), "%llu", (unsigned long long)up->resource_bytes);
+    add_option(process, "--resource-bytes", up->resource_bytes != 0 ? number : NULL);
+    for (size_t i = 0; i < up->devices.count; i++)
+        cli_must_status(bytes_printf(&devices, "%s%s=%llu", i > 0 ? "," : "", up->devices.items[i].name,
+                                     (unsigned long long)up->devices.items[i].budget_bytes));
+    add_option(process, "--device", devices.size > 0 ? cli_text(&devices) : NULL);
+    bytes_free(&devices);
+}
+
 static void prepare_node(const struct up *up, struct process *process, unsigned id)
 {
     char address[UP_ADDRESS_BYTES], peer[UP_ADDRESS_BYTES + 8], number[CLI_NUMBER_BYTES];
@@ -214,6 +227,7 @@ static void prepare_node(const struct up *up, struct process *process, unsigned 
     }
     add_option(process, "--allow-inprocess", "yes");
     add_option(process, "--allow-compiler", "yes");
+    add_resource_options(up, process);
     add_option(process, "--lambda-caps", LAMBDA_CAPS_TRUSTED);
     add_option(process, "--log-level", up->log_level);
     free(data);

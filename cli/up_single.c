@@ -111,6 +111,8 @@ int up_single(struct up *self)
                                    .listen = &listen,
                                    .listen_count = 1,
                                    .allow_inprocess = true,
+                                   .resource_bytes = self->resource_bytes,
+                                   .devices = self->devices,
                                    .allow_compiler = true,
                                    .lambda_environment = getenv("SLUICE_LAMBDA_ENV")};
     (void)lambda_caps_parse(&options.lambda_caps, LAMBDA_CAPS_TRUSTED, NULL, 0);

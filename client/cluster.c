@@ -130,7 +130,7 @@ static bool linked(const struct cluster_job *self, uint16_t node)
 static json_t *node_json(const struct map_node *node, const struct cluster_job *self)
 {
     static const char *const kept[] = {"uptime_ms",  "storage",    "peers",     "figures", "log",
-                                       "generation", "rebuilding", "not_ready", "clock"};
+                                       "generation", "rebuilding", "not_ready", "clock",   "devices"};
     json_t *addresses = json_array();
     const struct witness *witness = node->id < NODES_MAX ? self->by_node[node->id] : NULL;
     const json_t *told = witness == NULL ? NULL : witness->told->json;

@@ -39,9 +39,12 @@ const char *lambda__worse_state(const char *a, const char *b)
     return b;
 }
 
-static const char *const summed[] = {"events",       "runs",    "failures",   "crashes",  "parked", "effects",
-                                     "refused",      "skipped", "queued",     "overdue",  "run_ns", "conflicts",
-                                     "stale_writes", "stalled", "superseded", "throttled"};
+static const char *const summed[] = {"events",        "runs",           "failures",         "crashes",
+                                     "parked",        "effects",        "refused",          "skipped",
+                                     "queued",        "overdue",        "run_ns",           "conflicts",
+                                     "stale_writes",  "stalled",        "superseded",       "throttled",
+                                     "resource_hits", "resource_loads", "resource_load_ns", "resource_evictions",
+                                     "resource_bytes"};
 
 /* Adds one node's numbers to the document; returns the state that it reports. */
 static const char *add_node(json_t *document, const struct gather_node *node, const json_t *entry, uint64_t version)

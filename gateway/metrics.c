@@ -177,6 +177,24 @@ static void emit_clocks(struct emit *out, const json_t *nodes)
                        "Cluster time, from which commit timestamps come, minus the cluster's wall clock.");
 }
 
+static void emit_devices(struct emit *out, const json_t *nodes, const char *figure, const char *help)
+{
+    const json_t *node, *device;
+    size_t i, k;
+    emit_format(out, "# HELP sluice_node_device_%s %s\n# TYPE sluice_node_device_%s gauge\n", figure, help, figure);
+    json_array_foreach(nodes, i, node)
+    {
+        json_array_foreach(json_object_get(node, "devices"), k, device)
+        {
+            const char *name = json_string_value(json_object_get(device, "name"));
+            if (name != NULL)
+                emit_format(out, "sluice_node_device_%s{node=\"%d\",device=\"%s\"} %lld\n", figure,
+                            (int)json_integer_value(json_object_get(node, "id")), name,
+                            (long long)json_integer_value(json_object_get(device, figure)));
+        }
+    }
+}
+
 static void emit_node_figure(struct emit *out, const json_t *nodes, const char *figure, const char *help)
 {
     emit_node_series(out, nodes, figure, true, help);
@@ -213,6 +231,8 @@ void metrics_emit_nodes(const char *cluster_json, struct emit *out)
     emit_node_series(out, nodes, "peer_timeout_ms", false, "How long the node now waits for a silent leader.");
     emit_node_series(out, nodes, "volatile_bytes", false, "Memory that the node's volatile replicas hold.");
     emit_node_series(out, nodes, "volatile_limit_bytes", false, "The node's --volatile-bytes.");
+    emit_devices(out, nodes, "used_bytes", "Memory of the device that cached resources take.");
+    emit_devices(out, nodes, "budget_bytes", "Memory of the device that cached resources may take.");
     json_decref(document);
 }
 
@@ -332,6 +352,11 @@ void metrics_emit_lambdas(const char *lambdas_json, struct emit *out)
         {"stale_writes", "stale_writes_total", "counter", "Puts over a newer version than their run had read."},
         {"stalled", "stalled", "gauge", "Events that have been unable to proceed for over 3 seconds."},
         {"refused", "refused_total", "counter", "Puts and deletes that their target refused."},
+        {"resource_hits", "resource_hits_total", "counter", "Resources that a run found in the cache."},
+        {"resource_loads", "resource_loads_total", "counter", "Resources that were loaded."},
+        {"resource_load_ns", "resource_load_seconds_total", "counter", "Time spent reading and loading resources."},
+        {"resource_evictions", "resource_evictions_total", "counter", "Resources that were evicted from the cache."},
+        {"resource_bytes", "resource_bytes", "gauge", "Memory of the cached resources, on all devices."},
     };
     json_t *document = json_loads(lambdas_json, 0, NULL);
     const json_t *lambdas = json_object_get(document, "lambdas");

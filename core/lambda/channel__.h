@@ -53,6 +53,14 @@ enum channel_operation {
     CHANNEL_QUERY,       /* bytes: see struct channel_query */
     CHANNEL_STATE,       /* bytes: a name of state, with its namespace */
     CHANNEL_OUTPUT,      /* number: the size of an output buffer, which comes as a loan */
+    CHANNEL_RESOURCE,    /* number: the resource's address; bytes: key, NUL, devices. The answer is an instance */
+    CHANNEL_LOADED,      /* number: the instance, and bytes: a struct channel_loaded; or 0, and why it failed */
+    CHANNEL_UNLOADED,
+};
+#define CHANNEL_LOAD 1 /* a result of CHANNEL_RESOURCE: the answer is an object, to be loaded first */
+struct channel_loaded {
+    uint64_t bytes;
+    uint64_t keeps_value; /* 1: the process still maps the object's value */
 };
 struct channel_request {
     uint32_t operation;
@@ -96,8 +104,11 @@ struct channel {
     uint64_t answer;     /* of the node: the task, or the first object found; an address of the process, 0 none */
     uint32_t loan_count; /* of the node */
     struct channel_loan loans[CHANNEL_LOANS_MAX];
-    uint64_t events;      /* of the node: the address of a batch's array of events, whose last one is the task */
-    uint32_t event_count; /* of the node; 0: the task is a single event */
+    uint64_t events;          /* of the node: the address of a batch's array of events, whose last one is the task */
+    uint32_t event_count;     /* of the node; 0: the task is a single event */
+    uint64_t unload;          /* of the node: an instance to unload before anything else; the process clears it */
+    uint64_t load_timeout_ns; /* of the node, with CHANNEL_LOAD */
+    char device[DEVICE_NAME_BYTES]; /* the same */
 } __attribute__((aligned(64)));
 _Static_assert(sizeof(struct channel) <= CHANNEL_HEAD_BYTES, "the head has an area of its own");
 

@@ -8,6 +8,7 @@
 #include "core/base/text.h"
 #include "core/lambda/delivery__.h"
 #include "core/lambda/query__.h"
+#include "core/lambda/resources/resources__.h"
 #include "core/lambda/values__.h"
 #include "protocol/wire.h"
 
@@ -54,6 +55,23 @@ static void release(struct sluice_context *self, void *owner)
         self->host->options.env.release(self->host->options.env.arg, owner);
 }
 
+struct sluice_lambda_object lambda__object_view(const struct lambda_object *in, const char *key,
+                                                const char *content_type, const void *value)
+{
+    return (struct sluice_lambda_object){
+        .key = key,
+        .content_type = content_type,
+        .value = value,
+        .size = in->value_size,
+        .version = in->version,
+        .revision = in->revision,
+        .time_ns = in->time,
+        .object_time_ns = in->object_time,
+        .shard = in->shard,
+        .deleted = in->deleted,
+    };
+}
+
 /* Makes the lambda's view of what the env gave, and takes over its owner. */
 static int adopt(struct sluice_context *self, const struct lambda_object *in, struct sluice_lambda_object *out)
 {
@@ -77,18 +95,7 @@ static int adopt(struct sluice_context *self, const struct lambda_object *in, st
         memcpy(copy, value, in->value_size);
         value = copy;
     }
-    *out = (struct sluice_lambda_object){
-        .key = key,
-        .content_type = content_type,
-        .value = value,
-        .size = in->value_size,
-        .version = in->version,
-        .revision = in->revision,
-        .time_ns = in->time,
-        .object_time_ns = in->object_time,
-        .shard = in->shard,
-        .deleted = in->deleted,
-    };
+    *out = lambda__object_view(in, key, content_type, value);
     return 0;
 
 fail:
@@ -511,6 +518,7 @@ const struct sluice_host lambda__host_interface = {
     .buffer = lambda__buffer,
     .pin = lambda__pin,
     .unpin = lambda__unpin,
+    .resource = lambda__resource,
 };
 
 void lambda__context_forget(struct sluice_context *self)

@@ -11,6 +11,7 @@
 
 #include "core/base/log.h"
 #include "core/lambda/crash__.h"
+#include "core/lambda/resources/resources__.h"
 #include "core/lambda/timed__.h"
 
 bool lambda__env_enter(struct lambda_host *self)
@@ -372,6 +373,7 @@ static enum sluice_status directory_prepare(const char *path, char *error, size_
 
 static void host_free(struct lambda_host *self)
 {
+    lambda__resources_destroy(self);
     while (self->slots != NULL) {
         struct lambda__slot *slot = self->slots;
         self->slots = slot->next;
@@ -448,7 +450,7 @@ enum sluice_status lambda_host_create(const struct lambda_host_options *options,
     self->directory = strdup(options->directory);
     self->program = strdup(options->program == NULL ? "/proc/self/exe" : options->program);
     status = SLUICE_MEMORY;
-    if (self->directory == NULL || self->program == NULL)
+    if (self->directory == NULL || self->program == NULL || lambda__resources_create(self) != SLUICE_OK)
         goto fail;
     self->options.directory = self->directory;
     self->options.program = self->program;

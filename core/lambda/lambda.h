@@ -20,6 +20,7 @@
 #include "core/base/buf.h"
 #include "core/base/pattern.h"
 #include "core/versions/versions.h"
+#include "protocol/device.h"
 #include "protocol/map.h"
 #include "protocol/run.h"
 #include "protocol/signature.h"
@@ -69,6 +70,7 @@ struct lambda_call {
     uint64_t deadline_ns; /* clock_monotonic_ns: answer DEADLINE rather than later */
     /* Reads, if `cut_origin` is not 0: of the versions after `cut_time`, only those of that origin are there. */
     uint64_t cut_time, cut_origin;
+    bool without_value; /* get: the metadata is enough */
 };
 
 /* How far a query has come; all zero at first. */
@@ -201,6 +203,9 @@ struct lambda_host_options {
     uint64_t queue_bytes_max;  /* of a feed's values; 0: 16 MiB */
     uint16_t node;             /* names the steps of traces where every replica runs a lambda */
     bool gathers;              /* the reactor calls lambda_host_rest or lambda_host_call after it has offered events */
+
+    uint64_t resource_bytes; /* the budget of cached resources in this node's memory; 0: 2 GiB */
+    struct device_list devices;
 
     struct lambda_limits caps; /* the most that a manifest may ask for; 0: the default cap */
     const char *environment;   /* names of variables that sandboxes inherit, separated by commas, or NULL. Not copied */

@@ -35,6 +35,7 @@
 #define LAMBDA__SEND_LAST_NS  (1 * NS_PER_S)
 #define LAMBDA__STALL_NS      (3 * NS_PER_S) /* an event that cannot go on for so long shows in the status */
 #define LAMBDA__READS         32u            /* of a run: the latest so many are compared with its puts */
+#define LAMBDA__RESOURCES_MAX 64u            /* that one run uses */
 #define LAMBDA__MARKS         8u
 #define LAMBDA__PASSED_REPORT 4096u /* revisions without events before the cursor moves for them alone */
 #define LAMBDA__CHECKS_MAX    4u
@@ -300,6 +301,7 @@ struct lambda__statistics {
     uint64_t stale_writes;          /* puts over a version that was newer than the one that their run had read */
     uint64_t crashes;               /* processes that died over an event */
     uint64_t run_ns;                /* what runs that did not fail took together */
+    uint64_t resource_hits, resource_loads, resource_load_ns, resource_evictions;
 };
 
 struct lambda__counter {
@@ -334,6 +336,7 @@ struct lambda__slot {
     struct lambda__slot *next;
     struct lambda_host *host;
     char name[LAMBDA_NAME_BYTES_MAX + 1];
+    _Atomic(struct resource__followed *) followed; /* NULL until it uses a resource */
     /* host->lock */
     bool present;    /* in the map */
     bool identified; /* `identity` is that of the lambda in the last map */
@@ -661,6 +664,7 @@ struct lambda_host {
 
     struct bundle_cache *bundles;
     struct lambda__scheduler *scheduler; /* NULL: the env has no timers */
+    struct resource__cache *resources;
 
     pthread_mutex_t spawn_lock;
     pthread_cond_t spawn_wake;
@@ -920,11 +924,17 @@ struct sluice_context {
         uint64_t key_hash, version;
     } reads[LAMBDA__READS]; /* round */
     unsigned read_count;
+    struct lambda__run *run; /* NULL in a sandboxed process */
+    struct resource__entry *resources[LAMBDA__RESOURCES_MAX];
+    unsigned resource_count;
     bool reads_only; /* put and remove are refused … */
     bool refused;    /* … and were: the run has failed, whatever its callback makes of that */
     char error[LAMBDA__ERROR_BYTES];
 };
 extern const struct sluice_host lambda__host_interface; /* without self */
+/* An object of the env's as a lambda sees it, with these texts and bytes in the place of its own. */
+struct sluice_lambda_object lambda__object_view(const struct lambda_object *in, const char *key,
+                                                const char *content_type, const void *value);
 /* What was read; effects stay. */
 void lambda__context_forget(struct sluice_context *self);
 void lambda__context_free(struct sluice_context *self);

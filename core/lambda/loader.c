@@ -11,6 +11,7 @@
 #include "core/base/log.h"
 #include "core/base/thread.h"
 #include "core/lambda/crash__.h"
+#include "core/lambda/resources/resources__.h"
 #include "core/lambda/timed__.h"
 #include "protocol/hex.h"
 
@@ -393,6 +394,7 @@ static void job_unload(struct lambda_host *self, struct lambda *lambda)
     if (instance_remove(self, lambda)) {
         lambda__processes_kill(lambda->loading);
         lambda__processes_end(lambda->idle);
+        lambda__resources_unload(lambda);
         lambda__library_close(&lambda->library);
         (void)unlink(lambda->path);
         LOG_INFO("lambda", "%s version %llu: unloaded", lambda_name(lambda), (unsigned long long)lambda->version);

@@ -15,6 +15,7 @@
 
 #include "core/lambda/child__.h"
 #include "core/lambda/loans__.h"
+#include "core/lambda/resources/resources__.h"
 
 #define LINES_MAX      1024u             /* of a run */
 #define TEXT_BYTES_MAX (2u << 20)        /* of as many keys as a snapshot may have */
@@ -192,6 +193,7 @@ static bool introduce(struct lambda__process *self, const struct lambda *lambda)
 
 static void process_free(struct lambda__process *self)
 {
+    lambda__resources_forget(self);
     if (self->channel != NULL)
         channel_destroy(self->channel);
     if (self->socket >= 0)
@@ -319,6 +321,11 @@ static void halt(struct lambda__process *self, bool halted)
     sandbox_pause(self->sandbox, halted);
 }
 
+void process__continue(struct lambda__process *self)
+{
+    halt(self, false);
+}
+
 /* Lets it shut down, for a moment. */
 static void part(struct lambda__process *self)
 {
@@ -405,7 +412,8 @@ static void look_at(struct lambda *lambda, uint64_t now, uint64_t *until, struct
     /* The first one was at work last. */
     for (struct lambda__process **link = &lambda->idle; *link != NULL;) {
         struct lambda__process *each = *link;
-        uint64_t limit = each->idle_since_ns + (each->halted ? LAMBDA__EXTRA_IDLE_NS : HALT_NS);
+        uint64_t kept_ns = each->resource_count > 0 ? RESOURCE__PROCESS_IDLE_NS : LAMBDA__EXTRA_IDLE_NS;
+        uint64_t limit = each->idle_since_ns + (each->halted ? kept_ns : HALT_NS);
         /* A lambda that has chosen their number keeps them, because it may be slow to load. */
         bool extra = each != lambda->idle && lambda->options.limits.processes == 0;
         hear(each, lambda->slot); /* its threads may print between runs */

@@ -29,12 +29,18 @@ struct lambda__process {
     uint32_t loan_number; /* the last one given in this run */
     uint32_t loan_count;  /* of this turn */
     unsigned lines;       /* of this run */
+    /* The resource cache's. */
+    struct lambda_host *resource_host;
+    unsigned resource_count;
+    bool has_evicted; /* host->lock */
 };
 
 /* Gives the process the turn, and waits for what it says next, which is copied. Meanwhile its notes go to `slot` (or
  * NULL). False: it is dead, or had to die; `words` say what happened. `stopped` (or NULL) hurries it. */
 bool process__next(struct lambda__process *self, uint64_t until_ns, struct lambda__slot *slot,
                    const atomic_bool *stopped, struct channel_request *out, char words[LAMBDA__ERROR_BYTES]);
+/* Undoes the stop of an idle process, which the caller has taken. */
+void process__continue(struct lambda__process *self);
 /* The process must not go on: it has sent what can't be. */
 void process__condemn(struct lambda__process *self, char words[LAMBDA__ERROR_BYTES]);
 /* A copy of the request's bytes with a NUL behind them, or NULL: no memory, or more than a text can have. */

@@ -75,16 +75,7 @@ struct filling {
 static bool fill(void *arg, const struct lambda_object *in)
 {
     struct filling *self = arg;
-    const struct sluice_lambda_object object = {.key = in->key,
-                                                .content_type = in->content_type,
-                                                .value = in->value,
-                                                .size = in->value_size,
-                                                .version = in->version,
-                                                .revision = in->revision,
-                                                .time_ns = in->time,
-                                                .object_time_ns = in->object_time,
-                                                .shard = in->shard,
-                                                .deleted = in->deleted};
+    const struct sluice_lambda_object object = lambda__object_view(in, in->key, in->content_type, in->value);
     self->result = lambda__page_add(self->page, &object);
     return self->result == 0 && ++self->position->visited != self->query->limit;
 }

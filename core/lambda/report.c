@@ -6,6 +6,7 @@
 
 #include "core/base/text.h"
 #include "core/lambda/delivery__.h"
+#include "core/lambda/resources/resources__.h"
 
 struct lambda_log_subscription {
     struct lambda_log_subscription *next;
@@ -302,6 +303,11 @@ static json_t *slot_json(struct lambda__slot *slot)
     json_object_set_new(out, "throttled", number(slot->statistics.throttled));
     json_object_set_new(out, "conflicts", number(slot->statistics.conflicts));
     json_object_set_new(out, "stale_writes", number(slot->statistics.stale_writes));
+    json_object_set_new(out, "resource_hits", number(slot->statistics.resource_hits));
+    json_object_set_new(out, "resource_loads", number(slot->statistics.resource_loads));
+    json_object_set_new(out, "resource_load_ns", number(slot->statistics.resource_load_ns));
+    json_object_set_new(out, "resource_evictions", number(slot->statistics.resource_evictions));
+    json_object_set_new(out, "resource_bytes", number(lambda__resources_bytes(slot)));
     json_object_set_new(out, "stalled", number(stalled));
     json_object_set_new(out, "queued", number(queued));
     json_object_set_new(out, "lag_ns", number(lag_ns));

@@ -6,6 +6,7 @@
 #include "core/lambda/crash__.h"
 #include "core/lambda/delivery__.h"
 #include "core/lambda/origin__.h"
+#include "core/lambda/resources/resources__.h"
 #include "core/lambda/timed__.h"
 #include "core/lambda/values__.h"
 
@@ -102,6 +103,8 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
     /* Stale state may be why an earlier run failed. A guest's cache does not learn of its commits. */
     context->reloads_state = event->attempts > 1 || event->conflicts > 0 || feed->guest != NULL;
     context->read_count = 0;
+    context->run = run;
+    context->resource_count = 0;
     context->call = (struct lambda_call){.lambda = feed->slot->name,
                                          .shard = feed->shard,
                                          .epoch = feed->epoch,
@@ -391,6 +394,7 @@ static enum lambda__outcome run_callbacks(struct lambda_host *host, struct lambd
         event->pause_ns = 0;
     }
     bool good = call(host, run, process, context);
+    lambda__resources_release(context, process);
     bool crashed = process != NULL && !lambda__process_rest(lambda, process);
     struct lambda__outbox outbox = {0};
     if (good) {

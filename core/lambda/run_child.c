@@ -14,6 +14,7 @@
 #include "core/lambda/lambda__.h"
 #include "core/lambda/loans__.h"
 #include "core/lambda/query__.h"
+#include "core/lambda/resources/resources__.h"
 #include "core/lambda/values__.h"
 
 /* One run at a time. Its effects are gathered here, as in a node's own process, and go over together. */
@@ -44,6 +45,12 @@ static int say(uint32_t operation, uint32_t count, uint64_t number, const void *
         (struct channel_request){.operation = operation, .count = count, .number = number, .size = size};
     channel_pass(self.channel, CHANNEL_NODE);
     wait_turn();
+    while (self.channel->unload != 0) {
+        child__resource_unload(self.channel);
+        self.channel->request = (struct channel_request){.operation = CHANNEL_UNLOADED};
+        channel_pass(self.channel, CHANNEL_NODE);
+        wait_turn();
+    }
     return self.channel->result;
 }
 
@@ -284,6 +291,15 @@ static struct lambda__value *borrow_output(struct sluice_context *context, uint6
     return !self.codes && say(CHANNEL_OUTPUT, 0, size, NULL, 0) == 0 ? child__loans_take(self.channel, context) : NULL;
 }
 
+static int child_resource(struct sluice_context *context, const struct sluice_resource *resource, const char *key,
+                          struct sluice_loaded *out)
+{
+    if (!self.codes)
+        return child__resource(self.channel, say, context, resource, key, out);
+    *out = (struct sluice_loaded){.error = "a delta codec cannot use resources"};
+    return SLUICE_LAMBDA_FORBIDDEN;
+}
+
 /* The rest is as in a node's own process: effects and words of failure are gathered in the context. */
 static void offer(struct sluice_host *host)
 {
@@ -300,6 +316,7 @@ static void offer(struct sluice_host *host)
     host->print = child_print;
     host->counter = child_counter;
     host->give = child_give;
+    host->resource = child_resource;
     lambda__values_borrow_with(borrow_output);
     /* What a run is given lies where the next one's will. */
     host->keep = NULL;
@@ -439,6 +456,7 @@ int child__run(int argc, char **argv)
         else
             code(task == CHANNEL_DIFF ? self.library.diff : self.library.apply);
     }
+    child__resources_unload_all();
     lambda__library_close(&self.library);
     /* Without exit handlers, which may be the file's. */
     _exit(0);

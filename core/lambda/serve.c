@@ -6,6 +6,7 @@
 #include "core/lambda/loans__.h"
 #include "core/lambda/process__.h"
 #include "core/lambda/query__.h"
+#include "core/lambda/resources/resources__.h"
 
 struct serving {
     struct lambda__process *process;
@@ -188,6 +189,15 @@ static int read_state(struct serving *self, const char *name)
     return found.full ? SLUICE_LAMBDA_MEMORY : result;
 }
 
+/* The process has copied or mapped it when it speaks again. */
+static bool give_to_load(void *arg, const struct sluice_lambda_object *object)
+{
+    struct serving *self = arg;
+    struct found found = {.serving = self, .link = &self->process->channel->answer, .lends = true};
+    self->page_from = self->process->given;
+    return add_found(&found, object) == 0;
+}
+
 static int snapshot(struct serving *self, const struct channel_request *request, const char *text, struct found *found)
 {
     const char *keys[WIRE_OPERATIONS_MAX], *end = text + request->size;
@@ -270,6 +280,8 @@ static int serve(struct serving *self, const struct channel_request *request)
         return lambda__lend_output(self->process, self->context, request->number);
     case CHANNEL_STATE:
         return read_state(self, text);
+    case CHANNEL_RESOURCE:
+        return lambda__resource_serve(self->process, self->context, request, text, give_to_load, self);
     default:
         return SLUICE_LAMBDA_INVALID;
     }
@@ -323,6 +335,8 @@ bool lambda__process_run(struct lambda__process *self, struct sluice_context *co
         self->channel->result = serve(&serving, &request);
         /* What was found has been copied: a process that reads for ever takes nothing of the node's memory. */
         lambda__context_forget(context);
+        if (self->pid == 0) /* it died over a resource */
+            return false;
     }
     if (request.operation == CHANNEL_DONE) {
         int result = take_effects(self, context, &request);

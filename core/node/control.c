@@ -180,6 +180,7 @@ static void reply_status(struct node *self, struct fabric_link *link, const stru
     json_object_set_new(document, "rebuilding", json_boolean(participant_rebuilding(self->participant)));
     json_object_set_new(document, "not_ready", json_string(atomic_load(&self->unready)));
     json_object_set_new(document, "clock", clock_json(self));
+    json_object_set_new(document, "devices", lambda_resources__devices(self));
     char *text = document == NULL ? NULL : json_dumps(document, JSON_COMPACT);
     if (text != NULL)
         host_reply(self->host, link, header, SLUICE_OK, 0, text, strlen(text));

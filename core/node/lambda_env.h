@@ -32,6 +32,9 @@ enum sluice_status lambda_backfill__plan(struct node *node, const struct node__f
                                          const struct map_lambda *entry, uint64_t next,
                                          struct lambda_backfill *out) SLUICE_MUST_CHECK;
 
+/* lambda_resources.c: before the feed is offered an event with this timestamp. */
+void lambda_resources__follow(const struct node__feed *feed, uint64_t time);
+
 struct node__led {
     uint32_t group;
     uint64_t epoch;

@@ -63,8 +63,8 @@ static enum sluice_status load(const struct reading *from, struct lambda_object 
 {
     struct reading self;
     reading_init(&self, from->node, from->call, object->key, object->key_size);
-    enum sluice_status status =
-        fetch(&self, (struct lambda_read){.kind = LAMBDA_READ_GET, .version = version, .values = true});
+    enum sluice_status status = fetch(
+        &self, (struct lambda_read){.kind = LAMBDA_READ_GET, .version = version, .values = !from->call->without_value});
     if (status == SLUICE_OK) {
         lambda_env__release(NULL, object->owner);
         *object = self.page.objects[--self.page.count];
@@ -99,7 +99,8 @@ static enum sluice_status apply_cut(const struct reading *from, struct lambda_ob
         return status != SLUICE_OK || own == object->version ? status : load(from, object, own);
     struct reading self;
     reading_init(&self, from->node, from->call, object->key, object->key_size);
-    status = fetch(&self, (struct lambda_read){.kind = LAMBDA_READ_GET, .to = from->cut.time, .values = true});
+    status = fetch(&self, (struct lambda_read){
+                              .kind = LAMBDA_READ_GET, .to = from->cut.time, .values = !from->call->without_value});
     if (status == SLUICE_OK && self.page.count == 1) {
         lambda_env__release(NULL, object->owner);
         *object = self.page.objects[--self.page.count];
@@ -115,7 +116,7 @@ static enum sluice_status apply_cut(const struct reading *from, struct lambda_ob
 static enum sluice_status get(struct reading *self, uint64_t version)
 {
     const struct lambda_read read = {
-        .kind = LAMBDA_READ_GET, .version = version, .to = self->cut.until, .values = true};
+        .kind = LAMBDA_READ_GET, .version = version, .to = self->cut.until, .values = !self->call->without_value};
     enum sluice_status status = fetch(self, read);
     struct lambda_object *object = self->page.objects;
     if (status != SLUICE_OK || self->page.count == 0 || object->time <= self->cut.time)

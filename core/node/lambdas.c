@@ -65,6 +65,8 @@ enum sluice_status lambdas__start(struct node *self)
         .workers = self->options.lambda_workers,
         .deadline_ns = self->options.lambda_deadline_ms * NS_PER_MS,
         .caps = self->options.lambda_caps,
+        .resource_bytes = self->options.resource_bytes,
+        .devices = self->options.devices,
         .environment = self->options.lambda_environment,
         .scratch_directory = self->options.lambda_scratch_path,
         .python_environments = self->options.python_environments,
@@ -109,6 +111,7 @@ static const struct pattern *feed_pattern(void *arg, size_t number)
 static bool feed_offer(void *arg, const struct version *version, const struct run_origin *origin)
 {
     const struct node__feed *feed = arg;
+    lambda_resources__follow(feed, version->time);
     if (!lambda_skips(feed->lambda) || wire_key_internal(version->key, version->key_size))
         return lambda_feed_offer(feed->sink, version, origin);
     struct version newest;
@@ -129,6 +132,7 @@ static bool feed_offer_trigger(void *arg, const struct version *event, const str
     struct node__feed *feed = arg;
     struct version numbered = *event;
     numbered.revision = feed->events + 1;
+    lambda_resources__follow(feed, event->time);
     if (!lambda_feed_offer(feed->sink, &numbered, origin))
         return false;
     feed->events++;

@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "api/sluice_status.h"
+#include "protocol/device.h"
 #include "protocol/lambda_limits.h"
 
 struct node;
@@ -56,6 +57,8 @@ struct node_options {
                       */
     uint64_t peer_timeout_ms;     /* a silent peer counts as alive for at least this long; 0: 60 */
     uint64_t peer_timeout_max_ms; /* observed delays raise the peer timeout up to this; 0: 3,000 */
+    uint64_t resource_bytes;      /* of lambdas' cached resources, at most; 0: 2 GiB */
+    struct device_list devices;
     struct lambda_limits lambda_caps;
     const char *lambda_environment; /* see lambda_host_options for these */
     const char *lambda_scratch_path;

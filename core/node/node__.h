@@ -283,6 +283,9 @@ void lambdas__request(struct node *self, struct fabric_link *link, const struct 
 void lambdas__link_down(struct node *self, struct fabric_link *link);
 void lambdas__cancel(struct node *self, struct fabric_link *link, uint64_t request_id);
 
+/* lambda_resources.c: the node's devices and their use, for its status; the caller's. */
+struct json_t *lambda_resources__devices(const struct node *node);
+
 /* codecs.c: as in host_env. */
 void codecs__patch(void *arg, struct host_coding *patches);
 

@@ -226,6 +226,13 @@ void host_transfer_all(struct host *self);
 /* Groups that this node leads. */
 uint32_t host_leads(const struct host *self);
 struct versions *host_group_versions(const struct host *self, uint32_t group);
+struct host_closed {
+    uint64_t closed_time;  /* the group's versions are complete up to it; may be below the time that was asked for */
+    uint64_t applied_time; /* of its last applied entry */
+};
+/* Closes `time` as a read of `key` at that time would, but does not wait. False: the group is not led here, or only a
+ * full read can answer. */
+bool host_close_time(struct host *self, uint32_t group, struct slice key, uint64_t time, struct host_closed *out);
 
 void host_peer_add(struct host *self, uint16_t node);
 void host_peer_message(struct host *self, uint16_t from, const void *data, size_t size);

@@ -39,8 +39,7 @@ static bool has_buffers(const struct sluice_host *host)
     return host->size > offsetof(struct sluice_host, unpin);
 }
 
-/* Takes over the pin. */
-static PyObject *view_of(const struct sluice_host *host, void *pin, const void *bytes, uint64_t size, bool writable)
+PyObject *python_pinned_view(const struct sluice_host *host, void *pin, const void *bytes, uint64_t size, bool writable)
 {
     struct pinned *self = PyObject_New(struct pinned, &python_pinned_type);
     if (self == NULL) {
@@ -62,7 +61,7 @@ PyObject *python_value_view(const struct memory *memory, const void *bytes, uint
     /* Another thread may be using the context, without Python's lock. */
     bool may_pin = has_buffers(memory->host) && memory->thread == PyThread_get_thread_ident();
     void *pin = may_pin ? memory->host->pin(memory->context, bytes) : NULL;
-    return pin == NULL ? python_view_create(bytes, size) : view_of(memory->host, pin, bytes, size, false);
+    return pin == NULL ? python_view_create(bytes, size) : python_pinned_view(memory->host, pin, bytes, size, false);
 }
 
 PyObject *python_buffer(PyObject *context, PyObject *size_object)
@@ -82,7 +81,7 @@ PyObject *python_buffer(PyObject *context, PyObject *size_object)
         return PyErr_Format(PyExc_MemoryError,
                             "buffer of %zd bytes: a buffer has at most 64 MiB, and all new values of a run 128 MiB",
                             size);
-    return view_of(self->host, self->host->pin(self->raw, bytes), bytes, (uint64_t)size, true);
+    return python_pinned_view(self->host, self->host->pin(self->raw, bytes), bytes, (uint64_t)size, true);
 }
 
 PyObject *python_array(PyObject *context, PyObject *arguments, PyObject *names)

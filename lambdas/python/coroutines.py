@@ -5,6 +5,8 @@ import os
 from collections.abc import Awaitable
 from typing import Any
 
+from _sluice_lambda import _time_left  # type: ignore[import-not-found]
+
 # How long the cancelled tasks of a failed run may take to clean up.
 CLEANUP_SECONDS = 0.2
 
@@ -80,11 +82,18 @@ def run(awaitable: Awaitable[object], seconds: float, deadline: type[BaseExcepti
     def stop(_: object) -> None:
         loop.stop()
 
+    def expire() -> None:
+        nonlocal timer
+        if left := _time_left():  # loading a resource has moved the deadline
+            timer = loop.call_later(left, expire)
+        else:
+            loop.stop()
+
     loop.set_exception_handler(note)
     try:
         main = loop.create_task(_with_its_tasks(awaitable))
         # A loop that waits executes no Python, so the exception that ends other late runs would not reach it.
-        timer = loop.call_later(seconds, loop.stop) if seconds else None
+        timer = loop.call_later(seconds, expire) if seconds else None
         main.add_done_callback(stop)
         loop.run_forever()
         main.remove_done_callback(stop)

@@ -9,9 +9,11 @@
 
 #define AGAIN_NS 1000000000u /* whoever catches the exception gets another one */
 #define NEVER    UINT64_MAX
+#define PAUSE_NS 100000u /* a shorter pause was no load */
 
 PyObject *python_deadline;
 static struct python_run *runs;
+static __thread struct python_run *own;
 static uint64_t wakes_ns = NEVER; /* when the thread below looks again */
 static sem_t wake;
 
@@ -27,6 +29,8 @@ static uint64_t look(uint64_t now)
 {
     uint64_t next = NEVER;
     for (struct python_run *run = runs; run != NULL; run = run->next) {
+        if (run->paused_ns != 0)
+            continue;
         if (run->until_ns <= now) {
             run->late = true;
             run->until_ns = now + AGAIN_NS;
@@ -71,22 +75,55 @@ bool python_deadlines_start(void)
     return started;
 }
 
-void python_run_begin(struct python_run *self, uint64_t timeout_ns)
+static void wake_by(uint64_t until_ns)
 {
-    *self = (struct python_run){.next = runs,
-                                .thread = PyThread_get_thread_ident(),
-                                .until_ns = timeout_ns == 0 ? NEVER : now_ns() + timeout_ns};
-    if (runs != NULL)
-        runs->previous = self;
-    runs = self;
-    if (self->until_ns < wakes_ns) {
-        wakes_ns = self->until_ns;
+    if (until_ns < wakes_ns) {
+        wakes_ns = until_ns;
         sem_post(&wake);
     }
 }
 
+void python_run_begin(struct python_run *self, uint64_t timeout_ns)
+{
+    *self = (struct python_run){.next = runs,
+                                .outer = own,
+                                .thread = PyThread_get_thread_ident(),
+                                .until_ns = timeout_ns == 0 ? NEVER : now_ns() + timeout_ns};
+    if (runs != NULL)
+        runs->previous = self;
+    runs = own = self;
+    wake_by(self->until_ns);
+}
+
+void python_run_pause(void)
+{
+    if (own != NULL)
+        own->paused_ns = now_ns();
+}
+
+void python_run_resume(void)
+{
+    if (own == NULL)
+        return;
+    uint64_t took = now_ns() - own->paused_ns;
+    if (own->until_ns != NEVER && took >= PAUSE_NS)
+        own->until_ns += took;
+    own->paused_ns = 0;
+    wake_by(own->until_ns);
+}
+
+PyObject *python_time_left(PyObject *module, PyObject *unused)
+{
+    uint64_t now = now_ns();
+    (void)module;
+    (void)unused;
+    return PyFloat_FromDouble(own == NULL || own->late || own->until_ns <= now ? 0
+                                                                               : (double)(own->until_ns - now) / 1e9);
+}
+
 void python_run_end(struct python_run *self)
 {
+    own = self->outer;
     if (self->previous != NULL)
         self->previous->next = self->next;
     else

@@ -202,4 +202,6 @@ def _refuse(error):
 _extend("_sluice_queries")
 _timers = _extend("_sluice_timers")
 on_timer, every, on_window, on_all = _timers.on_timer, _timers.every, _timers.on_window, _timers.on_all
+_resources = _embedded("_sluice_resources")
+Load, Resource, resource, onnx_providers = _resources.Load, _resources.Resource, _resources.resource, _resources.onnx_providers
 _streams.install(_current, _print)

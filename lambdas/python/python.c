@@ -24,6 +24,7 @@ EMBED(python_prelude, "lambdas/python/prelude.py");
 EMBED(python_queries, "lambdas/python/queries.py");
 EMBED(python_timers, "lambdas/python/timers.py");
 EMBED(python_bundle, "lambdas/python/bundle.py");
+EMBED(python_resources, "lambdas/python/resources.py");
 EMBED(python_streams, "lambdas/python/streams.py");
 EMBED(python_coroutines, "lambdas/python/coroutines.py");
 
@@ -165,6 +166,8 @@ static PyObject *prelude_embedded(PyObject *module, PyObject *name_object)
     const char *name = PyUnicode_AsUTF8(name_object);
     if (name == NULL)
         return NULL;
+    if (strcmp(name, "_sluice_resources") == 0)
+        return module_create(name, name, python_resources);
     return module_create(name, name, strcmp(name, "_sluice_streams") == 0 ? python_streams : python_coroutines);
 }
 
@@ -192,6 +195,7 @@ static PyMethodDef prelude_calls[] = {
     {"_print", prelude_print, METH_VARARGS, NULL},
     {"_extend", prelude_extend, METH_O, NULL},
     {"_package_source", python_package_source, METH_O, NULL},
+    {"_time_left", python_time_left, METH_NOARGS, NULL},
     {"_timed", prelude_timed, METH_VARARGS, NULL},
     {"_embedded", prelude_embedded, METH_O, NULL},
     {0},
@@ -211,6 +215,7 @@ static PyObject *prelude_create(void)
                                                 PyExc_BaseException, NULL);
     if (module == NULL || python_deadline == NULL || PyModule_AddObjectRef(module, "Deadline", python_deadline) != 0 ||
         PyModule_AddObjectRef(module, "Object", (PyObject *)&python_object_type) != 0 ||
+        PyModule_AddType(module, &python_resource_type) != 0 ||
         PyModule_AddObjectRef(module, "Context", (PyObject *)&python_context_type) != 0)
         Py_CLEAR(module);
     return module;

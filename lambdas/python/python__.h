@@ -89,6 +89,9 @@ PyObject *python_view_create(const void *bytes, uint64_t size);
 extern PyTypeObject python_pinned_type;
 /* A memoryview of a value of the run that stays valid after it: in place if the value can be pinned. */
 PyObject *python_value_view(const struct memory *memory, const void *bytes, uint64_t size);
+/* A memoryview that takes over the pin, also on failure. */
+PyObject *python_pinned_view(const struct sluice_host *host, void *pin, const void *bytes, uint64_t size,
+                             bool writable);
 PyObject *python_buffer(PyObject *context, PyObject *size);
 PyObject *python_array(PyObject *context, PyObject *arguments, PyObject *names);
 
@@ -121,6 +124,10 @@ PyObject *python_timer_change(PyObject *context, PyObject *arguments);
 /* Context._timed_details(): the window's start and end, and the fan-in's inputs. */
 PyObject *python_timed_details(PyObject *context, PyObject *unused);
 
+/* --- resources.c -------------------------------------------------------------------------------------------------- */
+
+extern PyTypeObject python_resource_type;
+
 /* --- deadline.c: runs that take too long --------------------------------------------------------------------------
  */
 
@@ -128,7 +135,9 @@ PyObject *python_timed_details(PyObject *context, PyObject *unused);
 struct python_run {
     struct python_run *next, *previous;
     unsigned long thread;
+    struct python_run *outer; /* of the same thread: the handler's, while a loader runs */
     uint64_t until_ns;
+    uint64_t paused_ns; /* since when; 0: its time is running */
     bool late;
 };
 /* What is raised in a run at its deadline; no subclass of Exception, so that it isn't caught by accident. */
@@ -136,5 +145,10 @@ extern PyObject *python_deadline;
 bool python_deadlines_start(void);
 void python_run_begin(struct python_run *self, uint64_t timeout_ns); /* 0: no deadline */
 void python_run_end(struct python_run *self);
+/* Between the two, the calling thread's run may load a resource, which does not count toward its deadline. */
+void python_run_pause(void);
+void python_run_resume(void);
+/* _time_left(): the seconds until the deadline of the calling thread's run. */
+PyObject *python_time_left(PyObject *module, PyObject *unused);
 
 #endif

@@ -55,6 +55,8 @@ enum {
     OPTION_PEER_TIMEOUT,
     OPTION_PEER_TIMEOUT_MAX,
     OPTION_LAMBDA_NICE,
+    OPTION_RESOURCE_BYTES,
+    OPTION_DEVICE,
     OPTION_LAMBDA_CAPS,
     OPTION_LAMBDA_ENV,
     OPTION_LAMBDA_SCRATCH,
@@ -132,6 +134,11 @@ static const struct argp_option options[] = {
      "Directory of the virtual or conda environments that lambdas may name (default: none)", 0},
     {"wheel-keep-ms", OPTION_WHEEL_KEEP, "N", 0,
      "Keep unused wheels and unpacked bundles this long; must exceed the longest upload (default: 3600000)", 0},
+    {"resource-bytes", OPTION_RESOURCE_BYTES, "N", 0,
+     "Memory for the models and other resources that lambdas cache (default: 2147483648)", 0},
+    {"device", OPTION_DEVICE, "NAME=BYTES", 0,
+     "An accelerator that lambdas may use, such as cuda:0 or opencl:0, and its memory for resources; may be repeated",
+     0},
     {"allow-inprocess", OPTION_INPROCESS, "yes|no", 0,
      "Let lambdas run in this process, without a sandbox (default: no)", 0},
     {"allow-compiler", OPTION_COMPILER, "yes|no", 0,
@@ -152,6 +159,7 @@ static const char doc[] =
     "SLUICE_PEER_TIMEOUT_MS, SLUICE_PEER_TIMEOUT_MAX_MS, SLUICE_LAMBDA_NICE, "
     "SLUICE_LAMBDA_CAPS, SLUICE_LAMBDA_ENV, SLUICE_LAMBDA_SCRATCH_DIR, "
     "SLUICE_PYTHON_ENVIRONMENTS, SLUICE_WHEEL_KEEP_MS, "
+    "SLUICE_RESOURCE_BYTES, SLUICE_DEVICES (comma separated), "
     "SLUICE_LAMBDA_DEADLINE_MS, SLUICE_ALLOW_INPROCESS, SLUICE_ALLOW_COMPILER, SLUICE_LOG_LEVEL.\n\n"
     "Three nodes on one host:\n"
     "  export SLUICE_PEERS=1=shm:a,2=shm:b,3=shm:c\n"
@@ -323,6 +331,11 @@ static bool set(struct settings *settings, const char *name, const char *value)
         return (node->python_environments = keep(settings, name, value)) != NULL;
     } else if (strcmp(name, "wheel-keep-ms") == 0) {
         return number(settings, name, value, 1000, UINT64_C(366) * 86400000, &node->wheel_keep_ms);
+    } else if (strcmp(name, "resource-bytes") == 0) {
+        return number(settings, name, value, 1u << 20, UINT64_C(1) << 44, &node->resource_bytes);
+    } else if (strcmp(name, "device") == 0) {
+        const char *expected = device_list_add(&node->devices, value);
+        return expected == NULL || fail(settings, name, expected, value);
     } else if (strcmp(name, "lambda-workers") == 0) {
         if (!number(settings, name, value, 1, 64, &parsed))
             return false;
@@ -398,9 +411,14 @@ static bool from_environment(struct settings *settings)
                  {"SLUICE_LAMBDA_SCRATCH_DIR", "lambda-scratch-dir"},
                  {"SLUICE_PYTHON_ENVIRONMENTS", "python-environments"},
                  {"SLUICE_WHEEL_KEEP_MS", "wheel-keep-ms"},
+                 {"SLUICE_RESOURCE_BYTES", "resource-bytes"},
+                 {"SLUICE_DEVICES", "device"},
                  {"SLUICE_ALLOW_INPROCESS", "allow-inprocess"},
                  {"SLUICE_ALLOW_COMPILER", "allow-compiler"},
                  {"SLUICE_LOG_LEVEL", "log-level"}};
+    const char *devices = getenv("SLUICE_DEVICES");
+    if (devices != NULL && *devices != '\0')
+        settings->node.devices.count = 0;
     for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++) {
         const char *value = getenv(known[i].variable);
         if (value != NULL && *value != '\0' && !set(settings, known[i].name, value))
