@@ -271,10 +271,10 @@ rdma-vm: ## the fabric on real verbs: a virtual machine with RDMA devices (NAME=
 	@exec tests/rdma-vm/run $(out) $(NAME)
 
 .PHONY: test-libraries
-test-libraries: ## run Debian's torch in a sandboxed lambda (installs large packages; ARGS= for pytest)
+test-libraries: ## run Debian's torch in a sandboxed lambda and on time tensors (installs large packages; ARGS= for pytest)
 	@scripts/deps build test libraries
 	@$(MAKE) --no-print-directory -j$(jobs) all
-	@SLUICE_BUILD=$(abspath $(out)) exec /usr/bin/python3 -m pytest -p no:cacheprovider -v $(ARGS) tests/cluster/sandbox/suite_torch.py
+	@SLUICE_BUILD=$(abspath $(out)) exec /usr/bin/python3 -m pytest -p no:cacheprovider -v $(ARGS) tests/cluster/sandbox/suite_torch.py tests/cluster/python/suite_python_torch.py
 
 .PHONY: test-deploy test-k8s
 deploy_tests = SLUICE_BUILD=$(abspath $(out)) exec /usr/bin/python3 -m pytest -p no:cacheprovider -v -s --durations=0 $(ARGS)

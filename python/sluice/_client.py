@@ -215,8 +215,10 @@ class Client:
             manifest["from"] = str(self._resolve(manifest.pop("start"), "commit", ""))
         if path is not None:
             file = pathlib.Path(path)
+            if file.is_dir():
+                raise IsADirectoryError(f"{file} is a folder; upload a zip archive, or use `sluice lambda put {file}`, which also adds its packages")
             source = file.read_bytes()
-            manifest.setdefault("name", file.stem if file.suffix in (".py", ".so", ".c") else file.name)
+            manifest.setdefault("name", file.stem if file.suffix in (".py", ".so", ".c", ".zip") else file.name)
         boundary = uuid.uuid4().hex
         body = b""
         for name, filename, value in ("manifest", "", manifest), ("file", '; filename="lambda"', source):

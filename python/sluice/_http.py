@@ -326,4 +326,4 @@ class Transport:
 
 
 def broken(error: BaseException) -> Unavailable:
-    return Unavailable(f"the connection to the gateway failed: {error or type(error).__name__}")
+    return Unavailable(f"the connection to the gateway failed: {str(error) or type(error).__name__}")

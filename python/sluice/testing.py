@@ -34,6 +34,11 @@ def _free_addresses() -> tuple[str, str]:
         return f"127.0.0.1:{first.getsockname()[1]}", f"127.0.0.1:{second.getsockname()[1]}"
 
 
+def _environment() -> dict[str, str]:
+    """Without the settings for the user's real store."""
+    return {name: value for name, value in os.environ.items() if not name.startswith("SLUICE_")}
+
+
 def _stop(process: subprocess.Popen[bytes], directory: pathlib.Path, owner: int) -> None:
     if os.getpid() != owner:
         return
@@ -50,7 +55,7 @@ class Store(Client):
     """Starts an empty store of one node on loopback, and is a client of it. `close` stops it and removes its data."""
 
     def __init__(self, program: str | os.PathLike[str] | None = None) -> None:
-        program = _find_program(program)
+        program = self._program = _find_program(program)
         for attempts_left in 2, 1, 0:  # another process can take a port before the store does
             if self._start(program):
                 break
@@ -65,10 +70,9 @@ class Store(Client):
         self.url = f"http://{http}"
         directory = pathlib.Path(tempfile.mkdtemp(prefix="sluice-test-"))
         self._log = directory / "log"
-        environment = {name: value for name, value in os.environ.items() if not name.startswith("SLUICE_")}
         with self._log.open("wb") as log:
             process = subprocess.Popen([program, "up", "--data", directory / "data", "--http", http, "--grpc", grpc],
-                                       stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment)
+                                       stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=_environment())
         self._stop = weakref.finalize(self, _stop, process, directory, os.getpid())
         deadline = time.monotonic() + START_SECONDS
         while process.poll() is None and time.monotonic() < deadline:
@@ -84,6 +88,14 @@ class Store(Client):
     def log(self) -> str:
         """What the store has printed so far."""
         return self._log.read_text(errors="replace")
+
+    def cli(self, *arguments: str | os.PathLike[str]) -> str:
+        """Runs the `sluice` command against this store and returns its output: `cli("lambda", "put", folder)`."""
+        done = subprocess.run([self._program, *arguments], env={**_environment(), "SLUICE_URL": self.url},
+                              stdin=subprocess.DEVNULL, capture_output=True, text=True, errors="replace", check=False)
+        if done.returncode != 0:
+            raise AssertionError(f"sluice exited with status {done.returncode}: {done.stderr.strip()}")
+        return done.stdout
 
     def wait_for(self, key: str, *, version: int = 1, timeout: float = 30) -> Object:
         """The latest version of a key, once its number has reached `version`.

@@ -9,7 +9,7 @@ from __future__ import annotations
 import builtins
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeAlias, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Generic, Literal, Protocol, TypeAlias, TypeVar, overload
 
 if TYPE_CHECKING:
     import sluice
@@ -150,6 +150,26 @@ class Inputs(list[Object | None]):
     complete: bool
 
 
+class Load(Protocol):
+    """What a resource's loader is given: one version of an object, and the device to load it on."""
+
+    key: str
+    version: int
+    value: memoryview
+    size: int
+    content_type: str
+    time_ns: int
+    device: str
+
+
+class Resource(Generic[_T]):
+    """A loader whose results the node caches."""
+
+    def get(self, context: Context, key: str | None = None) -> _T:
+        """What the loader made of the key's version at the run's cut. Raises LookupError if there is none."""
+        raise RuntimeError("resources are loaded only in a node; run the lambda with sluice.testing")
+
+
 _Handler = TypeVar("_Handler", bound=Callable[[Object, Context], object])
 _BatchHandler = TypeVar("_BatchHandler", bound=Callable[[list[Object], Context], object])
 _WindowHandler = TypeVar("_WindowHandler", bound=Callable[[Window, Context], object])
@@ -215,6 +235,17 @@ def on_window(prefix: str | None = None, *, size: _Seconds, step: _Seconds | Non
 def on_all(prefixes: Iterable[str], *, timeout: _Seconds) -> Callable[[_FanInHandler], _FanInHandler]:
     """Calls the function with (inputs, context) once an origin has caused a write below every prefix, or after `timeout`."""
     return _unchanged
+
+
+def resource(key: str | None = None, *, device: str | None = None, exclusive: bool = False, size: Callable[[Any], int] | None = None,
+             unload: Callable[[Any], object] | None = None) -> Callable[[Callable[[Load], _T]], Resource[_T]]:
+    """Makes a Resource of a loader, which runs once for each version of the key."""
+    return lambda loader: Resource()
+
+
+def onnx_providers(device: str) -> list[Any]:
+    """The `providers` of an onnxruntime.InferenceSession on a Load's device. Outside a node, that is the CPU."""
+    return ["CPUExecutionProvider"]
 
 
 def deltas(apply: Callable[[memoryview, memoryview], Any], diff: Callable[[memoryview, memoryview], Any] | None = None) -> None:

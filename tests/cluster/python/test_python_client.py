@@ -3,8 +3,10 @@
 import asyncio
 import gc
 import inspect
+import json
 import multiprocessing
 import socket
+import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
@@ -217,3 +219,30 @@ def test_appends_and_a_watch_survive_the_loss_of_leader_and_gateway():
             seen += [watch.poll(60).version for _ in range(500)]
         assert seen == writer.result() == list(range(2, 602))
         assert client.get("log").decode() == "".join(f"{i}," for i in range(600))
+
+
+@pytest.mark.deep
+def test_tls_and_a_token_for_a_prefix(tmp_path, monkeypatch):
+    certificate, private, tokens = (tmp_path / name for name in ("certificate.pem", "key.pem", "tokens.json"))
+    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=test",
+                    "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", private, "-out", certificate], check=True, capture_output=True)
+    tokens.touch(0o600)
+    tokens.write_text(json.dumps({"tokens": [{"token": "t" * 32, "role": "write", "prefix": "farm/cow1"}]}))
+    cluster = Cluster(nodes=1, directory=tmp_path)
+    cluster.gateway.command += ["--tokens", str(tokens), "--tls-certificate", str(certificate), "--tls-key", str(private)]
+    for name, value in ("URL", f"https://127.0.0.1:{cluster.http_port}"), ("TOKEN", "t" * 32 + "\r\n"), ("CA", str(certificate)):
+        monkeypatch.setenv(f"SLUICE_{name}", value)
+    cluster.start(wait=False)
+    try:
+        with sluice.Client(timeout=60) as client, client.watch("farm/cow1/") as watch:
+            client.put("farm/cow1/list", list(range(10_000)))
+            assert watch.poll(30).decode() == client.tensor("farm/cow1/list").numpy()[0].tolist() == list(range(10_000))
+            with pytest.raises(sluice.Forbidden):
+                client.get("farm/cow10")
+        with pytest.raises(sluice.Unauthenticated):
+            sluice.Client(token="").get("farm/cow1")
+        monkeypatch.delenv("SLUICE_CA")
+        with pytest.raises(sluice.Error, match="is not trusted"):
+            sluice.Client().get("farm/cow1")
+    finally:
+        cluster.stop()

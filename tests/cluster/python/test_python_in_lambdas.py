@@ -163,3 +163,11 @@ def test_a_store_that_cannot_start_says_why():
         sluice.testing.Store(BUILD / "none")
     with pytest.raises(RuntimeError, match="up did not start"):
         sluice.testing.Store("false")
+
+
+def test_the_command_runs_against_the_test_store(store, key, monkeypatch):
+    monkeypatch.setenv("SLUICE_URL", "http://127.0.0.1:1")
+    store.put(key, "moo")
+    assert store.cli("get", key) == "moo"
+    with pytest.raises(AssertionError, match="exited with status 3"):
+        store.cli("get", key + "x")
