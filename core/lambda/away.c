@@ -95,7 +95,8 @@ void lambda__away_choose(struct lambda__event *event)
     struct lambda *lambda = event->lambda;
     if (!may_leave(event))
         return;
-    bool here = lambda->running < lambda->host->options.workers && lambda->running < lambda->limits.processes &&
+    bool here = lambda->running < lambda->host->options.workers &&
+                (!lambda->isolated || lambda->running < lambda->limits.processes) &&
                 lambda->overdue < LAMBDA__OVERDUE_MAX;
     uint64_t now = clock_monotonic_ns(), most = here ? weight(event, feed->own) : 0;
     for (unsigned i = 0; i < feed->peer_count; i++) {
