@@ -116,5 +116,7 @@ def from_response(status: int, body: bytes) -> Error:
         status = status or problem["status"]
     except (ValueError, KeyError, TypeError):
         code, detail, version = f"http_{status}", f"HTTP status {status} {body[:200].decode(errors='replace')}".strip(), None
-    kind: type[Error] = Deleted if code == "deleted" else _BY_STATUS.get(status, Error)
+    kind = _BY_STATUS.get(status, Error)
+    if code == "deleted":
+        kind = Deleted
     return kind(detail, code=code, status=status, version=version)

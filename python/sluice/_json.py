@@ -115,6 +115,8 @@ def build(data: Any, kind: Any, where: str) -> Any:
         return sys.modules["numpy"].array(data, dtype if isinstance(dtype, type) and dtype is not Any else None)
     if origin is typing.Literal and data not in arguments:
         raise ValueError(f"{where} must be one of {arguments}, not {data!r:.60}")
+    if origin is int and isinstance(data, float) and data.is_integer() and abs(data) <= 2**53:
+        return int(data)
     if isinstance(origin, enum.EnumMeta):
         kinds, what, convert = str | int | float, f"a value of {origin.__name__}", origin
     elif origin in _SCALARS:

@@ -225,7 +225,8 @@ UNDECODABLE = (ValueError, OSError, zlib.error, RecursionError, SyntaxError)  # 
 
 
 def undecodable(found: Stored, error: Exception) -> ValueError:
-    return ValueError(f"cannot decode {found.key} version {found.version} ({found.content_type}): {error}")
+    cause = f"invalid JSON: {error}" if isinstance(error, json.JSONDecodeError) else error
+    return ValueError(f"cannot decode {found.key} version {found.version} ({found.content_type}): {cause}")
 
 
 @overload

@@ -2,6 +2,7 @@
 
 import contextlib
 import inspect
+import shutil
 
 import numpy
 import pytest
@@ -171,3 +172,19 @@ def test_the_command_runs_against_the_test_store(store, key, monkeypatch):
     assert store.cli("get", key) == "moo"
     with pytest.raises(AssertionError, match="exited with status 3"):
         store.cli("get", key + "x")
+
+
+@pytest.mark.deep
+def test_a_bundle_has_queries(store, key, upload, tmp_path):
+    folder = tmp_path / key
+    folder.mkdir()
+    (folder / "main.py").write_text(f"""
+from sluice_lambda import on_key
+on_key("{key}/in")(lambda event, context: context.put("{key}-out", str(context.query("{key}/").sum(lambda row: row.data))))
+""")
+    with pytest.raises(IsADirectoryError, match="upload a zip archive"):
+        store.put_lambda(folder)
+    store.cli("lambda", "put", folder)
+    assert store.put_lambda(shutil.make_archive(folder, "zip", folder))["version"] == 2
+    store.put(f"{key}/in", 7)
+    assert store.wait_for(f"{key}-out").decode() == "7"

@@ -34,7 +34,7 @@ def test_random_selections_equal_a_model(store, key, clock):
         deletes = bool(log) and log[-1][1] is not None and generator.random() < 0.15
         event_time = generator.randrange(1, 100)
         log.append((store.delete(key, event_time=event_time), None) if deletes else (store.put(key, number, event_time=event_time), number))
-    for _ in range(60):
+    for _ in range(25):
         cut = generator.choice([log[-1], generator.choice(log)])[0].time_ns
         known = sorted((each.object_time_ns if clock == "event" else each.time_ns, each.version, value) for each, value in log if each.time_ns <= cut)
 

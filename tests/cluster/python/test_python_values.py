@@ -106,6 +106,9 @@ def test_text_and_json_as_other_programs_write_them():
     assert stored("Kühe".encode("latin-1"), "text/plain; charset=ISO-8859-1").decode() == "Kühe"
     for encoding in "utf-8-sig", "utf-16":
         assert stored('{"a": "ü"}\r\n'.encode(encoding), "Application/JSON").decode() == {"a": "ü"}
+    assert repr(stored(b'{"battery": 71.0, "position": [1, 2], "new": 0}', "application/json").decode(Collar)) == "Collar(battery=71, position=(1.0, 2.0))"
+    with pytest.raises(ValueError, match="invalid JSON: .*line 1 column 4"):
+        stored(b"[1,]", "application/json").decode()
     assert stored(b"38.5\n", "application/octet-stream").decode(float) == 38.5
     assert stored(gzip.compress(b"[1,") + gzip.compress(b"2]"), "application/geo+json", content_encoding="gzip").decode() == [1, 2]
     assert stored(gzip.compress(b"hi"), "text/plain;sluice-encoding=gzip").decode() == "hi"
