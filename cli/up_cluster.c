@@ -75,15 +75,23 @@ static void add_program(struct process *self, const char *name)
     free(path);
 }
 
+static bool is_kept(const char *variable)
+{
+    static const char *const kept[] = {"SLUICE_LOG_LEVEL=", "SLUICE_LAMBDA_ENV=", "SLUICE_PYTHON_ENVIRONMENTS="};
+    for (size_t i = 0; i < sizeof(kept) / sizeof(kept[0]); i++)
+        if (strncmp(variable, kept[i], strlen(kept[i])) == 0)
+            return true;
+    return false;
+}
+
 /* What the command line says must not be overruled by an environment that was meant for other programs. */
 static void forget_environment(void)
 {
     extern char **environ;
-    static const char kept[] = "SLUICE_LOG_LEVEL=";
     for (char **at = environ; *at != NULL;) {
         char name[128];
         size_t length = strcspn(*at, "=");
-        if (strncmp(*at, "SLUICE_", 7) == 0 && strncmp(*at, kept, sizeof(kept) - 1) != 0 && length < sizeof(name)) {
+        if (strncmp(*at, "SLUICE_", 7) == 0 && !is_kept(*at) && length < sizeof(name)) {
             memcpy(name, *at, length);
             name[length] = '\0';
             (void)unsetenv(name);

@@ -114,6 +114,7 @@ int up_single(struct up *self)
                                    .resource_bytes = self->resource_bytes,
                                    .devices = self->devices,
                                    .allow_compiler = true,
+                                   .python_environments = getenv("SLUICE_PYTHON_ENVIRONMENTS"),
                                    .lambda_environment = getenv("SLUICE_LAMBDA_ENV")};
     (void)lambda_caps_parse(&options.lambda_caps, LAMBDA_CAPS_TRUSTED, NULL, 0);
     struct node *node = NULL;
