@@ -198,6 +198,7 @@ struct sluice_loaded {
     void *loaded;
     uint64_t version;  /* of the object */
     const char *error; /* why the call failed; NULL if it did not */
+    uint64_t load_ns;  /* the time that this call spent loading, by which the run's deadline has moved */
 };
 
 /* What the store offers. A field beyond `size` does not exist in that store. */

@@ -58,6 +58,11 @@ enum channel_operation {
     CHANNEL_UNLOADED,
 };
 #define CHANNEL_LOAD 1 /* a result of CHANNEL_RESOURCE: the answer is an object, to be loaded first */
+/* A resource that the process may use in this run without asking. */
+struct channel_offer {
+    uint64_t resource, instance; /* addresses of the process */
+};
+#define CHANNEL_OFFERS_MAX 4u
 struct channel_loaded {
     uint64_t bytes;
     uint64_t keeps_value; /* 1: the process still maps the object's value */
@@ -109,6 +114,10 @@ struct channel {
     uint64_t unload;          /* of the node: an instance to unload before anything else; the process clears it */
     uint64_t load_timeout_ns; /* of the node, with CHANNEL_LOAD */
     char device[DEVICE_NAME_BYTES]; /* the same */
+    uint64_t load_ns;               /* of the node, with an instance or an error: as in struct sluice_loaded */
+    uint32_t offer_count;           /* of the node */
+    _Atomic uint32_t offers_taken;  /* bit n: the run has used that offer */
+    struct channel_offer offers[CHANNEL_OFFERS_MAX];
 } __attribute__((aligned(64)));
 _Static_assert(sizeof(struct channel) <= CHANNEL_HEAD_BYTES, "the head has an area of its own");
 

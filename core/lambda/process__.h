@@ -31,7 +31,7 @@ struct lambda__process {
     unsigned lines;       /* of this run */
     /* The resource cache's. */
     struct lambda_host *resource_host;
-    unsigned resource_count;
+    unsigned resource_count, offer_count;
     bool has_evicted; /* host->lock */
 };
 

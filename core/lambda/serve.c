@@ -324,6 +324,7 @@ bool lambda__process_run(struct lambda__process *self, struct sluice_context *co
         snprintf(context->error, sizeof(context->error), "the event is too large for a process");
         return false;
     }
+    lambda__resources_offer(self, context);
     for (;;) {
         if (!process__next(self, context->call.deadline_ns, slot, stopped, &request, words))
             return fails(context, words);

@@ -9,7 +9,6 @@
 
 #define AGAIN_NS 1000000000u /* whoever catches the exception gets another one */
 #define NEVER    UINT64_MAX
-#define PAUSE_NS 100000u /* a shorter pause was no load */
 
 PyObject *python_deadline;
 static struct python_run *runs;
@@ -24,18 +23,23 @@ static uint64_t now_ns(void)
     return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
 }
 
+static void raise_if_due(struct python_run *run, uint64_t now)
+{
+    if (run->until_ns <= now) {
+        run->late = true;
+        run->until_ns = now + AGAIN_NS;
+        (void)PyThreadState_SetAsyncExc(run->thread, python_deadline);
+    }
+}
+
 /* Raises what is due, and says when to look again. */
 static uint64_t look(uint64_t now)
 {
     uint64_t next = NEVER;
     for (struct python_run *run = runs; run != NULL; run = run->next) {
-        if (run->paused_ns != 0)
+        if (run->paused)
             continue;
-        if (run->until_ns <= now) {
-            run->late = true;
-            run->until_ns = now + AGAIN_NS;
-            (void)PyThreadState_SetAsyncExc(run->thread, python_deadline);
-        }
+        raise_if_due(run, now);
         next = run->until_ns < next ? run->until_ns : next;
     }
     return next;
@@ -98,17 +102,17 @@ void python_run_begin(struct python_run *self, uint64_t timeout_ns)
 void python_run_pause(void)
 {
     if (own != NULL)
-        own->paused_ns = now_ns();
+        own->paused = true;
 }
 
-void python_run_resume(void)
+void python_run_resume(uint64_t load_ns)
 {
     if (own == NULL)
         return;
-    uint64_t took = now_ns() - own->paused_ns;
-    if (own->until_ns != NEVER && took >= PAUSE_NS)
-        own->until_ns += took;
-    own->paused_ns = 0;
+    own->until_ns += own->until_ns == NEVER ? 0 : load_ns;
+    own->paused = false;
+    /* The other thread may get Python's lock only during pauses. */
+    raise_if_due(own, now_ns());
     wake_by(own->until_ns);
 }
 

@@ -137,7 +137,7 @@ struct python_run {
     unsigned long thread;
     struct python_run *outer; /* of the same thread: the handler's, while a loader runs */
     uint64_t until_ns;
-    uint64_t paused_ns; /* since when; 0: its time is running */
+    bool paused;
     bool late;
 };
 /* What is raised in a run at its deadline; no subclass of Exception, so that it isn't caught by accident. */
@@ -147,7 +147,7 @@ void python_run_begin(struct python_run *self, uint64_t timeout_ns); /* 0: no de
 void python_run_end(struct python_run *self);
 /* Between the two, the calling thread's run may load a resource, which does not count toward its deadline. */
 void python_run_pause(void);
-void python_run_resume(void);
+void python_run_resume(uint64_t load_ns);
 /* _time_left(): the seconds until the deadline of the calling thread's run. */
 PyObject *python_time_left(PyObject *module, PyObject *unused);
 

@@ -105,7 +105,7 @@ static PyObject *resource_get(PyObject *object, PyObject *arguments, PyObject *n
     PyThreadState *thread = PyEval_SaveThread();
     int result = context->host->resource(context->raw, &self->raw, key, &out);
     PyEval_RestoreThread(thread);
-    python_run_resume();
+    python_run_resume(out.load_ns);
     getting = NULL;
     if (result == 0)
         return Py_NewRef((PyObject *)out.loaded);

@@ -181,10 +181,11 @@ int lambda__resource(struct sluice_context *context, const struct sluice_resourc
                                         .key = key,
                                         .devices = resource->device == NULL ? "" : resource->device,
                                         .exclusive = (resource->flags & SLUICE_RESOURCE_EXCLUSIVE) != 0};
-    uint64_t address = 0;
+    uint64_t address = 0, deadline_ns = context->call.deadline_ns;
     result = resource__acquire(&request, &address);
     const struct resource__instance *instance = (const struct resource__instance *)(uintptr_t)address;
     if (instance != NULL)
         *out = (struct sluice_loaded){.loaded = instance->loaded, .version = instance->version};
+    out->load_ns = context->call.deadline_ns - deadline_ns;
     return result;
 }

@@ -198,6 +198,8 @@ void lambda__resources_release(struct sluice_context *context, struct lambda__pr
     if (context->resource_count == 0 && (process == NULL || process->resource_count == 0))
         return;
     pthread_mutex_lock(&host->lock);
+    if (process != NULL)
+        resource__offers_close(process, context);
     while (context->resource_count > 0) {
         struct resource__entry *entry = context->resources[--context->resource_count];
         entry->users--;

@@ -91,10 +91,10 @@ static uint64_t complete_until(const struct lambda_call *call)
     return call->cut_origin != 0 && call->cut_time < call->at ? call->cut_time : call->at;
 }
 
+/* Called with the lock, which it releases. */
 static bool recall(struct resource__followed *self, struct resource__request *request)
 {
     const struct lambda_call *call = &request->context->call;
-    pthread_mutex_lock(&self->lock);
     const struct followed_key *place = place_of(self, request->key, false);
     bool covers = place != NULL && place->span.version != 0 && place->span.time <= complete_until(call) &&
                   call->at <= place->span.until;
@@ -144,10 +144,16 @@ static int ask(struct resource__request *request)
 int resource__version(struct resource__request *request)
 {
     struct resource__followed *followed = followed_of(request->context->lambda->slot);
-    if (followed != NULL && recall(followed, request))
+    if (followed != NULL && pthread_mutex_lock(&followed->lock) == 0 && recall(followed, request))
         return 0;
     int result = ask(request);
     if (result == 0 && followed != NULL)
         remember(followed, request->key, &request->span);
     return result;
+}
+
+bool resource__version_known(struct resource__request *request)
+{
+    struct resource__followed *followed = atomic_load(&request->context->lambda->slot->followed);
+    return followed != NULL && pthread_mutex_trylock(&followed->lock) == 0 && recall(followed, request);
 }

@@ -42,7 +42,7 @@ struct resource__instance *resource__instance_load(const struct sluice_resource 
                                                    const char *device, uint64_t timeout_ns, uint64_t *bytes,
                                                    char error[LAMBDA__ERROR_BYTES])
 {
-    struct resource__instance *self = value == NULL ? NULL : malloc(sizeof(*self));
+    struct resource__instance *self = value == NULL ? NULL : malloc(sizeof(*self) + strlen(object->key) + 1);
     if (self == NULL) {
         buf_unref(value);
         (void)snprintf(error, LAMBDA__ERROR_BYTES, "out of memory");
@@ -72,6 +72,7 @@ struct resource__instance *resource__instance_load(const struct sluice_resource 
                                         .loaded = load.loaded,
                                         .pin = load.pin,
                                         .version = object->version};
+    memcpy(self->key, object->key, strlen(object->key) + 1);
     *bytes = load.bytes;
     return self;
 }

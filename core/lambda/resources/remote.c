@@ -90,9 +90,13 @@ int lambda__resource_serve(struct lambda__process *process, struct sluice_contex
                                        .identity = request->number,
                                        .key = text,
                                        .devices = text + key_size + (key_size < request->size)};
-    uint64_t instance = 0;
+    uint64_t instance = 0, deadline_ns = context->call.deadline_ns;
+    pthread_mutex_lock(&context->host->lock);
+    resource__offers_close(process, context);
+    pthread_mutex_unlock(&context->host->lock);
     int result = resource__acquire(&wanted, &instance);
     process->channel->answer = instance;
+    process->channel->load_ns = context->call.deadline_ns - deadline_ns;
     if (result != 0)
         memcpy(channel_taken(process->channel), context->error, strlen(context->error) + 1);
     else if (process->pid == 0)

@@ -28,21 +28,42 @@ static int load(struct channel *channel, child__say say, struct sluice_context *
     return say(CHANNEL_LOADED, 0, (uintptr_t)instance, &loaded, sizeof(loaded));
 }
 
+/* NULL: the node has not offered it. */
+static const struct resource__instance *take_offer(struct channel *channel, const struct sluice_resource *resource,
+                                                   const char *key)
+{
+    for (uint32_t i = 0; i < channel->offer_count; i++) {
+        const struct resource__instance *instance =
+            (const struct resource__instance *)(uintptr_t)channel->offers[i].instance;
+        if (channel->offers[i].resource == (uintptr_t)resource && strcmp(instance->key, key + (*key == '/')) == 0) {
+            atomic_fetch_or(&channel->offers_taken, 1u << i);
+            return instance;
+        }
+    }
+    return NULL;
+}
+
 int child__resource(struct channel *channel, child__say say, struct sluice_context *context,
                     const struct sluice_resource *resource, const char *key, struct sluice_loaded *out)
 {
     int result = resource__check(context, resource, &key, out);
     if (result != 0)
         return result;
+    const struct resource__instance *instance = take_offer(channel, resource, key);
+    if (instance != NULL) {
+        *out = (struct sluice_loaded){.loaded = instance->loaded, .version = instance->version};
+        return 0;
+    }
     char *text = (char *)channel_taken(channel);
     const char *end = stpcpy(stpcpy(text, key) + 1, resource->device == NULL ? "" : resource->device);
     result = say(CHANNEL_RESOURCE, 0, (uintptr_t)resource, NULL, (uint64_t)(end - text));
     if (result == CHANNEL_LOAD)
         result = load(channel, say, context, resource);
+    out->load_ns = channel->load_ns;
     if (result != 0)
         return resource__fail(context, result, "%.2000s", text);
-    const struct resource__instance *instance = (const struct resource__instance *)(uintptr_t)channel->answer;
-    *out = (struct sluice_loaded){.loaded = instance->loaded, .version = instance->version};
+    instance = (const struct resource__instance *)(uintptr_t)channel->answer;
+    *out = (struct sluice_loaded){.loaded = instance->loaded, .version = instance->version, .load_ns = out->load_ns};
     return 0;
 }
 

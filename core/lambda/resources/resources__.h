@@ -25,6 +25,8 @@ typedef bool (*resource__give)(void *arg, const struct sluice_lambda_object *obj
 /* Answers CHANNEL_RESOURCE. The process may be dead afterwards; context->error then says why. */
 int lambda__resource_serve(struct lambda__process *process, struct sluice_context *context,
                            const struct channel_request *request, const char *text, resource__give give, void *arg);
+/* Before the process begins a run; see offers.c. */
+void lambda__resources_offer(struct lambda__process *process, struct sluice_context *context);
 /* The run is over. Its process (or NULL) unloads what other runs wait for. */
 void lambda__resources_release(struct sluice_context *context, struct lambda__process *process);
 /* The process has ended. */
@@ -50,6 +52,7 @@ struct resource__instance {
     void *closure, *loaded;
     struct buf *pin; /* NULL: the loader has taken it */
     uint64_t version;
+    char key[];
 };
 
 /* Checks the arguments of host->resource, and applies the default key. 0, or SLUICE_LAMBDA_INVALID with `out` set. */
@@ -142,7 +145,14 @@ int resource__device_choose(struct resource__request *request);
 
 /* Sets request->span. */
 int resource__version(struct resource__request *request);
+/* The same if it is known without a request or a wait; may be called under host->lock. */
+bool resource__version_known(struct resource__request *request);
 void resource__followed_free(struct lambda__slot *slot);
+
+/* --- offers.c ---------------------------------------------------------------------------------------------------- */
+
+/* Under host->lock: the run keeps the offered entries that it has used, and loses the others. */
+void resource__offers_close(struct lambda__process *process, struct sluice_context *context);
 
 /* --- remote.c: orders to a sandboxed process. It may be dead afterwards. ----------------------------------------- */
 
