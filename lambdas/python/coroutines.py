@@ -72,6 +72,7 @@ def run(awaitable: Awaitable[object], seconds: float, deadline: type[BaseExcepti
     """Returns the result once all tasks have ended. Raises `deadline` after `seconds`; 0 means no limit."""
     loop = _Loop()
     unhandled: list[BaseException] = []
+    timer: asyncio.TimerHandle | None = None
 
     def note(loop: asyncio.AbstractEventLoop, report: dict[str, Any]) -> None:
         if "exception" in report and not loop.is_closed():

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Measures what a cached model adds to each event, beside reading the model in each run.
 
-Three copies of a lambda take turns: one uses no model, one a resource, and one `get`. Events come one at a time. A figure
-is the median over the rounds of the difference to the first copy. The target for the resource is 50 us.
+Two copies of a lambda take turns: one uses no model, and one a resource. Events come one at a time. A figure is the
+median over the rounds of the difference between their means; the target is 50 us. A third copy uses `get`.
 """
 
 import argparse
@@ -42,20 +42,26 @@ def event_key(cluster, way, remote):
 
 
 def drive(cluster, name, key, events):
-    """Mean run time, and the nodes' and sandboxes' CPU time, in microseconds per event."""
+    """Per event: the run time and the CPU time of nodes and sandboxes, in microseconds, and the nodes' reads."""
+    client = cluster.http()
+
     def cpu():
         return sum(cpu_ns(node.child.pid) for node in cluster.nodes.values())
 
-    client, before = cluster.http(), status(cluster, name)
-    began = cpu()
-    for _ in range(events):
-        assert client.put(key, b"x").status < 300
-        time.sleep(0.0005)
-    used = cpu() - began
-    cluster.wait_for(lambda: status(cluster, name)["queued"] == 0, 120, "events wait")
-    after = status(cluster, name)
-    assert after["failures"] == 0, after["last_error"]
-    return (after["run_ns"] - before["run_ns"]) / events / 1000, used / events / 1000
+    def send(count):
+        began = cpu()
+        for _ in range(count):
+            assert client.put(key, b"x").status < 300
+            time.sleep(0.0005)
+        used = cpu() - began
+        cluster.wait_for(lambda: status(cluster, name)["queued"] == 0, 120, "events wait")
+        now = status(cluster, name)
+        assert now["failures"] == 0, now["last_error"]
+        return now["run_ns"], sum(node["figures"]["reads"] for node in cluster.status()["nodes"]), used
+
+    # After a pause, the sandbox is stopped and the model's shard needs a disk write to close time.
+    (run_before, reads_before, _), (run_after, reads_after, used) = send(min(events, 5)), send(events)
+    return (run_after - run_before) / events / 1000, used / events / 1000, (reads_after - reads_before) / events
 
 
 def measure(cluster, what, language, isolation, options, remote=False):
@@ -63,14 +69,13 @@ def measure(cluster, what, language, isolation, options, remote=False):
     source = (BUILD / "tests/bench/touch.so") if language == "C" else HERE / "touch.py"
     for way in WAYS:
         upload(cluster, way, source.read_bytes(), source.suffix[1:], isolation=isolation, config={"prefix": f"frames/{way}/"}, load_timeout_ms=60_000)
-        drive(cluster, way, keys[way], 1)
-    # Reading a large model from another node takes long, so `get` has fewer events.
-    rounds = [{way: drive(cluster, way, keys[way], 1 if way == "get" else options.events) for way in WAYS} for _ in range(options.rounds)]
+    rounds = [{way: drive(cluster, way, keys[way], options.events) for way in ("none", "resource")} for _ in range(options.rounds)]
+    get = drive(cluster, "get", keys["get"], 3)[0]
     if keys != {way: event_key(cluster, way, remote) for way in WAYS}:
         print("models   a leader changed during the next measurement, so it mixes both cases", flush=True)
-    run, cpu, get = (statistics.median(each[way][figure] - each["none"][figure] for each in rounds) for way, figure in (("resource", 0), ("resource", 1), ("get", 0)))
-    print(f"models   {what:24} {language:6} {isolation:9}  a resource adds {run:6.1f} us to a run ({'met' if run < TARGET_US else 'MISSED'}: {TARGET_US}) "
-          f"and {cpu:6.1f} us of CPU; a get adds {get:9,.0f} us", flush=True)
+    run, cpu, reads = (statistics.median(each["resource"][figure] - each["none"][figure] for each in rounds) for figure in range(3))
+    print(f"models   {what:24} {language:6} {isolation:9}  {'met   ' if max(run, cpu) < TARGET_US else 'MISSED'}  a resource adds {run:6.1f} us to a run, "
+          f"{cpu:6.1f} us of CPU and {reads:.2f} reads; a run with get takes {get / 1000:,.1f} ms", flush=True)
     for way in WAYS:
         cluster.http().call("DELETE", f"/v1/lambdas/{way}")
 
@@ -78,7 +83,7 @@ def measure(cluster, what, language, isolation, options, remote=False):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--bytes", type=int, default=64 << 20, help="size of the model")
-    parser.add_argument("--events", type=int, default=500, help="in each round")
+    parser.add_argument("--events", type=int, default=200, help="in each round")
     parser.add_argument("--rounds", type=int, default=5)
     options = parser.parse_args()
     (BUILD / "tests/bench").mkdir(parents=True, exist_ok=True)
