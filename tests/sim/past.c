@@ -63,6 +63,29 @@ static void later(void (*run)(struct sim_event *event))
 static void restore(struct sim_event *event);
 static void range(struct sim_event *event);
 
+static void read_back(void *arg, const struct sluice_answer *answer)
+{
+    const struct sluice_version *wanted = arg;
+    if (answer->status == SLUICE_NOT_FOUND ||
+        (answer->status == SLUICE_OK && answer->objects[0].version != wanted->version))
+        sim_fail("a follower read does not show version %llu of %s, which its client has restored",
+                 (unsigned long long)wanted->version, wanted->key);
+}
+
+/* Followers may not have applied the restore yet. */
+static void read_from_followers(struct sim_past *self)
+{
+    for (uint32_t i = 0; i < OLD_KEYS; i++) {
+        struct sluice_version *version = &self->versions[i];
+        const struct sluice_get get = {.call = {.timeout_ms = CALL_MS},
+                                       .key = version->key,
+                                       .key_size = version->key_size,
+                                       .at_ns = version->time_ns,
+                                       .stable = true};
+        sluice_get(self->user->client, &get, read_back, version);
+    }
+}
+
 static void restored(void *arg, const struct sluice_answer *answer)
 {
     (void)arg;
@@ -70,6 +93,8 @@ static void restored(void *arg, const struct sluice_answer *answer)
         sim_fail("a backup is not taken back: %s", answer->detail);
     sim.past->restored = answer->status == SLUICE_OK;
     sim.totals.restores += sim.past->restored;
+    if (sim.past->restored && !sim.ending)
+        read_from_followers(sim.past);
     later(sim.past->restored ? range : restore);
 }
 

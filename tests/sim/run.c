@@ -243,16 +243,22 @@ static void fault_tick(struct sim_event *event)
 #define AMBUSH_NS (1700 * NS_PER_MS)
 #define HUSH_NS   (4 * NS_PER_S)
 
-static void ambush(struct sim_event *event)
+/* The node that leads the first shard and is not paused; 0: there is none. */
+static uint32_t first_leader(void)
 {
-    uint32_t leader = 0;
-    free(event);
-    for (uint32_t id = 1; id <= sim.node_count && leader == 0; id++) {
+    for (uint32_t id = 1; id <= sim.node_count; id++) {
         const struct sim_node *node = &sim.nodes[id];
         const struct replica *replica = node->up ? host__replica(node->host, 1) : NULL;
         if (replica != NULL && sim.now >= node->paused_until && replica->leading)
-            leader = id;
+            return id;
     }
+    return 0;
+}
+
+static void ambush(struct sim_event *event)
+{
+    uint32_t leader = first_leader();
+    free(event);
     if (leader == 0 || sim.healing)
         return;
     for (uint32_t id = 1; id <= sim.node_count; id++) {
@@ -272,6 +278,23 @@ static void hush(struct sim_event *event)
     sim.quiet_until = sim.now + QUIET_NS;
     sim_after(AMBUSH_NS, ambush, NULL);
     sim_after(HUSH_NS, hush, NULL);
+}
+
+/* A leader is paused and cut off from its peers. It wakes up to clients' reads before it hears of its successor. */
+#define FREEZE_NS (900 * NS_PER_MS)
+
+static void freeze(struct sim_event *event)
+{
+    uint32_t leader = first_leader();
+    free(event);
+    if (sim.healing)
+        return;
+    heal_links();
+    for (uint32_t id = 1; leader != 0 && id <= sim.node_count; id++)
+        sim.cut[leader][id] = sim.cut[id][leader] = id != leader;
+    if (leader != 0)
+        sim.nodes[leader].paused_until = sim.now + FREEZE_NS;
+    sim_after(leader != 0 ? 3 * FREEZE_NS / 2 : FREEZE_NS / 4, freeze, NULL);
 }
 
 static void run_in_peace(uint64_t span)
@@ -295,6 +318,8 @@ void sim_run_seed(uint64_t seed, uint64_t steps)
     sim_after(FAULT_TICK_NS, fault_tick, NULL);
     if (seed % 8 == 3 && sim.node_count > 1 && !sim.memory_only)
         sim_after(HUSH_NS / 2, hush, NULL);
+    if (seed % 32 == 7 && sim.node_count > 1 && !sim.memory_only)
+        sim_after(FREEZE_NS / 2, freeze, NULL);
     sim_clients_start();
     sim_users_start();
     sim_past_start();
@@ -316,8 +341,9 @@ void sim_run_seed(uint64_t seed, uint64_t steps)
     for (uint32_t id = 1; id <= sim.node_count; id++)
         if (!sim.nodes[id].up)
             sim_start(&sim.nodes[id]);
-    /* Idempotency records and empty tables alone can fill the tiny volatile budgets, and lambdas could not finish. */
-    for (uint32_t id = 1; sim.lambdas && id <= sim.node_count; id++)
+    /* Idempotency records and empty tables alone can fill the tiny volatile budgets. Lambdas could not finish then,
+     * and under a hold retention could not make room. */
+    for (uint32_t id = 1; (sim.lambdas || sim.hold_time != 0) && id <= sim.node_count; id++)
         if (sim.nodes[id].up)
             sim.nodes[id].host->options.volatile_bytes_max += (UINT64_C(64) << 10) * sim.group_count;
     uint64_t before = sim.totals.acknowledged;
