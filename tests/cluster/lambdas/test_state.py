@@ -130,7 +130,7 @@ def do(event, context):
 """
 
 
-@pytest.fixture(scope="module", params=["inprocess", "process"])
+@pytest.fixture(scope="module", params=[pytest.param("inprocess", marks=pytest.mark.deep), "process"])
 def do(request, tmp_path_factory):
     """Evaluates an expression in a run, and returns the repr of its value."""
     script = tmp_path_factory.mktemp("lambda") / "script.py"
@@ -201,6 +201,7 @@ def test_patches_conditions_and_event_times(do):
     assert "above 0" in do("context.put('doc', 'x', event_time=-1)")
 
 
+@pytest.mark.deep
 def test_overwriting_a_newer_version_than_was_read_is_counted_and_explained(do):
     do("context.get('plain'), context.put('plain', '1'), context.put('plain', '2')")
     do("context.get('plain'), context.put('plain', '3')")

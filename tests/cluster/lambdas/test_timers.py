@@ -41,6 +41,7 @@ def write(cluster, times, until):
         time.sleep(0.02)
 
 
+@pytest.mark.deep
 @VARIANTS
 def test_silences_and_ticks_are_exact_while_nodes_are_killed(tmp_path, language, manifest):
     with Cluster() as cluster:

@@ -31,6 +31,7 @@ def reference(readings):
     return [(*window, len(numbers), sum(numbers)) for window, numbers in windows.items()]
 
 
+@pytest.mark.deep
 @VARIANTS
 def test_windows_equal_the_reference_while_nodes_are_killed(tmp_path, language, manifest):
     with Cluster() as cluster:

@@ -24,8 +24,8 @@ VARIANTS = pytest.mark.parametrize(
     ("language", "manifest"),
     [
         pytest.param("py", {"isolation": "process"}, id="py-process"),
-        pytest.param("c", {"isolation": "process", "placement": "spread"}, id="c-spread", marks=pytest.mark.deep),
-        pytest.param("cc", {"isolation": "inprocess"}, id="cc-inprocess", marks=pytest.mark.deep),
+        pytest.param("c", {"isolation": "process", "placement": "spread"}, id="c-spread"),
+        pytest.param("cc", {"isolation": "inprocess"}, id="cc-inprocess"),
     ],
 )
 

@@ -4,6 +4,7 @@ A founder that has never registered counts as level 1, so it holds the cluster b
 tests/unit/client/test_write.c checks the step from level 2 to level 3 itself.
 """
 
+import pytest
 from harness import BUILD
 from mixed import RELEASED_LEVEL, RELEASED_NODE_FORMAT, Mixed
 
@@ -25,6 +26,7 @@ def traces(cluster):
     return [answer.headers["traceparent"] for answer in answers], [each.get("traceparent") for each in versions]
 
 
+@pytest.mark.deep
 def test_traces_are_kept_once_no_node_is_of_a_release_that_knows_none(released):
     cluster = Mixed(released)
     late = cluster.nodes.pop(3)
