@@ -7,9 +7,11 @@
 #include "core/base/crc.h"
 #include "core/base/text.h"
 
-#define COMMAND_BYTES (1u << 20)        /* that a command takes, or one version */
-#define LEAD_MAX_NS   (3 * NS_PER_S)    /* a backup that is no further ahead of the cluster's clocks is waited for */
-#define LEAD_SLACK_NS (100 * NS_PER_MS) /* for the difference between the clocks of the nodes */
+#define COMMAND_BYTES (1u << 20)     /* that a command takes, or one version */
+#define LEAD_MAX_NS   (3 * NS_PER_S) /* a backup that is no further ahead of the cluster's clocks is waited for */
+#define LEAD_SLACK_NS NS_PER_S       /* the latest timestamp seen can be this far ahead of a shard's clock */
+#define RETRY_NS      (250 * NS_PER_MS)
+#define RETRIES_MAX   ((LEAD_MAX_NS + LEAD_SLACK_NS) / RETRY_NS)
 
 struct part {
     struct restore_job *restore;
@@ -19,8 +21,7 @@ struct part {
     size_t next, *items;          /* of this shard, in order */
     size_t count, first;          /* first: of the command under way */
     struct timer again;
-    bool waited;
-    uint64_t sent_time; /* the latest timestamp that the client had seen when it sent the command */
+    uint32_t retries; /* of the command under way */
 };
 
 struct restore_job {
@@ -142,11 +143,11 @@ static bool waits_for_clock(struct part *part)
         uint64_t time = part->restore->versions[part->items[i]].time_ns;
         newest = time > newest ? time : newest;
     }
-    if (part->waited || newest < part->sent_time || newest > now + LEAD_MAX_NS)
+    if (part->retries == RETRIES_MAX || newest + LEAD_SLACK_NS < now || newest > now + LEAD_MAX_NS)
         return false;
-    part->waited = true;
+    part->retries++;
     part->again.fire = send_again;
-    timer__set(&client->timers, &part->again, clock_monotonic_ns() + (newest > now ? newest - now : 0) + LEAD_SLACK_NS);
+    timer__set(&client->timers, &part->again, clock_monotonic_ns() + RETRY_NS);
     return true;
 }
 
@@ -156,7 +157,7 @@ static void came(struct ask *ask, const struct reply *reply)
     struct restore_job *self = part->restore;
     if (reply->status == SLUICE_OK) {
         ask->client->restored_time = ask->client->seen_time;
-        part->waited = false;
+        part->retries = 0;
         send_next(part);
         return;
     }
@@ -195,7 +196,6 @@ static void send_next(struct part *part)
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the versions");
         return;
     }
-    part->sent_time = self->job.client->seen_time;
     job__ask(&self->job, &part->ask, WIRE_WRITE, came);
     part->ask.owner = part;
     write__ask(&part->ask, part->command, part->shard);

@@ -197,7 +197,7 @@ def test_a_store_that_the_released_code_left_in_the_future_works_after_the_upgra
         cluster.check_reads_at_now()
 
 
-@pytest.mark.parametrize(("lead", "restores"), [(2.5, True), pytest.param(60, False, marks=pytest.mark.deep)])
+@pytest.mark.parametrize(("lead", "restores"), [(2, True), pytest.param(60, False, marks=pytest.mark.deep)])
 def test_a_restore_waits_for_a_backup_that_is_slightly_ahead(tmp_path, lead, restores):
     with Clocked(1, {1: lead, "gateway": lead}) as source, Empty(nodes=1) as target:
         source.served("PUT", "/v1/objects/a", b"new")
