@@ -5,8 +5,10 @@
 
 static void release_body(struct buf *body, int64_t *steps)
 {
-    bool last = body != NULL && atomic_load_explicit(&body->refs, memory_order_relaxed) == 1;
-    *steps -= 1 + (last ? body->size / TRASH_STEP_BYTES : 0);
+    --*steps;
+    /* GCC 14 compiles `1 + (flag ? body->size / N : 0)` into a load that also happens when the flag is false. */
+    if (body != NULL && atomic_load_explicit(&body->refs, memory_order_relaxed) == 1)
+        *steps -= body->size / TRASH_STEP_BYTES;
     buf_unref(body);
 }
 
