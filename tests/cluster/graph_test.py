@@ -58,6 +58,7 @@ def test_a_graph_runs_as_a_whole_and_is_gone_when_it_is_removed():
         apply(cluster, pipeline())
         client.put("in/you", b"world")
         cluster.wait_for(lambda: client.get("greetings/you").body == b"Hello, 21world!\n", LOOP_S, "no greeting")
+        cluster.wait_for(lambda: all(stage["effects"] for stage in stages(cluster).values()), LOOP_S, "an effect is not counted")
         for vertex, seen in stages(cluster).items():
             assert (seen["state"], seen["events"], seen["effects"]) == ("active", 1, 1) and seen["run_ns"] > 0, f"{vertex}: {seen}"
         cluster.wait_for(lambda: all(stage["lag_ns"] == 0 for stage in stages(cluster).values()), LOOP_S, "nothing is to be done, and it lags")

@@ -150,6 +150,10 @@ class Cluster:
     def status(self):
         return self.http().call("GET", "/v1/cluster").json
 
+    def wait_for_preferred_leaders(self):
+        """A new cluster moves leaders after about three seconds. A test that needs them to stay waits for that."""
+        self.wait_for(lambda: all(each["leader"] == each["replicas"][0]["node"] for each in self.status()["shards"]), 30, "leaders keep moving")
+
     def leader_of(self, key):
         """The node that leads the shard of a key, which is made where it is missing."""
         http_client = self.http()

@@ -51,9 +51,9 @@ def objects(cluster, prefix):
     while True:
         page = client.call("GET", f"/v1/objects?prefix={prefix}&limit=10000{cursor}").json
         found += page["objects"]
-        if not page.get("next"):
+        if not page.get("cursor"):
             return found
-        cursor = "&cursor=" + urllib.parse.quote(page["next"])
+        cursor = "&cursor=" + urllib.parse.quote(page["cursor"])
 
 
 def names(cluster, prefix):

@@ -88,7 +88,7 @@ def run(events, context):
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster() as running:
+    with Cluster(nodes=1) as running:  # a new leader would repeat events and form other batches
         yield running
 
 

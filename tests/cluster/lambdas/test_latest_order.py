@@ -36,7 +36,7 @@ def run(events, context):
 
 def test_large_frames_are_skipped_beyond_the_size_of_the_queue(tmp_path):
     frame, gate = bytes(6 << 20), tmp_path / "gate"
-    with Cluster(sluiced_options=("--lambda-deadline-ms", 60000)) as cluster:
+    with Cluster(nodes=1, sluiced_options=("--lambda-deadline-ms", 60000)) as cluster:
         pool(cluster, "cam", kind="volatile")
         upload(cluster, tmp_path, "slow.py", GATED, "--order", "latest", "--config", json.dumps({"gate": str(gate)}))
         put(cluster, "cam/a", frame)

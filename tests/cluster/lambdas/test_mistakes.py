@@ -4,6 +4,7 @@ import time
 import uuid
 
 import pytest
+from delivery_kit import wait_idle
 from harness import Cluster
 from lambda_kit import PATIENCE_S, value
 from ledger import make_pool
@@ -82,18 +83,13 @@ def test_a_wrong_argument_is_refused_with_its_cause(cluster, expression, answer)
     assert value(cluster, "answer/" + key).decode().startswith(answer)
 
 
-def counters(cluster, name, events):
-    cluster.wait_for(lambda: status(cluster, name)["events"] >= events, PATIENCE_S, "events are missing")
-    return status(cluster, name)["counters"]
-
-
 def test_a_window_counts_late_versions(cluster):
     make_pool(cluster, "in", lateness=str(60 * 10**9))
     upload(cluster, "window", WINDOW)
     now = time.time_ns()
     for event_time in now, now - 1, now // 10**9, now - 61 * 10**9, None:
         put(cluster.http(), "in/a", b"1", event_time)
-    assert counters(cluster, "window", 5) == {"late_versions": 2}
+    assert wait_idle(cluster, "window", 5)["counters"] == {"late_versions": 2}
 
 
 def test_a_fan_in_counts_the_writes_that_it_ignores(cluster):

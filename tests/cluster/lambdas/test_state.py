@@ -107,6 +107,7 @@ def test_a_burst_on_one_name_is_counted_exactly(tmp_path, kind):
     with Cluster() as cluster:
         make_pool(cluster, "in", kind=kind)
         install(cluster, build(tmp_path, "count.py"))
+        cluster.wait_for_preferred_leaders()
         client = cluster.http()
         for number in range(200):
             assert client.put(f"in/barn/cow{number}", b"").status in (201, 202)

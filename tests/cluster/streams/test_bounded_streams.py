@@ -87,6 +87,7 @@ def test_a_slow_pipeline_reads_other_pools_at_its_cut_and_its_origin_on_any_node
         install(cluster, "reader", GATED.format(prefix="in/", gate=cluster.directory / "gate", result='context.get("cam/frame").value'), "inprocess")
         install(cluster, "next", AT_ORIGIN, cut="origin")
         put(client, "cam/frame", b"at the cut")
+        cluster.wait_for_preferred_leaders()
         job = next(f"in/{number}" for number in range(100) if cluster.leader_of(f"in/{number}") != cluster.leader_of("cam/frame"))
         put(client, job, b"")
         for _ in range(100):
