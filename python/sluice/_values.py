@@ -198,11 +198,15 @@ def image_array(data: bytes | memoryview) -> Any:
     return need("numpy").array(opened)
 
 
-def _decode(found: Stored, kind: Any) -> Any:
-    data, media = content(found), media_type(found.content_type)
-    if isinstance(getattr(kind, "type", None), str) and hasattr(kind, "decode"):
+def _is_codec(kind: Any) -> bool:
+    return isinstance(getattr(kind, "type", None), str) and hasattr(kind, "decode")
+
+
+def _decode(data: bytes | memoryview, content_type: str, kind: Any) -> Any:
+    media = media_type(content_type)
+    if _is_codec(kind):
         if media != media_type(kind.type):
-            raise ValueError(f"it is {found.content_type}, not {kind.type}")
+            raise ValueError(f"it is {content_type}, not {kind.type}")
         return kind.decode(memoryview(data))
     wants_array = _json.is_array_type(kind)
     if kind is bytes:
@@ -214,10 +218,10 @@ def _decode(found: Stored, kind: Any) -> Any:
     if (kind is None and media.startswith("image/") and "svg" not in media) or getattr(kind, "__module__", "") == "PIL.Image":
         return image(data)
     if not is_json(media) and (kind is str or (kind is None and media.startswith("text/"))):
-        return text(data, found.content_type)
+        return text(data, content_type)
     if kind is None and not is_json(media):
         return bytes(data)
-    parsed = json.loads(text(data, found.content_type))
+    parsed = json.loads(text(data, content_type))
     return parsed if kind is None else _json.build(parsed, kind, getattr(kind, "__name__", "the value"))
 
 
@@ -229,13 +233,26 @@ def undecodable(found: Stored, error: Exception) -> ValueError:
     return ValueError(f"cannot decode {found.key} version {found.version} ({found.content_type}): {cause}")
 
 
+def _decode_bytes(data: bytes | memoryview, kind: Any) -> Any:
+    """Bytes have no content type, so this assumes the one that `encode` gives to a value of that kind."""
+    if kind is None:
+        raise TypeError("bytes have no content type; say what they hold, as in decode(data, dict)")
+    content_type = kind.type if _is_codec(kind) else NPY if _json.is_array_type(kind) else TEXT if kind is str else JSON
+    try:
+        return _decode(data, content_type, kind)
+    except UNDECODABLE as error:
+        raise ValueError(f"cannot decode {len(data)} bytes as {content_type}: {error}") from error
+
+
 @overload
 def decode(found: Stored, kind: None = None) -> Any: ...
 @overload
-def decode(found: Stored, kind: type[T]) -> T: ...
-def decode(found: Stored, kind: Any = None) -> Any:
+def decode(found: Stored | bytes | memoryview, kind: type[T]) -> T: ...
+def decode(found: Stored | bytes | memoryview, kind: Any = None) -> Any:
     """The value as its content type suggests, or as `kind`: a dataclass, a codec, numpy.ndarray, float, str and so on."""
+    if isinstance(found, bytes | memoryview):
+        return _decode_bytes(found, kind)
     try:
-        return _decode(found, kind)
+        return _decode(content(found), found.content_type, kind)
     except UNDECODABLE as error:
         raise undecodable(found, error) from error

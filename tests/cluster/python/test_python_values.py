@@ -139,6 +139,26 @@ def test_corrupt_values_give_value_errors():
                 assert "cannot decode" in str(error)
 
 
+def test_bytes_without_a_content_type_decode_as_the_given_kind():
+    @dataclass
+    class Total:
+        kg: float
+
+    class Word(str):
+        type = "application/x-word"
+        decode = classmethod(lambda cls, data: cls(bytes(data).decode()))
+
+    for value in Total(1.5), {"a": [1]}, 7, "[not JSON", b"\xff":
+        assert sluice.decode(sluice.encode(value)[0], type(value)) == value
+    assert sluice.decode(b"moo", Word) == "moo"
+    assert sluice.decode(memoryview(sluice.encode(numpy.eye(2))[0]), numpy.ndarray).tolist() == [[1, 0], [0, 1]]
+    assert sluice.decode(sluice.encode(PIL.Image.new("L", (3, 2)))[0], PIL.Image.Image).size == (3, 2)
+    with pytest.raises(TypeError, match="say what they hold"):
+        sluice.decode(b"{}")
+    with pytest.raises(ValueError, match="cannot decode 2 bytes as application/json: Total.kg is missing"):
+        sluice.decode(b"{}", Total)
+
+
 def test_times():
     for time in (NOON, numpy.int64(NOON), "2026-05-01T12:00:00Z", "2026-05-01 14:00:00+02:00", numpy.datetime64("2026-05-01T12"),
                  datetime(2026, 5, 1, 7, tzinfo=timezone(timedelta(hours=-5))), stored(b"", ""), -timedelta(seconds=1)):
