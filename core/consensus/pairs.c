@@ -261,7 +261,7 @@ static void note_lease(struct pairs *self, struct pairs_peer *peer, const struct
         return;
     uint64_t held = message->sent_ns <= peer->idle_sent_ns ? self->options.idle_beat_ns / 4 * 5 : self->options.beat_ns;
     /* The first heartbeat to a process may have waited for its start. */
-    if (peer->leased_ns != 0)
+    if (peer->leased_ns != 0 && (self->bystanders >> (peer - self->peers) & 1) == 0)
         note_delay(self, message->sent_ns, message->lease_ns > self->options.lease_ns ? held : 0, now_ns);
     peer->leased_ns = message->sent_ns;
 }

@@ -63,6 +63,7 @@ bool clock__may_reach(struct host *self, uint64_t time)
 void host_clock_members(struct host *self, uint64_t nodes)
 {
     self->clocks.members_known = true;
+    self->pairs.bystanders = ~nodes;
     steady_set_peers(&self->clocks.steady, nodes & ~paxos_mask(self->options.pairs.node));
 }
 

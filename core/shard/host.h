@@ -360,7 +360,8 @@ struct hlc *host_clock(struct host *self);
 const struct steady *host_steady(const struct host *self);
 /* Before host_start: the timeline that a former process of this node had. */
 void host_restore_timeline(struct host *self, const struct timeline_span *spans, uint32_t count);
-/* The nodes whose clocks make up a majority, as a mask. Until it is called: all peers that were added. */
+/* The nodes whose clocks make up a majority and whose delays raise the peer timeout, as a mask. Until it is called: all
+ * peers that were added. */
 void host_clock_members(struct host *self, uint64_t nodes);
 
 /* Builds and sends one reply; for env.control too. `text` becomes the body where no body is given. */

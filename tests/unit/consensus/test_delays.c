@@ -87,6 +87,14 @@ Test(delays, two_stalls_change_nothing_and_the_third_raises_the_timeout_until_it
     cr_assert_eq(lease_asked, 60 * MS);
 }
 
+Test(delays, a_slow_compute_node_does_not_slow_down_the_next_failover)
+{
+    open_pairs(0, 3000);
+    pairs.bystanders = UINT64_C(1) << 2;
+    starve(100, 10);
+    cr_assert_eq(pairs.timeout_ns, 60 * MS);
+}
+
 Test(delays, outages_do_not_slow_down_the_next_failover)
 {
     open_pairs(0, 3000);
