@@ -1258,6 +1258,8 @@ paths:
                         state: {description: "`silent`: connected but not responding. `unreachable`: not connected.", enum: [up, silent, unreachable]}
                         reachable: {type: boolean}
                         membership: {enum: [joining, up, draining, gone]}
+                        role: {description: A compute node holds no replicas., enum: [storage, compute]}
+                        labels: {type: object, additionalProperties: {type: string}, examples: [{gpu: a100, site: barn}]}
                         levels: {description: The lowest and highest cluster level that the node last registered., type: array, items: {type: integer}, minItems: 2, maxItems: 2}
                         addresses: {$ref: "#/components/schemas/NodeAddresses"}
                         not_ready: {description: Why the node is not ready; absent if it is., type: string}
@@ -1607,6 +1609,7 @@ components:
               node: {$ref: "#/components/schemas/NodeId"}
               role: {description: "leader, follower, candidate, learner or unreachable.", type: string}
               wanted: {description: The cluster map places a replica on this node., type: boolean}
+              misplaced: {description: "Only if the node does not match the pool's selector, and no matching node is free.", type: boolean}
               member: {description: The replica is a voter according to the leader's log., type: boolean}
               learner: {description: The replica is catching up and does not vote., type: boolean}
               stable: {type: string}
@@ -1749,6 +1752,7 @@ components:
         shards: {type: integer, minimum: 1}
         replicas: {type: integer, minimum: 1, maximum: 7}
         affinity: {description: A regular expression. Keys with the same first capture group (or whole match) share a shard., type: [string, "null"]}
+        selector: {description: "The storage nodes that hold the replicas; 409 if fewer match than `replicas`. Another selector moves the replicas, an empty one removes it, and a policy without one keeps it.", $ref: "#/components/schemas/Selector"}
         retention:
           type: object
           properties:
@@ -1769,6 +1773,12 @@ components:
       required: [prefix, kind]
       properties:
         prefix: {description: Empty for the root pool., type: string}
+        misplaced_replicas: {description: "Only with a selector: replicas on nodes that do not match it, because too few do.", type: integer}
+        missing_replicas: {description: "Only with a selector: replicas that the pool lacks after a forced removal or recovery.", type: integer}
+    Selector:
+      description: "Requirements on a node's labels, separated by commas: `KEY`, `!KEY`, `KEY=VALUE` or `KEY!=VALUE`. A node must meet all of them. Needs cluster level 4."
+      type: string
+      examples: [gpu, "disk=ssd,site!=barn"]
     Hold:
       type: object
       required: [name, at_ns, state]

@@ -66,10 +66,42 @@ static void links_text(const json_t *node, struct bytes *out)
         cli_must_status(bytes_append(out, "-", 1));
 }
 
+static bool any_designated(const json_t *nodes)
+{
+    size_t i;
+    const json_t *node;
+    json_array_foreach(nodes, i, node)
+    {
+        const char *role = json_string_value(json_object_get(node, "role"));
+        if (json_object_size(json_object_get(node, "labels")) > 0 || (role != NULL && strcmp(role, "storage") != 0))
+            return true;
+    }
+    return false;
+}
+
+static void add_designation(struct cli_table *table, const json_t *node)
+{
+    char scratch[CLI_NUMBER_BYTES];
+    struct bytes text = {0};
+    const char *key;
+    const json_t *value;
+    json_object_foreach(json_object_get(node, "labels"), key, value)
+    {
+        if (json_is_string(value))
+            cli_must_status(bytes_printf(&text, "%s%s=%s", text.size > 0 ? "," : "", key, json_string_value(value)));
+    }
+    cli_table_cell(table, cli_member(node, "role", scratch));
+    cli_table_cell(table, text.size == 0 ? "-" : cli_text(&text));
+    bytes_free(&text);
+}
+
+/* The last two columns appear only in a cluster that uses them. */
 static void show_nodes(const json_t *nodes)
 {
-    static const char *const names[] = {"NODE", "STATE", "MEMBER", "UPTIME", "LINKS", "DISK FREE", "OF", "DISK"};
-    struct cli_table table = {.columns = 8};
+    static const char *const names[] = {"NODE",      "STATE", "MEMBER", "UPTIME", "LINKS",
+                                        "DISK FREE", "OF",    "DISK",   "ROLE",   "LABELS"};
+    const bool designated = any_designated(nodes);
+    struct cli_table table = {.columns = designated ? 10 : 8};
     char scratch[CLI_NUMBER_BYTES];
     size_t i;
     const json_t *node;
@@ -90,6 +122,8 @@ static void show_nodes(const json_t *nodes)
         cli_member_size(storage, "total_bytes", scratch);
         cli_table_cell(&table, scratch);
         cli_table_cell(&table, cli_member(storage, "state", scratch));
+        if (designated)
+            add_designation(&table, node);
         bytes_free(&links);
     }
     cli_table_print(&table);
@@ -155,7 +189,7 @@ static void replica_notes(const json_t *replica, struct bytes *out)
     const char *behind = cli_member(replica, "lag", scratch);
     const char *role = json_string_value(json_object_get(replica, "role"));
     const json_t *wanted = json_object_get(replica, "wanted"), *member = json_object_get(replica, "member");
-    const char *notes[4];
+    const char *notes[5];
     size_t count = 0;
     if (role != NULL && strcmp(role, "unreachable") == 0)
         notes[count++] = "unreachable";
@@ -165,6 +199,8 @@ static void replica_notes(const json_t *replica, struct bytes *out)
         notes[count++] = "not a member yet";
     if (json_is_false(wanted))
         notes[count++] = json_is_false(member) ? "left" : "leaving";
+    if (json_is_true(json_object_get(replica, "misplaced")))
+        notes[count++] = "misplaced";
     bool late = strcmp(behind, "0") != 0 && strcmp(behind, "-") != 0;
     for (size_t i = 0; i < count; i++)
         cli_must_status(bytes_printf(out, "%s%s", i == 0 ? " (" : ", ", notes[i]));

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cli/http.h"
+#include "protocol/labels.h"
 
 #define SHARDS_MAX   1024
 #define REPLICAS_MAX 7
@@ -12,6 +13,7 @@ enum {
     OPTION_SHARDS,
     OPTION_REPLICAS,
     OPTION_AFFINITY,
+    OPTION_SELECTOR,
     OPTION_LATENESS,
     OPTION_POLICY,
     OPTION_FORCE
@@ -108,6 +110,21 @@ static void add_row(struct cli_table *table, const json_t *pool)
     cli_table_cell(table, cli_member(pool, "state", scratch));
 }
 
+static void show_selector(const json_t *pool)
+{
+    const char *selector = json_string_value(json_object_get(pool, "selector"));
+    const char *prefix = json_string_value(json_object_get(pool, "prefix"));
+    long long misplaced = json_integer_value(json_object_get(pool, "misplaced_replicas"));
+    long long missing = json_integer_value(json_object_get(pool, "missing_replicas"));
+    if (selector == NULL || prefix == NULL)
+        return;
+    printf("pool %s selects the nodes with %s", *prefix == '\0' ? "/" : prefix, selector);
+    if (misplaced + missing > 0)
+        printf(", but too few match: %lld of its replicas are on other nodes, and %lld are missing", misplaced,
+               missing);
+    putchar('\n');
+}
+
 static void show_pools(const json_t *pools)
 {
     static const char *const heading[] = {"PREFIX", "KIND", "SHARDS", "REPLICAS", "AFFINITY", "LATENESS", "STATE"};
@@ -120,6 +137,8 @@ static void show_pools(const json_t *pools)
         add_row(&table, pools);
     json_array_foreach(pools, i, pool) add_row(&table, pool);
     cli_table_print(&table);
+    show_selector(pools);
+    json_array_foreach(pools, i, pool) show_selector(pool);
 }
 
 static int show_answer(const struct pool *self, const char *path)
@@ -178,6 +197,8 @@ static const struct argp_option put_options[] = {
     {"shards", OPTION_SHARDS, "N", 0, "Number of independent logs over which keys are spread (default: 8)", 0},
     {"replicas", OPTION_REPLICAS, "N", 0, "Copies of each shard (default: 3)", 0},
     {"affinity", OPTION_AFFINITY, "REGEX", 0, "Place keys with the same first capture group in the same shard", 0},
+    {"selector", OPTION_SELECTOR, "SELECTOR", 0,
+     "Keep the replicas on the nodes with these labels, such as disk=ssd; '' removes the selector", 0},
     {"lateness", OPTION_LATENESS, "SECONDS", 0, "How far an event time may lag before the version is marked late", 0},
     {"policy", OPTION_POLICY, "JSON", 0, "The policy as in the REST API; other options are added to it", 0},
     {0},
@@ -199,6 +220,7 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
     struct pool *self = state->input;
     json_error_t error;
     json_t *policy;
+    char selector[SELECTOR_BYTES], why[LABEL_ERROR_BYTES];
     switch (key) {
     case OPTION_KIND:
         json_object_set_new(self->policy, "kind", json_string(arg));
@@ -213,6 +235,11 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_AFFINITY:
         json_object_set_new(self->policy, "affinity", json_string(arg));
+        return 0;
+    case OPTION_SELECTOR:
+        if (!selector_parse(arg, selector, why))
+            argp_error(state, "--selector: %s", why);
+        json_object_set_new(self->policy, "selector", json_string(selector));
         return 0;
     case OPTION_LATENESS:
         json_object_set_new(self->policy, "lateness", lateness_of(state, arg));
@@ -240,9 +267,10 @@ static int pool_put(int argc, char **argv)
         .doc =
             "Creates a pool for the keys under PREFIX, or replaces an existing pool's retention, lateness and deltas.\v"
             "A pool's kind, shards, replicas and affinity cannot change. A new pool needs a PREFIX that has no "
-            "versions yet.\n"
+            "versions yet. A selector stays until you give another one, which moves the replicas.\n"
             "Examples:\n"
             "  sluice pool put farm/frames --kind volatile --shards 4\n"
+            "  sluice pool put farm/video --selector disk=ssd\n"
             "  sluice pool put bell --kind trigger --shards 1\n"
             "  sluice pool put farm/herd --affinity 'farm/herd/(cow[0-9]+)/.*'\n" CLI_EXIT_DOC};
     struct pool self = {.policy = cli_must(json_object())};

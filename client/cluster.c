@@ -143,6 +143,8 @@ static json_t *node_json(const struct map_node *node, const struct cluster_job *
                                            : "unreachable",
                   "reachable", told != NULL, "addresses", addresses, "incarnation", number_text(node->incarnation));
     json_object_set_new(document, "membership", json_string(map_node_state_name(node->state)));
+    json_object_set_new(document, "role", json_string(map_role_name(node->compute)));
+    json_object_set_new(document, "labels", labels_json(node->labels));
     json_object_set_new(document, "levels", json_pack("[i, i]", (int)node->level_min, (int)node->level_max));
     for (size_t i = 0; i < sizeof(kept) / sizeof(kept[0]); i++) {
         json_t *value = json_object_get(told, kept[i]);
@@ -216,6 +218,15 @@ static json_t *replicas_json(const struct map_shard *shard, const struct cluster
     return replicas;
 }
 
+/* The wanted replicas come first. */
+static void mark_misplaced(const struct map *map, const struct map_shard *shard, json_t *replicas)
+{
+    const char *selector = map->pools[shard->pool].selector;
+    for (size_t i = 0; selector[0] != '\0' && i < shard->replica_count; i++)
+        if (!selector_matches(selector, map_node_find(map, shard->replicas[i].node)->labels))
+            json_object_set_new(json_array_get(replicas, i), "misplaced", json_true());
+}
+
 static json_t *shard_json(const struct map *map, const struct map_shard *shard, const struct cluster_job *self)
 {
     const json_t *entry = NULL;
@@ -224,8 +235,10 @@ static json_t *shard_json(const struct map *map, const struct map_shard *shard, 
                                  shard->pool < map->pool_count ? map->pools[shard->pool].prefix : NULL, "epoch",
                                  (json_int_t)shard->epoch, "leader", (int)leader, "moving", shard->moving != 0,
                                  "replicas", replicas_json(shard, self, entry));
-    if (shard->pool < map->pool_count)
+    if (shard->pool < map->pool_count) {
         json_object_set_new(document, "kind", json_string(map_pool_kind_name(map->pools[shard->pool].kind)));
+        mark_misplaced(map, shard, json_object_get(document, "replicas"));
+    }
     if (entry != NULL) {
         json_object_set_new(document, "stable", number_text(number_of(entry, "stable")));
         json_object_set_new(document, "ballot", number_text(number_of(entry, "ballot")));

@@ -45,8 +45,23 @@ static json_t *number_text(uint64_t number)
     return json_string(text);
 }
 
+/* The selector, and by how many replicas the map falls short of it. */
+static void add_selector(const struct map *map, const struct map_pool *pool, json_t *document)
+{
+    uint64_t selected = map_selected(map, pool->selector);
+    json_int_t misplaced = 0, missing = 0;
+    for (size_t i = 0; i < pool->shard_count; i++) {
+        const struct map_shard *shard = map_shard_find(map, pool->shards[i]);
+        misplaced += __builtin_popcountll(map_wanted(shard) & ~selected);
+        missing += (json_int_t)pool->replicas - (json_int_t)shard->replica_count;
+    }
+    json_object_set_new(document, "selector", json_string(pool->selector));
+    json_object_set_new(document, "misplaced_replicas", json_integer(misplaced));
+    json_object_set_new(document, "missing_replicas", json_integer(missing));
+}
+
 /* What is not limited is left out, so that this document can be put again as it is. */
-static json_t *pool_json(const struct map_pool *pool)
+static json_t *pool_json(const struct map *map, const struct map_pool *pool)
 {
     json_t *retention = json_object();
     if (pool->retention_count > 0)
@@ -55,11 +70,14 @@ static json_t *pool_json(const struct map_pool *pool)
         json_object_set_new(retention, "age", number_text(pool->retention_age_ns));
     if (pool->retention_bytes > 0)
         json_object_set_new(retention, "bytes", number_text(pool->retention_bytes));
-    return json_pack("{s:s, s:s, s:s, s:I, s:I, s:s?, s:o, s:o, s:o*}", "prefix", pool->prefix, "kind",
-                     map_pool_kind_name(pool->kind), "state", map_pool_state_name(pool->state), "shards",
-                     (json_int_t)pool->shard_count, "replicas", (json_int_t)pool->replicas, "affinity", pool->affinity,
-                     "retention", retention, "lateness", number_text(pool->lateness_ns), "deltas",
-                     map_deltas_json(pool));
+    json_t *document =
+        json_pack("{s:s, s:s, s:s, s:I, s:I, s:s?, s:o, s:o, s:o*}", "prefix", pool->prefix, "kind",
+                  map_pool_kind_name(pool->kind), "state", map_pool_state_name(pool->state), "shards",
+                  (json_int_t)pool->shard_count, "replicas", (json_int_t)pool->replicas, "affinity", pool->affinity,
+                  "retention", retention, "lateness", number_text(pool->lateness_ns), "deltas", map_deltas_json(pool));
+    if (pool->selector[0] != '\0')
+        add_selector(map, pool, document);
+    return document;
 }
 
 static const struct map_pool *pool_of(const struct pool_job *self)
@@ -121,7 +139,7 @@ static void put_done(struct job *job)
     if (pool == NULL)
         job__fail(job, SLUICE_CONFLICT, "the pool was deleted by somebody else meanwhile");
     else
-        job__answer_document(job, pool_json(pool));
+        job__answer_document(job, pool_json(job->client->map, pool));
 }
 
 static void live(struct ask *ask, const struct reply *reply)
@@ -181,7 +199,7 @@ static void begun_shows(struct job *job)
     if (pool == NULL) {
         job__fail(job, SLUICE_CONFLICT, "the pool was deleted by somebody else meanwhile");
     } else if (pool->state == MAP_POOL_LIVE) {
-        job__answer_document(job, pool_json(pool));
+        job__answer_document(job, pool_json(job->client->map, pool));
     } else if (around == NULL) {
         send_change(self, "pool_live", live);
     } else if (!order(self, WIRE_COMMAND_CLOSE_PREFIX, self->prefix, around)) {
@@ -209,6 +227,11 @@ static void put_go(struct job *job)
         if (!change__await_nodes(job, put_go) && !change__renew(&self->change, job, put_go))
             job__fail(job, SLUICE_UNPROCESSABLE,
                       "lambdas as delta codecs are offered once all nodes run a release that knows them");
+        return;
+    }
+    if (json_object_get(self->policy, "selector") != NULL && job->client->map->level < MAP_LEVEL_LABELS) {
+        if (!change__await_nodes(job, put_go) && !change__renew(&self->change, job, put_go))
+            job__fail(job, SLUICE_UNPROCESSABLE, "a selector needs cluster level 4; finish upgrading the nodes");
         return;
     }
     json_t *document =
@@ -376,13 +399,13 @@ static void get_go(struct job *job)
         if (pool == NULL)
             job__fail(job, SLUICE_NOT_FOUND, "there is no such pool");
         else
-            job__answer_document(job, pool_json(pool));
+            job__answer_document(job, pool_json(job->client->map, pool));
         return;
     }
     json_t *pools = json_array();
     for (size_t i = 0; i < map->pool_count; i++)
         if (!run_is_internal_pool(map->pools[i].prefix))
-            json_array_append_new(pools, pool_json(&map->pools[i]));
+            json_array_append_new(pools, pool_json(map, &map->pools[i]));
     job__answer_document(job, json_pack("{s:o}", "pools", pools));
 }
 

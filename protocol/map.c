@@ -220,6 +220,22 @@ uint64_t map_wanted(const struct map_shard *shard)
     return mask;
 }
 
+uint64_t map_selected(const struct map *self, const char *selector)
+{
+    uint64_t mask = 0;
+    for (size_t i = 0; i < self->node_count; i++) {
+        const struct map_node *node = &self->nodes[i];
+        if (node->id < 64 && node->state != MAP_NODE_GONE && selector_matches(selector, node->labels))
+            mask |= UINT64_C(1) << node->id;
+    }
+    return mask;
+}
+
+const char *map_role_name(bool compute)
+{
+    return compute ? "compute" : "storage";
+}
+
 const char *map_node_state_name(enum map_node_state state)
 {
     static const char *const names[] = {"up", "joining", "draining", "gone"};

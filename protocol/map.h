@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "api/sluice_status.h"
+#include "protocol/labels.h"
 #include "protocol/lambda_options.h"
 #include "protocol/map_history.h"
 #include "protocol/release.h"
@@ -37,6 +38,8 @@ struct json_t;
 #define MAP_LEVEL_IDENTITY 4u
 /* From this level on a lambda has options, an identity and a start in the past, and its order may be "latest". */
 #define MAP_LEVEL_OPTIONS MAP_LEVEL_IDENTITY
+/* From this level on nodes have labels and a role, and pools and lambdas may have selectors. */
+#define MAP_LEVEL_LABELS MAP_LEVEL_IDENTITY
 /* Below this level a lambda that crashed a node is disabled without a word why. */
 #define MAP_LEVEL_CRASHED 3u
 
@@ -54,6 +57,8 @@ struct map_node {
     uint64_t incarnation;          /* the process that registered last; 0 none yet */
     char **addresses;              /* fabric addresses, best first */
     size_t address_count;
+    bool compute;              /* it never holds a replica, and counts toward no majority */
+    char labels[LABELS_BYTES]; /* as its process gave them last */
 };
 
 struct map_replica {
@@ -89,9 +94,10 @@ struct map_pool {
     uint64_t lateness_ns;
     /* What patches may be written in: 0: in any; else 1, and 1 << codec for each of those that are named. */
     uint32_t delta_codecs;
-    char *delta_lambda;      /* whose format it takes beside them; NULL: none */
-    uint32_t delta_chain;    /* deltas that may build on one another; 0: the nodes' own bound */
-    void *affinity_compiled; /* the router's */
+    char *delta_lambda;            /* whose format it takes beside them; NULL: none */
+    uint32_t delta_chain;          /* deltas that may build on one another; 0: the nodes' own bound */
+    void *affinity_compiled;       /* the router's */
+    char selector[SELECTOR_BYTES]; /* of the nodes that are to hold its replicas; "": any storage node */
     /* From MAP_LEVEL_IDENTITY on; see map_history.h. */
     uint64_t live_ns;    /* when it went live; 0: before that level */
     uint64_t history;    /* not 0: its keys may have had versions in an enclosing pool before this time */
@@ -209,6 +215,10 @@ const struct map_node *map_node_find(const struct map *self, uint16_t id);
 const struct map_replica *map_replica_find(const struct map_shard *shard, uint16_t node);
 /* The nodes that are wanted, as a mask. */
 uint64_t map_wanted(const struct map_shard *shard);
+/* The nodes whose labels match and that have not gone, as a mask. */
+uint64_t map_selected(const struct map *self, const char *selector);
+/* "storage" or "compute". */
+const char *map_role_name(bool compute);
 const char *map_node_state_name(enum map_node_state state);
 bool map_pool_takes(const struct map_pool *pool, unsigned codec);
 /* {"codecs", "lambda", "chain"}, as users and the document write it; NULL where the pool says nothing of deltas, or

@@ -49,6 +49,10 @@ static json_t *format_nodes(const struct map *self)
             good = set(item, "state", json_string(map_node_state_name(node->state)));
         if (item != NULL && good && node->level_max > 1)
             good = set(item, "levels", json_pack("[i, i]", (int)node->level_min, (int)node->level_max));
+        if (item != NULL && good && node->compute)
+            good = set(item, "role", json_string(map_role_name(true)));
+        if (item != NULL && good && node->labels[0] != '\0')
+            good = set(item, "labels", json_string(node->labels));
         good = add(array, item) && good;
     }
     if (good)
@@ -85,13 +89,14 @@ static json_t *format_pools(const struct map *self)
         for (size_t k = 0; good && k < pool->shard_count; k++)
             good = add(shards, json_integer(pool->shards[k]));
         if (good)
-            good = add(array, json_pack("{s:s, s:s, s:s, s:i, s:s?, s:O, s:{s:o, s:o, s:o}, s:o, s:o*}", "prefix",
+            good = add(array, json_pack("{s:s, s:s, s:s, s:i, s:s?, s:O, s:{s:o, s:o, s:o}, s:o, s:o*, s:s*}", "prefix",
                                         pool->prefix, "kind", map_pool_kind_name(pool->kind), "state",
                                         map_pool_state_name(pool->state), "replicas", (int)pool->replicas, "affinity",
                                         pool->affinity, "shards", shards, "retention", "count",
                                         number_text(pool->retention_count), "age", number_text(pool->retention_age_ns),
                                         "bytes", number_text(pool->retention_bytes), "lateness",
-                                        number_text(pool->lateness_ns), "deltas", map_deltas_json(pool)));
+                                        number_text(pool->lateness_ns), "deltas", map_deltas_json(pool), "selector",
+                                        pool->selector[0] == '\0' ? NULL : pool->selector));
         json_decref(shards);
     }
     if (good)

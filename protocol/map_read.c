@@ -151,6 +151,19 @@ static enum sluice_status read_node_state(const struct map__reading *reading, co
     return SLUICE_OK;
 }
 
+static enum sluice_status read_node_labels(const struct map__reading *reading, const json_t *item,
+                                           struct map_node *node)
+{
+    char error[LABEL_ERROR_BYTES] = "a text was expected";
+    const json_t *role = json_object_get(item, "role"), *labels = json_object_get(item, "labels");
+    node->compute = role != NULL;
+    if (role != NULL && (!json_is_string(role) || strcmp(json_string_value(role), map_role_name(true)) != 0))
+        return map__refuse(reading, "cluster map: node %u has a role that is not known here", node->id);
+    if (labels != NULL && (!json_is_string(labels) || !labels_add(node->labels, json_string_value(labels), error)))
+        return map__refuse(reading, "cluster map: the labels of node %u: %s", node->id, error);
+    return SLUICE_OK;
+}
+
 static enum sluice_status read_node(const struct map__reading *reading, const json_t *item, struct map_node *node)
 {
     uint64_t id = 0;
@@ -165,6 +178,8 @@ static enum sluice_status read_node(const struct map__reading *reading, const js
         return status;
     node->id = (uint16_t)id;
     status = read_node_state(reading, item, node);
+    if (status == SLUICE_OK)
+        status = read_node_labels(reading, item, node);
     if (status != SLUICE_OK)
         return status;
     for (size_t i = 0; i < json_array_size(addresses); i++) {
@@ -281,6 +296,10 @@ static enum sluice_status read_policy(const struct map__reading *reading, const 
         status = optional_number(reading, item, "a pool", "lateness", &pool->lateness_ns);
     if (status == SLUICE_OK)
         status = read_deltas(reading, json_object_get(item, "deltas"), pool);
+    char error[LABEL_ERROR_BYTES];
+    const json_t *selector = json_object_get(item, "selector");
+    if (status == SLUICE_OK && selector != NULL && !selector_read(selector, pool->selector, error))
+        status = map__refuse(reading, "cluster map: a pool's selector: %s", error);
     return status;
 }
 

@@ -36,6 +36,16 @@ static void recover(struct participant *self)
     participant_change(self, text, (size_t)size);
 }
 
+static void refuse_role(struct participant *self, const struct map_node *node)
+{
+    char words[200];
+    (void)snprintf(words, sizeof(words),
+                   "node %u has the role %s: start it with --role %s. To change the role, remove the node and join "
+                   "it again with an empty data directory",
+                   node->id, map_role_name(node->compute), map_role_name(node->compute));
+    participant__fail(self, SLUICE_CONFLICT, words);
+}
+
 /* Tells the map which process speaks for this node by now, until the map says so itself. */
 void arrival__register(struct participant *self, uint64_t now)
 {
@@ -55,8 +65,13 @@ void arrival__register(struct participant *self, uint64_t now)
         self->register_at_ns = now + NS_PER_S; /* not a member yet, or not any more: only a new map can change that */
         return;
     }
+    if (node->state != MAP_NODE_JOINING && node->compute != self->options.compute) {
+        refuse_role(self, node);
+        return;
+    }
+    const char *labels = self->options.labels == NULL ? "" : self->options.labels;
     if (node->state != MAP_NODE_JOINING && node->incarnation == self->options.incarnation &&
-        node->level_max == MAP_LEVEL) {
+        node->level_max == MAP_LEVEL && (map->level < MAP_LEVEL_LABELS || strcmp(node->labels, labels) == 0)) {
         self->register_at_ns = UINT64_MAX; /* until another map says otherwise */
         return;
     }
@@ -67,8 +82,9 @@ void arrival__register(struct participant *self, uint64_t now)
     for (unsigned i = 0; (address = self->env.address(self->env.arg, i)) != NULL; i++)
         json_array_append_new(addresses, json_string(address));
     json_t *change =
-        json_pack("{s:s, s:i, s:s, s:o, s:[i, i]}", "change", "node_register", "node", (int)self->options.node,
-                  "incarnation", incarnation, "addresses", addresses, "levels", MAP_LEVEL_MIN, MAP_LEVEL);
+        json_pack("{s:s, s:i, s:s, s:o, s:[i, i], s:s, s:s}", "change", "node_register", "node",
+                  (int)self->options.node, "incarnation", incarnation, "addresses", addresses, "levels", MAP_LEVEL_MIN,
+                  MAP_LEVEL, "role", map_role_name(self->options.compute), "labels", labels);
     char *text = change == NULL ? NULL : json_dumps(change, JSON_COMPACT);
     if (text != NULL)
         participant_change(self, text, strlen(text));

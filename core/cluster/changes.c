@@ -65,7 +65,7 @@ static enum sluice_status add_shards(struct map *map, struct map_pool *pool, siz
         *shard = (struct map_shard){.id = map->next_shard++, .epoch = 1, .pool = pool_index};
         pool->shards[pool->shard_count++] = shard->id;
     }
-    return membership__place_new(map, first);
+    return replicas__place_new(map, first);
 }
 
 /* ---- Bootstrap ---- */
@@ -103,7 +103,8 @@ struct policy {
     uint64_t delta_chain;
     uint32_t delta_codecs; /* as in struct map_pool */
     const char *delta_lambda;
-    bool has_kind, has_shards, has_affinity, has_replicas;
+    char selector[SELECTOR_BYTES];
+    bool has_kind, has_shards, has_affinity, has_replicas, has_selector;
 };
 
 static bool policy_number(struct edit *edit, const json_t *object, const char *name, uint64_t low, uint64_t high,
@@ -195,10 +196,37 @@ static bool policy_deltas(struct edit *edit, const json_t *object, struct policy
     return policy_number(edit, deltas, "chain", 1, WIRE_CHAIN_MAX, &out->delta_chain, NULL);
 }
 
+static bool policy_selector(struct edit *edit, const json_t *object, struct policy *out)
+{
+    char error[LABEL_ERROR_BYTES];
+    const json_t *value = json_object_get(object, "selector");
+    out->has_selector = value != NULL && !json_is_null(value);
+    if (!out->has_selector || selector_read(value, out->selector, error))
+        return true;
+    change__refuse(edit, SLUICE_INVALID, "\"selector\": %s", error);
+    return false;
+}
+
+/* A pool without a selector gets as many replicas as there are nodes. One with a selector gets all that it asks for. */
+static bool selector_suffices(struct edit *edit, const char *selector, uint64_t replicas)
+{
+    unsigned count = (unsigned)__builtin_popcountll(replicas__usable(edit->next) & map_selected(edit->next, selector));
+    if (selector[0] == '\0' || count >= replicas)
+        return true;
+    change__refuse(edit, SLUICE_CONFLICT,
+                   "the pool has %u replica%s, but %u storage node%s the selector \"%.100s\"; sluice cluster shows the "
+                   "nodes' labels",
+                   (unsigned)replicas, replicas == 1 ? "" : "s", count, count == 1 ? " matches" : "s match", selector);
+    return false;
+}
+
 static bool policy_read(struct edit *edit, struct policy *out)
 {
-    static const char *const known[] = {"kind",     "shards", "replicas", "affinity", "retention",
-                                        "lateness", "prefix", "state",    "deltas"};
+    static const char *const known[] = {
+        "kind",   "shards", "replicas", "affinity", "retention",          "lateness",
+        "prefix", "state",  "deltas",   "selector", "misplaced_replicas", "missing_replicas"};
+    /* Older releases refuse the last three, so this one does too while they may be in the cluster. */
+    const size_t known_count = sizeof(known) / sizeof(known[0]) - (edit->next->level < MAP_LEVEL_LABELS ? 3 : 0);
     const json_t *object = json_object_get(edit->document, "policy");
     const char *name;
     json_t *value;
@@ -210,19 +238,20 @@ static bool policy_read(struct edit *edit, struct policy *out)
     json_object_foreach((json_t *)(uintptr_t)object, name, value)
     {
         size_t i = 0;
-        while (i < sizeof(known) / sizeof(known[0]) && strcmp(known[i], name) != 0)
+        while (i < known_count && strcmp(known[i], name) != 0)
             i++;
-        if (i == sizeof(known) / sizeof(known[0])) {
+        if (i == known_count) {
             change__refuse(edit, SLUICE_INVALID,
                            "a pool has no \"%s\"; known are kind, shards, replicas, affinity, retention, lateness, "
-                           "deltas",
-                           name);
+                           "deltas%s",
+                           name, edit->next->level < MAP_LEVEL_LABELS ? "" : ", selector");
             return false;
         }
     }
     const json_t *shards = json_object_get(object, "shards");
     bool counted = !json_is_array(shards); /* GET answers with the list of shards; PUT of that answer is no change */
     return policy_kind(edit, object, out) && policy_affinity(edit, object, out) && policy_deltas(edit, object, out) &&
+           policy_selector(edit, object, out) &&
            (!counted ||
             policy_number(edit, object, "shards", 1, CLUSTER_POOL_SHARDS_MAX, &out->shards, &out->has_shards)) &&
            policy_number(edit, object, "replicas", 1, MAP_REPLICAS_MAX, &out->replicas, &out->has_replicas) &&
@@ -285,12 +314,19 @@ static enum sluice_status pool_again(struct edit *edit, struct map_pool *pool, c
                        field);
         return SLUICE_OK;
     }
+    bool moves = policy->has_selector && strcmp(policy->selector, pool->selector) != 0;
+    if (moves && !selector_suffices(edit, policy->selector, pool->replicas))
+        return SLUICE_OK;
     change__history_pool_policy(edit, pool);
     pool->lateness_ns = policy->lateness_ns;
     pool->delta_codecs = policy->delta_codecs;
     pool->delta_chain = (uint32_t)policy->delta_chain;
     set_retention(pool, &policy->retention);
     enum sluice_status status = set_lambda(pool, policy->delta_lambda);
+    if (status == SLUICE_OK && moves) {
+        memcpy(pool->selector, policy->selector, sizeof(pool->selector));
+        status = replicas__replan(edit);
+    }
     return status != SLUICE_OK ? status : pool_reply(edit, pool, false);
 }
 
@@ -334,6 +370,8 @@ static enum sluice_status apply_pool_begin(struct edit *edit)
                        map->shard_count);
         return SLUICE_OK;
     }
+    if (!selector_suffices(edit, policy.selector, policy.replicas))
+        return SLUICE_OK;
     struct map_pool *pools = grown(map->pools, map->pool_count, sizeof(*pools));
     if (pools == NULL)
         return SLUICE_MEMORY;
@@ -357,6 +395,7 @@ static enum sluice_status apply_pool_begin(struct edit *edit)
         .delta_codecs = policy.delta_codecs,
         .delta_chain = (uint32_t)policy.delta_chain,
     };
+    memcpy(pool->selector, policy.selector, sizeof(pool->selector));
     set_retention(pool, &policy.retention);
     if (pool->prefix == NULL || set_lambda(pool, policy.delta_lambda) != SLUICE_OK)
         return SLUICE_MEMORY;

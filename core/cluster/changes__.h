@@ -66,9 +66,19 @@ enum sluice_status membership__remove(struct edit *edit) SLUICE_MUST_CHECK;
 enum sluice_status membership__replace(struct edit *edit) SLUICE_MUST_CHECK;
 enum sluice_status membership__settled(struct edit *edit) SLUICE_MUST_CHECK;
 enum sluice_status membership__admit(struct edit *edit) SLUICE_MUST_CHECK;
+
+/* replicas.c: which nodes the map wants each shard on. */
+bool replicas__held(const struct map *map, uint16_t node);
+/* The nodes that replicas may be put on, as a mask. */
+uint64_t replicas__usable(const struct map *map);
+/* Has any pool a selector? */
+bool replicas__selective(const struct map *map);
 /* Places all replicas anew, moving as few as possible. */
-enum sluice_status membership__replan(struct edit *edit) SLUICE_MUST_CHECK;
+enum sluice_status replicas__replan(struct edit *edit) SLUICE_MUST_CHECK;
+/* The same without node `old`, which hands its places to `new` unless that is 0. Refused if a pool with a selector
+ * would lose replicas, unless the change says "force" and leaves it one. */
+enum sluice_status replicas__replan_without(struct edit *edit, uint16_t old, uint16_t new) SLUICE_MUST_CHECK;
 /* Replicas for shards that are new, from `first` on: the others stay where they are. */
-enum sluice_status membership__place_new(struct map *map, size_t first) SLUICE_MUST_CHECK;
+enum sluice_status replicas__place_new(struct map *map, size_t first) SLUICE_MUST_CHECK;
 
 #endif

@@ -6,12 +6,9 @@
 
 #include "core/cluster/changes__.h"
 #include "core/cluster/cluster.h"
-#include "core/cluster/placement.h"
 
 #define NODE_ID_MAX      63u
 #define ADDRESSES_MAX    8u
-#define GROUP_FEW        3u /* replicas of the map itself */
-#define GROUP_MANY       5u /* from as many nodes on */
 #define SETTLED_LEVEL    2u
 #define PERSON_SAYS_NODE "name the node by its number, 1 to 63"
 
@@ -23,125 +20,6 @@ static uint64_t bit(uint16_t node)
 static struct map_node *node_of(struct map *map, uint64_t id)
 {
     return id > UINT16_MAX ? NULL : (struct map_node *)(uintptr_t)map_node_find(map, (uint16_t)id);
-}
-
-static bool holds(const struct map *map, uint16_t node)
-{
-    bool found = map_replica_find(&map->group, node) != NULL;
-    for (size_t i = 0; !found && i < map->shard_count; i++)
-        found = map_replica_find(&map->shards[i], node) != NULL;
-    return found;
-}
-
-/* Nodes that replicas may be put on. One that is still to come counts once somebody was told to be replaced by it. */
-static uint64_t usable_nodes(const struct map *map)
-{
-    uint64_t mask = 0;
-    for (size_t i = 0; i < map->node_count; i++) {
-        const struct map_node *node = &map->nodes[i];
-        if (node->state == MAP_NODE_UP || (node->state == MAP_NODE_JOINING && holds(map, node->id)))
-            mask |= bit(node->id);
-    }
-    return mask;
-}
-
-/* ---- Placement ---- */
-
-static void take_placement(const struct map_shard *shard, uint32_t wanted, struct placement_shard *out)
-{
-    *out = (struct placement_shard){.wanted = wanted, .count = (uint32_t)shard->replica_count};
-    for (size_t i = 0; i < shard->replica_count; i++)
-        out->nodes[i] = shard->replicas[i].node;
-}
-
-/* False: more replicas would be on their way out than the map can name. */
-static bool give_placement(const struct map *map, const struct placement_shard *placement, struct map_shard *shard)
-{
-    struct map_shard before = *shard;
-    shard->replica_count = placement->count;
-    shard->leaving_count = 0;
-    for (uint32_t i = 0; i < placement->count; i++) {
-        const struct map_replica *known = map_replica_find(&before, placement->nodes[i]);
-        shard->replicas[i] =
-            known != NULL ? *known : (struct map_replica){.node = placement->nodes[i], .since = map->epoch + 1};
-    }
-    for (size_t i = 0; i < before.replica_count + before.leaving_count; i++) {
-        const struct map_replica *old =
-            i < before.replica_count ? &before.replicas[i] : &before.leaving[i - before.replica_count];
-        if (map_replica_find(shard, old->node) != NULL)
-            continue;
-        if (shard->leaving_count == MAP_REPLICAS_MAX)
-            return false;
-        shard->leaving[shard->leaving_count++] = *old;
-    }
-    if (map_wanted(shard) != map_wanted(&before))
-        shard->moving = map->epoch + 1;
-    return true;
-}
-
-/* Places everything anew, changing as little as can be. `old` (0: none) hands its places to `new`. */
-static enum sluice_status replan(struct edit *edit, uint16_t old, uint16_t new)
-{
-    struct map *map = edit->next;
-    uint64_t usable = usable_nodes(map) | (old == 0 ? 0 : bit(new));
-    if (old != 0)
-        usable &= ~bit(old);
-    struct placement_shard *placements = calloc(map->shard_count + 1, sizeof(*placements));
-    if (placements == NULL)
-        return SLUICE_MEMORY;
-    struct placement_shard *group = &placements[map->shard_count];
-    uint32_t many = (uint32_t)__builtin_popcountll(usable);
-    for (size_t i = 0; i < map->shard_count; i++)
-        take_placement(&map->shards[i], map->pools[map->shards[i].pool].replicas, &placements[i]);
-    take_placement(&map->group, many >= GROUP_MANY ? GROUP_MANY : GROUP_FEW, group);
-    for (size_t i = 0; old != 0 && i <= map->shard_count; i++) {
-        struct placement_shard *placement = &placements[i];
-        bool there = false;
-        for (uint32_t k = 0; k < placement->count; k++)
-            there = there || placement->nodes[k] == new;
-        for (uint32_t k = 0; !there && k < placement->count; k++)
-            if (placement->nodes[k] == old)
-                placement->nodes[k] = new;
-    }
-    placement_solve(usable, placements, map->shard_count, 0);
-    placement_solve(usable, group, 1, 0);
-    bool good = give_placement(map, group, &map->group);
-    for (size_t i = 0; good && i < map->shard_count; i++)
-        good = give_placement(map, &placements[i], &map->shards[i]);
-    free(placements);
-    if (!good)
-        change__refuse(edit, SLUICE_CONFLICT,
-                       "too many replicas of one shard are on their way already; wait until they have moved "
-                       "(sluice cluster shows them) and repeat this");
-    return SLUICE_OK;
-}
-
-enum sluice_status membership__replan(struct edit *edit)
-{
-    return replan(edit, 0, 0);
-}
-
-enum sluice_status membership__place_new(struct map *map, size_t first)
-{
-    struct placement_shard *placements = calloc(map->shard_count + 1, sizeof(*placements));
-    if (placements == NULL)
-        return SLUICE_MEMORY;
-    for (size_t i = 0; i < map->shard_count; i++)
-        take_placement(&map->shards[i], map->pools[map->shards[i].pool].replicas, &placements[i]);
-    placement_solve(usable_nodes(map), placements, map->shard_count, first);
-    for (size_t i = first; i < map->shard_count; i++) {
-        struct map_shard *shard = &map->shards[i];
-        bool in_memory = map->pools[shard->pool].kind == MAP_POOL_VOLATILE;
-        shard->replica_count = placements[i].count;
-        for (uint32_t k = 0; k < placements[i].count; k++) {
-            const struct map_node *node = map_node_find(map, placements[i].nodes[k]);
-            shard->replicas[k] =
-                (struct map_replica){.node = node->id, .incarnation = in_memory ? node->incarnation : 0};
-        }
-        shard->founders = map_wanted(shard);
-    }
-    free(placements);
-    return SLUICE_OK;
 }
 
 /* ---- Levels ---- */
@@ -184,7 +62,7 @@ static bool level_understood(struct edit *edit, uint64_t node, uint16_t *low, ui
 static void finish_drains(struct map *map)
 {
     for (size_t i = 0; i < map->node_count; i++)
-        if (map->nodes[i].state == MAP_NODE_DRAINING && !holds(map, map->nodes[i].id))
+        if (map->nodes[i].state == MAP_NODE_DRAINING && !replicas__held(map, map->nodes[i].id))
             map->nodes[i].state = MAP_NODE_GONE;
     raise_level(map);
 }
@@ -280,6 +158,37 @@ static enum sluice_status set_addresses(struct map_node *node, const json_t *lis
     return SLUICE_OK;
 }
 
+/* A node chooses its role while it joins. False: refused. */
+static bool take_role(struct edit *edit, struct map_node *node)
+{
+    const char *role = json_string_value(json_object_get(edit->document, "role"));
+    if (node->state != MAP_NODE_JOINING || edit->next->level < MAP_LEVEL_LABELS)
+        return true;
+    node->compute = role != NULL && strcmp(role, map_role_name(true)) == 0;
+    if (!node->compute || !replicas__held(edit->next, node->id))
+        return true;
+    change__refuse(edit, SLUICE_INVALID,
+                   "node %u is to replace a storage node, so it cannot have the role compute; use another --id",
+                   node->id);
+    return false;
+}
+
+/* Older releases ignore labels, so this one does too while they may be in the cluster. Returns whether they changed. */
+static bool take_labels(struct edit *edit, struct map_node *node)
+{
+    char labels[LABELS_BYTES] = "", error[LABEL_ERROR_BYTES];
+    const char *text = json_string_value(json_object_get(edit->document, "labels"));
+    if (edit->next->level < MAP_LEVEL_LABELS)
+        return false;
+    if (text != NULL && !labels_add(labels, text, error)) {
+        change__refuse(edit, SLUICE_INVALID, "the labels of node %u: %s", node->id, error);
+        return false;
+    }
+    bool changed = strcmp(node->labels, labels) != 0;
+    memcpy(node->labels, labels, sizeof(labels));
+    return changed;
+}
+
 enum sluice_status membership__register(struct edit *edit)
 {
     struct map *map = edit->next;
@@ -302,12 +211,12 @@ enum sluice_status membership__register(struct edit *edit)
         change__refuse(edit, SLUICE_CONFLICT, "node %llu has started again since", (unsigned long long)id);
         return SLUICE_OK;
     }
-    if (!level_understood(edit, id, &low, &high))
+    if (!level_understood(edit, id, &low, &high) || !take_role(edit, node))
         return SLUICE_OK;
-    bool arrives = node->state == MAP_NODE_JOINING;
+    bool arrives = node->state == MAP_NODE_JOINING, relabelled = take_labels(edit, node);
     const json_t *addresses = json_object_get(edit->document, "addresses");
-    if (!arrives && node->incarnation == incarnation && node->level_min == low && node->level_max == high &&
-        same_addresses(node, addresses)) {
+    if (!arrives && !relabelled && node->incarnation == incarnation && node->level_min == low &&
+        node->level_max == high && same_addresses(node, addresses)) {
         unchanged(edit);
         return SLUICE_OK;
     }
@@ -321,7 +230,9 @@ enum sluice_status membership__register(struct edit *edit)
     if (status != SLUICE_OK)
         return status;
     forget_memory(map, (uint16_t)id, incarnation);
-    return arrives ? replan(edit, 0, 0) : SLUICE_OK;
+    if (node->compute || !(arrives || (relabelled && replicas__selective(map))))
+        return SLUICE_OK;
+    return replicas__replan(edit);
 }
 
 enum sluice_status membership__admit(struct edit *edit)
@@ -413,6 +324,8 @@ static struct map_node *declare(struct edit *edit, const char *field, enum sluic
     if (node->state == MAP_NODE_GONE) {
         node->state = MAP_NODE_JOINING;
         node->level_min = node->level_max = 1;
+        node->compute = false;
+        node->labels[0] = '\0';
     }
     const json_t *addresses = json_object_get(edit->document, "addresses");
     if (node->state == MAP_NODE_JOINING && (json_array_size(addresses) > 0 || node->addresses == NULL))
@@ -430,7 +343,8 @@ enum sluice_status membership__add(struct edit *edit)
         return status;
     uint16_t id = node->id, low, high;
     /* A person who adds a node does not know; a node that asks to be added says so. */
-    if (json_object_get(edit->document, "levels") != NULL && !level_understood(edit, id, &low, &high))
+    if (json_object_get(edit->document, "levels") != NULL &&
+        !(level_understood(edit, id, &low, &high) && take_role(edit, node)))
         return SLUICE_OK;
     if (node->state == MAP_NODE_UP) {
         change__refuse(edit, SLUICE_CONFLICT,
@@ -441,7 +355,7 @@ enum sluice_status membership__add(struct edit *edit)
     }
     if (node->state == MAP_NODE_DRAINING) { /* it was to go, and stays after all */
         node->state = MAP_NODE_UP;
-        status = replan(edit, 0, 0);
+        status = replicas__replan(edit);
     }
     return status != SLUICE_OK || edit->change->outcome != SLUICE_OK ? status
                                                                      : reply(edit, node_of(edit->next, id), NULL);
@@ -451,7 +365,8 @@ enum sluice_status membership__add(struct edit *edit)
 static bool enough_left(struct edit *edit, uint64_t left)
 {
     const struct map *map = edit->next;
-    uint32_t before = (uint32_t)__builtin_popcountll(usable_nodes(map)), after = (uint32_t)__builtin_popcountll(left);
+    uint32_t before = (uint32_t)__builtin_popcountll(replicas__usable(map)),
+             after = (uint32_t)__builtin_popcountll(left);
     if (after == 0) {
         change__refuse(edit, SLUICE_CONFLICT, "the last node cannot be removed; add another one first");
         return false;
@@ -460,7 +375,7 @@ static bool enough_left(struct edit *edit, uint64_t left)
         return true;
     for (size_t i = 0; i < map->pool_count; i++) {
         uint32_t wanted = map->pools[i].replicas;
-        if (after < wanted && after < before) {
+        if (after < wanted && after < before && map->pools[i].selector[0] == '\0') {
             change__refuse(edit, SLUICE_CONFLICT,
                            "%u nodes would be left, and the pool %s wants %u replicas: add a node first, or replace "
                            "this one, or accept fewer with force",
@@ -518,10 +433,10 @@ enum sluice_status membership__remove(struct edit *edit)
         return SLUICE_OK;
     enum sluice_status status = SLUICE_OK;
     if (node->state != MAP_NODE_DRAINING) {
-        if (!enough_left(edit, usable_nodes(edit->next) & ~bit(node->id)))
+        if (!enough_left(edit, replicas__usable(edit->next) & ~bit(node->id)))
             return SLUICE_OK;
         node->state = MAP_NODE_DRAINING;
-        status = replan(edit, 0, 0);
+        status = node->compute ? SLUICE_OK : replicas__replan_without(edit, node->id, 0);
         finish_drains(edit->next);
     }
     return status != SLUICE_OK || edit->change->outcome != SLUICE_OK ? status : reply(edit, node, NULL);
@@ -555,9 +470,16 @@ enum sluice_status membership__replace(struct edit *edit)
         return SLUICE_OK;
     }
     uint16_t new_id = new->id;
-    bool had_places = (usable_nodes(edit->next) & bit(old_id)) != 0;
+    bool had_places = (replicas__usable(edit->next) & bit(old_id)) != 0;
+    if (had_places && new->compute) {
+        change__refuse(edit, SLUICE_CONFLICT, "node %u is a compute node, and cannot take replicas", new_id);
+        return SLUICE_OK;
+    }
+    /* Until it says otherwise, it is expected to have the labels of the node that it replaces. */
+    if (had_places && new->state == MAP_NODE_JOINING)
+        memcpy(new->labels, node_of(edit->next, old_id)->labels, sizeof(new->labels));
     node_of(edit->next, old_id)->state = MAP_NODE_DRAINING;
-    status = had_places ? replan(edit, old_id, new_id) : SLUICE_OK;
+    status = had_places ? replicas__replan_without(edit, old_id, new_id) : SLUICE_OK;
     finish_drains(edit->next);
     if (status != SLUICE_OK || edit->change->outcome != SLUICE_OK)
         return status;

@@ -58,6 +58,8 @@ struct participant_options {
     uint64_t life;      /* see struct host_mark */
     uint64_t survivors; /* of the forced recovery that began this generation, if this node is one of them; else 0 */
     struct host *host;  /* outlives the participant */
+    bool compute;       /* see struct map_node */
+    const char *labels; /* canonical, and outlive the participant; NULL: none */
 };
 
 enum sluice_status participant_create(const struct participant_options *options, const struct participant_env *env,

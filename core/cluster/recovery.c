@@ -60,7 +60,7 @@ enum sluice_status change__recover(struct edit *edit)
     struct map *map = edit->next;
     uint64_t generation = 0, survivors = 0, members = 0;
     for (size_t i = 0; i < map->node_count; i++)
-        if (map->nodes[i].state != MAP_NODE_GONE)
+        if (map->nodes[i].state != MAP_NODE_GONE && !map->nodes[i].compute)
             members |= UINT64_C(1) << map->nodes[i].id;
     if (!change__number(json_object_get(edit->document, "generation"), &generation) ||
         !change__number(json_object_get(edit->document, "survivors"), &survivors) || generation > GENERATION_MAX ||
@@ -80,6 +80,6 @@ enum sluice_status change__recover(struct edit *edit)
         map->level = MAP_LEVEL_IDENTITY;
     change__history_start(edit, MAP_HISTORY_RECOVERED);
     (void)drop_lost_replicas(map, &map->group);
-    enum sluice_status status = membership__place_new(map, replace_lost_shards(map));
-    return status != SLUICE_OK ? status : membership__replan(edit);
+    enum sluice_status status = replicas__place_new(map, replace_lost_shards(map));
+    return status != SLUICE_OK ? status : replicas__replan(edit);
 }

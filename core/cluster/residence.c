@@ -290,13 +290,15 @@ static void find_leftover(void *arg, const struct host_group_status *status)
         leftovers->groups[leftovers->count++] = status->group;
 }
 
-/* A node that was added and has never started must not keep the others from a majority of clocks. */
+/* A node that was added and has never started must not keep the others from a majority of clocks, and neither
+ * must a compute node. */
 static uint64_t nodes_with_clocks(const struct map *map)
 {
     uint64_t nodes = 0;
     for (size_t i = 0; i < map->node_count; i++) {
         const struct map_node *node = &map->nodes[i];
-        if (node->id < PARTICIPANT_NODES && (node->state == MAP_NODE_UP || node->state == MAP_NODE_DRAINING))
+        if (node->id < PARTICIPANT_NODES && !node->compute &&
+            (node->state == MAP_NODE_UP || node->state == MAP_NODE_DRAINING))
             nodes |= UINT64_C(1) << node->id;
     }
     return nodes;

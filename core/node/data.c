@@ -288,6 +288,12 @@ static enum sluice_status found_or_join(struct node *self, char *error, size_t e
 {
     bool allowed = founding_allowed(self), founded = true;
     enum sluice_status status = SLUICE_OK;
+    if (self->options.compute) {
+        snprintf(error, error_size,
+                 "a compute node cannot be an initial member: leave it out of --peer, and name a running member with "
+                 "--join");
+        return SLUICE_INVALID;
+    }
     if (self->member_count > NODE_FOUNDERS_MAX) {
         snprintf(error, error_size,
                  "a cluster begins with at most %d nodes; %zu were given as peers. Start it with fewer, and let the "
@@ -423,7 +429,8 @@ static json_t *peers_document(const struct node *self)
         for (size_t k = 0; k < member->address_count; k++)
             json_array_append_new(addresses, json_string(member->addresses[k]));
         snprintf(id, sizeof(id), "%u", member->id);
-        if (member->known && member->id != self->options.id)
+        /* A compute node is no help at a start, and the map names it soon enough. */
+        if (member->known && !member->compute && member->id != self->options.id)
             json_object_set_new(peers, id, addresses);
         else
             json_decref(addresses);

@@ -70,7 +70,9 @@ enum sluice_status groups__open(struct node *self, char *error, size_t error_siz
                                           .joined = self->identity.joined,
                                           .life = self->identity.life,
                                           .survivors = self->identity.survivors,
-                                          .host = self->host};
+                                          .host = self->host,
+                                          .compute = self->options.compute,
+                                          .labels = self->options.labels};
     const struct participant_env env = {
         .arg = self,
         .monotonic_ns = env_monotonic,

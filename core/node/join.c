@@ -67,13 +67,13 @@ static enum sluice_status own_addresses(struct node *self, char *error, size_t e
     return SLUICE_OK;
 }
 
-static char *request(const struct node__member *own)
+static char *request(const struct node__member *own, bool compute)
 {
     json_t *addresses = json_array();
     for (size_t i = 0; i < own->address_count; i++)
         json_array_append_new(addresses, json_string(own->addresses[i]));
-    json_t *document = json_pack("{s:i, s:o, s:[i, i]}", "node", (int)own->id, "addresses", addresses, "levels",
-                                 (int)MAP_LEVEL_MIN, (int)MAP_LEVEL);
+    json_t *document = json_pack("{s:i, s:o, s:[i, i], s:s}", "node", (int)own->id, "addresses", addresses, "levels",
+                                 (int)MAP_LEVEL_MIN, (int)MAP_LEVEL, "role", map_role_name(compute));
     char *text = document == NULL ? NULL : json_dumps(document, JSON_COMPACT);
     json_decref(document);
     return text;
@@ -98,6 +98,8 @@ static enum sluice_status learn_node(struct node *self, const json_t *node)
             self->identity.incarnation = rebuild__incarnation_above(self->identity.incarnation);
         return SLUICE_OK;
     }
+    const char *role = json_string_value(json_object_get(node, "role"));
+    member->compute = role != NULL && strcmp(role, map_role_name(true)) == 0;
     if (member->address_count > 0)
         return SLUICE_OK; /* the options say where it is */
     size_t i;
@@ -229,7 +231,7 @@ static enum sluice_status look(struct sluice_client *client, struct answer *out)
 static enum sluice_status ask_in(struct node *self, struct sluice_client *client, struct answer *out)
 {
     const struct sluice_call call = {.timeout_ms = ASK_MS, .admin = true};
-    char *text = request(members__find(self, self->options.id));
+    char *text = request(members__find(self, self->options.id), self->options.compute);
     if (text == NULL)
         return SLUICE_MEMORY;
     json_decref(out->json);
@@ -255,7 +257,19 @@ static enum sluice_status enter(struct node *self, struct sluice_client *client,
                  self->options.id);
         return SLUICE_CONFLICT;
     }
+    /* Below that level it would be taken for a storage node. A new cluster reaches it in a moment. */
+    if (self->options.compute && json_integer_value(json_object_get(answer->json, "level")) < MAP_LEVEL_LABELS) {
+        snprintf(answer->detail, sizeof(answer->detail),
+                 "compute nodes need cluster level %u; finish upgrading the nodes", MAP_LEVEL_LABELS);
+        return SLUICE_AGAIN;
+    }
     self->identity.rebuild = says(own, "membership", "up") || says(own, "membership", "draining");
+    if (self->identity.rebuild && !says(own, "role", map_role_name(self->options.compute))) {
+        snprintf(answer->detail, sizeof(answer->detail),
+                 "node %u has the role %s; start it with that role, give it another --id, or remove that node first",
+                 self->options.id, map_role_name(!self->options.compute));
+        return SLUICE_CONFLICT;
+    }
     if (self->identity.rebuild)
         LOG_WARN("node",
                  "the data directory is empty, but node %u is a member of the cluster: it is rebuilt from replicas, "

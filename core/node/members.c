@@ -13,6 +13,14 @@ struct node__member *members__find(struct node *self, uint32_t id)
     return NULL;
 }
 
+bool members__alone(const struct node *self)
+{
+    for (size_t i = 0; i < self->member_count; i++)
+        if (self->members[i].id != self->options.id && !self->members[i].compute)
+            return false;
+    return true;
+}
+
 struct node__member *members__make(struct node *self, uint16_t id)
 {
     struct node__member *found = members__find(self, id);
@@ -129,6 +137,8 @@ void members__follow_map(struct node *self, const struct map *map)
         if (known != member->known)
             LOG_INFO("node", "node %u %s", node->id, known ? "belongs to the cluster again" : "has left the cluster");
         member->known = known;
+        changed = changed || member->compute != node->compute;
+        member->compute = node->compute;
         /* A node that has not said where it is keeps the place that the options gave it. */
         if (node->address_count == 0 || same_addresses(member, node))
             continue;

@@ -62,7 +62,9 @@ static bool nodes_whole(const json_t *nodes, json_int_t own, char *why, size_t w
     json_array_foreach(nodes, i, node)
     {
         const char *membership = json_string_value(json_object_get(node, "membership"));
-        if (number_of(node, "id") == own || (membership != NULL && strcmp(membership, "gone") == 0))
+        const char *role = json_string_value(json_object_get(node, "role"));
+        if (number_of(node, "id") == own || (membership != NULL && strcmp(membership, "gone") == 0) ||
+            (role != NULL && strcmp(role, map_role_name(true)) == 0))
             continue;
         /* Who does not say it is of a release that can't, or has not been fed everything yet. */
         if (!json_is_true(json_object_get(json_object_get(node, "storage"), "whole"))) {
@@ -175,7 +177,7 @@ static void *look(void *arg)
 
 void mend__begin(struct node *self)
 {
-    if (self->member_count < 2)
+    if (members__alone(self))
         return; /* until others have joined, who can fill it */
     struct node__mending *mending = calloc(1, sizeof(*mending));
     self->mending_tried = true;
@@ -212,7 +214,7 @@ void mend__end(struct node *self)
 
 bool mend__unusable(struct node *self, enum sluice_status status)
 {
-    if (status != SLUICE_CORRUPT || self->member_count < 2 || self->store == NULL || !store_damaged(self->store))
+    if (status != SLUICE_CORRUPT || members__alone(self) || self->store == NULL || !store_damaged(self->store))
         return false;
     store_condemn(self->store, STORE_UNUSABLE);
     atomic_store(&self->anew, true);
@@ -224,7 +226,7 @@ enum sluice_status mend__decide(struct node *self, const char *store_path, char 
     enum store_verdict verdict = store_verdict(store_path);
     struct others others;
     char why[600];
-    if (verdict == STORE_SOUND || self->member_count < 2)
+    if (verdict == STORE_SOUND || members__alone(self))
         return SLUICE_OK;
     others_init(&others, self);
     bool may = may_set_aside(self, &others, store_path, why, sizeof(why));

@@ -392,7 +392,7 @@ static enum sluice_status open_disk(struct node *self, char *error, size_t error
     if (store_path == NULL || log_path == NULL)
         goto out;
     /* Who is alone has nobody to be repaired by: there damage is an error that says so. */
-    bool alone = self->member_count < 2, set_aside = false;
+    bool alone = members__alone(self), set_aside = false;
     status = mend__decide(self, store_path, error, error_size);
     if (status != SLUICE_OK)
         goto out;

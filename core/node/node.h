@@ -9,6 +9,7 @@
 
 #include "api/sluice_status.h"
 #include "protocol/device.h"
+#include "protocol/labels.h"
 #include "protocol/lambda_limits.h"
 
 struct node;
@@ -64,6 +65,8 @@ struct node_options {
     const char *lambda_scratch_path;
     const char *python_environments;
     uint64_t wheel_keep_ms;
+    bool compute;              /* it joins as a node that holds no replica */
+    char labels[LABELS_BYTES]; /* as labels_add makes them */
 };
 
 /* A program that holds a node calls this before anything else in main: a node starts its own program once more to try

@@ -40,6 +40,7 @@ struct node__member {
     char *addresses[NODE_ADDRESSES_MAX];
     size_t address_count;
     bool known;               /* to the map in force, and not gone */
+    bool compute;             /* by that map */
     struct fabric_link *link; /* up, or NULL */
     struct fabric_link *dialing;
     size_t next_address;
@@ -188,6 +189,8 @@ bool mend__others_whole(const json_t *cluster, uint16_t own, char *why, size_t w
 
 /* members.c: who else there is. */
 struct node__member *members__find(struct node *self, uint32_t id);
+/* Is there no other storage node, from which this one could be repaired? */
+bool members__alone(const struct node *self);
 /* NULL: there is no room for another, or no memory. */
 struct node__member *members__make(struct node *self, uint16_t id);
 enum sluice_status members__add_address(struct node__member *member, const char *address) SLUICE_MUST_CHECK;

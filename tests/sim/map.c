@@ -58,6 +58,8 @@ void sim_map_make(void)
                             .shard_count = sim.group_count,
                             .lateness_ns = sim_sensors_begin(),
                             .delta_lambda = codec};
+    if (sim_labelled())
+        strcpy(pool.selector, SIM_SELECTOR);
     char hold_name[] = "hold";
     struct map_hold hold = {.name = hold_name, .time = sim.hold_time, .since = 1, .live = true};
     const struct map map = {.cluster = SIM_CLUSTER,
@@ -108,6 +110,7 @@ static void adopt(const struct sim_node *node, const struct map *map, const char
     for (uint32_t group = 0; group <= sim.group_count; group++)
         moved[group] = sim_shard(group)->moving;
     sim_say("node %u shows map %llu", node->id, (unsigned long long)map->epoch);
+    sim_check_designation(sim.map, map);
     take(text);
     sim.totals.maps++;
     for (uint32_t group = 0; group <= sim.group_count; group++) {

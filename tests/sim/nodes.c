@@ -181,6 +181,8 @@ static void open_participant(struct sim_node *node)
     char error[256];
     options.joined = node->joined;
     options.life = node->life;
+    options.compute = node->compute;
+    options.labels = node->labels;
     options.founders = node->empty ? node->founders : sim.placement[MAP_GROUP].founders;
     if (participant_create(&options, &env, &node->participant) != SLUICE_OK ||
         participant_open(node->participant, error, sizeof(error)) != SLUICE_OK)

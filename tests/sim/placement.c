@@ -80,6 +80,8 @@ void sim_perhaps_wipe(struct sim_node *node)
     node->life = node->incarnation + 1;
     sim_copy_free(node);
     sim.totals.wiped++;
+    node->compute = sim_returns_as_compute(node->id);
+    sim.totals.computing += node->compute;
 }
 
 static void ask(struct sim_node *node, const char *change)
@@ -110,10 +112,14 @@ void sim_operate(void)
     for (uint32_t group = 1; sim.memory_only && group <= sim.group_count; group++)
         if (!sim_survives(group, 1))
             return;
+    if (sim_labelled() && random_below(&sim.random, 3) == 0) {
+        sim_relabel(node);
+        return;
+    }
     uint64_t kind = random_below(&sim.random, 8);
     if (in != 0 && kind < 2)
         snprintf(change, sizeof(change), "{\"change\":\"node_add\",\"node\":%u}", in);
-    else if (in != 0 && out != 0 && kind < 4)
+    else if (in != 0 && !sim_returns_as_compute(in) && out != 0 && kind < 4)
         snprintf(change, sizeof(change), "{\"change\":\"node_replace\",\"old\":%u,\"new\":%u}", out, in);
     else if (back != 0 && kind == 4)
         snprintf(change, sizeof(change), "{\"change\":\"node_add\",\"node\":%u}", back);

@@ -135,13 +135,15 @@ struct sim_node {
     struct sim_kept store[SIM_GROUPS_MAX + 1];
     bool voteless[SIM_GROUPS_MAX + 1]; /* of a volatile group, in the round before */
     bool unsound[SIM_GROUPS_MAX + 1];  /* as it ended, it had forgotten something, or members were changing */
-    bool empty;                        /* it is not of those that began the cluster: it was made empty later */
-    uint64_t joined;                   /* epoch of the map that took it in then; 0: none yet */
-    uint64_t founders;                 /* whom it knows to have begun the cluster */
-    uint64_t life;                     /* as in participant_options */
-    bool rebuild;                      /* its next start opens the log as one that has lost records */
-    bool rolled_back;                  /* and it has not been rebuilt since */
-    bool marks_in_doubt;               /* its log was corrupted, and some peer has not compared marks with it since */
+    bool compute;                      /* the role and labels of its next process; see labels.c */
+    const char *labels;
+    bool empty;          /* it is not of those that began the cluster: it was made empty later */
+    uint64_t joined;     /* epoch of the map that took it in then; 0: none yet */
+    uint64_t founders;   /* whom it knows to have begun the cluster */
+    uint64_t life;       /* as in participant_options */
+    bool rebuild;        /* its next start opens the log as one that has lost records */
+    bool rolled_back;    /* and it has not been rebuilt since */
+    bool marks_in_doubt; /* its log was corrupted, and some peer has not compared marks with it since */
     struct sim_copy copy;
     uint64_t map_seen;   /* epoch of the newest map that it has shown */
     uint32_t level_kept; /* as the format of node.json records it */
@@ -213,9 +215,10 @@ struct sim_client {
                 effects, "effects of lambdas") x(effects_again, "effects tried again") x(cursors, "cursors moved")     \
                 x(outboxes, "outboxes taken over") x(conflicts, "conflicts over state") x(elections, "elections")      \
                     x(transfers, "transfers") x(placements, "placements") x(maps, "maps") x(wiped, "nodes made empty") \
-                        x(replaced, "replaced disks") x(rolled_back, "rolled-back disks")                              \
-                            x(member_changes, "changes of members") x(snapshots, "snapshots") x(crashes, "crashes")    \
-                                x(pauses, "pauses") x(partitions, "partitions") x(links_broken, "broken links")        \
+                        x(relabelled, "nodes relabelled") x(computing, "compute nodes") x(replaced, "replaced disks")  \
+                            x(rolled_back, "rolled-back disks") x(member_changes, "changes of members")                \
+                                x(snapshots, "snapshots") x(crashes, "crashes") x(pauses, "pauses") x(                 \
+                                    partitions, "partitions") x(links_broken, "broken links")                          \
                                     x(payloads, "payloads apart") x(relayed, "passed on")                              \
                                         x(corrupted, "damaged frames") x(jumps, "clock jumps") x(torn, "torn writes")  \
                                             x(write_errors, "failed writes") x(damaged, "damaged copies of logs") x(   \
@@ -398,6 +401,15 @@ bool sim_check_lambdas(bool complete);
 void sim_operate(void);
 /* A node that is down and has left the cluster may come back as an empty one, under its number. */
 void sim_perhaps_wipe(struct sim_node *node);
+/* labels.c */
+#define SIM_SELECTOR "disk!=hdd"
+/* Has the pool of this run a selector? */
+bool sim_labelled(void);
+/* Once it was removed and made empty. No operator names such a node as a replacement. */
+bool sim_returns_as_compute(uint32_t node);
+/* Restarts the node with other labels, if it may be stopped now. */
+void sim_relabel(struct sim_node *node);
+void sim_check_designation(const struct map *before, const struct map *after);
 /* Any node that can be asked is to take this one in. */
 void sim_ask_in(const struct sim_node *node);
 void sim_transfer(void);

@@ -48,6 +48,8 @@ enum {
     OPTION_NAME,
     OPTION_JOIN,
     OPTION_ADVERTISE,
+    OPTION_LABEL,
+    OPTION_ROLE,
     OPTION_BOOTSTRAP,
     OPTION_BOOTSTRAP_MARKER,
     OPTION_CATCH_UP,
@@ -83,6 +85,12 @@ static const struct argp_option options[] = {
      "Join the running cluster that has a member at ADDR; may be repeated. Ignored after joining", 0},
     {"advertise", OPTION_ADVERTISE, "ADDR", 0,
      "Address at which others reach this node, in addition to its --peer entry (default: the listen address)", 0},
+    {"label", OPTION_LABEL, "KEY=VALUE", 0,
+     "A label by which pools and lambdas can select this node, such as disk=ssd; may be repeated", 0},
+    {"role", OPTION_ROLE, "storage|compute", 0,
+     "A compute node holds no replicas, and runs only the lambdas that select it. Fixed once the node has joined "
+     "(default: storage)",
+     0},
     {"bootstrap", OPTION_BOOTSTRAP, "auto|never", 0,
      "What a node with an empty data directory does if no peer has a cluster: auto founds one with the peers, never "
      "waits (default: auto)",
@@ -152,6 +160,7 @@ static const char doc[] =
     "Runs one core node of a Sluice cluster.\v"
     "These environment variables override the command line and the file: SLUICE_ID, SLUICE_DATA, "
     "SLUICE_LISTEN, SLUICE_PEERS and SLUICE_JOIN (comma separated), SLUICE_ADVERTISE, "
+    "SLUICE_LABELS (comma separated), SLUICE_ROLE, "
     "SLUICE_BOOTSTRAP, SLUICE_BOOTSTRAP_MARKER, SLUICE_CLUSTER_NAME, SLUICE_TLS_CA, SLUICE_TLS_CERT, SLUICE_TLS_KEY, "
     "SLUICE_TRUST_VERBS_NETWORK, SLUICE_HEALTH, "
     "SLUICE_CACHE_BYTES, SLUICE_VOLATILE_BYTES, SLUICE_HISTORY_MS_MIN, "
@@ -253,6 +262,15 @@ static bool split(struct settings *settings, const char *name, const char **list
     return good;
 }
 
+static bool add_labels(struct settings *settings, const char *text)
+{
+    char error[LABEL_ERROR_BYTES];
+    if (labels_add(settings->node.labels, text, error))
+        return true;
+    snprintf(settings->error, sizeof(settings->error), "label: %s", error);
+    return false;
+}
+
 static bool set(struct settings *settings, const char *name, const char *value)
 {
     struct node_options *node = &settings->node;
@@ -273,6 +291,11 @@ static bool set(struct settings *settings, const char *name, const char *value)
         return append(settings, name, settings->join, &node->join_count, value);
     } else if (strcmp(name, "advertise") == 0) {
         return (node->advertise = keep(settings, name, value)) != NULL;
+    } else if (strcmp(name, "label") == 0) {
+        return add_labels(settings, value);
+    } else if (strcmp(name, "role") == 0) {
+        node->compute = strcmp(value, "compute") == 0;
+        return node->compute || strcmp(value, "storage") == 0 || fail(settings, name, "storage or compute", value);
     } else if (strcmp(name, "bootstrap") == 0) {
         node->bootstrap = strcmp(value, "auto") == 0 ? NODE_BOOTSTRAP_AUTO : NODE_BOOTSTRAP_NEVER;
         return strcmp(value, "auto") == 0 || strcmp(value, "never") == 0 ||
@@ -387,6 +410,8 @@ static bool from_environment(struct settings *settings)
                  {"SLUICE_DATA", "data"},
                  {"SLUICE_CLUSTER_NAME", "cluster-name"},
                  {"SLUICE_ADVERTISE", "advertise"},
+                 {"SLUICE_LABELS", "label"},
+                 {"SLUICE_ROLE", "role"},
                  {"SLUICE_BOOTSTRAP", "bootstrap"},
                  {"SLUICE_BOOTSTRAP_MARKER", "bootstrap-marker"},
                  {"SLUICE_TLS_CA", "tls-ca"},
@@ -419,6 +444,9 @@ static bool from_environment(struct settings *settings)
     const char *devices = getenv("SLUICE_DEVICES");
     if (devices != NULL && *devices != '\0')
         settings->node.devices.count = 0;
+    const char *labels = getenv("SLUICE_LABELS");
+    if (labels != NULL && *labels != '\0')
+        settings->node.labels[0] = '\0';
     for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++) {
         const char *value = getenv(known[i].variable);
         if (value != NULL && *value != '\0' && !set(settings, known[i].name, value))

@@ -1,0 +1,236 @@
+/* Which nodes the map wants each shard on: the placement (placement.h), within each pool's selector. */
+#include <stdlib.h>
+
+#include "core/cluster/changes__.h"
+#include "core/cluster/placement.h"
+
+#define GROUP_FEW  3u /* replicas of the map itself */
+#define GROUP_MANY 5u /* from as many nodes on */
+
+static uint64_t bit(uint16_t node)
+{
+    return node < PLACEMENT_NODES_MAX ? UINT64_C(1) << node : 0;
+}
+
+bool replicas__held(const struct map *map, uint16_t node)
+{
+    bool found = map_replica_find(&map->group, node) != NULL;
+    for (size_t i = 0; !found && i < map->shard_count; i++)
+        found = map_replica_find(&map->shards[i], node) != NULL;
+    return found;
+}
+
+/* One that is still to come counts once somebody was told to be replaced by it. */
+uint64_t replicas__usable(const struct map *map)
+{
+    uint64_t mask = 0;
+    for (size_t i = 0; i < map->node_count; i++) {
+        const struct map_node *node = &map->nodes[i];
+        if (!node->compute &&
+            (node->state == MAP_NODE_UP || (node->state == MAP_NODE_JOINING && replicas__held(map, node->id))))
+            mask |= bit(node->id);
+    }
+    return mask;
+}
+
+bool replicas__selective(const struct map *map)
+{
+    for (size_t i = 0; i < map->pool_count; i++)
+        if (map->pools[i].selector[0] != '\0')
+            return true;
+    return false;
+}
+
+static void take_placement(const struct map_shard *shard, uint32_t wanted, struct placement_shard *out)
+{
+    *out = (struct placement_shard){.wanted = wanted, .count = (uint32_t)shard->replica_count};
+    for (size_t i = 0; i < shard->replica_count; i++)
+        out->nodes[i] = shard->replicas[i].node;
+}
+
+/* One for each shard, and room for one more. NULL: out of memory. */
+static struct placement_shard *placements_create(const struct map *map)
+{
+    struct placement_shard *placements = calloc(map->shard_count + 1, sizeof(*placements));
+    for (size_t i = 0; placements != NULL && i < map->shard_count; i++)
+        take_placement(&map->shards[i], map->pools[map->shards[i].pool].replicas, &placements[i]);
+    return placements;
+}
+
+/* False: more replicas would be on their way out than the map can name. */
+static bool give_placement(const struct map *map, const struct placement_shard *placement, struct map_shard *shard)
+{
+    struct map_shard before = *shard;
+    shard->replica_count = placement->count;
+    shard->leaving_count = 0;
+    for (uint32_t i = 0; i < placement->count; i++) {
+        const struct map_replica *known = map_replica_find(&before, placement->nodes[i]);
+        shard->replicas[i] =
+            known != NULL ? *known : (struct map_replica){.node = placement->nodes[i], .since = map->epoch + 1};
+    }
+    for (size_t i = 0; i < before.replica_count + before.leaving_count; i++) {
+        const struct map_replica *old =
+            i < before.replica_count ? &before.replicas[i] : &before.leaving[i - before.replica_count];
+        if (map_replica_find(shard, old->node) != NULL)
+            continue;
+        if (shard->leaving_count == MAP_REPLICAS_MAX)
+            return false;
+        shard->leaving[shard->leaving_count++] = *old;
+    }
+    if (map_wanted(shard) != map_wanted(&before))
+        shard->moving = map->epoch + 1;
+    return true;
+}
+
+/* ---- Selectors ---- */
+
+/* Solves the shards whose pools select exactly `nodes`. `alike` is scratch memory for all shards. */
+static void solve_alike(const struct map *map, const uint64_t *selected, uint64_t nodes, size_t first,
+                        struct placement_shard *placements, struct placement_shard *alike)
+{
+    size_t count = 0, fixed = 0;
+    for (size_t i = 0; i < map->shard_count; i++) {
+        if (selected[map->shards[i].pool] != nodes)
+            continue;
+        alike[count++] = placements[i];
+        fixed += i < first;
+    }
+    if (fixed == count)
+        return;
+    if (nodes != 0)
+        placement_solve(nodes, alike, count, fixed);
+    for (size_t i = fixed; nodes == 0 && i < count; i++)
+        alike[i].count = 0;
+    for (size_t i = 0, next = 0; i < map->shard_count; i++)
+        if (selected[map->shards[i].pool] == nodes)
+            placements[i] = alike[next++];
+}
+
+/* A replica that has no matching node to move to stays where it is: a changed label must not cost a copy. */
+static void keep_misplaced(const struct map_shard *shard, uint64_t others, struct placement_shard *placement)
+{
+    for (size_t i = 0; i < shard->replica_count && placement->count < placement->wanted; i++)
+        if ((others & bit(shard->replicas[i].node)) != 0)
+            placement->nodes[placement->count++] = shard->replicas[i].node;
+}
+
+/* Pools that select the same nodes are balanced together. A shard from `first` on may end up without a node. */
+static enum sluice_status solve(const struct map *map, uint64_t usable, size_t first,
+                                struct placement_shard *placements)
+{
+    uint64_t *selected = calloc(map->pool_count + 1, sizeof(*selected));
+    struct placement_shard *alike = calloc(map->shard_count + 1, sizeof(*alike));
+    bool good = selected != NULL && alike != NULL;
+    for (size_t i = 0; good && i < map->pool_count; i++)
+        selected[i] = usable & map_selected(map, map->pools[i].selector);
+    for (size_t i = 0; good && i < map->pool_count; i++) {
+        size_t earliest = 0;
+        while (selected[earliest] != selected[i])
+            earliest++;
+        if (earliest == i)
+            solve_alike(map, selected, selected[i], first, placements, alike);
+    }
+    for (size_t i = first; good && i < map->shard_count; i++)
+        keep_misplaced(&map->shards[i], usable & ~selected[map->shards[i].pool], &placements[i]);
+    free(alike);
+    free(selected);
+    return good ? SLUICE_OK : SLUICE_MEMORY;
+}
+
+/* Only a forced recovery leaves a shard with neither a replica nor a matching node. It must be somewhere. */
+static void place_homeless(uint64_t usable, struct placement_shard *placement)
+{
+    if (placement->count == 0)
+        placement_solve(usable, placement, 1, 0);
+}
+
+/* False: refused. */
+static bool selectors_keep_replicas(struct edit *edit, const struct placement_shard *placements)
+{
+    const struct map *map = edit->next;
+    bool force = json_is_true(json_object_get(edit->document, "force"));
+    for (size_t i = 0; i < map->shard_count; i++) {
+        const struct map_pool *pool = &map->pools[map->shards[i].pool];
+        uint32_t count = placements[i].count;
+        if (pool->selector[0] == '\0' || count >= map->shards[i].replica_count || (force && count > 0))
+            continue;
+        change__refuse(edit, SLUICE_CONFLICT,
+                       "the pool %.60s would keep %u of its %u replicas, because no other node matches \"%.60s\": add "
+                       "such a node or change the selector first%s",
+                       pool->prefix[0] == '\0' ? "/" : pool->prefix, count, pool->replicas, pool->selector,
+                       count > 0 ? ", or remove the node with force" : "");
+        return false;
+    }
+    return true;
+}
+
+/* ---- Planning ---- */
+
+static void hand_over(struct placement_shard *placement, uint16_t old, uint16_t new)
+{
+    for (uint32_t k = 0; k < placement->count; k++)
+        if (placement->nodes[k] == new)
+            return;
+    for (uint32_t k = 0; k < placement->count; k++)
+        if (placement->nodes[k] == old)
+            placement->nodes[k] = new;
+}
+
+static void give_placements(struct edit *edit, uint64_t usable, struct placement_shard *placements)
+{
+    struct map *map = edit->next;
+    bool good = give_placement(map, &placements[map->shard_count], &map->group);
+    for (size_t i = 0; good && i < map->shard_count; i++) {
+        place_homeless(usable, &placements[i]);
+        good = give_placement(map, &placements[i], &map->shards[i]);
+    }
+    if (!good)
+        change__refuse(edit, SLUICE_CONFLICT,
+                       "too many replicas of one shard are on their way already; wait until they have moved "
+                       "(sluice cluster shows them) and repeat this");
+}
+
+enum sluice_status replicas__replan_without(struct edit *edit, uint16_t old, uint16_t new)
+{
+    struct map *map = edit->next;
+    uint64_t usable = (replicas__usable(map) | (new == 0 ? 0 : bit(new))) & ~bit(old);
+    struct placement_shard *placements = placements_create(map);
+    if (placements == NULL)
+        return SLUICE_MEMORY;
+    struct placement_shard *group = &placements[map->shard_count];
+    take_placement(&map->group, (uint32_t)__builtin_popcountll(usable) >= GROUP_MANY ? GROUP_MANY : GROUP_FEW, group);
+    for (size_t i = 0; new != 0 && i <= map->shard_count; i++)
+        hand_over(&placements[i], old, new);
+    placement_solve(usable, group, 1, 0);
+    enum sluice_status status = solve(map, usable, 0, placements);
+    if (status == SLUICE_OK && (old == 0 || selectors_keep_replicas(edit, placements)))
+        give_placements(edit, usable, placements);
+    free(placements);
+    return status;
+}
+
+enum sluice_status replicas__replan(struct edit *edit)
+{
+    return replicas__replan_without(edit, 0, 0);
+}
+
+enum sluice_status replicas__place_new(struct map *map, size_t first)
+{
+    uint64_t usable = replicas__usable(map);
+    struct placement_shard *placements = placements_create(map);
+    enum sluice_status status = placements == NULL ? SLUICE_MEMORY : solve(map, usable, first, placements);
+    for (size_t i = first; status == SLUICE_OK && i < map->shard_count; i++) {
+        struct map_shard *shard = &map->shards[i];
+        bool in_memory = map->pools[shard->pool].kind == MAP_POOL_VOLATILE;
+        place_homeless(usable, &placements[i]);
+        shard->replica_count = placements[i].count;
+        for (uint32_t k = 0; k < placements[i].count; k++) {
+            const struct map_node *node = map_node_find(map, placements[i].nodes[k]);
+            shard->replicas[k] =
+                (struct map_replica){.node = node->id, .incarnation = in_memory ? node->incarnation : 0};
+        }
+        shard->founders = map_wanted(shard);
+    }
+    free(placements);
+    return status;
+}
