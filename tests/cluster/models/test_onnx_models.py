@@ -7,6 +7,7 @@ import sys
 import numpy
 import pytest
 from harness import BUILD, ROOT, Cluster
+from onnx_kit import message
 from resources_kit import PATIENCE_S, log_until, put, sluice, status, upload, value
 
 pytestmark = pytest.mark.deep
@@ -20,19 +21,6 @@ session = onnxruntime.InferenceSession(sys.argv[1], providers=["CPUExecutionProv
 for features in numpy.frombuffer(sys.stdin.buffer.read(), numpy.float32).reshape(-1, 1, int(sys.argv[2])):
     print(session.run(None, {"features": features})[0].tobytes().hex())
 """
-
-
-def varint(number):
-    return bytes([number]) if number < 128 else bytes([number & 127 | 128]) + varint(number >> 7)
-
-
-def message(*fields):
-    """A protobuf message of (number, value) pairs, so that the test needs no onnx package."""
-    encoded = b""
-    for number, content in fields:
-        data = content.encode() if isinstance(content, str) else content
-        encoded += varint(number << 3) + varint(data) if isinstance(data, int) else varint(number << 3 | 2) + varint(len(data)) + data
-    return encoded
 
 
 def onnx_model(seed):
