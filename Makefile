@@ -56,8 +56,8 @@ units := $(patsubst tests/unit/%/,%,$(sort $(dir $(wildcard tests/unit/*/test_*.
 fuzzers := $(patsubst tests/fuzz/%.c,%,$(wildcard tests/fuzz/fuzz_*.c))
 single := $(basename $(wildcard tests/bench/*.c tests/cluster/*.c tests/rdma-vm/*.c)) # one file, one program
 
-# The archive of core/lambda includes its subfolders.
-with_subfolders = $(1) $(addsuffix /*,$(filter core/lambda,$(1)))
+# These archives include their subfolders.
+with_subfolders = $(1) $(addsuffix /*,$(filter client core/lambda,$(1)))
 sources = $(sort $(wildcard $(foreach d,$(call with_subfolders,$(1)),$(d)/*.c $(d)/*.cc)))
 objects = $(patsubst %,$(out)/%.o,$(call sources,$(1)))
 library = $(out)/lib$(notdir $(1)).a

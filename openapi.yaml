@@ -162,10 +162,13 @@ paths:
         - $ref: "#/components/parameters/IdempotencyKey"
         - $ref: "#/components/parameters/ObjectTime"
         - $ref: "#/components/parameters/Traceparent"
+        - {name: upload, in: query, description: "Commit this upload: the value is its bytes up to `offset`, followed by the body. A repetition makes no second version.", schema: {type: string}}
+        - $ref: "#/components/parameters/Offset"
       requestBody:
         description: >-
-          The whole value, at most 64 MiB; Content-Range returns 400. Its Content-Type is stored; the default is
-          application/octet-stream. Its Content-Encoding is stored and returned, and the bytes are never decoded.
+          The whole value, at most 16 GiB; over 64 MiB it needs a persistent pool. Content-Range returns 400. Its
+          Content-Type is stored; the default is application/octet-stream.
+          Its Content-Encoding is stored and returned, and the bytes are never decoded.
         content:
           "*/*":
             schema: {description: Any bytes.}
@@ -206,6 +209,8 @@ paths:
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "409": {$ref: "#/components/responses/Conflict"}
         "412": {$ref: "#/components/responses/ConditionFailed"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "422": {$ref: "#/components/responses/Unprocessable"}
@@ -319,6 +324,83 @@ paths:
         "504": {$ref: "#/components/responses/Deadline"}
         "507": {$ref: "#/components/responses/StorageFull"}
 
+  /v1/uploads/{key}:
+    parameters:
+      - $ref: "#/components/parameters/Key"
+    post:
+      tags: [objects]
+      operationId: createUpload
+      summary: Begins a resumable upload, which a put of the same key commits.
+      description: >-
+        Any gateway can continue it. All operations on an upload need the `write` role for its key. It expires after an
+        hour without new bytes. A volatile or trigger pool, or a cluster below level 4, returns 413.
+      responses:
+        "201": {description: The upload., content: {application/json: {schema: {$ref: "#/components/schemas/Upload"}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+        "507": {$ref: "#/components/responses/StorageFull"}
+    get:
+      tags: [objects]
+      operationId: getUpload
+      summary: Shows how many bytes an upload has stored.
+      parameters:
+        - &upload_id {name: upload, in: query, required: true, description: The ID of the upload., schema: {type: string}}
+      responses:
+        "200": {description: The upload., content: {application/json: {schema: {$ref: "#/components/schemas/Upload"}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+    patch:
+      tags: [objects]
+      operationId: appendToUpload
+      summary: Stores bytes of an upload.
+      description: >-
+        The whole chunks of a body that breaks off are kept. A body that is not a multiple of `chunk_size` is the last.
+        Bytes that are already stored may be sent again; different bytes, or a gap, return 409.
+      parameters:
+        - *upload_id
+        - $ref: "#/components/parameters/Offset"
+      requestBody:
+        content:
+          "*/*":
+            schema: {description: The value from `offset` on.}
+      responses:
+        "200": {description: The body is stored., content: {application/json: {schema: {$ref: "#/components/schemas/Upload"}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+        "507": {$ref: "#/components/responses/StorageFull"}
+    delete:
+      tags: [objects]
+      operationId: abortUpload
+      summary: Aborts an upload that has not been committed.
+      parameters:
+        - *upload_id
+      responses:
+        "200": {description: Its chunks will be deleted., content: {application/json: {schema: {$ref: "#/components/schemas/Upload"}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
   /v1/objects:
     get:
       tags: [objects]
@@ -382,9 +464,9 @@ paths:
             application/json:
               schema: {$ref: "#/components/schemas/History"}
             application/x-ndjson:
-              schema: {description: One version per line., type: string}
+              schema: {description: "One version per line. A value over 64 MiB has `truncated: true` and a `url` instead of `data`.", type: string}
             multipart/mixed:
-              schema: {description: "One part per version, with Content-Type, Content-Encoding if it has one, Content-Length, ETag, Sluice-Version, Sluice-Revision, Sluice-Time and Sluice-Object-Time. A tombstone has `Sluice-Deleted: true`.", type: string}
+              schema: {description: "One part per version, with Content-Type, Content-Encoding if it has one, Content-Length, ETag, Sluice-Version, Sluice-Revision, Sluice-Time and Sluice-Object-Time. A tombstone has `Sluice-Deleted: true`. A value over 64 MiB is left out, and `Sluice-Truncated-Size` gives its size.", type: string}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -465,8 +547,8 @@ paths:
       operationId: restore
       summary: Restores one block of a backup, with its version numbers and times. Used by `sluice restore`.
       description: >-
-        Send `step=begin` without a body, then each RECORDS block in order, then `step=end`. Versions that already exist
-        are skipped, so every request can be retried. The store must be empty, or hold only an earlier part of the same
+        Send `step=begin` without a body, then each RECORDS and CHUNK block in order, then `step=end`. Versions that
+        already exist are skipped, so every request can be retried. The store must be empty, or hold only an earlier part of the same
         chain of backups; otherwise the answer is 409 and nothing is written. Both steps start a new history, which
         invalidates ETags and cursors. Without steps, the first block of each backup does so.
       parameters:
@@ -609,8 +691,8 @@ paths:
         - {name: from, in: query, description: "Start after this cursor or time (RFC 3339, or nanoseconds since 1970). The default is now.", schema: {type: string, maxLength: 512}}
         - {name: data, in: query, description: Include the values., schema: {type: boolean, default: false}}
         - {name: events, in: query, description: Send only puts or only deletes. The default is both., schema: {type: string, enum: [put, delete]}}
-        - {name: min_size, in: query, description: "Skip puts of smaller values. Like `max_size` and `content_type`, this does not filter deletes.", schema: {type: integer, format: int64, minimum: 0, maximum: 67108864}}
-        - {name: max_size, in: query, description: Skip puts of larger values., schema: {type: integer, format: int64, minimum: 0, maximum: 67108864}}
+        - {name: min_size, in: query, description: "Skip puts of smaller values. Like `max_size` and `content_type`, this does not filter deletes.", schema: {type: integer, format: int64, minimum: 0, maximum: 17179869184}}
+        - {name: max_size, in: query, description: Skip puts of larger values., schema: {type: integer, format: int64, minimum: 0, maximum: 17179869184}}
         - {name: content_type, in: query, description: Only puts of this media type or wildcard (`image/*`). Parameters and case are ignored., schema: {type: string, maxLength: 255}, example: image/jpeg}
         - {name: Last-Event-ID, in: header, description: "Like `from`, and overrides it. Browsers send it when they reconnect.", schema: {type: string, maxLength: 512}}
         - $ref: "#/components/parameters/Timeout"
@@ -1529,6 +1611,7 @@ components:
     Clock: {name: clock, in: query, description: "The clock that times refer to: `platform` (commit timestamp) or `object` (event time; the default time is now). A read by event time does not wait, and `Sluice-Closed` says whether its result is final.", schema: {enum: [platform, object], default: platform}}
     Since: {name: since, in: query, description: "The version that the client has, as in its ETag. The response is a patch from that version if the patch is less than half the size of the value. Its format is that of the pool's delta codec, `application/vnd.sluice.append` or `application/zstd` (`zstd -d --patch-from=OLD`). Otherwise the response is the whole value, without Sluice-Since.", schema: {type: string, pattern: "^([1-9][0-9]*[.])?[1-9][0-9]*$"}}
     Consistency: {name: consistency, in: query, description: "`stable` is a follower read: any replica serves it, and it may be stale.", schema: {enum: [linearizable, stable], default: linearizable}}
+    Offset: {name: offset, in: query, description: "Where in the upload the body begins: a multiple of its `chunk_size`, or, without a body, the number of bytes stored.", schema: {type: integer, format: int64, minimum: 0, default: 0}}
     Cursor: {name: cursor, in: query, description: The cursor from the previous page., schema: {type: string}}
     Ack: {name: ack, in: query, description: "The minimum durability before the response: `persisted` (on a quorum's disks) or `delivered` (in a quorum's memory). A persistent pool always waits for the disks. A volatile pool never does, and responds with `durable: false`.", schema: {enum: [persisted, delivered]}}
     Timeout: {name: Sluice-Timeout, in: header, description: "The timeout, such as `250ms` or `2s`; at most 60 s. It counts from the start of the request. The default is 5 s from the end of the body.", schema: {type: string, pattern: "^[0-9]+(\\.[0-9]{1,3})?(ms|s|m)$"}, example: 250ms}
@@ -1582,6 +1665,13 @@ components:
     StorageFull: {description: "The disk, or the memory for volatile pools, is full. Nothing was applied.", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
 
   schemas:
+    Upload:
+      type: object
+      required: [upload, offset, chunk_size]
+      properties:
+        upload: {description: Its ID., type: string}
+        offset: {description: The number of bytes stored., type: integer, format: int64, minimum: 0}
+        chunk_size: {type: integer}
     NodeId: {description: A node ID., type: integer, minimum: 1, maximum: 63}
     NodeAddresses:
       description: The node's addresses. A node reports them itself when it joins.

@@ -22,6 +22,7 @@ extern "C" {
 
 struct sluice_client;
 struct sluice_watch;
+struct sluice_large;
 
 /* PEM files for TLS with the nodes over tcp: all three, or none where the cluster has no TLS. Read by sluice_open, and
  * not again. */
@@ -92,6 +93,8 @@ struct sluice_object {
     bool restored; /* it came from a backup */
     bool late;     /* its object time was older than the pool's lateness allows: it is not on the object clock */
     bool patch;    /* the data leads from sluice_get.since to this version; the content type is that of a PATCH */
+    /* Not NULL: the value exceeds 64 MiB, and only ranges of it come as data. See sluice_large.h. */
+    const struct sluice_large *large;
 };
 
 struct sluice_answer {
@@ -198,7 +201,7 @@ struct sluice_get {
  * that; where it has passed already, they are fixed. Pools without a lateness never say so.
  *
  * One object. DELETED comes with an object whose version is the tombstone's. RANGE where offset is at or beyond the
- * size. */
+ * size. TOO_LARGE, with the object, where more than 64 MiB were asked for. */
 void sluice_get(struct sluice_client *client, const struct sluice_get *request, sluice_done done, void *arg);
 
 struct sluice_list {

@@ -7,6 +7,7 @@
 #include "client/blocking__.h"
 #include "client/client__.h"
 #include "core/base/panic.h"
+#include "protocol/large.h"
 
 #define NODES_MAX 64
 
@@ -48,6 +49,7 @@ static struct sluice_object place_object(struct space *space, struct sluice_obje
     object.content_type =
         place(space, object.content_type != NULL ? object.content_type : "", object.content_type_size);
     object.trace = place(space, object.trace, sizeof(*object.trace));
+    object.large = place(space, object.large, sizeof(*object.large));
     object.data = place(space, object.data, object.data_size);
     object.value = NULL;
     return object;

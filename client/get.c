@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "client/client__.h"
+#include "client/large/large__.h"
 #include "client/reads.h"
 
 /* --- One version --- */
@@ -13,7 +14,9 @@ struct get_job {
     struct ask ask;
     struct wire_query *query;
     bool head;
-    uint64_t since; /* what came is to be a patch of that version, or nothing where it is the newest */
+    uint64_t since;   /* what came is to be a patch of that version, or nothing where it is the newest */
+    sluice_done done; /* the user's, while on_large has its place */
+    void *arg;
 };
 
 static void get_deinit(struct job *job)
@@ -30,6 +33,24 @@ static bool is_difference(const struct get_job *self, const struct reply *reply)
     size_t offset = 0;
     return reply->status == SLUICE_OK && wire_record_next(reply->body, reply->body_size, &offset, &view) == 1 &&
            ((view.record->flags & WIRE_RECORD_PATCH) != 0 || view.record->version == self->since);
+}
+
+/* The node has answered with a descriptor. The range, if it fits in one answer, is read from the chunks. */
+static void on_large(void *arg, const struct sluice_answer *answer)
+{
+    const struct get_job *self = arg;
+    const uint64_t size = answer->objects[0].size, offset = self->query->offset, length = self->query->length;
+    const struct sluice_call call = {.timeout_ms = (uint32_t)(job__left_ns(&self->job) / NS_PER_MS) + 1};
+    struct sluice_answer refusal = *answer;
+    if (offset < size && (length <= WIRE_VALUE_BYTES_MAX || size - offset <= WIRE_VALUE_BYTES_MAX)) {
+        large__read(self->job.client, &call, answer, offset, length, self->done, self->arg);
+        return;
+    }
+    refusal.status = offset < size ? SLUICE_TOO_LARGE : SLUICE_RANGE;
+    refusal.detail = offset < size
+                         ? "the value is larger than 64 MiB; read it in ranges of up to that size, or over HTTP"
+                         : sluice_status_text(SLUICE_RANGE);
+    self->done(self->arg, &refusal);
 }
 
 static void got(struct ask *ask, const struct reply *reply)
@@ -86,6 +107,12 @@ static void got(struct ask *ask, const struct reply *reply)
         .durable = true,
         .fixed = (reply->flags & WIRE_FLAG_CLOSED) != 0,
     };
+    if (reply->status == SLUICE_TOO_LARGE && object.large != NULL) {
+        self->done = self->job.done;
+        self->arg = self->job.arg;
+        self->job.done = on_large;
+        self->job.arg = self;
+    }
     /* The job goes with the answer; the value, should the user not have taken a reference, after it. */
     job__answer(&self->job, &answer);
     sluice_value_unref(body);

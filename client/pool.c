@@ -381,7 +381,7 @@ void sluice_pool_delete(struct sluice_client *client, const struct sluice_call *
         return;
     }
     if (run_is_internal_pool(self->prefix)) {
-        job__refuse(&self->job, SLUICE_CONFLICT, "the pools of the lambdas' state and wheels cannot be removed");
+        job__refuse(&self->job, SLUICE_CONFLICT, "the pools below _sluice/ cannot be removed");
         return;
     }
     self->force = force;

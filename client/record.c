@@ -12,16 +12,18 @@ void record__object(const struct wire_record_view *view, bool values, struct slu
     const struct wire_record *record = view->record;
     bool carried = values && (record->flags & WIRE_RECORD_VALUE) != 0;
     const struct sluice_trace *trace = wire_trace(view->content_type, record->content_type_size);
+    const struct sluice_large *large = large_find(view->content_type, record->content_type_size);
     *out = (struct sluice_object){
         .key = view->key,
         .key_size = record->key_size,
         .content_type = view->content_type,
-        .content_type_size = record->content_type_size - (trace == NULL ? 0 : sizeof(*trace)),
+        .content_type_size =
+            record->content_type_size - (trace == NULL ? 0 : sizeof(*trace)) - (large == NULL ? 0 : sizeof(*large)),
         .trace = trace,
         .data = carried ? view->value : NULL,
         .data_size = carried ? record->carried_size : 0,
         .value = carried ? owner : NULL,
-        .size = record->value_size,
+        .size = large != NULL ? large_size(large) : record->value_size,
         .version = record->version,
         .revision = record->revision,
         .epoch = record->epoch,
@@ -34,6 +36,7 @@ void record__object(const struct wire_record_view *view, bool values, struct slu
         .restored = (record->flags & WIRE_RECORD_RESTORED) != 0,
         .late = (record->flags & WIRE_RECORD_LATE) != 0,
         .patch = (record->flags & WIRE_RECORD_PATCH) != 0,
+        .large = large,
     };
 }
 

@@ -158,6 +158,9 @@ static void key_came(struct ask *ask, const struct reply *reply)
         record__object(&view, true, page, &key->object);
         if (!count_bytes(self, key->object.data_size))
             return;
+    } else if (reply->status == SLUICE_TOO_LARGE) {
+        (void)count_bytes(self, BYTES_MAX + 1);
+        return;
     } else if (reply->status != SLUICE_NOT_FOUND && reply->status != SLUICE_TRIGGER_POOL) { /* nothing is there */
         job__fail_reply(&self->job, reply);
         return;
@@ -204,7 +207,7 @@ static void prefix_read(struct scan *scan)
         }
         struct sluice_object object;
         record__object(&first->view, true, first->page, &object);
-        if (!count_bytes(self, object.data_size))
+        if (!count_bytes(self, object.size))
             return;
         if ((!pages__holds(&self->pages, first->page) && !pages__hold(&self->pages, first->page)) ||
             !pages__add(&self->pages, &object)) {

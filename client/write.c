@@ -9,6 +9,7 @@
 
 #include "client/client.h"
 #include "client/client__.h"
+#include "client/large/large__.h"
 #include "core/base/crc.h"
 #include "core/base/shared.h"
 #include "core/base/text.h"
@@ -25,10 +26,11 @@ struct write_job {
     struct buf *value;
     struct buf *operations; /* of a large command: a copy, which is sent in bulk */
     size_t count;
-    uint32_t shard; /* that it must go to; 0: that of its keys */
-    bool keyed;     /* an Idempotency-Key was given */
-    bool patches;   /* there is one among its operations */
-    bool traced;    /* with a trace context, which not all nodes may understand */
+    uint32_t shard;    /* that it must go to; 0: that of its keys */
+    bool keyed;        /* an Idempotency-Key was given */
+    bool patches;      /* there is one among its operations */
+    bool traced;       /* with a trace context, which not all nodes may understand */
+    uint64_t until_ns; /* not 0: it writes a descriptor, and its deadline is never later */
     enum sluice_write_into into;
     bool epochs;                    /* a condition names one */
     struct sluice_object objects[]; /* one per operation; room for the answer, until then the epoch of its condition */
@@ -151,7 +153,7 @@ static const char *operation_error(const struct sluice_operation *operation, boo
         return "a delete carries no value";
     if (operation->data_size > WIRE_VALUE_BYTES_MAX) {
         *status = SLUICE_TOO_LARGE;
-        return "a value is at most 64 MiB long";
+        return "a value is at most 64 MiB long in one write; a larger one needs an upload";
     }
     return NULL;
 }
@@ -312,10 +314,13 @@ static bool digest_request(EVP_MD_CTX *context, const struct sluice_write *reque
         const uint64_t numbers[3] = {operation->if_match ? operation->if_version : 0,
                                      operation->if_match ? operation->if_epoch : 0,
                                      operation->has_object_time ? operation->object_time_ns : 0};
+        /* A repeated put of a large value is another upload, so only the descriptor's size and checksum count. */
+        size_t id_size =
+            large_find(operation->content_type, operation->content_type_size) != NULL ? LARGE_ID_DIGITS : 0;
         good = digest_field(context, &flags, sizeof(flags)) &&
                (operation->kind != SLUICE_PATCH || digest_field(context, &codec, sizeof(codec))) &&
                digest_field(context, numbers, sizeof(numbers)) &&
-               digest_field(context, operation->content_type, operation->content_type_size) &&
+               digest_field(context, operation->content_type, operation->content_type_size - id_size) &&
                digest_field(context, operation_data(operation), operation->data_size);
     }
     return good;
@@ -480,7 +485,7 @@ static void go(struct job *job)
 }
 
 static struct write_job *write_create(struct sluice_client *client, const struct sluice_write *request,
-                                      const struct wire_run *run, sluice_done done, void *arg)
+                                      const struct wire_run *run, uint64_t until_ns, sluice_done done, void *arg)
 {
     size_t room = request->operation_count * sizeof(struct sluice_object);
     struct write_job *self = job__create(client, sizeof(*self) + room, &request->call, done, arg, write_deinit);
@@ -488,6 +493,7 @@ static struct write_job *write_create(struct sluice_client *client, const struct
         return NULL;
     list__init(&self->order);
     self->job.closed = write_closed;
+    self->until_ns = until_ns;
     self->count = request->operation_count;
     if (self->count == 0 || self->count > WIRE_OPERATIONS_MAX) {
         job__refuse(&self->job, SLUICE_INVALID, "a batch has 1 to %u operations; %zu came", WIRE_OPERATIONS_MAX,
@@ -497,6 +503,9 @@ static struct write_job *write_create(struct sluice_client *client, const struct
     for (size_t i = 0; i < self->count; i++) {
         enum sluice_status status;
         const char *why = operation_error(&request->operations[i], request->call.admin, &status);
+        if (why == NULL && until_ns == 0 &&
+            large_find(request->operations[i].content_type, request->operations[i].content_type_size) != NULL)
+            why = "the content type ends with the descriptor of a large object, which only an upload can write";
         if (why != NULL) {
             job__refuse(&self->job, status, "%s", why);
             return NULL;
@@ -581,6 +590,8 @@ static void seal(struct ask *ask)
     if (self->command->deadline == 0 || ask->renews_deadline)
         self->command->deadline =
             client__cluster_time(ask->client) + (ask->deadline_ns > now ? ask->deadline_ns - now : 0);
+    if (self->until_ns != 0 && self->command->deadline > self->until_ns)
+        self->command->deadline = self->until_ns;
     ask->renews_deadline = false;
     ask->body_crc = crc32c(self->command, self->command_size);
     if (self->value == NULL) {
@@ -639,14 +650,20 @@ static void write_own(struct write_job *self, const struct sluice_write *request
 
 void sluice_write(struct sluice_client *client, const struct sluice_write *request, sluice_done done, void *arg)
 {
-    struct write_job *self = write_create(client, request, NULL, done, arg);
+    write__large(client, request, 0, done, arg);
+}
+
+void write__large(struct sluice_client *client, const struct sluice_write *request, uint64_t until_ns, sluice_done done,
+                  void *arg)
+{
+    struct write_job *self = write_create(client, request, NULL, until_ns, done, arg);
     if (self != NULL)
         write_own(self, request);
 }
 
 struct job *write__start(struct sluice_client *client, const struct sluice_write *request, sluice_done done, void *arg)
 {
-    struct write_job *self = write_create(client, request, NULL, job__nothing, NULL);
+    struct write_job *self = write_create(client, request, NULL, 0, job__nothing, NULL);
     if (self == NULL)
         return NULL;
     self->job.done = done;
@@ -658,7 +675,7 @@ struct job *write__start(struct sluice_client *client, const struct sluice_write
 void write__as(struct sluice_client *client, const struct sluice_write *request, const struct write__identity *as,
                sluice_done done, void *arg)
 {
-    struct write_job *self = write_create(client, request, as->run, done, arg);
+    struct write_job *self = write_create(client, request, as->run, 0, done, arg);
     if (self == NULL)
         return;
     if (as->kind != 0)

@@ -185,6 +185,15 @@ static void emit_numbers(struct emit *self, const struct sluice_object *object)
     emit_u64(self, object->revision);
 }
 
+void emit_truncated(struct emit *self, const struct sluice_object *object)
+{
+    emit_text(self, ",\"truncated\":true,\"url\":\"/v1/objects/");
+    emit_path(self, object->key, object->key_size);
+    emit_text(self, "?version=");
+    emit_u64(self, object->version);
+    emit_char(self, '"');
+}
+
 void emit_object(struct emit *self, const struct sluice_object *object, unsigned what)
 {
     emit_text(self, "\"key\":");
@@ -221,7 +230,9 @@ void emit_object(struct emit *self, const struct sluice_object *object, unsigned
     }
     if ((what & EMIT_DELETED) != 0)
         emit_text(self, object->deleted ? ",\"deleted\":true" : ",\"deleted\":false");
-    if ((what & EMIT_DATA) != 0 && !object->deleted) {
+    if ((what & EMIT_DATA) != 0 && object->large != NULL) {
+        emit_truncated(self, object);
+    } else if ((what & EMIT_DATA) != 0 && !object->deleted) {
         emit_text(self, ",\"data\":\"");
         emit_base64(self, object->data, object->data_size);
         emit_char(self, '"');

@@ -29,6 +29,8 @@ void emit_times(struct emit *self, const char *name, uint64_t time_ns);
 #define EMIT_DATA         8u
 /* The members of one version's JSON object, without braces. */
 void emit_object(struct emit *self, const struct sluice_object *object, unsigned what);
+/* The members that stand in place of "data" for a value that is left out. */
+void emit_truncated(struct emit *self, const struct sluice_object *object);
 
 #define EMIT_U64_BYTES 24
 /* Decimal digits and a zero byte; returns their count. */

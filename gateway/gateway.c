@@ -12,6 +12,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "api/sluice_large.h"
 #include "core/base/files.h"
 #include "core/base/log.h"
 #include "core/base/panic.h"
@@ -80,8 +81,8 @@ static enum sluice_status take_options(struct gateway *self, const struct gatewa
     options->nodes = copy_list(from->nodes, from->node_count, &failed);
     options->hosts = copy_list(from->hosts, from->host_count, &failed);
     options->origins = copy_list(from->origins, from->origin_count, &failed);
-    if (options->value_bytes_max == 0)
-        options->value_bytes_max = HTTP_VALUE_BYTES_MAX;
+    self->object_bytes_max = from->value_bytes_max != 0 ? from->value_bytes_max : SLUICE_LARGE_BYTES_MAX;
+    options->value_bytes_max = MIN(self->object_bytes_max, HTTP_VALUE_BYTES_MAX);
     if (options->memory_max == 0)
         options->memory_max = MEMORY_DEFAULT;
     if (options->drain_ms == 0)
@@ -96,8 +97,8 @@ static enum sluice_status take_options(struct gateway *self, const struct gatewa
                  "give the address of at least one core node, for example shm:node1 or tcp:10.0.0.1:7400");
         return SLUICE_INVALID;
     }
-    if (options->value_bytes_max > HTTP_VALUE_BYTES_MAX) {
-        snprintf(error, error_size, "values are at most %u bytes long", HTTP_VALUE_BYTES_MAX);
+    if (self->object_bytes_max > SLUICE_LARGE_BYTES_MAX) {
+        snprintf(error, error_size, "values are at most %llu bytes long", (unsigned long long)SLUICE_LARGE_BYTES_MAX);
         return SLUICE_INVALID;
     }
     return SLUICE_OK;

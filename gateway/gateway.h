@@ -21,7 +21,7 @@ struct gateway_options {
     bool prefer_tcp;          /* ignore shm addresses in the cluster map */
     bool trust_verbs_network; /* verbs carries everything in the clear, TLS or not; without it they are refused */
     const char *core_tls_ca, *core_tls_certificate, *core_tls_key; /* TLS with the nodes; PEM; all three or none */
-    uint64_t value_bytes_max;                                      /* 0: 64 MiB, which is also the most */
+    uint64_t value_bytes_max;                                      /* 0: 16 GiB, which is also the most */
     uint64_t memory_max; /* of bodies and answers under way, all requests together; beyond it they get 429; 0: 1 GiB */
     uint32_t connections_max;                        /* 0: 20,000, or what the limit of open files allows */
     uint32_t grpc_connections_max;                   /* the same for gRPC */

@@ -45,7 +45,7 @@ enum method {
 struct request;
 struct stream;
 
-enum body_kind { BODY_NONE, BODY_VALUE, BODY_JSON, BODY_BATCH, BODY_LAMBDA, BODY_BACKUP };
+enum body_kind { BODY_NONE, BODY_VALUE, BODY_JSON, BODY_BATCH, BODY_LAMBDA, BODY_BACKUP, BODY_CHUNKS };
 
 /* One method of a route. */
 struct operation {
@@ -96,7 +96,8 @@ struct request {
     const struct operation *operation; /* NULL: the method is not offered */
     enum method method;
     enum stage stage;
-    bool suspended;
+    bool suspended; /* until it has replied */
+    bool paused;    /* suspended in the middle of a body, its own or the response's */
     bool replied;
     bool http_1_0;
     bool unframed;                   /* where its body ends is in doubt, so nothing more is read from the connection */
@@ -118,7 +119,10 @@ struct request {
     uint64_t body_limit;
     uint64_t body_bytes; /* received */
     bool body_refused;   /* an answer waits for the end of the body */
+    bool over_limit;     /* that answer is a 413 */
     struct collect body;
+    struct upload *upload;     /* NULL: the body is collected */
+    struct download *download; /* NULL: no large value is being sent */
     struct MHD_Response *held; /* an answer that waits */
     uint64_t memory;           /* what it has taken of gateway.memory */
 
@@ -140,7 +144,8 @@ struct peer {
 };
 
 struct gateway {
-    struct gateway_options options;
+    struct gateway_options options; /* its value_bytes_max is that of one write: at most HTTP_VALUE_BYTES_MAX */
+    uint64_t object_bytes_max;      /* of a value that goes in chunks */
     struct sluice_client *client;
     struct auth *auth;
     struct MHD_Daemon *daemon;
@@ -178,6 +183,8 @@ void server__quiesce(struct gateway *self);
 void server__stop(struct gateway *self);
 /* Logs every request that is still in flight as cut off. */
 void server__log_cut(const struct gateway *self);
+/* Pausing is allowed only within a callback of libmicrohttpd for this request. */
+void server__pause_body(struct request *request, bool pause);
 /* Takes `bytes` of the memory that all requests share; false where there is none left. Given back with the request. */
 bool request__charge(struct request *request, uint64_t bytes);
 

@@ -324,6 +324,8 @@ static void emit_part(struct emit *out, const struct sluice_object *object, cons
         emit_text(out, trace);
     }
     emit_text(out, object->deleted ? "\r\nSluice-Deleted: true\r\n" : "\r\n");
+    if (object->large != NULL)
+        emit_header_u64(out, "Sluice-Truncated-Size: ", object->size);
     emit_header_u64(out, "Content-Length: ", object->data_size);
     emit_text(out, "\r\n");
     emit_bytes(out, object->data, object->data_size);

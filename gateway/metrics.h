@@ -10,6 +10,7 @@
 /* X(NAME, route as shown) */
 #define METRICS_ROUTES(X)                                                                                              \
     X(OBJECT, "/v1/objects/{key}")                                                                                     \
+    X(UPLOAD, "/v1/uploads/{key}")                                                                                     \
     X(LIST, "/v1/objects")                                                                                             \
     X(HISTORY, "/v1/history/{key}")                                                                                    \
     X(RANGE, "/v1/history")                                                                                            \

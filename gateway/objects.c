@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "core/base/panic.h"
-#include "gateway/http__.h"
+#include "gateway/large.h"
 #include "gateway/media.h"
 
 #define IDEMPOTENCY_KEY_BYTES_MAX 255u
@@ -120,7 +120,7 @@ bool object__check_put(struct request *request)
         reply__problem(request, SLUICE_INVALID, "%s", error);
         return false;
     }
-    return check_write(request);
+    return check_write(request) && upload__check_parameters(request, false);
 }
 
 bool object__check_patch(struct request *request)
@@ -232,7 +232,10 @@ static void send_write(struct request *request, enum plan plan, uint64_t version
         .into = post ? SLUICE_INTO_TRIGGER : SLUICE_INTO_ANY,
         .trace = request__trace(request, &trace),
     };
-    sluice_write(request->gateway->client, &write, on_written, request);
+    if (request->upload != NULL)
+        upload__commit(request, &write, on_written);
+    else
+        sluice_write(request->gateway->client, &write, on_written, request);
 }
 
 static void on_written(void *arg, const struct sluice_answer *answer)
@@ -324,7 +327,10 @@ static void run_write(struct request *request)
 
 void object__put(struct request *request)
 {
-    run_write(request);
+    if (request->upload != NULL)
+        upload__flush(request, run_write);
+    else
+        run_write(request);
 }
 
 void object__delete(struct request *request)
@@ -498,6 +504,29 @@ static void reply_headers(struct request *request, unsigned status, const struct
     reply__response(request, status, response);
 }
 
+static void reply_whole(struct request *request, struct MHD_Response *response, const struct sluice_object *object,
+                        uint64_t offset, uint64_t length)
+{
+    (void)offset;
+    (void)length;
+    if (response != NULL)
+        value_headers(request, response, object);
+    reply__response(request, 200, response);
+}
+
+static void reply_part(struct request *request, struct MHD_Response *response, const struct sluice_object *object,
+                       uint64_t offset, uint64_t length)
+{
+    char text[80];
+    snprintf(text, sizeof(text), "bytes %llu-%llu/%llu", (unsigned long long)offset,
+             (unsigned long long)(offset + length - 1), (unsigned long long)object->size);
+    if (response != NULL) {
+        value_headers(request, response, object);
+        reply__header(response, "Content-Range", text);
+    }
+    reply__response(request, 206, response);
+}
+
 static void reply_value(struct request *request, const struct sluice_object *object, const struct parse_range *range)
 {
     struct MHD_Response *response;
@@ -518,14 +547,10 @@ static void reply_value(struct request *request, const struct sluice_object *obj
         reply__response(request, 500, NULL);
         return;
     }
-    value_headers(request, response, object);
-    if (range != NULL) {
-        char text[80];
-        snprintf(text, sizeof(text), "bytes %llu-%llu/%llu", (unsigned long long)range->first,
-                 (unsigned long long)(range->first + object->data_size - 1), (unsigned long long)object->size);
-        reply__header(response, "Content-Range", text);
-    }
-    reply__response(request, range != NULL ? 206 : 200, response);
+    if (range != NULL)
+        reply_part(request, response, object, range->first, object->data_size);
+    else
+        reply_whole(request, response, object, 0, object->data_size);
 }
 
 static void reply_range_error(struct request *request, const struct sluice_answer *answer, uint64_t size)
@@ -562,10 +587,16 @@ static bool client_has(const struct request *request, const struct sluice_object
            epoch == (object->epoch > 1 ? object->epoch : 1);
 }
 
+/* More was asked for than one answer carries, so it is sent chunk by chunk. */
+static bool needs_download(const struct sluice_answer *answer)
+{
+    return answer->status == SLUICE_TOO_LARGE && answer->object_count == 1 && answer->objects[0].large != NULL;
+}
+
 static void on_value(void *arg, const struct sluice_answer *answer)
 {
     struct request *request = arg;
-    if (answer->status == SLUICE_OK) {
+    if (answer->status == SLUICE_OK || needs_download(answer)) {
         reply__closed(request, answer);
         ASSERT(answer->object_count == 1);
         const struct sluice_object *object = &answer->objects[0];
@@ -573,6 +604,8 @@ static void on_value(void *arg, const struct sluice_answer *answer)
             reply_headers(request, 200, object);
         else if (client_has(request, object))
             reply_headers(request, 304, object);
+        else if (needs_download(answer))
+            download__start(request, object, 0, object->size, reply_whole);
         else
             reply_value(request, object, NULL);
         return;
@@ -584,6 +617,14 @@ static void on_part(void *arg, const struct sluice_answer *answer)
 {
     struct request *request = arg;
     struct parse_range range;
+    if (needs_download(answer) && parse_range(request->headers.range, &range)) {
+        const uint64_t size = answer->objects[0].size, within = range.last < size ? range.last : size;
+        bool suffix = range.kind == PARSE_RANGE_SUFFIX;
+        uint64_t first = suffix ? size - within : range.first, end = suffix || within == size ? size : within + 1;
+        reply__closed(request, answer);
+        download__start(request, &answer->objects[0], first, end - first, reply_part);
+        return;
+    }
     if (answer->status == SLUICE_OK) {
         reply__closed(request, answer);
         ASSERT(answer->object_count == 1);

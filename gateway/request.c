@@ -7,7 +7,7 @@
 #include "core/base/panic.h"
 #include "core/base/shared.h"
 #include "core/base/text.h"
-#include "gateway/http__.h"
+#include "gateway/large.h"
 #include "gateway/media.h"
 
 struct request *request__create(struct gateway *gateway, struct MHD_Connection *connection, const char *target)
@@ -36,6 +36,8 @@ void request__destroy(struct request *request)
     struct gateway *gateway = request->gateway;
     if (request->release != NULL)
         request->release(request);
+    upload__close(request);
+    download__close(request);
     if (request->held != NULL)
         MHD_destroy_response(request->held);
     collect__free(&request->body);
@@ -294,12 +296,19 @@ static bool reply_preflight(struct request *request)
     return false;
 }
 
+static bool may_upload(const struct request *request)
+{
+    enum body_kind body = request->operation->body;
+    return body == BODY_CHUNKS || (body == BODY_VALUE && request->method == METHOD_PUT);
+}
+
 static uint64_t body_limit(const struct request *request)
 {
     uint64_t values = request->gateway->options.value_bytes_max;
     switch (request->operation->body) {
     case BODY_VALUE:
-        return values;
+    case BODY_CHUNKS:
+        return may_upload(request) ? request->gateway->object_bytes_max - upload__offset(request) : values;
     case BODY_LAMBDA:
         return values + HTTP_JSON_BYTES_MAX;
     case BODY_BATCH: /* values in base64 */
@@ -333,20 +342,25 @@ static void collect_shared(struct request *request, uint64_t size)
 
 static bool check_length(struct request *request)
 {
-    uint64_t size;
+    uint64_t size = 0;
     request->body_limit = body_limit(request);
     const char *text = request->headers.content_length;
-    if (text == NULL || !parse_u64(text, strlen(text), &size))
+    if (text != NULL && !parse_u64(text, strlen(text), &size))
         return true;
     if (size > request->body_limit) {
         reply__problem(request, SLUICE_TOO_LARGE, "the body is %llu bytes long; the limit is %llu bytes",
                        (unsigned long long)size, (unsigned long long)request->body_limit);
         return false;
     }
+    if (may_upload(request) && (size > HTTP_VALUE_BYTES_MAX || request__parameter(request, "upload", NULL) != NULL)) {
+        if (!upload__open(request))
+            reply__problem(request, SLUICE_BUSY, "there is no memory for an upload now; try again");
+        return request->upload != NULL;
+    }
     bool gathered = request->operation->body != BODY_NONE && request->operation->body != BODY_LAMBDA;
     if (request->operation->body == BODY_VALUE)
         collect_shared(request, size);
-    if (gathered && size > 0 && !collect__reserve(&request->body, size, request->body_limit)) {
+    if (gathered && size > 0 && !collect__reserve(&request->body, size, size)) {
         reply__problem(request, SLUICE_BUSY, "there is no memory for a body of this size now; try again");
         return false;
     }

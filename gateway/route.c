@@ -1,10 +1,13 @@
 /* What is offered where. openapi.yaml says the same at length. */
 #include <string.h>
 
-#include "gateway/http__.h"
+#include "gateway/large.h"
 
 static const char *const none[] = {NULL};
 static const char *const put_parameters[] = {"ack", NULL};
+static const char *const commit_parameters[] = {"ack", "upload", "offset", NULL};
+static const char *const chunk_parameters[] = {"upload", "offset", NULL};
+static const char *const id_parameters[] = {"upload", NULL};
 static const char *const get_parameters[] = {"version", "at", "clock", "consistency", "since", NULL};
 static const char *const list_parameters[] = {"prefix", "delimiter", "limit", "cursor", "at", "clock", NULL};
 static const char *const history_parameters[] = {"from",   "to",   "clock", "limit",    "order",
@@ -29,10 +32,18 @@ static const struct route routes[] = {
      TAIL_KEY,
      NULL,
      {{METHOD_GET, BODY_NONE, get_parameters, false, object__check_get, object__get},
-      {METHOD_PUT, BODY_VALUE, put_parameters, false, object__check_put, object__put},
+      {METHOD_PUT, BODY_VALUE, commit_parameters, false, object__check_put, object__put},
       {METHOD_POST, BODY_VALUE, put_parameters, false, object__check_put, object__put},
       {METHOD_PATCH, BODY_VALUE, put_parameters, false, object__check_patch, object__put},
       {METHOD_DELETE, BODY_NONE, put_parameters, false, object__check_delete, object__delete}}},
+    {METRICS_UPLOAD,
+     "/v1/uploads/",
+     TAIL_KEY,
+     NULL,
+     {{METHOD_GET, BODY_NONE, id_parameters, false, upload__check, upload__status},
+      {METHOD_POST, BODY_NONE, none, false, upload__check, upload__begin},
+      {METHOD_PATCH, BODY_CHUNKS, chunk_parameters, false, upload__check, upload__append},
+      {METHOD_DELETE, BODY_NONE, id_parameters, false, upload__check, upload__abort}}},
     {METRICS_LIST,
      "/v1/objects",
      TAIL_NONE,

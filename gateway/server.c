@@ -13,7 +13,7 @@
 
 #include "core/base/log.h"
 #include "core/base/panic.h"
-#include "gateway/http__.h"
+#include "gateway/large.h"
 #include "gateway/linger.h"
 
 #define CUT_LINES_MAX 100u
@@ -164,12 +164,28 @@ bool request__charge(struct request *request, uint64_t bytes)
     return true;
 }
 
+void server__pause_body(struct request *request, bool pause)
+{
+    if (request->paused == pause)
+        return;
+    request->paused = pause;
+    if (pause) {
+        MHD_suspend_connection(request->connection);
+    } else {
+        request->gateway->resumed = true;
+        MHD_resume_connection(request->connection);
+    }
+}
+
+#define BUSY_TEXT        "too many bodies are under way at once; try again"
 #define TOO_LARGE_FORMAT "the body is larger than the limit of %llu bytes"
 
 static void refuse_body(struct request *request, enum sluice_status status, const char *what)
 {
     request->body_refused = true;
+    request->over_limit = status == SLUICE_TOO_LARGE;
     collect__free(&request->body);
+    upload__close(request);
     if (status == SLUICE_TOO_LARGE)
         reply__problem(request, status, TOO_LARGE_FORMAT, (unsigned long long)request->body_limit);
     else
@@ -192,15 +208,19 @@ static void send_directly(struct request *request, const struct bytes *bytes)
 }
 
 /* libmicrohttpd sends no response in the middle of a body, and a chunked body need never end. */
-static void interrupt_body(struct request *request)
+static void interrupt_body(struct request *request, enum sluice_status status, const char *detail)
 {
-    char detail[80];
     struct emit problem = {0}, out = {0};
     const char *origin = request->headers.origin;
-    snprintf(detail, sizeof(detail), TOO_LARGE_FORMAT, (unsigned long long)request->body_limit);
-    reply__problem_emit(&problem, SLUICE_TOO_LARGE, 413, detail, NULL);
-    emit_text(&out,
-              "HTTP/1.1 413 Content Too Large\r\nConnection: close\r\nContent-Type: application/problem+json\r\n");
+    unsigned http = (unsigned)sluice_status_http(status);
+    reply__problem_emit(&problem, status, http, detail, NULL);
+    emit_text(&out, "HTTP/1.1 ");
+    emit_u64(&out, http);
+    emit_char(&out, ' ');
+    emit_text(&out, http == 413 ? "Content Too Large" : MHD_get_reason_phrase_for(http));
+    emit_text(&out, "\r\nConnection: close\r\nContent-Type: application/problem+json\r\n");
+    if (http == 429 || http == 503)
+        emit_text(&out, "Retry-After: 1\r\n");
     if (origin != NULL && origin__allowed(request->gateway, origin)) {
         emit_text(&out, "Access-Control-Allow-Origin: ");
         emit_text(&out, origin);
@@ -212,9 +232,33 @@ static void interrupt_body(struct request *request)
     emit_bytes(&out, problem.out.data, problem.out.size);
     if (!problem.failed && !out.failed)
         send_directly(request, &out.out);
-    request->status = 413;
+    request->status = http;
+    request->replied = true;
     emit_free(&problem);
     emit_free(&out);
+}
+
+/* False: so much more of a refused body has come that the connection is to be closed. */
+static bool drain_body(struct request *request)
+{
+    char detail[80];
+    bool busy = !request->over_limit && request->body_limit > HTTP_VALUE_BYTES_MAX && request->method == METHOD_PUT;
+    if (request->body_bytes <= (busy ? HTTP_VALUE_BYTES_MAX : request->body_limit) + HTTP_DRAIN_BYTES_MAX)
+        return true;
+    snprintf(detail, sizeof(detail), TOO_LARGE_FORMAT, (unsigned long long)request->body_limit);
+    interrupt_body(request, busy ? SLUICE_BUSY : SLUICE_TOO_LARGE, busy ? BUSY_TEXT : detail);
+    return false;
+}
+
+/* False: the connection is to be closed. */
+static bool take_chunks(struct request *request, const char *data, size_t size)
+{
+    const char *why = BUSY_TEXT;
+    enum sluice_status status =
+        request->upload != NULL || upload__open(request) ? upload__take(request, data, size, &why) : SLUICE_BUSY;
+    if (status != SLUICE_OK)
+        interrupt_body(request, status, why);
+    return status == SLUICE_OK;
 }
 
 /* False: the connection is to be closed. */
@@ -222,25 +266,25 @@ static bool take_body(struct request *request, const char *data, size_t size)
 {
     request->body_bytes += size;
     request->gateway->metrics.received_bytes += size;
-    if (request->body_refused && request->body_bytes > request->body_limit + HTTP_DRAIN_BYTES_MAX) {
-        interrupt_body(request);
-        return false;
-    }
     if (request->body_refused)
-        return true;
+        return drain_body(request);
     if (request->body_bytes > request->body_limit) {
         refuse_body(request, SLUICE_TOO_LARGE, NULL);
         return true;
     }
     if (request->operation->body == BODY_NONE)
         return true; /* means nothing for this method */
+    if (request->upload != NULL ||
+        (request->operation->body == BODY_VALUE && request->body_bytes > HTTP_VALUE_BYTES_MAX))
+        return take_chunks(request, data, size);
+    uint64_t limit =
+        request->operation->body == BODY_VALUE ? request->gateway->options.value_bytes_max : request->body_limit;
     bool taken = request__charge(request, size);
     if (taken)
-        taken = request->operation->body == BODY_LAMBDA
-                    ? lambda__upload_data(request, data, size)
-                    : collect__append(&request->body, data, size, request->body_limit);
+        taken = request->operation->body == BODY_LAMBDA ? lambda__upload_data(request, data, size)
+                                                        : collect__append(&request->body, data, size, limit);
     if (!taken && !request->replied)
-        refuse_body(request, SLUICE_BUSY, "too many bodies are under way at once; try again");
+        refuse_body(request, SLUICE_BUSY, BUSY_TEXT);
     else if (!taken)
         request->body_refused = true;
     return true;

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/socket.h>
 
+#include "api/sluice_large.h"
 #include "core/base/panic.h"
 #include "core/base/pattern.h"
 #include "gateway/interest.h"
@@ -66,13 +67,8 @@ static void emit_change(struct emit *out, const struct sluice_watch_event *event
     emit_text(out, "data: {");
     bool put = event->type == SLUICE_WATCH_PUT, large = object->size > WATCH_VALUE_MAX;
     emit_object(out, object, EMIT_CONTENT_TYPE | EMIT_OBJECT_TIME | (put && values && !large ? EMIT_DATA : 0));
-    if (put && values && large) {
-        emit_text(out, ",\"truncated\":true,\"url\":\"/v1/objects/");
-        emit_path(out, object->key, object->key_size);
-        emit_text(out, "?version=");
-        emit_u64(out, object->version);
-        emit_char(out, '"');
-    }
+    if (put && values && large)
+        emit_truncated(out, object);
     emit_text(out, "}\n\n");
 }
 
@@ -445,8 +441,8 @@ static bool read_filter(struct request *request, struct sluice_filter *out)
         return false;
     }
     out->content_type = request__parameter(request, "content_type", &out->content_type_size);
-    if (!request__number(request, "min_size", 0, HTTP_VALUE_BYTES_MAX, &out->size_min) ||
-        !request__number(request, "max_size", 0, HTTP_VALUE_BYTES_MAX, &size_max))
+    if (!request__number(request, "min_size", 0, SLUICE_LARGE_BYTES_MAX, &out->size_min) ||
+        !request__number(request, "max_size", 0, SLUICE_LARGE_BYTES_MAX, &size_max))
         return false;
     out->size_end = size_max == UINT64_MAX ? 0 : size_max + 1;
     why = sluice_filter_error(out);

@@ -3,6 +3,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "protocol/large.h"
 #include "protocol/wire.h"
 
 static const char default_type[] = "application/octet-stream";
@@ -36,7 +37,8 @@ const char *sluice_filter_error(const struct sluice_filter *self)
 static bool type_wanted(const struct sluice_filter *self, const char *type, size_t size)
 {
     size_t wanted = self->content_type_size;
-    size = media_type_size(type, wire_type_size(type, size));
+    const struct sluice_large *large = large_find(type, size);
+    size = media_type_size(type, large != NULL ? (size_t)((const char *)large - type) : wire_type_size(type, size));
     if (size == 0) {
         type = default_type;
         size = sizeof(default_type) - 1;

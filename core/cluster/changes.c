@@ -330,13 +330,16 @@ static enum sluice_status pool_again(struct edit *edit, struct map_pool *pool, c
     return status != SLUICE_OK ? status : pool_reply(edit, pool, false);
 }
 
-/* The pools that may lie below _sluice/. One keeps each lambda's state in one shard, and the other one all wheels. */
+/* The pools that may lie below _sluice/. Each keeps in one shard what must change together. */
 static bool is_internal_pool(const struct map *map, const char *prefix, const struct policy *policy)
 {
     if (map->level < RUN_LEVEL || policy->kind != MAP_POOL_PERSISTENT)
         return false;
     if (strcmp(prefix, WHEELS_POOL) == 0)
         return policy->shards == 1;
+    if (large_pool_replicas(prefix) != 0)
+        return policy->replicas == large_pool_replicas(prefix) && policy->affinity != NULL &&
+               strcmp(policy->affinity, LARGE_POOL_AFFINITY) == 0;
     return strcmp(prefix, RUN_STATE_POOL) == 0 && policy->affinity != NULL &&
            strcmp(policy->affinity, RUN_STATE_AFFINITY) == 0;
 }
@@ -452,7 +455,7 @@ static enum sluice_status apply_pool_remove(struct edit *edit, bool abort_only)
         return SLUICE_OK;
     }
     if (!abort_only && run_is_internal_pool(pool->prefix)) {
-        change__refuse(edit, SLUICE_CONFLICT, "the pools of the lambdas' state and wheels cannot be removed");
+        change__refuse(edit, SLUICE_CONFLICT, "the pools below _sluice/ cannot be removed");
         return SLUICE_OK;
     }
     if (abort_only && pool->state == MAP_POOL_LIVE) {

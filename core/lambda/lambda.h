@@ -127,6 +127,9 @@ struct lambda_env {
      * OK with `deleted`. */
     enum sluice_status (*get)(void *arg, const struct lambda_call *call, const char *key, size_t key_size,
                               uint64_t version, struct lambda_object *out);
+    /* Copies the value of a version over WIRE_VALUE_BYTES_MAX, for which `get` answers TOO_LARGE, to `out`. */
+    enum sluice_status (*read_large)(void *arg, const struct lambda_call *call, const struct lambda_object *object,
+                                     void *out);
     /* The keys below a prefix (plain bytes) at call->at in key order, tombstones left out, without values. */
     enum sluice_status (*list)(void *arg, const struct lambda_call *call, const char *prefix, size_t prefix_size,
                                lambda_visit visit, void *visit_arg);

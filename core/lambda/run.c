@@ -87,6 +87,18 @@ static bool call_where(const struct lambda *lambda, struct lambda__process *proc
     return result == 0;
 }
 
+/* A callback expects the value in memory, and must not take a large one for an empty one. */
+static bool value_fits(const struct lambda__event *event, struct sluice_context *context)
+{
+    uint64_t size = large_value_size(lambda__event_content_type(event), event->content_type_size, event->value_size);
+    if (size > WIRE_VALUE_BYTES_MAX)
+        snprintf(context->error, sizeof(context->error),
+                 "the value has %llu bytes, and an event carries at most 64 MiB; load it as a resource instead of "
+                 "watching its key",
+                 (unsigned long long)size);
+    return size <= WIRE_VALUE_BYTES_MAX;
+}
+
 /* All watches that match run as one. On success the effects are the event's, unless the run was abandoned meanwhile. */
 static bool call(struct lambda_host *host, struct lambda__run *run, struct lambda__process *process,
                  struct sluice_context *context)
@@ -121,6 +133,8 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
     context->refused = false;
     context->error[0] = '\0';
     context->repeats = false;
+    if (!value_fits(event, context))
+        return false;
     struct lambda__timer fired;
     const struct lambda__timer *timer =
         (event->timer || event->replays) && lambda__timer_open(context, event, &fired, &view) ? &fired : NULL;

@@ -215,6 +215,7 @@ struct lambda_env lambda_env__make(struct node__lambdas *self)
     struct lambda_env env = {
         .arg = self,
         .get = lambda_queries__get,
+        .read_large = lambda_large__read,
         .list = lambda_queries__list,
         .history = lambda_queries__history,
         .snapshot = lambda_queries__snapshot,

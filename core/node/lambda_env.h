@@ -97,6 +97,7 @@ struct node__lambdas {
     atomic_bool room, changed;
     atomic_bool state_pool;     /* RUN_STATE_POOL is known to be live */
     struct json_t *wheel_users; /* lambda_wheels.c */
+    struct large_collector *collector;
 };
 
 struct lambda_env lambda_env__make(struct node__lambdas *self);
@@ -113,6 +114,10 @@ void lambda_timers__offer(struct lambda_env *env);
 void lambda_wheels__offer(struct lambda_env *env);
 /* After the host has stopped. */
 void lambda_wheels__free(struct node__lambdas *self);
+/* lambda_large.c: as read_large in lambda_env, and the start of the collector of chunks on the inner client. */
+enum sluice_status lambda_large__read(void *arg, const struct lambda_call *call, const struct lambda_object *object,
+                                      void *out);
+enum sluice_status lambda_large__collect(struct node__lambdas *self) SLUICE_MUST_CHECK;
 /* Creates RUN_STATE_POOL unless it is there. */
 enum sluice_status lambda_writes__state_pool(struct node__lambdas *self,
                                              const struct lambda_call *call) SLUICE_MUST_CHECK;

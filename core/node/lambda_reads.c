@@ -54,6 +54,8 @@ static enum sluice_status take(struct fetching *self, const struct sluice_answer
     for (size_t i = 0; i < answer->object_count; i++) {
         if (self->read->on_time && answer->objects[i].late)
             continue;
+        if (self->read->values && answer->objects[i].large != NULL)
+            return SLUICE_TOO_LARGE;
         enum sluice_status status = lambda_env__keep(&answer->objects[i], &page->objects[page->count]);
         if (status != SLUICE_OK)
             return status;

@@ -16,7 +16,7 @@ static void extend(void *arg, const char *key, size_t key_size, uint64_t time, s
             return;
         span->version = (latest.flags & VERSION_TOMBSTONE) != 0 ? 0 : latest.version;
         span->time = latest.time;
-        span->size = latest.value_size;
+        span->size = large_value_size(latest.content_type, latest.content_type_size, latest.value_size);
         span->checked = closed.applied_time;
         version_release(&latest);
     }

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client/large/collect.h"
 #include "core/base/address.h"
 #include "core/base/shared.h"
 #include "core/node/lambda_env.h"
@@ -54,6 +55,8 @@ enum sluice_status lambdas__start(struct node *self)
         .trust_verbs_network = self->options.trust_verbs_network,
     };
     enum sluice_status status = inner_create(&client, &lambdas->inner);
+    if (status == SLUICE_OK)
+        status = lambda_large__collect(lambdas);
     if (status != SLUICE_OK)
         return status;
     char *directory = data__path(self, "lambdas");
@@ -759,6 +762,8 @@ void lambdas__stop(struct node *node)
     lambda_wheels__free(self);
     inner_destroy(self->inner);
     self->inner = NULL;
+    large_collector_destroy(self->collector);
+    self->collector = NULL;
     sem_destroy(&done);
 }
 

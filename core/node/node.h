@@ -67,6 +67,7 @@ struct node_options {
     uint64_t wheel_keep_ms;
     bool compute;              /* it joins as a node that holds no replica */
     char labels[LABELS_BYTES]; /* as labels_add makes them */
+    uint64_t upload_keep_ms;   /* until chunks that no version has are collected; 0: one hour */
 };
 
 /* A program that holds a node calls this before anything else in main: a node starts its own program once more to try

@@ -119,10 +119,11 @@ static enum sluice_status write_prepare(struct machine *self, const struct entry
                                        latest.version == 0 ? machine__first_number(self) : latest.version + 1);
         made[number].flags |= machine__object_time_flags(self, &latest, entry, operation);
         made[number].flags |= machine__ahead_flags(self, &latest, &made[number]);
+        if (holds)
+            machine__superseded(self, &latest);
         version_release(&latest);
         if (!holds)
             return SLUICE_OK;
-        machine__superseded(self, &latest);
         number++;
     }
     return SLUICE_OK;

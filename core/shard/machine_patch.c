@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "core/shard/machine__.h"
+#include "protocol/large.h"
 
 static struct wire_delta delta_of(const struct wire_operation_view *view)
 {
@@ -20,8 +21,10 @@ void machine__patched(const struct wire_operation_view *view, struct version *ve
         version->flags |= VERSION_DELTA;
 }
 
-static const char *refusal(const struct wire_delta *delta)
+static const char *refusal(const struct wire_delta *delta, const struct version *latest)
 {
+    if (large_find(latest->content_type, latest->content_type_size) != NULL)
+        return "a value over 64 MiB cannot be patched; put it whole";
     if (delta->size == SLUICE_TOO_LARGE)
         return delta->codec == WIRE_CODEC_MERGE
                    ? "a JSON merge patch applies to documents of up to 4 MiB; put the object whole, or send a zstd "
@@ -44,7 +47,7 @@ bool machine__patch_holds(const struct wire_operation_view *view, const struct v
     }
     if (delta.state == WIRE_DELTA_REFUSED) {
         outcome->status = (enum sluice_status)delta.size;
-        outcome->detail = refusal(&delta);
+        outcome->detail = refusal(&delta, latest);
         return false;
     }
     outcome->operation = 0;

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/shard/machine__.h"
+#include "protocol/large.h"
 
 #define RETENTION_FACT "R"
 #define TOMBSTONE_FACT "r"
@@ -34,7 +35,8 @@ uint64_t machine__first_number(const struct machine *self)
 void machine__superseded(struct machine *self, const struct version *latest)
 {
     if (latest->version != 0)
-        self->superseded += latest->value_size + VERSION_COST;
+        self->superseded +=
+            large_value_size(latest->content_type, latest->content_type_size, latest->value_size) + VERSION_COST;
 }
 
 uint32_t machine_samples(const struct machine *self, const struct machine_sample **out)

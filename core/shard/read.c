@@ -4,6 +4,7 @@
 
 #include "core/shard/host__.h"
 #include "core/shard/read_cut.h"
+#include "protocol/large.h"
 
 #define REPAIR_TRIES 3u             /* entries that one read may wait for */
 #define SKIPS_MIN    16u            /* keys that a listing skips between two looks at the clock */
@@ -23,7 +24,10 @@ static void reply_version(struct replica *self, void *link, const struct wire_he
         status = SLUICE_DELETED;
         flags |= WIRE_FLAG_RECORD;
     } else if (!(query->flags & WIRE_QUERY_NO_VALUE)) {
-        if (query->offset > 0 && query->offset >= version->value_size) {
+        if (version->value_size == 0 && large_find(version->content_type, version->content_type_size) != NULL) {
+            status = SLUICE_TOO_LARGE;
+            flags |= WIRE_FLAG_RECORD;
+        } else if (query->offset > 0 && query->offset >= version->value_size) {
             status = SLUICE_RANGE;
             flags |= WIRE_FLAG_RECORD;
         } else {

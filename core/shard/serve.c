@@ -10,6 +10,7 @@
 #include "core/shard/idempotency.h"
 #include "core/shard/machine_runs.h"
 #include "core/versions/delta.h"
+#include "protocol/large.h"
 
 void serve__send(struct host *self, void *link, const struct wire_header *header, const struct slice *parts,
                  unsigned count, struct buf *payload, uint32_t offset, uint32_t size)
@@ -125,6 +126,11 @@ void serve__record(const struct replica *self, const struct version *version, bo
         .time = version->time,
         .object_time = version->object_time,
     };
+    /* A client that knows no descriptors must see a value that is missing, not an empty one. */
+    if (version->value_size == 0 && large_find(version->content_type, version->content_type_size) != NULL) {
+        record->flags &= (uint16_t)~WIRE_RECORD_VALUE;
+        record->value_size = WIRE_VALUE_BYTES_MAX;
+    }
 }
 
 enum sluice_status serve__append(struct bytes *out, const struct replica *self, const struct version *version,

@@ -6,6 +6,7 @@
 #include "core/base/crc.h"
 #include "core/shard/patch__.h"
 #include "core/versions/delta.h"
+#include "protocol/large.h"
 
 #define CHAIN_MAX 64u /* where the pool has no bound of its own */
 /* A node's thread rebuilds a value in one go: so many bytes may pass through a codec for it. */
@@ -111,9 +112,10 @@ static bool settle_begin(const struct wire_operation_view *view, const struct wi
     out->carried = (struct slice){(const uint8_t *)view->value + sizeof(*asked), asked->bytes};
     bool fails = (operation->flags & WIRE_IF_ABSENT) != 0 ||
                  ((operation->flags & WIRE_IF_VERSION) != 0 && operation->if_version != base->version);
-    if (fails)
-        refuse(out, SLUICE_UNPROCESSABLE);
-    return !fails;
+    bool large = large_find(base->content_type, base->content_type_size) != NULL;
+    if (fails || large)
+        refuse(out, fails ? SLUICE_UNPROCESSABLE : SLUICE_TOO_LARGE);
+    return !fails && !large;
 }
 
 /* AGAIN: this can only be settled with the value at hand. */

@@ -7,6 +7,7 @@
 #include "core/shard/host__.h"
 #include "core/shard/missed.h"
 #include "core/shard/unfinished.h"
+#include "protocol/large.h"
 
 #define READER_BATCH_BYTES     (128u << 10)
 #define READER_ENTRIES_MAX     256u /* a round reads at most so many entries for one reader */
@@ -98,8 +99,9 @@ static bool deliver(struct host__reader *reader, const struct wire_command *comm
         const struct run_origin origin = run_origin_of(command, &place);
         return offer(reader, version, &origin);
     }
-    if (!sluice_filter_wants(&reader->filter, (version->flags & VERSION_TOMBSTONE) != 0, version->value_size,
-                             version->content_type, version->content_type_size))
+    uint64_t size = large_value_size(version->content_type, version->content_type_size, version->value_size);
+    if (!sluice_filter_wants(&reader->filter, (version->flags & VERSION_TOMBSTONE) != 0, size, version->content_type,
+                             version->content_type_size))
         return true;
     bool with_value = reader->values && version->value_size <= READER_VALUE_BYTES_MAX;
     if (serve__append(body, replica, version, reader->traces, with_value) != SLUICE_OK) {

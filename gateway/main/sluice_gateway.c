@@ -66,7 +66,7 @@ static const struct argp_option options[] = {
     {"allow-origin", KEY_ORIGIN, "ORIGIN", 0,
      "Accept requests from this web origin, such as https://app.example; may be repeated", 2},
     {NULL, 0, NULL, 0, "Limits", 3},
-    {"value-limit", KEY_VALUE_LIMIT, "BYTES", 0, "Largest accepted value (default and maximum: 64M)", 3},
+    {"value-limit", KEY_VALUE_LIMIT, "BYTES", 0, "Largest accepted value (default and maximum: 16G)", 3},
     {"memory", KEY_MEMORY, "BYTES", 0, "Memory for request and response bodies in flight (default: 1G)", 3},
     {"large-uploads", KEY_LARGE_UPLOADS, NULL, 0,
      "Receive large values faster, with 256 KiB per HTTP connection instead of 14", 3},

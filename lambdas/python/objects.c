@@ -294,7 +294,8 @@ PyObject *python_refuse(int result, const char *call, const char *key)
         PyObject **type;
         const char *words;
     } refusals[] = {
-        {SLUICE_LAMBDA_INVALID, &PyExc_ValueError, "a bad key, time or content type, or too much for one run"},
+        {SLUICE_LAMBDA_INVALID, &PyExc_ValueError,
+         "a bad key, time or content type, a value over 64 MiB, or too much for one run"},
         {SLUICE_LAMBDA_UNAVAILABLE, &PyExc_ConnectionError, "the store can't answer now"},
         {SLUICE_LAMBDA_DEADLINE, &PyExc_TimeoutError, "the deadline has passed"},
         {SLUICE_LAMBDA_MEMORY, &PyExc_MemoryError, "more than a run may hold in memory"},

@@ -147,6 +147,28 @@ def objects(port):
     call(port, "DELETE", "/v1/objects/farm/none", 404)
 
 
+def uploads(port):
+    base, unknown = "/v1/uploads/farm/film", "?upload=3" + "0" * 31
+    named = "?upload=" + json.loads(call(port, "POST", base, 201)[2])["upload"]
+    call(port, "POST", base + named, 400)
+    call(port, "PUT", "/v1/pools/fleeting", 200, b'{"kind": "volatile", "shards": 1}', JSON)
+    call(port, "POST", "/v1/uploads/fleeting/film", 413)
+    call(port, "PATCH", base + named, 200, b"reel")
+    call(port, "PATCH", base + named, 409, b"other")
+    call(port, "PATCH", base + named + f"&offset={16 << 30}", 413, b"x")
+    call(port, "PUT", "/v1/objects/farm/film" + named, 409, b"")
+    call(port, "PUT", "/v1/objects/farm/film" + unknown, 404, b"")
+    for method in "GET", "PATCH", "DELETE":
+        call(port, method, base, 400)
+        call(port, method, base + unknown, 404)
+    call(port, "GET", base + named, 200)
+    call(port, "DELETE", base + named, 200)
+    named = "?upload=" + json.loads(call(port, "POST", base, 201)[2])["upload"]
+    call(port, "PUT", "/v1/objects/farm/film" + named, 412, bytes(65 << 20), ('If-Match: "9"',), seconds=60)
+    call(port, "DELETE", base + named, 409)
+    call(port, "DELETE", "/v1/pools/fleeting", 200)
+
+
 def patches(port):
     key, merge, append = "/v1/objects/farm/collar", "Content-Type: application/merge-patch+json", "Content-Type: application/vnd.sluice.append"
     call(port, "PUT", key, 201, b'{"id":7,"at":{"x":1.50,"y":2}}', JSON)
@@ -631,7 +653,7 @@ def missing():
 
 def main():
     with Cluster(nodes=1) as cluster:
-        for part in (objects, patches, sensors, many, backups, pools, triggers, holds, keys, lambdas, graphs, members, service):
+        for part in (objects, patches, sensors, many, backups, uploads, pools, triggers, holds, keys, lambdas, graphs, members, service):
             part(cluster.http_port)
         with guarded(cluster) as port:
             refusals(port, cluster.http_port)

@@ -6,6 +6,8 @@
 #include "core/lambda/effects__.h"
 #include "core/lambda/resources/resources__.h"
 
+#define RESOURCE_BYTES_MAX (2047u << 20) /* a shared value is smaller than 2 GiB */
+
 /* --- The run's clock --------------------------------------------------------------------------------------------- */
 
 /* Under host->lock, where the keeper reads it. The difference wraps around if the deadline comes sooner. */
@@ -18,17 +20,20 @@ static void deadline_move(struct sluice_context *context, uint64_t deadline_ns)
 /* --- Loading ----------------------------------------------------------------------------------------------------- */
 
 /* A buffer that begins with the value; shared, so that processes can map it, where that is possible. */
-static struct buf *value_of(const struct lambda_object *object)
+static enum sluice_status value_of(const struct lambda_env *env, const struct lambda_call *call,
+                                   const struct lambda_object *object, struct buf **out)
 {
-    struct buf *value = shared_find(object->buf, object->value, object->value_size);
-    if (value != NULL)
-        return buf_ref(value);
-    value = shared_create(object->value_size, 0);
-    if (value == NULL)
-        value = buf_create((uint32_t)object->value_size);
-    if (value != NULL && object->value_size > 0)
-        memcpy(value->data, object->value, object->value_size);
-    return value;
+    struct buf *found = shared_find(object->buf, object->value, object->value_size);
+    *out = found != NULL ? buf_ref(found) : shared_create(object->value_size, 0);
+    if (*out == NULL)
+        *out = buf_create((uint32_t)object->value_size);
+    if (*out == NULL)
+        return SLUICE_MEMORY;
+    if (object->value_size > WIRE_VALUE_BYTES_MAX)
+        return env->read_large(env->arg, call, object, (*out)->data);
+    if (found == NULL && object->value_size > 0)
+        memcpy((*out)->data, object->value, object->value_size);
+    return SLUICE_OK;
 }
 
 /* Reads the request's version. If `*value` is NULL, it reads the bytes too, into a new reference. */
@@ -40,17 +45,16 @@ static enum sluice_status fetch(const struct resource__request *request, struct 
     struct lambda_call call = context->call;
     struct lambda_object object = {0};
     call.cut_origin = 0; /* the version is known to be within the cut */
-    call.without_value = *value != NULL;
+    call.without_value = *value != NULL || request->span.size > WIRE_VALUE_BYTES_MAX;
     if (!lambda__env_enter(context->host))
         return SLUICE_CLOSED;
     enum sluice_status status =
         env->get(env->arg, &call, request->key, strlen(request->key), request->span.version, &object);
     if (status == SLUICE_OK) {
         const char *type = lambda__arena_text(&context->arena, object.content_type, object.content_type_size);
-        if (*value == NULL)
-            *value = value_of(&object);
         status = object.time != request->span.time ? SLUICE_GONE
-                 : type == NULL || *value == NULL  ? SLUICE_MEMORY
+                 : type == NULL                    ? SLUICE_MEMORY
+                 : *value == NULL                  ? value_of(env, &call, &object, value)
                                                    : SLUICE_OK;
         *out = lambda__object_view(&object, request->key, type, *value == NULL ? NULL : (*value)->data);
         if (object.owner != NULL)
@@ -107,6 +111,9 @@ static int miss(struct resource__request *request, struct resource__entry **entr
     if (began_ns >= context->call.deadline_ns)
         return resource__fail(context, SLUICE_LAMBDA_DEADLINE, "resource %s: the run's deadline has passed",
                               request->key);
+    if (request->span.size > RESOURCE_BYTES_MAX)
+        return resource__fail(context, SLUICE_LAMBDA_MEMORY, "resource %s has %llu bytes; the limit is %u",
+                              request->key, (unsigned long long)request->span.size, RESOURCE_BYTES_MAX);
     int result = resource__device_choose(request);
     if (result != 0)
         return result;

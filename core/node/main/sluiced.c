@@ -64,6 +64,7 @@ enum {
     OPTION_LAMBDA_SCRATCH,
     OPTION_PYTHON_ENVIRONMENTS,
     OPTION_WHEEL_KEEP,
+    OPTION_UPLOAD_KEEP,
     OPTION_TLS_CA,
     OPTION_TLS_CERT,
     OPTION_TLS_KEY,
@@ -142,6 +143,8 @@ static const struct argp_option options[] = {
      "Directory of the virtual or conda environments that lambdas may name (default: none)", 0},
     {"wheel-keep-ms", OPTION_WHEEL_KEEP, "N", 0,
      "Keep unused wheels and unpacked bundles this long; must exceed the longest upload (default: 3600000)", 0},
+    {"upload-keep-ms", OPTION_UPLOAD_KEEP, "N", 0,
+     "Keep idle uploads, and the chunks of removed large objects, this long (default: 3600000)", 0},
     {"resource-bytes", OPTION_RESOURCE_BYTES, "N", 0,
      "Memory for the models and other resources that lambdas cache (default: 2147483648)", 0},
     {"device", OPTION_DEVICE, "NAME=BYTES", 0,
@@ -167,7 +170,7 @@ static const char doc[] =
     "SLUICE_SEGMENT_BYTES, SLUICE_CATCH_UP_RATE, SLUICE_RELAY, SLUICE_FREE_PERCENT, SLUICE_LAMBDA_WORKERS, "
     "SLUICE_PEER_TIMEOUT_MS, SLUICE_PEER_TIMEOUT_MAX_MS, SLUICE_LAMBDA_NICE, "
     "SLUICE_LAMBDA_CAPS, SLUICE_LAMBDA_ENV, SLUICE_LAMBDA_SCRATCH_DIR, "
-    "SLUICE_PYTHON_ENVIRONMENTS, SLUICE_WHEEL_KEEP_MS, "
+    "SLUICE_PYTHON_ENVIRONMENTS, SLUICE_WHEEL_KEEP_MS, SLUICE_UPLOAD_KEEP_MS, "
     "SLUICE_RESOURCE_BYTES, SLUICE_DEVICES (comma separated), "
     "SLUICE_LAMBDA_DEADLINE_MS, SLUICE_ALLOW_INPROCESS, SLUICE_ALLOW_COMPILER, SLUICE_LOG_LEVEL.\n\n"
     "Three nodes on one host:\n"
@@ -354,6 +357,8 @@ static bool set(struct settings *settings, const char *name, const char *value)
         return (node->python_environments = keep(settings, name, value)) != NULL;
     } else if (strcmp(name, "wheel-keep-ms") == 0) {
         return number(settings, name, value, 1000, UINT64_C(366) * 86400000, &node->wheel_keep_ms);
+    } else if (strcmp(name, "upload-keep-ms") == 0) {
+        return number(settings, name, value, 1000, UINT64_C(366) * 86400000, &node->upload_keep_ms);
     } else if (strcmp(name, "resource-bytes") == 0) {
         return number(settings, name, value, 1u << 20, UINT64_C(1) << 44, &node->resource_bytes);
     } else if (strcmp(name, "device") == 0) {
@@ -436,6 +441,7 @@ static bool from_environment(struct settings *settings)
                  {"SLUICE_LAMBDA_SCRATCH_DIR", "lambda-scratch-dir"},
                  {"SLUICE_PYTHON_ENVIRONMENTS", "python-environments"},
                  {"SLUICE_WHEEL_KEEP_MS", "wheel-keep-ms"},
+                 {"SLUICE_UPLOAD_KEEP_MS", "upload-keep-ms"},
                  {"SLUICE_RESOURCE_BYTES", "resource-bytes"},
                  {"SLUICE_DEVICES", "device"},
                  {"SLUICE_ALLOW_INPROCESS", "allow-inprocess"},

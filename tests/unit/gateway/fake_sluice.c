@@ -267,6 +267,16 @@ static struct pending *enqueue(struct sluice_client *client, sluice_done done, v
     return call;
 }
 
+void fake_refuse(struct sluice_client *client, enum sluice_status status, sluice_done done, void *arg)
+{
+    bool failed;
+    lock();
+    struct pending *call = enqueue(client, done, arg, &failed);
+    call->answer.answer.status = status;
+    call->answer.answer.detail = sluice_status_text(status);
+    unlock();
+}
+
 /* --- The library's face
  * -------------------------------------------------------------------------------------------------- */
 

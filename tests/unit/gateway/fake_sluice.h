@@ -30,6 +30,8 @@ unsigned fake_call_count(void);
 void fake_last_write(char idempotency_key[256], char subject[64], bool *ack_delivered, bool *admin);
 /* A write from elsewhere. */
 void fake_put(const char *key, const void *data, size_t size);
+/* Answers a call with this status alone. */
+void fake_refuse(struct sluice_client *client, enum sluice_status status, sluice_done done, void *arg);
 /* Versions that came back from backups. */
 uint64_t fake_restored(void);
 /* Values that are referenced by anybody. */

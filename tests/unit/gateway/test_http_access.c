@@ -198,7 +198,7 @@ Test(http_access, options_that_are_wrong_say_how)
     expect_refused((struct gateway_options){.nodes = bad_nodes, .node_count = 1}, "shm:NAME");
     expect_refused((struct gateway_options){.tokens_path = "/nonexistent"}, "/nonexistent");
     expect_refused((struct gateway_options){.listen = "127.0.0.1:0", .tls_key_path = "/nonexistent"}, "both");
-    expect_refused((struct gateway_options){.value_bytes_max = UINT64_C(1) << 40}, "67108864");
+    expect_refused((struct gateway_options){.value_bytes_max = UINT64_C(1) << 40}, "17179869184");
 }
 
 Test(http_access, tls_is_spoken_where_a_certificate_is_given)

@@ -1,0 +1,273 @@
+/* One pass examines every record of an upload, one at a time. Each write is conditional on the record's version, so
+ * collectors need no agreement. After any answer that is not certain, the record waits for the next pass. */
+#include "client/large/collect.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/large/large__.h"
+#include "core/base/log.h"
+
+#define PAGE_RECORDS  32u
+#define BATCH_CHUNKS  64u
+#define PASSES_A_KEEP 4u
+#define PAUSE_NS_MAX  (60 * NS_PER_S)
+
+static const struct sluice_call admin = {.timeout_ms = 10000, .admin = true};
+
+struct large_collector {
+    struct sluice_client *client;
+    struct timer timer;
+    uint16_t node;
+    uint64_t keep_ns;
+    unsigned replicas; /* names the pool of this pass */
+    char *cursor;
+    struct large__upload *due; /* PAGE_RECORDS, during a pass */
+    size_t count, at;
+    uint64_t holds[MAP_HOLDS_MAX];
+    size_t hold_count;
+};
+
+static void next_page(struct large_collector *self);
+static void examine(struct large_collector *self);
+
+static struct large__upload *current(const struct large_collector *self)
+{
+    return &self->due[self->at];
+}
+
+static void next_record(struct large_collector *self)
+{
+    self->at++;
+    examine(self);
+}
+
+/* --- Deleting --- */
+
+static void delete_chunks(struct large_collector *self);
+
+static void on_written(void *arg, const struct sluice_answer *answer)
+{
+    struct large_collector *self = arg;
+    struct large__upload *upload = current(self);
+    if (answer->status == SLUICE_OK && answer->objects[0].deleted)
+        LOG_INFO("large", "collected upload %s, which no version has", upload->id);
+    if (answer->status != SLUICE_OK || answer->objects[0].deleted || upload->value.record.state != LARGE_DEAD) {
+        next_record(self);
+        return;
+    }
+    upload->version = answer->objects[0].version;
+    delete_chunks(self);
+}
+
+/* From the end, so that the record's size always says which chunks are left. */
+static void delete_chunks(struct large_collector *self)
+{
+    struct large__upload *upload = current(self);
+    uint64_t *size = &upload->value.record.size;
+    char keys[1 + BATCH_CHUNKS][LARGE__KEY_BYTES];
+    struct sluice_operation operations[1 + BATCH_CHUNKS];
+    size_t count = 1;
+    for (; count <= BATCH_CHUNKS && *size > 0; count++) {
+        *size = (*size - 1) / SLUICE_CHUNK_BYTES * SLUICE_CHUNK_BYTES;
+        operations[count] = (struct sluice_operation){
+            .kind = SLUICE_DELETE, .key = keys[count], .key_size = large__chunk_key(upload->id, *size, keys[count])};
+    }
+    operations[0] = large__record_put(upload, keys[0]);
+    if (*size == 0) {
+        operations[0].kind = SLUICE_DELETE;
+        operations[0].data_size = 0;
+    }
+    const struct sluice_write write = {.call = admin, .operations = operations, .operation_count = count};
+    sluice_write(self->client, &write, on_written, self);
+}
+
+/* --- Does a version refer to it? --- */
+
+/* An upload dies only after two searches, a whole keep_ns apart if it was ever sealed. */
+static void conclude(struct large_collector *self, bool referred)
+{
+    struct large_record *record = &current(self)->value.record;
+    if (referred && record->state == LARGE_SEALED) {
+        next_record(self);
+        return;
+    }
+    if (referred) /* a forced recovery has lost the seal */
+        record->until_ns = self->client->seen_time;
+    record->state = referred ? LARGE_SEALED : record->state == LARGE_SEALED ? LARGE_OPEN : LARGE_DEAD;
+    large__store(self->client, admin, current(self), on_written, self);
+}
+
+static void read_at(struct large_collector *self, uint64_t time, sluice_done done)
+{
+    const struct large__upload *upload = current(self);
+    const struct sluice_get get = {.call = admin,
+                                   .key = upload->value.key,
+                                   .key_size = upload->value.record.key_size,
+                                   .at_ns = time,
+                                   .head = true};
+    sluice_get(self->client, &get, done, self);
+}
+
+/* True: the answer to read_at has ended the examination. */
+static bool decides(struct large_collector *self, const struct sluice_answer *answer)
+{
+    enum sluice_status status = answer->status;
+    if (status == SLUICE_OK && large__refers(&answer->objects[0], current(self)))
+        conclude(self, true);
+    else if (status != SLUICE_OK && status != SLUICE_NOT_FOUND && status != SLUICE_DELETED && status != SLUICE_GONE &&
+             status != SLUICE_EPOCH_LOST && status != SLUICE_TRIGGER_POOL)
+        next_record(self);
+    else
+        return false;
+    return true;
+}
+
+static void next_hold(struct large_collector *self);
+
+static void on_held(void *arg, const struct sluice_answer *answer)
+{
+    if (!decides(arg, answer))
+        next_hold(arg);
+}
+
+static void next_hold(struct large_collector *self)
+{
+    if (self->hold_count == 0)
+        conclude(self, false);
+    else
+        read_at(self, self->holds[--self->hold_count], on_held);
+}
+
+/* A history leaves out what only a hold keeps. A version moves from the first to the second, and never back. */
+static void on_history(void *arg, const struct sluice_answer *answer)
+{
+    struct large_collector *self = arg;
+    const struct map *map = self->client->map;
+    if (answer->status == SLUICE_OK) {
+        conclude(self, true);
+    } else if (answer->status != SLUICE_NOT_FOUND || map == NULL) {
+        next_record(self);
+    } else {
+        self->hold_count = 0;
+        for (size_t i = 0; i < map->hold_count && self->hold_count < MAP_HOLDS_MAX; i++)
+            if (map->holds[i].time >= current(self)->value.record.from_ns)
+                self->holds[self->hold_count++] = map->holds[i].time;
+        next_hold(self);
+    }
+}
+
+/* The key's shard has closed the time until which a commit could arrive. */
+static void on_closed(void *arg, const struct sluice_answer *answer)
+{
+    struct large_collector *self = arg;
+    if (!decides(self, answer))
+        large__find(self->client, admin, current(self), current(self)->value.record.until_ns, on_history, self);
+}
+
+static void examine(struct large_collector *self)
+{
+    if (self->client->closing)
+        return;
+    if (self->at == self->count)
+        next_page(self);
+    else if (current(self)->value.record.state == LARGE_DEAD)
+        delete_chunks(self);
+    else if (current(self)->value.record.state == LARGE_SEALED)
+        read_at(self, current(self)->value.record.until_ns, on_closed);
+    else
+        large__find(self->client, admin, current(self), 0, on_history, self);
+}
+
+/* --- Passes --- */
+
+static void on_page(void *arg, const struct sluice_answer *answer)
+{
+    struct large_collector *self = arg;
+    free(self->cursor);
+    self->cursor = answer->cursor != NULL ? strdup(answer->cursor) : NULL;
+    self->count = self->at = 0;
+    for (size_t i = 0; answer->status == SLUICE_OK && i < answer->object_count && self->count < PAGE_RECORDS; i++) {
+        const struct large_record *record = &self->due[self->count].value.record;
+        if (large__upload_read(&answer->objects[i], &self->due[self->count]))
+            self->count += record->state == LARGE_SEALED ? record->until_ns < answer->at_ns
+                           : record->state == LARGE_OPEN ? answer->objects[i].time_ns + self->keep_ns < answer->at_ns
+                                                         : true;
+    }
+    examine(self);
+}
+
+/* The nodes that have the pool's first shard collect it. */
+static bool collects(const struct large_collector *self, unsigned replicas)
+{
+    const struct map *map = self->client->map;
+    for (size_t i = 0; map != NULL && i < map->pool_count; i++) {
+        const struct map_pool *pool = &map->pools[i];
+        if (large_pool_replicas(pool->prefix) != replicas || pool->state != MAP_POOL_LIVE)
+            continue;
+        const struct map_shard *shard = map_shard_find(map, pool->shards[0]);
+        for (size_t j = 0; shard != NULL && j < shard->replica_count; j++)
+            if (shard->replicas[j].node == self->node)
+                return true;
+    }
+    return false;
+}
+
+static void pause_passes(struct large_collector *self)
+{
+    uint64_t ns = self->keep_ns / PASSES_A_KEEP;
+    free(self->due);
+    self->due = NULL;
+    self->replicas = 0;
+    timer__set(&self->client->timers, &self->timer, clock_monotonic_ns() + (ns < PAUSE_NS_MAX ? ns : PAUSE_NS_MAX));
+}
+
+static void next_page(struct large_collector *self)
+{
+    char prefix[LARGE__KEY_BYTES];
+    while (self->cursor == NULL && ++self->replicas <= MAP_REPLICAS_MAX && !collects(self, self->replicas))
+        continue;
+    if (self->replicas <= MAP_REPLICAS_MAX && self->due == NULL)
+        self->due = calloc(PAGE_RECORDS, sizeof(*self->due));
+    if (self->replicas > MAP_REPLICAS_MAX || self->due == NULL) {
+        pause_passes(self);
+        return;
+    }
+    const struct sluice_list list = {
+        .call = admin,
+        .prefix = prefix,
+        .prefix_size = (size_t)snprintf(prefix, sizeof(prefix), LARGE_POOL_PREFIX "%u/u/", self->replicas),
+        .limit = PAGE_RECORDS,
+        .cursor = self->cursor,
+        .values = true};
+    sluice_list(self->client, &list, on_page, self);
+}
+
+static void begin_pass(struct timer *timer)
+{
+    next_page(LIST__OF(timer, struct large_collector, timer));
+}
+
+struct large_collector *large_collector_create(uint16_t node, uint64_t keep_ns)
+{
+    struct large_collector *self = malloc(sizeof(*self));
+    if (self != NULL)
+        *self = (struct large_collector){.timer = {.fire = begin_pass}, .node = node, .keep_ns = keep_ns};
+    return self;
+}
+
+void large_collector_start(struct large_collector *self, struct sluice_client *client)
+{
+    self->client = client;
+    pause_passes(self);
+}
+
+void large_collector_destroy(struct large_collector *self)
+{
+    if (self == NULL)
+        return;
+    free(self->due);
+    free(self->cursor);
+    free(self);
+}

@@ -1,0 +1,224 @@
+/* From an upload to a version: the record is sealed until a time, and the descriptor is written before that time. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/large/large__.h"
+
+#define SLACK_NS NS_PER_S /* between this client's estimate of the cluster time and a shard's clock */
+
+struct commit {
+    struct large__task task;
+    struct sluice_write write;
+    struct sluice_operation put;
+    struct sluice_trace trace;
+    char type[WIRE_CONTENT_TYPE_BYTES_MAX];
+    char own_key[SLUICE_UPLOAD_ID_BYTES + 64];
+    char *subject, *idempotency_key;
+};
+
+static void seal(struct large__task *task, sluice_done sealed)
+{
+    struct large_record *record = &task->upload.value.record;
+    const struct sluice_call call = large__call(task);
+    uint64_t until_ns = client__cluster_time(task->client) + call.timeout_ms * NS_PER_MS + SLACK_NS;
+    record->state = LARGE_SEALED;
+    record->until_ns = until_ns > record->until_ns ? until_ns : record->until_ns;
+    large__store(task->client, call, &task->upload, sealed, task);
+}
+
+static void finish(void *arg, const struct sluice_answer *answer)
+{
+    large__answer(arg, answer);
+}
+
+static struct sluice_large descriptor(const struct large__task *task)
+{
+    return large_make(task->upload.id, task->upload.value.record.size, task->upload.value.record.crc);
+}
+
+static void on_sealed(void *arg, const struct sluice_answer *answer)
+{
+    struct commit *self = arg;
+    if (answer->status != SLUICE_OK) {
+        large__retry(&self->task, answer);
+        return;
+    }
+    const struct sluice_large large = descriptor(&self->task);
+    memcpy(self->type + self->put.content_type_size, &large, sizeof(large));
+    self->put.content_type_size += sizeof(large);
+    self->put.data_size = 0;
+    self->write.call = large__call(&self->task);
+    write__large(self->task.client, &self->write, self->task.upload.value.record.until_ns, finish, self);
+}
+
+static void on_searched(void *arg, const struct sluice_answer *answer)
+{
+    if (answer->status == SLUICE_OK)
+        large__answer(arg, answer);
+    else if (answer->status == SLUICE_NOT_FOUND)
+        seal(arg, on_sealed);
+    else
+        large__retry(arg, answer);
+}
+
+static void put_plain(struct commit *self, const void *data)
+{
+    self->put.data = data;
+    self->write.call = large__call(&self->task);
+    sluice_write(self->task.client, &self->write, finish, self);
+}
+
+static void on_gathered(void *arg, const struct sluice_answer *answer)
+{
+    if (answer->status == SLUICE_OK)
+        put_plain(arg, answer->objects[0].data);
+    else
+        large__answer(arg, answer);
+}
+
+static void gather(struct commit *self)
+{
+    const struct sluice_large large = descriptor(&self->task);
+    const struct sluice_object object = {.key = "", .content_type = "", .size = self->put.data_size, .large = &large};
+    const struct sluice_call call = large__call(&self->task);
+    if (object.size == 0)
+        put_plain(self, "");
+    else
+        sluice_large_read(self->task.client, &call, &object, 0, object.size, on_gathered, self);
+}
+
+static void on_loaded(struct large__task *task)
+{
+    struct commit *self = (struct commit *)task;
+    const struct large_record *record = &task->upload.value.record;
+    const char *why = "the key has moved to a pool with more replicas since the upload began; start a new upload";
+    if (record->size != self->put.data_size)
+        large__fail(task, SLUICE_CONFLICT, "the upload has %llu bytes, but the request ends at %zu",
+                    (unsigned long long)record->size, self->put.data_size);
+    else if (record->size <= WIRE_VALUE_BYTES_MAX)
+        gather(self);
+    else if (self->put.content_type_size > SLUICE_LARGE_TYPE_BYTES_MAX)
+        large__fail(task, SLUICE_INVALID, "the content type of a value over 64 MiB is limited to %u bytes",
+                    SLUICE_LARGE_TYPE_BYTES_MAX);
+    else if (large__pool_digit(task->client, self->put.key, self->put.key_size, &why) != task->upload.id[0])
+        large__fail(task, SLUICE_CONFLICT, "%s", why);
+    else if (record->until_ns != 0)
+        large__find(task->client, large__call(task), &task->upload, record->until_ns, on_searched, task);
+    else
+        seal(task, on_sealed);
+}
+
+static void commit_start(struct large__task *task)
+{
+    large__load(task, on_loaded);
+}
+
+static void commit_deinit(struct large__task *task)
+{
+    free(((struct commit *)task)->subject);
+    free(((struct commit *)task)->idempotency_key);
+}
+
+/* False: no memory. */
+static bool copy_request(struct commit *self, const struct sluice_write *request)
+{
+    struct sluice_operation *put = &self->put;
+    *put = request->operations[0];
+    if (put->content_type_size > 0)
+        memcpy(self->type, put->content_type, put->content_type_size);
+    put->key = self->task.upload.value.key;
+    put->content_type = self->type;
+    put->data = put->value = NULL;
+    self->write = (struct sluice_write){.operations = put, .operation_count = 1, .into = SLUICE_INTO_STORED};
+    if (request->trace != NULL) {
+        self->trace = *request->trace;
+        self->write.trace = &self->trace;
+    }
+    if (request->idempotency_key == NULL) {
+        /* Commits that overlap make one version. One with another condition is another request. */
+        self->write.idempotency_key = self->own_key;
+        self->write.idempotency_key_size = (size_t)snprintf(
+            self->own_key, sizeof(self->own_key), "%s %d%d%d %llx %llx", self->task.upload.id, put->if_match,
+            put->if_absent, put->if_present, (unsigned long long)put->if_version, (unsigned long long)put->if_epoch);
+        return true;
+    }
+    self->write.subject = self->subject = strdup(request->subject != NULL ? request->subject : "");
+    self->idempotency_key = text__dup(request->idempotency_key, request->idempotency_key_size);
+    self->write.idempotency_key = self->idempotency_key;
+    self->write.idempotency_key_size = request->idempotency_key_size;
+    return self->subject != NULL && self->idempotency_key != NULL;
+}
+
+void sluice_upload_commit(struct sluice_client *client, const char *id, const struct sluice_write *request,
+                          sluice_done done, void *arg)
+{
+    const struct sluice_operation *put = request->operations;
+    struct commit *self = large__task_create(client, sizeof(*self), &request->call, done, arg);
+    if (self == NULL)
+        return;
+    self->task.start = commit_start;
+    self->task.deinit = commit_deinit;
+    if (request->operation_count != 1 || put->kind != SLUICE_PUT || put->content_type_size > sizeof(self->type))
+        large__refuse(&self->task, SLUICE_INVALID, "a commit is one put, with a content type of at most 255 bytes");
+    else if (!large__task_name(&self->task, put->key, put->key_size, id != NULL ? id : ""))
+        return;
+    else if (!copy_request(self, request))
+        large__refuse(&self->task, SLUICE_MEMORY, "no memory for the write; nothing was applied");
+    else
+        commit_start(&self->task);
+}
+
+/* --- Versions from a backup --- */
+
+struct adoption {
+    struct large__task task;
+    struct sluice_large large;
+    uint64_t time_ns;
+};
+
+static void on_adopted(void *arg, const struct sluice_answer *answer)
+{
+    if (answer->status == SLUICE_OK)
+        large__answer(arg, answer);
+    else
+        large__retry(arg, answer);
+}
+
+static void adopt_loaded(struct large__task *task)
+{
+    const struct adoption *self = (struct adoption *)task;
+    struct large_record *record = &task->upload.value.record;
+    if (record->size != large_size(&self->large) || record->crc != large_crc(&self->large)) {
+        large__fail(task, SLUICE_CONFLICT, "the chunks of %.*s are missing or differ; restore them before its version",
+                    record->key_size < 200 ? (int)record->key_size : 200, task->upload.value.key);
+        return;
+    }
+    record->from_ns = self->time_ns < record->from_ns ? self->time_ns : record->from_ns;
+    record->until_ns = self->time_ns > record->until_ns ? self->time_ns : record->until_ns;
+    seal(task, on_adopted);
+}
+
+static void adopt_start(struct large__task *task)
+{
+    large__load(task, adopt_loaded);
+}
+
+void large__adopt(struct sluice_client *client, const struct sluice_call *call, const struct sluice_version *version,
+                  sluice_done done, void *arg)
+{
+    const char *why = NULL;
+    struct adoption *self = large__task_create(client, sizeof(*self), call, done, arg);
+    if (self == NULL || !large__task_name(&self->task, version->key, version->key_size, NULL))
+        return;
+    self->large = *large_find(version->content_type, version->content_type_size);
+    self->time_ns = version->time_ns;
+    memcpy(self->task.upload.id, self->large.id, sizeof(self->large.id));
+    self->task.upload.id[0] = large__pool_digit(client, version->key, version->key_size, &why);
+    self->task.creates = true;
+    self->task.start = adopt_start;
+    if (why != NULL)
+        large__refuse(&self->task, SLUICE_TOO_LARGE, why);
+    else
+        adopt_start(&self->task);
+}

@@ -1,0 +1,94 @@
+/* Large objects: what the files of this folder share. README.md has the rules, protocol/large.h the formats. */
+#ifndef CLIENT_LARGE___H
+#define CLIENT_LARGE___H
+
+#include "api/sluice_large.h"
+#include "client/client__.h"
+#include "protocol/large.h"
+
+#define LARGE__KEY_BYTES 80u
+#define LARGE__CRC_BYTES 9u /* a chunk's content type is its CRC32C in hex */
+
+/* The record of an upload, as it was read or is to be written. */
+struct large__upload {
+    char id[SLUICE_UPLOAD_ID_BYTES];
+    uint64_t version; /* 0: there is none */
+    struct {
+        struct large_record record;
+        char key[WIRE_KEY_BYTES_MAX];
+    } value;
+};
+
+/* One call of the user's, made of several calls of libsluice, one at a time. The first member of its owner, with which
+ * it is freed. */
+struct large__task {
+    struct sluice_client *client;
+    struct sluice_call call; /* the user's */
+    uint64_t deadline_ns;
+    sluice_done done;
+    void *arg;
+    void (*start)(struct large__task *self); /* and again after a failure that may pass */
+    void (*deinit)(struct large__task *self);
+    void (*loaded)(struct large__task *self);
+    struct large__upload upload;
+    bool creates; /* a missing record is no error */
+};
+
+/* --- task.c --- */
+
+/* NULL: `done` has been called. */
+void *large__task_create(struct sluice_client *client, size_t size, const struct sluice_call *call, sluice_done done,
+                         void *arg);
+/* Names the upload; `id` may be NULL, or any text. False: the task has ended, and `done` is called later. */
+bool large__task_name(struct large__task *self, const char *key, size_t key_size, const char *id);
+void large__task_renew(struct large__task *self);
+/* For the task's next call. */
+struct sluice_call large__call(const struct large__task *self);
+/* These three end the task. */
+void large__answer(struct large__task *self, const struct sluice_answer *answer);
+void large__fail(struct large__task *self, enum sluice_status status, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* For what is wrong with a call at its start: `done` is called later. */
+void large__refuse(struct large__task *self, enum sluice_status status, const char *why);
+/* Starts the task again if the failure may pass and there is time; otherwise ends it. */
+void large__retry(struct large__task *self, const struct sluice_answer *failure);
+/* Reads the record. Goes on with `loaded` if it belongs to the task's key and is not dead. */
+void large__load(struct large__task *self, void (*loaded)(struct large__task *self));
+
+size_t large__record_key(const char *id, char out[LARGE__KEY_BYTES]);
+size_t large__chunk_key(const char *id, uint64_t offset, char out[LARGE__KEY_BYTES]);
+/* Is this chunk's content type that checksum? */
+bool large__chunk_has(const struct sluice_object *chunk, uint32_t crc);
+/* Fills `out` from a record's object. False: it is none. */
+bool large__upload_read(const struct sluice_object *object, struct large__upload *out);
+/* The put of the record, on the condition that it is still `version`. `key` is storage for it. */
+struct sluice_operation large__record_put(const struct large__upload *self, char key[LARGE__KEY_BYTES]);
+void large__store(struct sluice_client *client, struct sluice_call call, const struct large__upload *upload,
+                  sluice_done done, void *arg);
+
+/* --- upload.c --- */
+
+/* The first digit of the IDs of this key's uploads. 0: its pool takes none, and `why` says so. Needs a map. */
+char large__pool_digit(const struct sluice_client *client, const char *key, size_t key_size, const char **why);
+
+/* --- find.c --- */
+
+/* Looks in the history of the upload's key for a version that refers to it, up to `until_ns` (0: now). OK with that
+ * version; NOT_FOUND: certainly none; anything else: unknown. `upload` is borrowed until `done`. */
+void large__find(struct sluice_client *client, struct sluice_call call, const struct large__upload *upload,
+                 uint64_t until_ns, sluice_done done, void *arg);
+bool large__refers(const struct sluice_object *object, const struct large__upload *upload);
+
+/* --- For the rest of libsluice --- */
+
+/* read.c: sluice_large_read of the answer's object, as a part of the call that made this answer. */
+void large__read(struct sluice_client *client, const struct sluice_call *call, const struct sluice_answer *of,
+                 uint64_t offset, uint64_t length, sluice_done done, void *arg);
+/* commit.c: checks that the chunks of a version from a backup are complete, and keeps them for it. */
+void large__adopt(struct sluice_client *client, const struct sluice_call *call, const struct sluice_version *version,
+                  sluice_done done, void *arg);
+/* write.c: sluice_write of a descriptor. The shard refuses it after `until_ns`, however long this process pauses. */
+void write__large(struct sluice_client *client, const struct sluice_write *request, uint64_t until_ns, sluice_done done,
+                  void *arg);
+
+#endif

@@ -1,0 +1,264 @@
+/* Uploads before their commit: creation, chunks, status and abort. */
+#include <stdio.h>
+#include <string.h>
+
+#include "api/sluice_backup.h"
+#include "client/large/large__.h"
+#include "core/base/crc.h"
+
+#define FOUNDING_MS 3000u
+
+struct step {
+    struct large__task task;
+    void (*loaded)(struct large__task *task);
+    uint64_t offset;
+    const void *data;
+    size_t size;
+    uint32_t crc;
+};
+
+static void answer_state(struct large__task *task)
+{
+    char json[128];
+    (void)snprintf(json, sizeof(json), "{\"upload\":\"%s\",\"offset\":%llu,\"chunk_size\":%llu}", task->upload.id,
+                   (unsigned long long)task->upload.value.record.size, (unsigned long long)SLUICE_CHUNK_BYTES);
+    large__answer(task, &(struct sluice_answer){.status = SLUICE_OK,
+                                                .detail = sluice_status_text(SLUICE_OK),
+                                                .at_ns = task->client->seen_time,
+                                                .json = json,
+                                                .durable = true});
+}
+
+static void on_stored(void *arg, const struct sluice_answer *answer)
+{
+    if (answer->status == SLUICE_OK)
+        answer_state(arg);
+    else
+        large__retry(arg, answer);
+}
+
+static void load(struct large__task *task)
+{
+    large__load(task, ((struct step *)task)->loaded);
+}
+
+/* NULL: the call has been refused. */
+static struct step *step_create(struct sluice_client *client, const struct sluice_upload *upload, const char *id,
+                                void (*loaded)(struct large__task *task), sluice_done done, void *arg)
+{
+    struct step *self = large__task_create(client, sizeof(*self), &upload->call, done, arg);
+    if (self == NULL || !large__task_name(&self->task, upload->key, upload->key_size, id))
+        return NULL;
+    self->task.start = load;
+    self->loaded = loaded;
+    return self;
+}
+
+static const char *id_of(const struct sluice_upload *upload)
+{
+    return upload->id != NULL ? upload->id : "";
+}
+
+/* --- The pool of the chunks --- */
+
+char large__pool_digit(const struct sluice_client *client, const char *key, size_t key_size, const char **why)
+{
+    const struct map_pool *pool = map_pool_of(client->map, key, key_size);
+    if (client->map->level < LARGE_LEVEL)
+        *why = "values over 64 MiB and uploads need cluster level 4; finish upgrading the nodes";
+    else if (pool == NULL || pool->kind != MAP_POOL_PERSISTENT)
+        *why = "values over 64 MiB and uploads need a persistent pool, and this key is in a volatile or trigger pool";
+    else if (wire_key_internal(key, key_size))
+        *why = "a value below _sluice/ is limited to 64 MiB";
+    else
+        return (char)('0' + pool->replicas);
+    return 0;
+}
+
+static void on_pool(void *arg, const struct sluice_answer *answer)
+{
+    if (answer->status == SLUICE_OK)
+        load(arg);
+    else
+        large__retry(arg, answer);
+}
+
+static void choose_pool(struct large__task *task)
+{
+    char prefix[sizeof(LARGE_POOL_PREFIX) + 1], policy[192];
+    const char *why = NULL;
+    char digit = large__pool_digit(task->client, task->upload.value.key, task->upload.value.record.key_size, &why);
+    if (digit == 0) {
+        large__fail(task, SLUICE_TOO_LARGE, "%s", why);
+        return;
+    }
+    task->upload.id[0] = digit;
+    (void)snprintf(prefix, sizeof(prefix), LARGE_POOL_PREFIX "%c", digit);
+    const struct map_pool *pool = map_pool_find(task->client->map, prefix, strlen(prefix));
+    if (pool != NULL && pool->state == MAP_POOL_LIVE) {
+        load(task);
+        return;
+    }
+    const struct sluice_call call = large__call(task);
+    (void)snprintf(policy, sizeof(policy),
+                   "{\"shards\":%u,\"replicas\":%c,\"affinity\":\"%s\",\"retention\":{\"count\":1}}", LARGE_POOL_SHARDS,
+                   digit, LARGE_POOL_AFFINITY);
+    sluice_pool_put(task->client, &call, prefix, policy, on_pool, task);
+}
+
+static void on_map(void *arg, const struct sluice_answer *answer)
+{
+    struct large__task *task = arg;
+    if (task->client->map != NULL && !task->client->closing)
+        choose_pool(task);
+    else
+        large__retry(task, answer);
+}
+
+/* The key's pool, or the cluster's level, may be newer than this client's map. */
+static void renew_map(struct large__task *task)
+{
+    struct sluice_backup_state request = {.call = large__call(task), .await_founding = true};
+    if (request.call.timeout_ms > FOUNDING_MS)
+        request.call.timeout_ms = FOUNDING_MS;
+    sluice_backup_state(task->client, &request, on_map, task);
+}
+
+/* --- Creation, status and abort --- */
+
+static void store_new(struct large__task *task)
+{
+    if (task->upload.version != 0)
+        answer_state(task);
+    else
+        large__store(task->client, large__call(task), &task->upload, on_stored, task);
+}
+
+void sluice_upload_begin(struct sluice_client *client, const struct sluice_upload *upload, sluice_done done, void *arg)
+{
+    struct step *self = step_create(client, upload, NULL, store_new, done, arg);
+    if (self == NULL)
+        return;
+    (void)snprintf(self->task.upload.id, sizeof(self->task.upload.id), "%016llx%016llx",
+                   (unsigned long long)random_os(), (unsigned long long)random_os());
+    self->task.creates = true;
+    self->task.start = renew_map;
+    renew_map(&self->task);
+}
+
+void sluice_upload_status(struct sluice_client *client, const struct sluice_upload *upload, sluice_done done, void *arg)
+{
+    struct step *self = step_create(client, upload, id_of(upload), answer_state, done, arg);
+    if (self != NULL)
+        load(&self->task);
+}
+
+static void store_dead(struct large__task *task)
+{
+    if (task->upload.value.record.until_ns != 0) {
+        large__fail(
+            task, SLUICE_CONFLICT,
+            "the upload has been committed, or may have been; its chunks are collected once no version has them");
+        return;
+    }
+    task->upload.value.record.state = LARGE_DEAD;
+    large__store(task->client, large__call(task), &task->upload, on_stored, task);
+}
+
+void sluice_upload_abort(struct sluice_client *client, const struct sluice_upload *upload, sluice_done done, void *arg)
+{
+    struct step *self = step_create(client, upload, id_of(upload), store_dead, done, arg);
+    if (self != NULL)
+        load(&self->task);
+}
+
+/* --- Chunks --- */
+
+static void on_earlier_chunk(void *arg, const struct sluice_answer *answer)
+{
+    struct step *self = arg;
+    if (answer->status != SLUICE_OK)
+        large__retry(&self->task, answer);
+    else if (answer->objects[0].size == self->size && large__chunk_has(&answer->objects[0], self->crc))
+        answer_state(&self->task);
+    else
+        large__fail(&self->task, SLUICE_CONFLICT,
+                    "the upload already has other bytes at offset %llu; if the source has changed, start a new upload",
+                    (unsigned long long)self->offset);
+}
+
+/* The chunk and the record change in one batch, so there is no chunk that its record does not count. */
+static void store_chunk(struct large__task *task)
+{
+    const struct step *self = (struct step *)task;
+    struct large_record *record = &task->upload.value.record;
+    char key[LARGE__KEY_BYTES], record_key[LARGE__KEY_BYTES], type[LARGE__CRC_BYTES];
+    size_t key_size = large__chunk_key(task->upload.id, self->offset, key);
+    if (self->offset < record->size) {
+        const struct sluice_get get = {.call = large__call(task), .key = key, .key_size = key_size, .head = true};
+        sluice_get(task->client, &get, on_earlier_chunk, task);
+        return;
+    }
+    if (self->offset > record->size || record->until_ns != 0) {
+        large__fail(task, SLUICE_CONFLICT, "the upload %s %llu bytes, so it cannot continue at offset %llu",
+                    record->until_ns != 0 || record->size % SLUICE_CHUNK_BYTES != 0 ? "has ended with" : "has",
+                    (unsigned long long)record->size, (unsigned long long)self->offset);
+        return;
+    }
+    record->crc = crc32c_combine(record->crc, self->crc, self->size);
+    record->size += self->size;
+    (void)snprintf(type, sizeof(type), "%08x", self->crc);
+    const struct sluice_operation operations[2] = {large__record_put(&task->upload, record_key),
+                                                   {.kind = SLUICE_PUT,
+                                                    .key = key,
+                                                    .key_size = key_size,
+                                                    .content_type = type,
+                                                    .content_type_size = sizeof(type) - 1,
+                                                    .data = self->data,
+                                                    .data_size = self->size}};
+    const struct sluice_write write = {.call = large__call(task), .operations = operations, .operation_count = 2};
+    sluice_write(task->client, &write, on_stored, task);
+}
+
+static void append(struct step *self, uint64_t offset, const void *data, size_t size)
+{
+    if (offset % SLUICE_CHUNK_BYTES != 0 || size == 0 || size > SLUICE_CHUNK_BYTES) {
+        large__refuse(&self->task, SLUICE_INVALID, "a chunk has 1 byte to 4 MiB, and begins at a multiple of 4 MiB");
+        return;
+    }
+    if (offset >= SLUICE_LARGE_BYTES_MAX) {
+        large__refuse(&self->task, SLUICE_TOO_LARGE, "a value is limited to 16 GiB");
+        return;
+    }
+    self->offset = offset;
+    self->data = data;
+    self->size = size;
+    self->crc = crc32c(data, size);
+    self->task.start(&self->task);
+}
+
+void sluice_upload_append(struct sluice_client *client, const struct sluice_upload *upload, uint64_t offset,
+                          const void *data, size_t size, sluice_done done, void *arg)
+{
+    struct step *self = step_create(client, upload, id_of(upload), store_chunk, done, arg);
+    if (self != NULL)
+        append(self, offset, data, size);
+}
+
+void sluice_restore_chunk(struct sluice_client *client, const struct sluice_call *call,
+                          const struct sluice_version *chunk, uint64_t offset, sluice_done done, void *arg)
+{
+    const struct sluice_upload upload = {.call = *call, .key = chunk->key, .key_size = chunk->key_size};
+    const struct sluice_large *large = large_find(chunk->content_type, chunk->content_type_size);
+    struct step *self = step_create(client, &upload, NULL, store_chunk, done, arg);
+    if (self == NULL)
+        return;
+    if (!call->admin || large == NULL) {
+        large__refuse(&self->task, SLUICE_INVALID, "restoring a chunk needs admin and the descriptor of its version");
+        return;
+    }
+    memcpy(self->task.upload.id, large->id, sizeof(large->id));
+    self->task.creates = offset == 0;
+    self->task.start = renew_map;
+    append(self, offset, chunk->data, chunk->data_size);
+}
