@@ -67,9 +67,6 @@ libraries := $(foreach d,$(folders),$(call library,$(d)))
 programs := $(if $(call sources,cli),$(out)/sluice) $(if $(call sources,core/node/main),$(out)/sluiced) \
             $(if $(call sources,gateway/main),$(out)/sluice-gateway) $(out)/fabric-perf
 modules := $(patsubst %,$(out)/lambdas/%.so,$(lambdas))
-# They need packages of their own, so they are built where somebody asks for them.
-dairy := $(patsubst lambdas/%/,%,$(sort $(dir $(wildcard lambdas/dairy/*/*.c))))
-dairy_modules := $(patsubst %,$(out)/lambdas/%.so,$(dairy))
 unit_programs := $(patsubst %,$(out)/tests/unit-%,$(units))
 fixtures := $(addprefix $(out)/,$(addsuffix .so,$(basename $(wildcard tests/unit/*/fixtures/*.c tests/unit/*/fixtures/*.cc)))) # shared objects that tests load
 sim_program := $(if $(call sources,tests/sim),$(out)/tests/sim/sim)
@@ -81,7 +78,7 @@ next_release := $(out)/next/sluiced
 chaos_programs := $(out)/tests/chaos/load $(out)/tests/chaos/weather
 test_programs := $(unit_programs) $(sim_program) $(sim_paxos) $(out)/tests/linear $(chaos_programs) $(next_release) $(addprefix $(out)/,$(single))
 
-.PHONY: all run deps test test-deep lint chaos kills ledger past unit units tests sim sim-paxos sim-campaign coverage mutants model stress bench demo demo-dairy dairy fuzz fuzzers rdma-vm libraries format clean help
+.PHONY: all run deps test test-deep lint chaos kills ledger past unit units tests sim sim-paxos sim-campaign coverage mutants model stress bench demo fuzz fuzzers rdma-vm libraries format clean help
 all: libraries $(programs) $(modules) ## build the programs and the example lambdas (the default)
 libraries: $(libraries)
 tests: $(test_programs) ## build every test program
@@ -180,10 +177,10 @@ $(out)/lambdas/$(1).so: LDLIBS := $$(LDLIBS)
 LDLIBS :=
 $(out)/lambdas/$(1).so: $(call objects,lambdas/$(1))
 endef
-$(foreach l,$(lambdas) $(dairy),$(eval $(call lambda,$(l))))
+$(foreach l,$(lambdas),$(eval $(call lambda,$(l))))
 $(out)/lambdas/%.o: CFLAGS += -fPIC -fvisibility=hidden
 $(out)/lambdas/%.o: CXXFLAGS += -fPIC -fvisibility=hidden -fno-gnu-unique
-$(modules) $(dairy_modules):
+$(modules):
 	$(call say,LAMBDA,$@)$(if $(filter %.cc.o,$^),$(CXX),$(CC)) $(mode) $(LDFLAGS) -shared -o $@ $^ -Wl,--as-needed $(LDLIBS)
 
 include packaging/install.mk
@@ -292,12 +289,25 @@ demo: ## the farm: cameras, cows and lambdas on this machine
 	@$(MAKE) --no-print-directory -j$(jobs) all
 	@exec scripts/demo $(ARGS)
 
-dairy: $(dairy_modules) ## build the lambdas of lambdas/dairy, which need packages of their own (scripts/deps dairy)
+# The demos of examples/. Their environment sees Debian's torch.
+.PHONY: demo-dairy demo-people test-demos
+demos := $(abspath $(out))/demos
+demo_python = PYTHONPATH=$(CURDIR)/examples:$(CURDIR)/python SLUICE_PROGRAM=$(abspath $(out))/sluice \
+              ORT_DISABLE_TELEMETRY=1 HF_HUB_DISABLE_TELEMETRY=1 exec $(demos)/venv/bin/python
+$(demos)/venv/complete: examples/requirements.txt examples/detect/requirements.txt
+	$(call say,PIP,$<)/usr/bin/python3 -m venv --clear --system-site-packages $(@D) && $(@D)/bin/pip install --quiet -r $< && touch $@
 
-demo-dairy: ## a milking parlour: from the camera to the decision, through a pipeline of four lambdas
-	@scripts/deps build dairy
-	@$(MAKE) --no-print-directory -j$(jobs) all dairy
-	@exec scripts/demo-dairy $(ARGS)
+demo-dairy: ## detect and recognize cattle with pretrained networks, and swap a model meanwhile (ARGS=--help)
+demo-people: ## track the people in a video, and fit their trajectories (ARGS=--help)
+demo-dairy demo-people: demo-%:
+	@scripts/deps build vision $*
+	@$(MAKE) --no-print-directory -j$(jobs) all $(demos)/venv/complete
+	@$(demo_python) -m $*.demo --output $(demos)/$*.png $(ARGS)
+
+test-demos: ## run both demos with the pretrained networks, and check their results (ARGS= for pytest)
+	@scripts/deps build test vision dairy people
+	@$(MAKE) --no-print-directory -j$(jobs) all $(demos)/venv/complete
+	@SLUICE_BUILD=$(abspath $(out)) $(demo_python) -m pytest -p no:cacheprovider -v $(ARGS) tests/cluster/demos/suite_demos.py
 
 fuzz_chosen = $(or $(FUZZ),$(fuzzers))
 fuzz: ## run the fuzzers: MINUTES=60 in all, or SECONDS=10 each (FUZZ="name ..." picks some)

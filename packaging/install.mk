@@ -53,7 +53,8 @@ to = $(call quoted,$(DESTDIR)$(1))
 program_names := $(notdir $(programs))
 unit_files := sluiced.service sluice-gateway.service
 configurations := sluiced.conf gateway.env
-example_files := $(filter-out lambdas/python/%,$(wildcard lambdas/*.md lambdas/*/*.* lambdas/*/*/*.*)) $(wildcard examples/*.*)
+example_files := $(filter-out lambdas/python/%,$(wildcard lambdas/*.md lambdas/*/*.* lambdas/*/*/*.*)) \
+                 $(filter-out %.pyc,$(wildcard examples/*.* examples/*/*.* examples/*/*/*.*))
 documents := README.md openapi.yaml $(public_headers) $(wildcard CONTRIBUTING.md deploy/*.md docs/*.* docs/*/*.* api/proto/*.proto)
 # $(call fill,TEMPLATE,TARGET)
 fill = sed -e 's|@PREFIX@|$(PREFIX)|g; s|@LIBDIR@|$(LIBDIR)|g; s|@SYSCONFDIR@|$(SYSCONFDIR)|g; s|@VERSION@|$(version)|g' \

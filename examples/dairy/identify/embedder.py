@@ -1,0 +1,19 @@
+"""Turns pictures into vectors. It uses nothing of Sluice, so it also runs outside a lambda."""
+
+import os
+
+import numpy
+import onnxruntime
+from numpy.typing import NDArray
+from PIL import Image
+
+
+class Embedder:
+    def __init__(self, model: bytes) -> None:
+        options = onnxruntime.SessionOptions()
+        options.intra_op_num_threads = int(os.environ.get("OMP_NUM_THREADS", 0))
+        self.session = onnxruntime.InferenceSession(model, options)
+
+    def embed(self, picture: Image.Image) -> NDArray[numpy.float32]:
+        """A vector of unit length. Pictures that look alike have a dot product near 1."""
+        return self.session.run(None, {"picture": numpy.asarray(picture.convert("RGB").resize((224, 224)))})[0]

@@ -1,0 +1,78 @@
+"""What both demos do with their store."""
+
+import argparse
+import json
+import sys
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Any, TypeVar
+
+import sluice
+from detect.detector import Detection, Detector
+from sluice.testing import Store
+
+T = TypeVar("T")
+EXAMPLES = Path(__file__).resolve().parents[1]
+PATIENCE_SECONDS = 300
+
+
+class Mismatch(Exception):
+    """A lambda's result is not the one computed outside the store."""
+
+
+def parser(name: str, description: str | None, *, every: float, frames: int) -> argparse.ArgumentParser:
+    result = argparse.ArgumentParser(f'make demo-{name} ARGS="…"', description=description,
+                                     formatter_class=argparse.ArgumentDefaultsHelpFormatter)
+    result.add_argument("--footage", type=Path, metavar="PATH", help="a folder of pictures, or a video")
+    result.add_argument("--every", type=float, default=every, metavar="SECONDS", help="the time between its frames")
+    result.add_argument("--frames", type=int, default=frames, metavar="N", help="the most frames to take from it")
+    result.add_argument("--output", type=Path, default=Path(f"{name}.png"), metavar="FILE", help="the picture to draw")
+    result.add_argument("--detector", default="facebook/detr-resnet-50", metavar="MODEL", help="a hub name or a folder")
+    return result
+
+
+def deploy(store: Store, graph: Path, *bundles: Path) -> dict[str, Any]:
+    """Uploads the bundles, applies the graph, and returns the configuration of each stage."""
+    for bundle in bundles:
+        print(f"Uploading {bundle.relative_to(EXAMPLES.parent)}")
+        store.cli("lambda", "put", bundle, "--for-graphs")
+    store.cli("graph", "apply", graph)
+    return {vertex["name"]: vertex.get("config") for vertex in json.loads(graph.read_text())["vertices"]}
+
+
+def result(store: Store, key: str, version: int) -> sluice.Object:
+    """Waits for one version of a key."""
+    store.wait_for(key, version=version, timeout=PATIENCE_SECONDS)
+    return store.get(key, version=version)
+
+
+def spread(items: Sequence[T], count: int) -> list[T]:
+    """Up to `count` items, evenly from the first to the last."""
+    return [items[index] for index in sorted({step * (len(items) - 1) // (count - 1) for step in range(count)})]
+
+
+def expect_equal(what: str, in_lambda: object, direct: object) -> None:
+    if in_lambda != direct:
+        raise Mismatch(f"{what}: the lambda wrote {in_lambda}, but a direct run gives {direct}")
+
+
+def detect_directly(store: Store, detector: Detector, config: dict[str, Any], frame: sluice.Object) -> list[Detection]:
+    """Runs the detector in this process. Every box and score must equal the lambda's exactly."""
+    found = detector.find(store.get(frame.key, version=frame.version).decode(), config["labels"], config["score_min"])
+    written = store.get(config["to"] + frame.key.removeprefix(config["from"]), version=frame.version)
+    expect_equal(f"the boxes of frame {frame.version}", written.decode(list[Detection]), found)
+    return found
+
+
+def main(run: Callable[[Store, argparse.Namespace], None], options: argparse.Namespace) -> None:
+    try:
+        if options.every <= 0 or options.frames < 1:
+            raise ValueError("--every and --frames must be positive")
+        if options.output.suffix.lower() not in (".png", ".jpg", ".jpeg") or not options.output.parent.is_dir():
+            raise ValueError(f"--output must be a .png or .jpg file in a folder that exists, not {options.output}")
+        with Store() as store:
+            run(store, options)
+    except (AssertionError, Mismatch, OSError, ValueError, sluice.Error) as error:
+        sys.exit(f"demo: {error}")
+    except KeyboardInterrupt:
+        sys.exit(130)

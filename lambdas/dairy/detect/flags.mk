@@ -1,1 +1,0 @@
-LDLIBS := -ljpeg -ljansson

@@ -1,1 +1,0 @@
-LDLIBS := -lapriltag -ljpeg -ljansson -lm

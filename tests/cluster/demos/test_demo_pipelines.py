@@ -1,0 +1,113 @@
+"""The demos' bundles and graphs with tiny models: a detector that always finds one box, and an embedder of mean colour."""
+
+import numpy
+import pytest
+import sluice.testing
+from harness import ROOT, Cluster
+from onnx_kit import message
+from PIL import Image
+
+pytestmark = pytest.mark.deep
+EXAMPLES = ROOT / "examples"
+PATIENCE_S = 120
+PERSON, COW = 1, 21
+FLOAT, UINT8 = 1, 2
+
+
+def node(operator, inputs, output, *attributes):
+    return 1, message(*((1, name) for name in inputs), (2, output), (4, operator), *((5, each) for each in attributes))
+
+
+def constant(name, values):
+    array = numpy.asarray(values, "<f4")
+    return 5, message(*((1, size) for size in array.shape), (2, FLOAT), (8, name), (9, array.tobytes()))
+
+
+def model(outputs, *parts):
+    """The field numbers are those of onnx.proto."""
+    def port(field, name, element):
+        return field, message((1, name), (2, message((1, message((1, element))))))
+
+    graph = message(*parts, (2, "tiny"), port(11, "picture", UINT8), *(port(12, name, FLOAT) for name in outputs))
+    return message((1, 8), (7, graph), (8, message((2, 17))))
+
+
+def detector(label, centre_x):
+    return model(["probabilities", "boxes"], constant("p", numpy.eye(92)[[label]]), constant("b", [[centre_x, 0.5, 0.25, 0.5]]),
+                 node("Identity", ["p"], "probabilities"), node("Identity", ["b"], "boxes"))
+
+
+def embedder(mixing):
+    def integer(name, value):
+        return message((1, name), (3, value), (20, 2))
+
+    axes = message((1, "axes"), (8, 0), (8, 1), (20, 7))
+    return model(["embedding"], constant("mixing", mixing), node("Cast", ["picture"], "a", integer("to", FLOAT)),
+                 node("ReduceMean", ["a"], "b", axes, integer("keepdims", 0)), node("MatMul", ["b", "mixing"], "c"),
+                 node("LpNormalization", ["c"], "embedding"))
+
+
+def plain(colour):
+    return Image.new("RGB", (64, 64), colour)
+
+
+@pytest.fixture(scope="module")
+def store():
+    with sluice.testing.Store() as started:
+        started.cli("lambda", "put", EXAMPLES / "detect", "--for-graphs")
+        yield started
+
+
+def deploy(store, graph, *bundles):
+    for bundle in bundles:
+        store.cli("lambda", "put", EXAMPLES / graph / bundle, "--for-graphs")
+    store.cli("graph", "apply", EXAMPLES / graph / f"{graph}.json")
+    store.control_lambda(f"{graph}.detect", "disable")
+
+
+def versions(store, key, count):
+    def found():
+        return [*store.history(key)] if store.list(key) else []
+
+    Cluster.wait_for(lambda: len(found()) >= count, PATIENCE_S, f"{key} has not got {count} versions")
+    return found()
+
+
+def test_each_frame_is_decided_with_the_model_portraits_and_records_of_its_time(store):
+    store.put("models/detector.onnx", detector(COW, 0.5))
+    store.put("models/embedder.onnx", embedder(numpy.eye(3)))
+    store.put("dairy/portraits/Rosa", plain("red"))
+    store.put("dairy/health/Rosa", {"celsius": 38.6})
+    deploy(store, "dairy", "identify", "decide")
+
+    frames = [store.put("dairy/frames/gate", plain(colour)) for colour in ("red", "blue")]
+    store.put("dairy/frames/gate", b"not a picture", "image/jpeg")
+    store.patch("dairy/health/Rosa", {"treatment": "penicillin"})
+    store.put("dairy/portraits/Berta", plain("blue"))
+    store.put("models/embedder.onnx", embedder(numpy.eye(3, 5)[::-1]))  # its vectors have another length
+    frames += [store.put("dairy/frames/gate", plain(colour)) for colour in ("red", "blue")]
+    store.put("dairy/portraits/Rosa", plain("green"))
+    frames.append(store.put("dairy/frames/gate", plain("red")))
+    store.control_lambda("dairy.detect", "enable")
+
+    decisions = versions(store, "dairy/decisions/gate", len(frames))
+    assert [each.object_time_ns for each in decisions] == [each.object_time_ns for each in frames]
+    seen = [each.decode() for each in decisions]
+    assert [(each["model"], animal["name"], animal["action"], animal["reason"]) for each in seen for animal in each["animals"]] == [
+        (1, "Rosa", "milk", None), (1, None, "hold", "not recognized"), (2, "Rosa", "hold", "on penicillin"),
+        (2, "Berta", "hold", "no health record"), (2, None, "hold", "not recognized")]
+    assert seen[0]["animals"][0]["box"] == [24, 16, 40, 48]
+    Cluster.wait_for(lambda: store.get_lambda("dairy.detect")["parked"] == 1, PATIENCE_S, "the bad frame is not parked")
+
+
+def test_a_trajectory_has_the_positions_of_frames_that_were_in_the_pipeline_together(store):
+    deploy(store, "people", "track", "fit")
+    for step in range(6):
+        store.put("models/detector.onnx", detector(PERSON, 0.25 + step / 16))
+        last = store.put("people/frames/square", plain("grey"), event_time=f"2026-05-01T12:00:0{step}Z")
+    store.control_lambda("people.detect", "enable")
+
+    result = versions(store, "people/trajectories/square/1", 6)[-1]
+    trajectory = result.decode()
+    assert (trajectory["positions"], trajectory["seconds"], result.event_time) == (6, 5, last.event_time)
+    assert numpy.allclose(trajectory["coefficients"], [[36, 48], [4, 0], [0, 0], [0, 0]], atol=1e-6)
