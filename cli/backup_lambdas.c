@@ -1,8 +1,11 @@
 #include "cli/backup_lambdas.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <openssl/sha.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "cli/backup_file.h"
 #include "core/base/crc.h"
@@ -19,6 +22,8 @@ void backup_lambdas_free(struct backup_lambdas *self)
     json_decref(self->state);
     json_decref(self->wheels);
     json_decref(self->needs);
+    if (self->spool != NULL)
+        (void)fclose(self->spool);
     *self = (struct backup_lambdas){.keep = self->keep};
 }
 
@@ -60,11 +65,58 @@ static void note_needs(struct backup_lambdas *self, const char *name, const stru
     bundle_close(&bundle);
 }
 
+/* Not /tmp, which is often in memory. */
+static const char *spool_folder(void)
+{
+    const char *folder = getenv("TMPDIR");
+    return folder != NULL && *folder != '\0' ? folder : access("/var/tmp", W_OK) == 0 ? "/var/tmp" : "/tmp";
+}
+
+static FILE *spool_create(void)
+{
+    struct bytes name = {0};
+    cli_must_status(bytes_printf(&name, "%s/sluice-wheels-XXXXXX", spool_folder()));
+    char *path = cli_must(strdup(cli_text(&name)));
+    int fd = mkostemp(path, O_CLOEXEC), error = errno;
+    if (fd >= 0)
+        (void)unlink(path);
+    free(path);
+    bytes_free(&name);
+    errno = error;
+    return fd < 0 ? NULL : cli_must(fdopen(fd, "w+"));
+}
+
 static void take_chunk(struct backup_lambdas *self, const struct backup_view *view)
 {
-    char *key = cli_must(strndup(view->key, view->record.key_size));
-    put_bytes(self, self->wheels, key, view);
-    free(key);
+    const size_t size = view->record.value_size;
+    off_t offset = 0;
+    if (self->keep && self->spool_error == 0) {
+        if (self->spool == NULL)
+            self->spool = spool_create();
+        if (self->spool == NULL || (offset = ftello(self->spool)) < 0 ||
+            fwrite(view->value, 1, size, self->spool) != size || fflush(self->spool) != 0)
+            self->spool_error = errno;
+    }
+    json_t *place = cli_must(json_pack("[I, I]", (json_int_t)offset, (json_int_t)size));
+    if (json_object_setn_new_nocheck(self->wheels, view->key, view->record.key_size, place) != 0)
+        cli_must(NULL);
+}
+
+bool backup_lambdas_chunk(const struct cli_common *common, const struct backup_lambdas *self, const char *key,
+                          struct bytes *out)
+{
+    const json_t *place = json_object_get(self->wheels, key);
+    const off_t offset = json_integer_value(json_array_get(place, 0));
+    const size_t size = (size_t)json_integer_value(json_array_get(place, 1));
+    cli_must_status(bytes_reserve(out, size));
+    errno = self->spool_error != 0 ? self->spool_error : EIO;
+    if (self->spool_error == 0 && pread(fileno(self->spool), out->data, size, offset) == (ssize_t)size) {
+        out->size = size;
+        return true;
+    }
+    cli_complain(common, "the lambdas' wheels cannot be kept in %s: %s; set TMPDIR, and restore with --only-lambdas",
+                 spool_folder(), strerror(errno));
+    return false;
 }
 
 static void take_file(struct backup_lambdas *self, const struct backup_view *view)

@@ -145,13 +145,17 @@ static bool store_wheels(struct installer *self, const json_t *lambda)
     int code = CLI_OK;
     json_object_foreach(json_object_get(self->backup->needs, backup_text(lambda, "sha256")), key, wheel)
     {
-        const json_t *chunk = json_object_get(self->backup->wheels, key);
-        if (code != CLI_OK || chunk == NULL || json_object_get(self->stored, key) != NULL)
+        struct bytes chunk = {0};
+        if (code != CLI_OK || json_object_get(self->backup->wheels, key) == NULL ||
+            json_object_get(self->stored, key) != NULL)
             continue;
         if (json_object_size(self->stored) == 0)
             code = cli_wheels_pool(self->common);
         if (code == CLI_OK)
-            code = cli_wheels_put(self->common, key, json_string_value(chunk), json_string_length(chunk));
+            code = backup_lambdas_chunk(self->common, self->backup, key, &chunk)
+                       ? cli_wheels_put(self->common, key, chunk.data, chunk.size)
+                       : CLI_ERROR;
+        bytes_free(&chunk);
         if (code == CLI_OK)
             json_object_set_new(self->stored, key, json_true());
     }

@@ -2,7 +2,9 @@
 
 import hashlib
 import json
+import random
 import subprocess
+import sys
 
 import pytest
 from bundle_kit import archive, ask, folder, lambda_files, post, refused, status, stored_wheels, unpacked, wheel, works
@@ -107,3 +109,20 @@ def test_bundles_wait_for_the_cluster_level(released, tmp_path):
         mixed.wait_level(RELEASED_LEVEL + 1)
         works(mixed, "lambda", "put", path)
         assert ask(mixed, "app", VERSION) == "1"
+
+
+def test_a_restore_does_not_hold_the_wheels_in_memory(tmp_path, monkeypatch):
+    large = wheel("large", "1", {"large/weights": random.Random(1).randbytes(96 << 20)})
+    with Empty(nodes=1) as store:
+        works(store, "lambda", "put", folder(tmp_path / "app", {**lambda_files("app"), **large}))
+        works(store, "backup", tmp_path / "backups")
+    with Empty(nodes=1) as target:
+        monkeypatch.setenv("TMPDIR", str(tmp_path / "absent"))
+        assert "wheels cannot be kept in" in refused(target, "restore", tmp_path / "backups")
+        monkeypatch.setenv("TMPDIR", str(tmp_path))
+        # A child's peak memory starts at that of its parent, so a small process starts the command.
+        measure = "import resource as r, subprocess as s, sys; s.run(sys.argv[1:], check=True); print(r.getrusage(r.RUSAGE_CHILDREN).ru_maxrss)"
+        restore = [BUILD / "sluice", "restore", tmp_path / "backups", "--only-lambdas", "--url", f"http://127.0.0.1:{target.http_port}"]
+        done = subprocess.run([sys.executable, "-c", measure, *restore], stdout=subprocess.PIPE, text=True, check=True)
+        assert int(done.stdout.split()[-1]) < 96 << 10
+        assert ask(target, "app", "load('os').path.getsize(load('large').__path__[0] + '/weights')") == str(96 << 20)
