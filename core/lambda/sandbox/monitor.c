@@ -19,8 +19,10 @@
 #include "core/lambda/channel__.h"
 #include "core/lambda/sandbox/sandbox__.h"
 
-#define SAMPLE_US  20000u
-#define SCRATCH_NS (200 * NS_PER_MS)
+#define SAMPLE_US_MIN 20000u
+#define SAMPLE_US_MAX 100000u
+#define BYTES_PER_US  8192u /* several threads hardly touch new memory faster */
+#define SCRATCH_NS    (200 * NS_PER_MS)
 
 static struct {
     pthread_mutex_t lock; /* held while sampling, so that no process ID is reused meanwhile */
@@ -86,7 +88,8 @@ static uint64_t scratch_bytes_if_due(struct sandbox *self)
     return bytes;
 }
 
-static void sample(struct sandbox *self)
+/* Returns the microseconds until the next sample, which is sooner if little memory is left. */
+static uint64_t sample(struct sandbox *self)
 {
     const struct lambda_limits *limits = &self->limits;
     const size_t size = sizeof(self->exceeded);
@@ -111,6 +114,7 @@ static void sample(struct sandbox *self)
         (void)snprintf(self->exceeded, size, "its scratch limit of %u MiB (scratch_mib)", limits->scratch_mib);
     if (self->exceeded[0] != '\0')
         (void)kill(-self->pid, SIGKILL);
+    return self->exceeded[0] != '\0' ? 0 : (SANDBOX_MIB(limits->memory_mib) - usage.bytes) / BYTES_PER_US;
 }
 
 static void *run(void *arg)
@@ -118,6 +122,7 @@ static void *run(void *arg)
     (void)prctl(PR_SET_NAME, "sandbox-monitor");
     for (;;) {
         bool running = false;
+        uint64_t pause_us = SAMPLE_US_MAX;
         while (sem_trywait(&monitor.wake) == 0)
             continue;
         pthread_mutex_lock(&monitor.lock);
@@ -125,12 +130,13 @@ static void *run(void *arg)
             if (atomic_load(&each->paused) || each->exceeded[0] != '\0')
                 continue;
             running = true;
-            sample(each);
+            uint64_t next_us = sample(each);
+            pause_us = next_us < pause_us ? next_us : pause_us;
         }
         pthread_mutex_unlock(&monitor.lock);
         if (!running)
             (void)sem_wait(&monitor.wake);
-        (void)usleep(SAMPLE_US);
+        (void)usleep(running && pause_us > SAMPLE_US_MIN ? (useconds_t)pause_us : SAMPLE_US_MIN);
     }
     return arg;
 }
