@@ -112,7 +112,7 @@ static bool needs_process(const char *file)
     return needs;
 }
 
-static struct sandbox *sandbox_for(struct lambda__check *self, char error[LAMBDA__ERROR_BYTES])
+static struct sandbox *sandbox_for(struct lambda__check *self, const char *file, char error[LAMBDA__ERROR_BYTES])
 {
     const struct lambda_host_options *options = &self->host->options;
     if (!self->jailed) {
@@ -120,7 +120,7 @@ static struct sandbox *sandbox_for(struct lambda__check *self, char error[LAMBDA
         self->limits.memory_mib = options->caps.memory_mib;
         self->limits.scratch_mib = options->caps.scratch_mib;
     }
-    return sandbox_create(options, &self->limits, self->jailed, error, LAMBDA__ERROR_BYTES);
+    return sandbox_create(options, &self->limits, file, self->jailed, error, LAMBDA__ERROR_BYTES);
 }
 
 static enum sluice_status try_out(struct lambda__check *self, const char *file, const char *config, struct bytes *text)
@@ -138,7 +138,7 @@ static enum sluice_status try_out(struct lambda__check *self, const char *file, 
         self->jailed = self->jailed || needs_process(file);
         const char *const arguments[LAMBDA__SPAWN_ARGUMENTS] = {CHILD_CHECK, file, config,
                                                                 self->jailed ? CHILD_JAILED : NULL};
-        sandbox = sandbox_for(self, error);
+        sandbox = sandbox_for(self, file, error);
         status = sandbox == NULL ? SLUICE_UNPROCESSABLE
                                  : lambda__spawn_wait(self->host, arguments, sandbox, &self->cancelled, &ended, error);
     }

@@ -226,7 +226,7 @@ static enum sluice_status process_launch(struct lambda *lambda, struct lambda__p
     if (child_socket < 0)
         goto fail;
     if (introduce(self, lambda))
-        self->sandbox = sandbox_create(&host->options, &lambda->limits, true, error, LAMBDA__ERROR_BYTES);
+        self->sandbox = sandbox_create(&host->options, &lambda->limits, lambda->path, true, error, LAMBDA__ERROR_BYTES);
     if (self->sandbox != NULL)
         status = lambda__spawn_lasting(host, arguments, self->sandbox, child_socket, &self->pid, error);
     close(child_socket);

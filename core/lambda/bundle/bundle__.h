@@ -74,6 +74,8 @@ bool bundle__packages_install(struct bundle__job *job, const struct bundle *bund
 /* Finds an installed environment and its site-packages. */
 bool bundle__environment_find(struct bundle__job *job, const char *name, char environment[PATH_MAX],
                               char packages[PATH_MAX]);
+/* Finds the environment's folder of libraries, if a sandbox should use the C++ runtime in it. */
+bool bundle__runtime_find(const char *environment, char folder[PATH_MAX]);
 
 /* --- platform.c --- */
 

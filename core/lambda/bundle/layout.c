@@ -29,9 +29,9 @@ bool bundle_layout_read(const char *file, struct bundle_layout *out)
     char *text = lambda__file_read(path, &size);
     out->document = text == NULL ? NULL : json_loadb(text, size, 0, NULL);
     free(text);
-    if (json_unpack(out->document, "{s:s, s:s, s:s, s?s, s?s, s:b, s:b}", "root", &out->root, "directory",
+    if (json_unpack(out->document, "{s:s, s:s, s:s, s?s, s?s, s?s, s:b, s:b}", "root", &out->root, "directory",
                     &out->directory, "entry", &out->entry, "packages", &out->packages, "environment", &out->environment,
-                    "python", &python, "libraries", &libraries) != 0) {
+                    "runtime", &out->runtime, "python", &python, "libraries", &libraries) != 0) {
         bundle_layout_free(out);
         return false;
     }
@@ -82,9 +82,10 @@ static bool entry_copy(struct bundle__job *job, const struct bundle_layout *layo
 static bool save(struct bundle__job *job, const struct bundle_layout *layout, const char *file)
 {
     char path[PATH_MAX];
-    json_t *document = json_pack("{s:s, s:s, s:s, s:s*, s:s*, s:b, s:b}", "root", layout->root, "directory",
-                                 layout->directory, "entry", layout->entry, "packages", layout->packages, "environment",
-                                 layout->environment, "python", layout->python, "libraries", layout->libraries);
+    json_t *document =
+        json_pack("{s:s, s:s, s:s, s:s*, s:s*, s:s*, s:b, s:b}", "root", layout->root, "directory", layout->directory,
+                  "entry", layout->entry, "packages", layout->packages, "environment", layout->environment, "runtime",
+                  layout->runtime, "python", layout->python, "libraries", layout->libraries);
     char *text = json_dumps(document, JSON_COMPACT);
     layout_path(file, path);
     if (text == NULL)
@@ -99,7 +100,7 @@ static bool save(struct bundle__job *job, const struct bundle_layout *layout, co
 bool bundle__layout_write(struct bundle__job *job, const struct bundle *bundle, const char *root, const char *file)
 {
     const char *named = json_string_value(json_object_get(bundle->manifest, "environment"));
-    char directory[PATH_MAX], packages[PATH_MAX], environment[PATH_MAX];
+    char directory[PATH_MAX], packages[PATH_MAX], environment[PATH_MAX], runtime[PATH_MAX];
     struct bundle_layout layout = {.root = root,
                                    .directory = directory,
                                    .entry = bundle->entry,
@@ -110,6 +111,7 @@ bool bundle__layout_write(struct bundle__job *job, const struct bundle *bundle, 
     if (named != NULL && !bundle__environment_find(job, named, environment, packages))
         return false;
     layout.environment = named != NULL ? environment : NULL;
+    layout.runtime = named != NULL && bundle__runtime_find(environment, runtime) ? runtime : NULL;
     layout.packages = access(packages, F_OK) == 0 ? packages : NULL;
     return entry_copy(job, &layout, file) && save(job, &layout, file);
 }

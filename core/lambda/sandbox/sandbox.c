@@ -12,7 +12,7 @@ const char *sandbox_warning(void)
 }
 
 struct sandbox *sandbox_create(const struct lambda_host_options *host, const struct lambda_limits *limits,
-                               bool confined, char *error, size_t error_size)
+                               const char *file, bool confined, char *error, size_t error_size)
 {
     struct sandbox *self = calloc(1, sizeof(*self));
     (void)snprintf(error, error_size, "no memory for a sandbox");
@@ -23,7 +23,7 @@ struct sandbox *sandbox_create(const struct lambda_host_options *host, const str
     bool has_scratch = confined && sandbox__landlock_version() > 0;
     if (has_scratch)
         self->scratch = sandbox__scratch_create(host, error, error_size);
-    if ((!has_scratch || self->scratch != NULL) && sandbox__environment_create(self, host->environment))
+    if ((!has_scratch || self->scratch != NULL) && sandbox__environment_create(self, host->environment, file))
         return self;
     sandbox_destroy(self);
     return NULL;

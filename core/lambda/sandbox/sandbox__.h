@@ -24,7 +24,7 @@ struct sandbox {
 
 /* --- environment.c --- */
 
-bool sandbox__environment_create(struct sandbox *self, const char *inherited);
+bool sandbox__environment_create(struct sandbox *self, const char *inherited, const char *file);
 void sandbox__environment_free(struct sandbox *self);
 /* In the child: removes the limits from its environment. False: a node did not start it. */
 bool sandbox__limits_take(struct lambda_limits *out);

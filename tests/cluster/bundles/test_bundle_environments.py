@@ -1,9 +1,11 @@
 """The Python packages of a lambda: wheels in the store, requirements that pip resolves, and installed environments."""
 
 import hashlib
+import os
 import platform
 import random
 import shutil
+import subprocess
 import sys
 import venv
 
@@ -76,6 +78,19 @@ def test_an_installed_environment(cluster, environments, tmp_path):
     assert ask(cluster, "see", "load('numpy').VERSION, load('yaml').__name__") == "('installed', 'yaml')"
     assert "has no environment absent" in refused(cluster, "lambda", "put", source, "--environment", "absent")
     assert f"create it with Python 3.{sys.version_info.minor}" in refused(cluster, "lambda", "put", source, "--environment", "older")
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize(("version", "used"), [("6.0.999", True), ("6.0.9", False)])
+def test_an_environments_cpp_runtime_is_used_if_it_is_newer(cluster, environments, tmp_path, version, used):
+    """Conda's packages need it."""
+    system = subprocess.run(["c++", "-print-file-name=libstdc++.so.6"], capture_output=True, text=True, check=True).stdout.strip()
+    name = f"conda{version}"
+    runtime = folder(environments / name, {f"{SITE}/x.py": ""}) / f"lib/libstdc++.so.{version}"
+    shutil.copyfile(system, runtime)
+    runtime.with_name("libstdc++.so.6").symlink_to(runtime.name)
+    works(cluster, "lambda", "put", folder(tmp_path / name, lambda_files(name, environment=name)))
+    assert ask(cluster, name, "{line.split()[-1] for line in open('/proc/self/maps') if 'libstdc++' in line}") == str({os.path.realpath(runtime if used else system)})
 
 
 @pytest.mark.deep
