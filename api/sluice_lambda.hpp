@@ -1142,6 +1142,15 @@ inline int initialize(const sluice_host *host, const char *config, void **state,
 
 } // namespace detail
 
+/* The folder of the lambda's bundle, for its data files. Call it in the block of SLUICE_LAMBDA. */
+inline std::string directory()
+{
+    const sluice_host *host = detail::beginning == nullptr ? nullptr : detail::beginning->host;
+    if (host == nullptr || host->size <= offsetof(sluice_host, directory) || host->directory == nullptr)
+        throw error(SLUICE_LAMBDA_INVALID, "only a bundle has a directory, in the block of SLUICE_LAMBDA");
+    return host->directory;
+}
+
 /* Within SLUICE_LAMBDA: calls function(event, context) for each stable change of the key, of those that begin with the
  * prefix, or that match the glob (`*` within a segment, `**` across) or the whole regular expression (RE2). */
 template <class F> void on_key(const std::string &key, F function)
