@@ -702,8 +702,11 @@ static bool take_manifest(struct lambda_job *self, const char *manifest_json)
         if (good && i == sizeof(known) / sizeof(known[0]) && lambda_option_find(name) == NULL) {
             job__refuse(&self->job, SLUICE_UNPROCESSABLE,
                         "this release knows no \"%.32s\" in a manifest; known are name, config, placement, isolation, "
-                        "order, enabled, signature, canary, object, from, " LAMBDA_OPTION_NAMES,
-                        name);
+                        "order, enabled, signature, canary, object, from, " LAMBDA_OPTION_NAMES "%s",
+                        name,
+                        self->file != NULL && is_bundle(self) ? "; and in " BUNDLE_MANIFEST
+                                                                ", entry, exclude, environment and platform"
+                                                              : "");
             good = false;
         }
     }

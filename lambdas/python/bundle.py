@@ -24,15 +24,34 @@ def _refuse_hidden_modules(directory: str) -> None:
             raise ImportError(f"the bundle's {file} has the name of a module that is already loaded; rename it")
 
 
+def _import_root(directory: str, path: str) -> str:
+    """The folder that holds the file, or else its outermost package."""
+    folder = os.path.dirname(path)
+    while folder != directory and os.path.isfile(os.path.join(folder, "__init__.py")):
+        folder = os.path.dirname(folder)
+    return folder
+
+
+def _module_name(root: str, path: str) -> str:
+    return os.path.relpath(path, root).removesuffix(".py").removesuffix("/__init__").replace("/", ".")
+
+
 def prepare(directory: str, entry: str, packages: str | None) -> types.ModuleType:
     """Returns the entry's module, which has not run yet. With `packages`, the interpreter started without `site`."""
     if packages is not None:
         site.addsitedir(packages)
         if _includes_system_packages(packages):
             site.addsitepackages(None)
-    _refuse_hidden_modules(directory)
-    sys.path.insert(0, directory)
-    name = entry.removesuffix(".py").removesuffix("/__init__").replace("/", ".")
-    spec = importlib.util.spec_from_file_location(name, os.path.join(directory, entry))
+    path = os.path.join(directory, entry)
+    roots = list(dict.fromkeys([_import_root(directory, path), directory]))
+    for root in roots:
+        _refuse_hidden_modules(root)
+    sys.path[:0] = roots
+    names = [_module_name(root, path) for root in roots]
+    # Only a name with a parent allows relative imports.
+    spec = importlib.util.spec_from_file_location(next((name for name in names if "." in name), names[0]), path)
     assert spec is not None
-    return importlib.util.module_from_spec(spec)
+    module = importlib.util.module_from_spec(spec)
+    for name in names:  # a second import would register the handlers again
+        sys.modules.setdefault(name, module)
+    return module

@@ -205,14 +205,16 @@ static PyObject *object_holds(PyObject *object, PyObject *kind)
     return python_prelude_call("_holds", object, kind);
 }
 
-static PyObject *object_decode(PyObject *object, PyObject *kind)
+static PyObject *object_decode(PyObject *object, PyObject *arguments)
 {
-    return python_prelude_call("_decode", object, kind);
+    PyObject *kind = Py_None;
+    return PyArg_UnpackTuple(arguments, "decode", 0, 1, &kind) ? python_prelude_call("_decode", object, kind) : NULL;
 }
 
 static PyMethodDef object_methods[] = {
     {"holds", object_holds, METH_O, "holds(Class): is its Content-Type that of the codec?"},
-    {"decode", object_decode, METH_O, "decode(Class): the value as one of the codec's; ValueError where it is none."},
+    {"decode", object_decode, METH_VARARGS,
+     "decode(Class=None): the value as a codec's, a dataclass, or by its content type."},
     {0},
 };
 #define RAW(field) ((Py_ssize_t)(offsetof(struct object, raw) + offsetof(struct sluice_lambda_object, field)))

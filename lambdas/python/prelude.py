@@ -117,6 +117,10 @@ def _holds(found, kind):
 
 
 def _decode(found, kind):
+    if not (hasattr(kind, "type") and hasattr(kind, "decode")):
+        import sluice
+
+        return sluice.decode(found, kind)
     if found.deleted:
         raise LookupError(f"{found.key} is deleted")
     if not _holds(found, kind):
@@ -164,7 +168,6 @@ def _begin_bundle(module, directory):
     """Runs the entry of a bundle. If that fails, the process ends."""
     global _directory
     _directory = directory
-    sys.modules.setdefault(module.__name__, module)
     _streams.loaded.append(_current())
     _coroutines()  # any of its modules may create a loop
     exec(module.__loader__.get_code(module.__name__), module.__dict__)
@@ -182,13 +185,33 @@ def _is_runtime(frame):
     return frame.f_globals is globals() or frame.f_globals.get("__name__", "").startswith(("_sluice_", "asyncio."))
 
 
+def _headline(error):
+    """The line with the exception's type and message, which notes may follow."""
+    summary = traceback.TracebackException(type(error), error, None, compact=True)
+    summary.__notes__ = None
+    return list(summary.format_exception_only())[-1]
+
+
+def _advice(error):
+    """For the usual mistakes in a bundle."""
+    import os
+
+    if isinstance(error, ModuleNotFoundError):
+        return "A bundle gets its packages from its requirements.txt, pyproject.toml or environment.\n"
+    name = error.filename if isinstance(error, FileNotFoundError) else None
+    if isinstance(name, str) and not os.path.isabs(name) and os.path.exists(os.path.join(_directory, name)):
+        return "The working directory is the scratch folder; the bundle's files are at Path(__file__).parent.\n"
+    return ""
+
+
 def _explain(error):
     """The exception's last line first: what is cut is cut at the end."""
     while error.__traceback__ and _is_runtime(error.__traceback__.tb_frame):
         error.__traceback__ = error.__traceback__.tb_next
-    last = traceback.format_exception_only(error)[-1]
+    last = _headline(error)
     whole = "".join(traceback.format_exception(error)).removesuffix(last)
     if _directory is not None:
+        last += _advice(error)
         whole = whole.replace(f"{_directory}/", "").replace(f"{_directory.rpartition('/')[0]}/", "")
     return re.sub(r"lambda-\d+\.py", "lambda.py", last + whole).strip()
 
@@ -196,7 +219,7 @@ def _explain(error):
 def _refuse(error):
     """The exception's last line, for a client; the whole goes to the log, for whoever wrote the lambda."""
     print(_explain(error), file=sys.__stderr__)
-    return traceback.format_exception_only(error)[-1].strip()
+    return _headline(error).strip()
 
 
 _extend("_sluice_queries")

@@ -83,8 +83,13 @@ static PyObject *write_value(PyObject *context, struct sluice_lambda_write *writ
     const struct context *self = (const struct context *)context;
     if (!python_usable(self))
         return NULL;
-    if (PyUnicode_Check(value) || PyObject_CheckBuffer(value) || !PyObject_HasAttrString(value, "encode"))
+    if (PyUnicode_Check(value) || PyObject_CheckBuffer(value))
         return write_bytes(self, write, value, call);
+    if (!PyObject_HasAttrString(value, "encode"))
+        return PyErr_Format(
+            PyExc_TypeError,
+            "a bytes-like object is required, not '%s'; sluice.encode(value) gives bytes and a content type",
+            Py_TYPE(value)->tp_name);
     PyObject *kind = PyObject_GetAttrString(value, "type"), *result = NULL;
     PyObject *bytes = kind == NULL ? NULL : PyObject_CallMethod(value, "encode", NULL);
     if (bytes != NULL && (write->content_type != NULL || (write->content_type = PyUnicode_AsUTF8(kind)) != NULL))

@@ -53,8 +53,11 @@ class Object(Protocol):
     def holds(self, codec: type[Any], /) -> bool:
         """Whether the content type is that of the codec."""
 
-    def decode(self, codec: type[_T], /) -> _T:
-        """The value, decoded by a class with `type`, `encode` and `decode`. For other values, see `sluice.decode`."""
+    @overload
+    def decode(self, kind: None = None, /) -> Any: ...
+    @overload
+    def decode(self, kind: type[_T], /) -> _T:
+        """The value as its content type suggests, or as `kind`: a codec, a dataclass, numpy.ndarray, float and so on."""
 
 
 class _State(Protocol):

@@ -52,6 +52,17 @@ def test_an_archive_as_desktop_tools_make_it(cluster, tmp_path):
     assert ask(cluster, "desk", "WORD, load('tiny').VERSION") == "('moo', '1.0')"
 
 
+@pytest.mark.parametrize(("entry", "files", "imports"), [
+    ("src/start.py", {"src/text.py": "import start; WORD = 'moo'"}, "from text import WORD"),
+    ("src/farm/start.py", {"src/farm/__init__.py": "", "src/farm/text.py": "import farm.start; WORD = 'moo'", "src/farm/json.py": ""},
+     "import farm.text; from .text import WORD"),
+], ids=["script", "package"])
+def test_an_entry_in_a_subfolder_imports_its_neighbours_and_runs_once(cluster, entry, files, imports):
+    counted = f"import sys; sys.loads = getattr(sys, 'loads', 0) + 1\n{imports}\n{MAIN}"
+    assert post(cluster, "src", archive({"sluice.json": lambda_files("src", entry=entry)["sluice.json"], entry: counted, **files})).status < 300
+    assert ask(cluster, "src", "WORD, sys.loads, __name__") == f"('moo', 1, '{'farm' if 'farm' in entry else 'src'}.start')"
+
+
 def symbolic_link(name):
     info = zipfile.ZipInfo(name)
     info.external_attr = (stat.S_IFLNK | 0o777) << 16
@@ -91,6 +102,9 @@ BAD_ARCHIVES = {
     "utf-16": (archive({**GOOD, "sluice.json": "{}".encode("utf-16")}), "UTF-16"),
     "case": (archive({**GOOD, "Requirements.txt": ""}), "rename it to requirements.txt"),
     "unknown field": (archive(lambda_files("bad", ordre="key")), '"ordre"'),
+    "misspelled own field": (archive(lambda_files("bad", enviroment="x")), "entry, exclude, environment and platform"),
+    "missing package": (archive({"main.py": "import absent"}), "from its requirements.txt"),
+    "relative path": (archive({"main.py": "open('labels.txt')", "labels.txt": ""}), "Path(__file__).parent"),
     "canary": (archive(lambda_files("bad", canary=0.5)), "belongs to one upload"),
     "environment path": (archive(lambda_files("bad", environment="../x")), "not a path"),
     "no environments": (archive(lambda_files("bad", environment="vision")), "--python-environments"),
