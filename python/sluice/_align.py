@@ -20,7 +20,7 @@ def align(tensors: Mapping[str, Tensor], *, tolerance: _time.Duration | None = N
 
     The times are those of the first tensor's rows, or of a slice with a step. All tensors read at the first one's
     commit timestamp, except those with an `at` of their own."""
-    if not tensors or not all(isinstance(each, Tensor) for each in tensors.values()):
+    if not isinstance(tensors, Mapping) or not tensors or not all(isinstance(each, Tensor) for each in tensors.values()):
         raise TypeError("align takes a dict of one or more tensors")
     return Aligned(dict(tensors), next(iter(tensors.values())), _time.tolerance_ns(tolerance))
 

@@ -29,6 +29,7 @@ BROKEN = (OSError, http.client.HTTPException)
 TIMEOUT_MAX = 600  # seconds; the store remembers an idempotency key for 900
 REQUEST_SECONDS_MAX = 60  # the gateway's limit
 CONNECT_SECONDS = 3
+LOAD_SECONDS_MAX = 2 * 600  # twice the largest load_timeout_ms
 IDLE_MAX = 32
 PIECE_BYTES = 1 << 20
 # The gateway gives these without looking at the idempotency key, so they say nothing about an earlier attempt.
@@ -86,6 +87,11 @@ class Request:
     writes: bool = False
     seconds: float | None = None
     """Replaces the client's timeout."""
+
+    @property
+    def extra_seconds(self) -> float:
+        """How much longer than its timeout the gateway may take. It allows for the time that a lambda may load."""
+        return LOAD_SECONDS_MAX if self.method in ("POST", "PUT") and self.path.startswith(("/v1/lambdas", "/v1/graphs")) else 1
 
     @property
     def target(self) -> str:
@@ -156,6 +162,17 @@ def read_json(response: Response) -> Any:
         return json.loads(body)
     except ValueError:
         raise Error(f"expected JSON from a Sluice gateway, but got {body[:80]!r}", status=response.status) from None
+
+
+def _refusal(request: Request, response: Response) -> Error:
+    error = _errors.from_response(response.status, response.read())
+    if request.method == "HEAD" and response.status == 404:  # which has no body to say more
+        kind = _errors.Deleted if "Sluice-Version" in response.headers else _errors.NotFound
+        error = kind(kind.code.replace("_", " "), status=404)
+    # The gateway's messages do not repeat the key or name.
+    if isinstance(error, LookupError | _errors.ConditionFailed) and (name := "".join(request.path.split("/")[3:4])):
+        error.args = (f"{urllib.parse.unquote(name)}: {error.detail}",)
+    return error
 
 
 def _parse_url(url: str) -> urllib.parse.SplitResult:
@@ -273,14 +290,11 @@ class Transport:
         connection = self._reuse(index) or self._connect(index, seconds)
         response, reusable = None, False
         try:
-            connection.sock.settimeout(seconds + 1)
+            connection.sock.settimeout(seconds + request.extra_seconds)
             cancellation.guard(connection.sock)
             response = self._send(connection, index, request, seconds)
             if response.status >= 300:
-                error = _errors.from_response(response.status, response.read())
-                if request.method == "HEAD" and response.status == 404:  # which has no body to say more
-                    kind = _errors.Deleted if "Sluice-Version" in response.headers else _errors.NotFound
-                    error = kind(f"{urllib.parse.unquote(request.path)}: {kind.code.replace('_', ' ')}", status=404)
+                error = _refusal(request, response)
                 reusable = response.status < 500 and response.status != 413
                 raise error
             self._seen = max(self._seen, response.headers.get("Sluice-Time", ""))

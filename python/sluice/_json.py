@@ -29,6 +29,8 @@ def simplify(value: Any) -> object:
         return base64.b64encode(value).decode()
     if isinstance(value, abc.Set):
         return list(value)
+    if hasattr(value, "iloc"):
+        raise TypeError(f"a pandas {type(value).__name__} would lose its labels; store its to_dict(), to_csv() or to_numpy()")
     if hasattr(value, "tolist"):
         return value.tolist()
     raise TypeError(f"cannot store a {type(value).__name__}; use bytes, text, JSON data, a dataclass, an array or an image")

@@ -12,8 +12,26 @@ from . import _time, _values
 T = TypeVar("T")
 
 
+class Timestamped:
+    """A version's two times as datetimes."""
+
+    __slots__ = ()
+    time_ns: int
+    object_time_ns: int
+
+    @property
+    def time(self) -> datetime:
+        """The commit timestamp, rounded up to microseconds."""
+        return _time.to_datetime(self.time_ns)
+
+    @property
+    def event_time(self) -> datetime:
+        """The time that the writer gave, or else the commit timestamp."""
+        return _time.to_datetime(self.object_time_ns)
+
+
 @dataclasses.dataclass(repr=False, slots=True)
-class Object:
+class Object(Timestamped):
     """One version of an object. `value` is None if it is deleted, or was read without its value."""
 
     key: str
@@ -28,16 +46,6 @@ class Object:
     revision: int = 0
     etag: str = ""
     content_encoding: str | None = None
-
-    @property
-    def time(self) -> datetime:
-        """The commit timestamp, rounded up to microseconds."""
-        return _time.to_datetime(self.time_ns)
-
-    @property
-    def event_time(self) -> datetime:
-        """The time that the writer gave, or else the commit timestamp."""
-        return _time.to_datetime(self.object_time_ns)
 
     @overload
     def decode(self, kind: None = None) -> Any: ...

@@ -6,11 +6,10 @@ import dataclasses
 import functools
 import itertools
 from collections.abc import Callable, Hashable, Iterable, Iterator
-from datetime import datetime
 from typing import Any, Generic, TypeVar, overload
 
 from . import _time, _values
-from ._objects import Object
+from ._objects import Object, Timestamped
 from ._source import Cut, Source, portions
 
 T = TypeVar("T")
@@ -21,7 +20,7 @@ K = TypeVar("K", bound=Hashable)
 READ_AHEAD_BYTES, READ_AHEAD_COUNT = 256 << 10, 256
 
 
-class Row(Generic[T]):
+class Row(Timestamped, Generic[T]):
     """An object of a query. Its value is fetched on first use."""
 
     def __init__(self, found: Object, fetch: Callable[[], bytes | None], kind: Any) -> None:
@@ -29,14 +28,6 @@ class Row(Generic[T]):
         self.time_ns, self.object_time_ns = found.time_ns, found.object_time_ns
         self.deleted, self.content_encoding = found.deleted, found.content_encoding
         self._fetch, self._kind = fetch, kind
-
-    @property
-    def time(self) -> datetime:
-        return _time.to_datetime(self.time_ns)
-
-    @property
-    def event_time(self) -> datetime:
-        return _time.to_datetime(self.object_time_ns)
 
     @property
     def value(self) -> bytes:
@@ -108,6 +99,10 @@ class Query(Generic[T]):
 
     def __iter__(self) -> Iterator[T]:
         return iter(self._plan(self._cut))
+
+    def __bool__(self) -> bool:
+        """Whether it has an item, as for a list."""
+        return self.any()
 
     @property
     def at_ns(self) -> int | None:

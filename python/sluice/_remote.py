@@ -18,6 +18,7 @@ from ._time import Clock, to_text
 
 PAGE_MAX = 10_000
 RANGE_CHARACTERS = 2_800  # keeps a request with the longest key within the gateway's 6 KiB
+LENGTH_DIGITS = 11  # no value has 100 GB
 API_CLOCK = {"commit": None, "event": "object"}
 
 
@@ -34,7 +35,8 @@ def _parts(response: _http.Response) -> Iterator[tuple[bytes, bytes]]:
             while len(line := stream.readline()) > 2:
                 name, _, value = line.partition(b": ")
                 headers[name] = value
-            size = int(headers.get(b"Content-Length", -1))
+            length = headers.get(b"Content-Length", b"").strip()
+            size = int(length) if length.isdigit() and len(length) <= LENGTH_DIGITS and b"ETag" in headers else -1
             if size < 0 or len(value := stream.read(size)) != size or stream.read(2) != b"\r\n":
                 raise http.client.IncompleteRead(b"")
             yield headers[b"ETag"].strip(), value

@@ -111,6 +111,7 @@ class Tensor:
             first, rest = slice(None), [Ellipsis, *rest]
         if isinstance(first, str) and not _time.is_text(first):
             return self._then(*_selectors([first, *rest], self._dtype))
+        self._timeline.refuse_positions(*((first.start, first.stop) if isinstance(first, slice) else (first,)))
         selected = self._then(*_selectors(rest, self._dtype)) if rest else self
         if isinstance(first, slice):
             return selected._slice(first)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import numbers
 import operator
 import re
 from collections.abc import Callable
@@ -90,6 +91,14 @@ def parse(text: str) -> int:
     return _from_datetime(whole) + (int(fraction[1][:9].ljust(9, "0")) if fraction else 0)
 
 
+def is_small_number(value: object) -> bool:
+    return isinstance(value, numbers.Integral) and not is_duration(value) and int(value) < COMMIT_MIN
+
+
+def not_a_time(number: int) -> ValueError:
+    return ValueError(f"{number} is not a time in nanoseconds since 1970; for a tensor's rows by position, use .iloc")
+
+
 def _absolute(value: Any, clock: Clock) -> int:
     if isinstance(value, datetime):
         return _from_datetime(value)
@@ -103,7 +112,7 @@ def _absolute(value: Any, clock: Clock) -> int:
         raise TypeError(f"a time must be a datetime, a timedelta, RFC 3339 text or whole nanoseconds, not {value!r}")
     number = operator.index(value)
     if number < (COMMIT_MIN if clock == "commit" else 0):
-        raise ValueError(f"{number} is not a time in nanoseconds since 1970; for a tensor's rows by position, use .iloc")
+        raise not_a_time(number)
     return number
 
 

@@ -115,6 +115,12 @@ class Timeline:
             return found
         return next((each for each in self.source.history(self.key, self.clock, None, end, descending=last) if each.time_ns <= cut), None)
 
+    def refuse_positions(self, *indexes: Any) -> None:
+        """Small numbers are valid event times, but for a key whose times are dates they are meant as row numbers."""
+        small = [each for each in indexes if _time.is_small_number(each)] if self.clock == "event" else []
+        if small and (first := self.edge(None, _time.LATEST, last=False)) and first.object_time_ns >= _time.COMMIT_MIN:
+            raise _time.not_a_time(small[0])
+
     def versions(self, start: int | None, end: int | None, cut: int) -> Rows:
         return self._rows([each for each in self._changes(start, end, cut) if not each.deleted])
 

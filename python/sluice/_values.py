@@ -73,10 +73,26 @@ def _encode_image(image: Any, content_type: str) -> bytes:
     module.init()
     formats = [name for name, media in module.MIME.items() if media == media_type(content_type) and name in module.SAVE]
     if not formats:
-        raise ValueError(f"Pillow cannot write an image as {content_type}")
+        raise ValueError(f"Pillow cannot write an image as {content_type}; usual types are image/png and image/jpeg")
+    if image.mode == "I" and "TIFF" not in formats:  # some releases of Pillow would clip it to 16 bits
+        raise ValueError(f"{content_type} cannot hold 32-bit pixels; convert them to uint8 or uint16")
     out = io.BytesIO()
-    image.save(out, formats[0])
+    try:
+        image.save(out, formats[0])
+    except OSError as error:
+        raise ValueError(f"cannot store this image as {content_type}: {error}") from None
     return out.getvalue()
+
+
+def _encode_pixels(array: Any, content_type: str) -> bytes:
+    if array.ndim == 1 and array.dtype == "uint8":  # a file's bytes, as from cv2.imencode
+        return bytes(array.tobytes())
+    try:
+        pixels = need("PIL.Image").fromarray(array[..., 0] if array.shape[2:] == (1,) else array)
+    except (TypeError, ValueError, IndexError):
+        raise ValueError(f"an array of {array.dtype} with the shape {array.shape} is not an image; "
+                         "use uint8 with the shape (height, width) or (height, width, channels)") from None
+    return _encode_image(pixels, content_type)
 
 
 def _encode_array(array: Any, content_type: str) -> bytes:
@@ -85,7 +101,9 @@ def _encode_array(array: Any, content_type: str) -> bytes:
     if _is(array, "numpy.ma", "MaskedArray"):
         raise TypeError("a masked array would lose its mask; store array.filled(...)")
     if media_type(content_type).startswith("image/"):
-        return _encode_image(need("PIL.Image").fromarray(array), content_type)
+        return _encode_pixels(array, content_type)
+    if media_type(content_type).startswith("text/"):
+        raise TypeError(f"an array cannot be stored as {content_type}; format it as text first")
     if media_type(content_type) != NPY:
         return bytes(array.tobytes())
     out = io.BytesIO()

@@ -78,6 +78,8 @@ class Patch(Write):
     def _content(self) -> tuple[bytes | None, dict[str, str]]:
         if self.format not in PATCH_TYPES:
             raise ValueError(f"format must be merge, append, zstd or custom, not {self.format!r}")
+        if self.format == "merge" and isinstance(self.patch, list | tuple):
+            raise TypeError("a merge patch is a dict; a list, such as a JSON Patch, would replace the whole value")
         return _values.encode(self.patch, PATCH_TYPES[self.format])[0], {"Content-Type": PATCH_TYPES[self.format]}
 
 

@@ -19,6 +19,7 @@ from ._objects import Object
 
 START_SECONDS = 60
 POLL_SECONDS = 0.02
+LAMBDA_SETTINGS = ("SLUICE_PYTHON_ENVIRONMENTS", "SLUICE_LAMBDA_ENV")
 
 
 def _find_program(program: str | os.PathLike[str] | None) -> str:
@@ -36,7 +37,7 @@ def _free_addresses() -> tuple[str, str]:
 
 def _environment() -> dict[str, str]:
     """Without the settings for the user's real store."""
-    return {name: value for name, value in os.environ.items() if not name.startswith("SLUICE_")}
+    return {name: value for name, value in os.environ.items() if not name.startswith("SLUICE_") or name in LAMBDA_SETTINGS}
 
 
 def _stop(process: subprocess.Popen[bytes], directory: pathlib.Path, owner: int) -> None:
@@ -110,7 +111,7 @@ class Store(Client):
             lambdas = self.list_lambdas()
             for each in lambdas:
                 if each.get("failures") or each["state"] == "failed":
-                    raise AssertionError(f"the lambda {each['name']} failed: {each.get('last_error')}")
+                    raise AssertionError(f"the lambda {each['name']} failed: {each.get('error') or each.get('last_error')}")
             if time.monotonic() > deadline:
                 counts = ", ".join(f"{each['name']} got {each.get('events', 0)} events" for each in lambdas) or "there is no lambda"
                 raise AssertionError(f"{key} did not reach version {version} within {timeout} s; {counts}")

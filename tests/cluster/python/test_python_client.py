@@ -60,6 +60,11 @@ def test_errors_have_types(store, key):
     ]:
         with pytest.raises(error):
             call()
+    for read in store.get, store.head, store.delete:
+        with pytest.raises(sluice.NotFound, match=f"^{key}/ü: "):
+            read(f"{key}/ü")
+    with pytest.raises(TypeError, match="would replace the whole value"):
+        store.patch(key, [{"op": "add", "path": "/a", "value": 1}])
 
 
 def test_batches_and_listings(store, key, monkeypatch):

@@ -3,6 +3,7 @@
 import contextlib
 import inspect
 import shutil
+import sys
 
 import numpy
 import pytest
@@ -34,9 +35,19 @@ def observe(source, key):
     }
 
 
+def wait_until_active(store, name):
+    """Until then, the previous version handles events."""
+    Cluster.wait_for(lambda: store.get_lambda(name)["state"] == "active", 60, f"{name} is not active")
+
+
 @pytest.fixture
 def upload(store, key):
-    yield lambda source, **manifest: store.put_lambda(name=key, source=source, **manifest)
+    def upload(source, **manifest):
+        status = store.put_lambda(name=key, source=source, load_timeout_ms=60_000, deadline_ms=60_000, **manifest)
+        wait_until_active(store, key)
+        return status
+
+    yield upload
     with contextlib.suppress(sluice.NotFound):
         store.delete_lambda(key)
 
@@ -113,7 +124,7 @@ def first(event, context):
 @on_key("{key}-second")
 def second(event, context):
     context.put("{key}-seen", *sluice.encode([context.query("{key}/", float).select(lambda row: row.data).to_list(), context.tensor("{key}/busy").numpy()]))
-""", cut="origin")
+""", cut="origin", load_timeout_ms=60_000, deadline_ms=60_000)
     store.put(f"{key}-first", "")
     assert sluice.testing.Store.wait_for(store, f"{key}-seen").decode() == [[4, 3], [4]]
 
@@ -144,6 +155,7 @@ on_key("{key}")(lambda event, context: context.put("{key}/out", word))
     with pytest.raises(sluice.Unprocessable, match="KeyError"):
         upload(source)
     store.configure_lambda(key, {"word": "two"})
+    wait_until_active(store, key)
     store.put(key, "")
     assert store.wait_for(f"{key}/out").decode() == "two"
     store.control_lambda(key, "disable")
@@ -157,6 +169,62 @@ def test_a_failed_run_fails_the_wait(store, key, upload):
     store.put(key, "")
     with pytest.raises(AssertionError, match=f"(?s)the lambda {key} failed: .*ZeroDivisionError.*line 2"):
         store.wait_for(f"{key}/out")
+
+
+def test_an_event_decodes_like_an_object_of_the_client(store, key, upload):
+    upload(f"""
+import dataclasses, sluice_lambda
+@dataclasses.dataclass
+class Cow:
+    kg: float
+    type: str = "Jersey"
+@sluice_lambda.on_key("{key}")
+def run(event, context):
+    context.put("{key}/out", str([event.decode(), event.decode(Cow)]))
+""")
+    store.put(key, {"kg": 600})
+    assert store.wait_for(f"{key}/out").decode() == "[{'kg': 600}, Cow(kg=600.0, type='Jersey')]"
+
+
+def test_a_failure_begins_with_its_exception_and_not_with_a_note(store, key, upload):
+    upload(f"""
+import sluice_lambda
+@sluice_lambda.on_key("{key}")
+def run(event, context):
+    try:
+        context.put("{key}/out", dict(kg=600))
+    except TypeError as error:
+        error.add_note("at the gate")
+        raise
+""")
+    store.put(key, "")
+    with pytest.raises(AssertionError, match="(?s)failed: TypeError: [^\n]*sluice.encode.*at the gate"):
+        store.wait_for(f"{key}/out")
+
+
+@pytest.mark.deep
+def test_a_lambda_may_load_for_longer_than_the_clients_timeout(store, key, upload):
+    upload(f"""
+import time
+from sluice_lambda import config, on_key
+time.sleep(config().get("seconds", 0))
+on_key("{key}")(print)
+""")
+    assert sluice.Client(store.url, timeout=2).configure_lambda(key, {"seconds": 3.2})["version"] == 2
+
+
+@pytest.mark.deep
+def test_the_test_store_has_the_users_environments(tmp_path, monkeypatch):
+    packages = tmp_path / f"vision/lib/python3.{sys.version_info.minor}/site-packages"
+    packages.mkdir(parents=True)
+    (packages / "model.py").write_text("import os; NAME = os.environ['MODEL_NAME']")
+    (tmp_path / "see.py").write_text("import model, sluice_lambda\nsluice_lambda.on_key('in')(lambda event, context: context.put('out', model.NAME))")
+    for name, value in ("SLUICE_PYTHON_ENVIRONMENTS", str(tmp_path)), ("SLUICE_LAMBDA_ENV", "MODEL_NAME"), ("MODEL_NAME", "cows"):
+        monkeypatch.setenv(name, value)
+    with sluice.testing.Store(BUILD / "sluice") as own:
+        own.cli("lambda", "put", tmp_path / "see.py", "--environment", "vision", "--load-timeout-ms", "60000")
+        own.put("in", "")
+        assert own.wait_for("out").decode() == "cows"
 
 
 def test_a_store_that_cannot_start_says_why():

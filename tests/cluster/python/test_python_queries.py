@@ -23,6 +23,7 @@ def test_operators():
     assert (words.sum(len), words.average(len), words.min(), words.max(len), words.fold("", str.__add__)) == (9, 1.8, "a", 3, "bbaccddda")
     assert (words.first(), words.any(), words.any(str.isupper), words.all(str.islower), words.count(str.isalpha)) == ("bb", True, False, True, 5)
     none = words.take(0)
+    assert words and sluice.Query([0]) and not none
     assert (none.first(), none.any(), none.sum(), none.average(), none.min(), none.max()) == (None, False, 0, None, None, None)
 
 
@@ -48,12 +49,13 @@ def test_values_are_fetched_when_used_and_together(store, key, relay):
         store.put(f"{key}/{i:02}", i, event_time=100)
     store.put(f"{key}/00", -1, event_time=200)
     store.put(f"{key}/photo", bytes(500_000))
-    client = sluice.Client(relay.url)
+    client = sluice.Client(relay.url, timeout=60)
     rows = client.query(key)
     assert rows.sum(lambda row: row.size) == 500_051 and len(relay.requests) == 2
     assert rows.where(lambda row: row.size < 9).sum(lambda row: row.data) == 434
     assert len(relay.requests) == 4 and relay.received < 100_000
     assert client.query(key, event_time=150).sum(lambda row: row.data) == 435
+    assert (rows.first().time, rows.first().event_time) == (store.head(f"{key}/00").time, store.head(f"{key}/00").event_time)
     assert rows.to_list()[-1].value == bytes(500_000)
     with pytest.raises(ValueError, match=f"{key}/00 version 2.*Cow must be a JSON object"):
         client.query(key, Cow).select(lambda row: row.data).first()

@@ -81,6 +81,19 @@ def test_indexes_work_like_those_of_numpy(store, key):
         len(cam[::nanoseconds(1)])
 
 
+@pytest.mark.parametrize("clock", ["commit", "event"])
+def test_row_numbers_are_not_taken_for_times(store, key, clock):
+    store.put(key, [1, 2], event_time=T0)
+    tensor = store.tensor(key, clock=clock)
+    for index in 0, slice(10), slice(5, None), (numpy.int64(0), 1), slice(int(T0.timestamp()), None):
+        with pytest.raises(ValueError, match="use .iloc"):
+            tensor[index]
+    with pytest.raises(ValueError, match="use .iloc"):
+        sluice.align({"a": tensor})[:10]
+    with pytest.raises(TypeError, match="takes a dict"):
+        sluice.align([tensor])
+
+
 def test_a_slice_keeps_its_cut_and_the_tensor_stays_live(store, key):
     scale = store.tensor(key)
     assert scale.numpy().shape == (0,) and len(scale[::SECOND]) == 0
@@ -130,7 +143,7 @@ def test_align(store, key):
 
 def test_only_selected_values_travel_and_only_once(store, key, relay):
     name = film(store, key, 100, (100, 100))
-    cam = sluice.Client(relay.url).tensor(name, clock="event")
+    cam = sluice.Client(relay.url, timeout=60).tensor(name, clock="event")
     clip = cam[T0::20 * SECOND]
     assert relay.requests == []
     assert clip.numpy()[:, 0, 0].tolist() == [0, 20, 40, 60, 80]
@@ -145,7 +158,7 @@ def test_only_selected_values_travel_and_only_once(store, key, relay):
 def test_a_load_continues_after_broken_connections(store, key, relay, monkeypatch):
     monkeypatch.setattr("sluice._frames.PREFETCH_BYTES", 100_000)
     monkeypatch.setattr("sluice._remote.RANGE_CHARACTERS", 30)
-    clip = sluice.Client(relay.url).tensor(film(store, key, 150, (100, 100)), cache_bytes=50_000)[:, 99, 99]
+    clip = sluice.Client(relay.url, timeout=60).tensor(film(store, key, 150, (100, 100)), cache_bytes=50_000)[:, 99, 99]
     assert len(clip) == 150
     for read, expected in (clip.numpy, range(150)), (lambda: list(clip), range(150)), (clip.iloc[::2].numpy, range(0, 150, 2)):
         relay.allowances = [0, 100, 10_400, 25_000, 333_333]
@@ -219,5 +232,8 @@ def test_pandas(store, key):
     assert list(table.index) == [pandas.Timestamp(T0) + pandas.Timedelta(i, "ns") for i in range(3)]
     assert table.iloc[0].isna().all() and table["number"].dtype == float and table["frame"].iloc[2].tolist() == [[1, 1], [1, 1]]
     assert table.drop(columns="frame").iloc[2].tolist() == [601, "b", 1, 2, 1]
+    for labelled in table, table.iloc[2]:
+        with pytest.raises(TypeError, match="would lose its labels"):
+            store.put(key, labelled)
     assert list(tensors["number"].at(table.index)) == [None, 0, 1]
     assert store.query(f"{key}/json").pandas().to_dict("index") == {f"{key}/json": {"kg": 601, "id": "b"}}

@@ -102,6 +102,18 @@ def test_images():
     assert round_trip(PIL.Image.fromarray(pixels).quantize(4), numpy.ndarray).shape == (6, 8, 3)
 
 
+def test_arrays_that_are_not_plain_pixels():
+    file = sluice.encode(numpy.zeros((6, 8), "u1"), "image/jpeg")[0]
+    assert sluice.encode(numpy.frombuffer(file, "u1"), "image/jpeg")[0] == file  # what cv2.imencode returns
+    assert round_trip(numpy.full((6, 8, 1), 7, "u1"), numpy.ndarray, "image/png").tolist() == [[7] * 8] * 6
+    for shape, dtype, message in [((6, 8, 3), "f4", "float32 with the shape"), ((3, 6, 8), "u1", "height, width, channels"),
+                                  ((6, 8), "i4", "32-bit"), ((6, 8), "f4", "cannot store this image")]:
+        with pytest.raises(ValueError, match=message):
+            sluice.encode(numpy.zeros(shape, dtype), "image/png")
+    with pytest.raises(TypeError, match="format it as text"):
+        sluice.encode(numpy.zeros(2), "text/csv")
+
+
 def test_text_and_json_as_other_programs_write_them():
     assert stored("Kühe".encode("latin-1"), "text/plain; charset=ISO-8859-1").decode() == "Kühe"
     for encoding in "utf-8-sig", "utf-16":
