@@ -1,0 +1,43 @@
+/* Any text as the value of --device: an error message, or devices that give the same text when they are written. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/base/panic.h"
+#include "protocol/device.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+/* The text after the device's entry. A budget may have leading zeros. */
+static const char *skip_entry(const char *text, const struct device *device)
+{
+    char budget[24];
+    size_t name_size = strnlen(device->name, DEVICE_NAME_BYTES);
+    ASSERT(name_size < DEVICE_NAME_BYTES && strncmp(text, device->name, name_size) == 0 && text[name_size] == '=');
+    text += name_size + 1;
+    text += strspn(text, "0");
+    size_t budget_size = (size_t)snprintf(budget, sizeof(budget), "%" PRIu64, device->budget_bytes);
+    ASSERT(strncmp(text, budget, budget_size) == 0);
+    return text + budget_size;
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct device_list list = {0};
+    char *text = strndup((const char *)data, size);
+    ASSERT(text != NULL);
+    const char *expected = device_list_add(&list, text), *at = text;
+    ASSERT(list.count <= DEVICES_MAX && (expected == NULL ? list.count > 0 : expected[0] != '\0'));
+    for (size_t i = 0; i < list.count; i++) {
+        at = skip_entry(at, &list.items[i]);
+        ASSERT(*at == (expected == NULL && i + 1 == list.count ? '\0' : ','));
+        at++;
+        for (size_t k = 0; k < i; k++)
+            ASSERT(strcmp(list.items[k].name, list.items[i].name) != 0);
+    }
+    if (expected == NULL)
+        ASSERT(device_list_add(&list, text) != NULL); /* the option repeated */
+    free(text);
+    return 0;
+}
