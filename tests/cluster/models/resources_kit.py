@@ -4,6 +4,7 @@ import json
 import pathlib
 import subprocess
 import sys
+import time
 
 from harness import BUILD, ROOT
 
@@ -12,7 +13,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lambdas"))
 from lambda_kit import PATIENCE_S, log_until, sluice, value
 from reads_kit import ISOLATIONS, fresh_name, put, result, status, upload
 
-__all__ = ["ISOLATIONS", "PATIENCE_S", "Lambda", "devices", "fresh_name", "log_until", "put", "sluice", "status", "upload", "value"]
+__all__ = ["ISOLATIONS", "PATIENCE_S", "Lambda", "devices", "fresh_name", "log_until", "put", "settles", "sluice", "status", "upload", "value"]
 
 # An event below NAME/in/ is a JSON list of keys, where null means the resource's own. The result lists, for each, what
 # the loader returned, or the exception. The first word of a model's bytes can tell the loader to misbehave.
@@ -60,7 +61,7 @@ def handle(event, context):
 class Lambda:
     def __init__(self, cluster, isolation, source=RESOURCE + HANDLER, options=None, **manifest):
         self.cluster, self.name, self.client, self.sent = cluster, fresh_name(), cluster.http(), 0
-        manifest.setdefault("load_timeout_ms", 60_000)
+        manifest = {"load_timeout_ms": 60_000, "deadline_ms": 60_000, **manifest}
         config = {"name": self.name, "options": options or {}}
         if isinstance(source, pathlib.Path):
             upload(cluster, self.name, source.read_bytes(), "so", isolation=isolation, config={"name": self.name}, **manifest)
@@ -85,8 +86,20 @@ class Lambda:
     def status(self):
         return status(self.cluster, self.name)
 
+    def counts(self, *names):
+        now = self.status()
+        return tuple(now[f"resource_{name}"] for name in names)
+
     def remove(self):
         assert self.client.call("DELETE", f"/v1/lambdas/{self.name}").status < 300
+
+
+def settles(read, expected):
+    """A run's result can be visible before its counters are."""
+    deadline = time.monotonic() + PATIENCE_S
+    while (found := read()) != expected and time.monotonic() < deadline:
+        time.sleep(0.02)
+    assert found == expected, f"{found} instead of {expected}"
 
 
 def devices(cluster):

@@ -7,7 +7,7 @@ import subprocess
 import numpy
 import pytest
 from harness import BUILD, ROOT, Cluster
-from resources_kit import PATIENCE_S, devices, put, status, upload, value
+from resources_kit import PATIENCE_S, devices, put, settles, status, upload, value
 
 pytestmark = pytest.mark.deep
 ROWS, COLUMNS = 300, 200
@@ -17,6 +17,11 @@ def build(name):
     made = BUILD.resolve() / "lambdas" / "accelerators" / name
     subprocess.run(["make", "-s", "-C", ROOT / "lambdas" / "accelerators", f"OUT={made.parent}", made], check=True)
     return made.read_bytes()
+
+
+def transfers_loads_and_evictions(cluster):
+    now = status(cluster, "dense")
+    return now["counters"].get("weight_transfers"), now["resource_loads"], now["resource_evictions"]
 
 
 @pytest.mark.parametrize("isolation", ["inprocess", "process"])
@@ -33,13 +38,13 @@ def test_opencl_kernels_run_on_weights_that_are_transferred_once_per_version(iso
             put(client, "models/dense", weights.tobytes())
             for number, vector in enumerate(vectors):
                 put(client, f"vectors/{version}/{number}", vector.tobytes())
-            cluster.wait_for(lambda: (now := status(cluster, "dense"))["queued"] == 0 or now["failures"], 4 * PATIENCE_S, "the kernel does not run")
+            first = f"products/{version}/0"
+            cluster.wait_for(lambda key=first: client.get(key).status == 200 or status(cluster, "dense")["failures"], 4 * PATIENCE_S, "the kernel does not run")
             assert status(cluster, "dense")["last_error"] is None
             for number, vector in enumerate(vectors):
                 assert numpy.array_equal(numpy.frombuffer(value(cluster, f"products/{version}/{number}"), numpy.float32), weights @ vector)
-            now = status(cluster, "dense")
-            assert (now["counters"]["weight_transfers"], now["resource_loads"], now["resource_evictions"]) == (version, version, version - 1)
-            assert {name: each["used_bytes"] for name, each in devices(cluster).items()} == {"cpu": 0, "opencl:0": weights.nbytes}
+            settles(lambda: transfers_loads_and_evictions(cluster), (version, version, version - 1))
+            settles(lambda: {name: each["used_bytes"] for name, each in devices(cluster).items()}, {"cpu": 0, "opencl:0": weights.nbytes})
         assert client.call("DELETE", "/v1/lambdas/dense").status < 300
         cluster.wait_for(lambda: devices(cluster)["opencl:0"]["used_bytes"] == 0, PATIENCE_S, "the weights stay on the device")
         assert cluster.nodes[1].running

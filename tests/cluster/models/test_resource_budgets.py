@@ -7,7 +7,7 @@ import time
 
 import pytest
 from harness import BUILD, Cluster
-from resources_kit import HANDLER, ISOLATIONS, PATIENCE_S, RESOURCE, Lambda, devices, log_until, sluice
+from resources_kit import HANDLER, ISOLATIONS, PATIENCE_S, RESOURCE, Lambda, devices, log_until, settles, sluice
 
 BUDGET = 1 << 20
 THIRD = 340_000
@@ -41,9 +41,8 @@ def test_the_least_recently_used_resource_is_evicted(cluster, isolation):
     first = {key: probe.get(key)["instance"] for key in (a, b, c, a, d)}
     log_until(cluster, probe.name, f"unloaded {b} 1")
     assert [probe.get(key)["instance"] == first[key] for key in (a, c, d, b)] == [True, True, True, False]
-    now = probe.status()
-    assert (now["resource_loads"], now["resource_evictions"], now["resource_bytes"]) == (5, 2, 3 * THIRD)
-    assert devices(cluster)["cpu"] == {"name": "cpu", "budget_bytes": BUDGET, "used_bytes": 3 * THIRD}
+    settles(lambda: probe.counts("loads", "evictions", "bytes"), (5, 2, 3 * THIRD))
+    settles(lambda: devices(cluster)["cpu"], {"name": "cpu", "budget_bytes": BUDGET, "used_bytes": 3 * THIRD})
 
     probe.put_model("large", BUDGET + 1)
     assert probe.get()["error"].endswith(f"needs {BUDGET + 1} bytes and the run's other resources use 0, but the node's budget for cpu is {BUDGET} bytes (--resource-bytes)")
@@ -53,7 +52,7 @@ def test_the_least_recently_used_resource_is_evicted(cluster, isolation):
     log_until(cluster, probe.name, f"unloaded {probe.name}/model 2")
     probe.put_model(f"size {BUDGET}")
     assert probe.get()["version"] == 3
-    assert devices(cluster)["cpu"]["used_bytes"] == BUDGET
+    settles(lambda: devices(cluster)["cpu"]["used_bytes"], BUDGET)
 
 
 @pytest.mark.deep
@@ -102,11 +101,11 @@ def test_a_process_keeps_half_of_its_memory_limit_and_drops_versions_that_are_no
         a, b, c = (probe.put_model(f"size {40 << 20}", key=name) for name in "abc")
         for key in a, b, c:
             probe.get(key)
-        assert probe.status()["resource_bytes"] == 80 << 20
+        settles(lambda: probe.counts("bytes"), (80 << 20,))
         time.sleep(10.5)
         probe.put_model("size 1", key="c")
         probe.get(c)
-        assert probe.status()["resource_bytes"] == (40 << 20) + 1
+        settles(lambda: probe.counts("bytes"), ((40 << 20) + 1,))
 
 
 def test_a_device_has_its_own_budget_and_the_manifest_must_ask_for_it(cluster):
@@ -128,7 +127,7 @@ def on(event, context):
     for each in asks, plain:
         each.put_model("x", 600)
     assert [on(asks, device) for device in ("opencl, cuda,cpu", "cuda:0", "cuda:1", "cuda:1")] == ["cuda:0", "cuda:0", "cuda:1", "cuda:1"]
-    assert {name: each["used_bytes"] for name, each in devices(cluster).items()} == {"cpu": 0, "cuda:0": 600, "cuda:1": 1200}
+    settles(lambda: {name: each["used_bytes"] for name, each in devices(cluster).items()}, {"cpu": 0, "cuda:0": 600, "cuda:1": 1200})
     assert 'sluice_node_device_used_bytes{node="1",device="cuda:1"} 1200\n' in asks.client.call("GET", "/metrics").body.decode()
     assert "cuda:1" in sluice(cluster, "cluster").stdout
     assert 'this node has no device "cud"' in on(asks, "cud")

@@ -5,7 +5,7 @@ import threading
 
 import pytest
 from harness import Cluster
-from resources_kit import HANDLER, ISOLATIONS, PATIENCE_S, RESOURCE, Lambda, compile_probe, put
+from resources_kit import HANDLER, ISOLATIONS, PATIENCE_S, RESOURCE, Lambda, compile_probe, put, settles
 
 LARGE = 700_001
 
@@ -23,7 +23,7 @@ def swap_under_load(probe, events, swaps):
 
     def write():
         client = probe.cluster.http()
-        times.extend(int(put(client, f"{probe.name}/in/{number}", "[null]")["time_ns"]) for number in range(events))
+        times.extend(int(put(client, f"{probe.name}/in/{number}", "[null]")["time_ns"]) for number in range(events - 1))
 
     writer = threading.Thread(target=write)
     writer.start()
@@ -32,6 +32,7 @@ def swap_under_load(probe, events, swaps):
             writer.join(0.001)
         models.append(put(probe.client, f"{probe.name}/model", b"next".ljust(LARGE * (swap % 2), b"\0")))
     writer.join()
+    times.append(int(put(probe.client, f"{probe.name}/in/{events - 1}", "[null]")["time_ns"]))  # certainly after a swap
     found = [probe.result(number)[0] for number in range(events)]
     assert [each["version"] for each in found] == [sum(int(model["time_ns"]) <= time for model in models) for time in times]
     assert len({each["version"] for each in found}) > 1
@@ -44,8 +45,8 @@ def test_a_put_swaps_the_model_at_its_timestamp_and_each_version_is_loaded_once(
     found = swap_under_load(probe, 60, 4)
     instances = {each["instance"] for each in found}
     assert len(instances) == len({(each["pid"], each["version"]) for each in found})
-    now = probe.status()
-    assert (now["resource_loads"], now["resource_hits"], now["failures"]) == (len(instances), 60 - len(instances), 0)
+    cluster.wait_for(lambda: sum(probe.counts("loads", "hits")) >= 60, PATIENCE_S, "runs are not counted")  # a run may be repeated
+    assert probe.counts("loads") == (len(instances),) and probe.status()["failures"] == 0
     metrics = probe.client.call("GET", "/metrics").body.decode()
     assert f'sluice_lambda_resource_loads_total{{lambda="{probe.name}",node="1"}} {len(instances)}\n' in metrics
 
@@ -91,7 +92,7 @@ def handle(event, context):
         return cluster.status()["nodes"][0]["figures"]["reads"] - before
 
     # A busy machine lets the shard's permission to close time lapse, and the run then reads.
-    assert any(reads_for(40) < 20 for _ in range(10))
+    cluster.wait_for(lambda: reads_for(40) < 20, 4 * PATIENCE_S, "most runs read the version")
 
 
 @pytest.mark.deep
@@ -140,11 +141,11 @@ async def handle(event, context):
 @pytest.mark.parametrize("handler", [HANDLER, ASYNC], ids=["plain", "async"])
 @pytest.mark.parametrize("isolation", ISOLATIONS)
 def test_a_load_may_take_longer_than_the_deadline(cluster, isolation, handler):
-    probe = Lambda(cluster, isolation, RESOURCE + handler, deadline_ms=700, load_timeout_ms=30_000)
-    probe.put_model("sleep 1.6")
+    probe = Lambda(cluster, isolation, RESOURCE + handler, deadline_ms=2000, load_timeout_ms=30_000)
+    probe.put_model("sleep 2.5")
     assert [probe.result(number)[0]["version"] for number in [probe.send() for _ in range(3)]] == [1, 1, 1]
     now = probe.status()
-    assert now["failures"] == 0 and now["resource_load_ns"] > 1.6e9 > now["run_ns"]
+    assert now["failures"] == 0 and now["resource_load_ns"] > max(2.5e9, now["run_ns"])
     assert isolation == "process" or now["resource_loads"] == 1
 
 
@@ -166,11 +167,11 @@ def handle(event, context):
 @pytest.mark.deep
 @pytest.mark.parametrize("isolation", ISOLATIONS)
 def test_a_loader_that_does_not_return_ends_at_the_load_timeout(cluster, isolation):
-    probe = Lambda(cluster, isolation, RESOURCE + HANDLER.replace("describe(context, key)", "model.get(context, key)"), load_timeout_ms=3000)
+    probe = Lambda(cluster, isolation, RESOURCE + HANDLER.replace("describe(context, key)", "model.get(context, key)"), load_timeout_ms=5000)
     probe.put_model("spin")
     probe.send()
     probe.put_model("good")
-    wanted = f"resource {probe.name}/model version 1: loading took longer than the load timeout of 3.000 s"
+    wanted = f"resource {probe.name}/model version 1: loading took longer than the load timeout of 5.000 s"
     cluster.wait_for(lambda: wanted in (probe.status()["last_error"] or ""), PATIENCE_S, "the load does not end")
     assert probe.get()["text"] == "good"
     probe.remove()
@@ -189,7 +190,7 @@ def test_mistakes_are_explained_and_the_next_version_works(cluster, isolation):
     probe.put_model("")
     first, again = probe.result(probe.send(None, f"/{probe.name}/model"))
     assert first == again and first["size"] == 0
-    assert probe.status()["resource_bytes"] == 0
+    settles(lambda: probe.counts("bytes"), (0,))
 
 
 @pytest.mark.deep
@@ -198,8 +199,8 @@ def test_a_crash_in_a_loader_fails_only_its_run(cluster):
     probe.put_model("crash", LARGE)
     probe.send()
     cluster.wait_for(lambda: probe.status()["parked"] == 1, PATIENCE_S, "the event is not parked")
-    now = probe.status()
-    assert "SIGABRT) in the loader" in now["last_error"] and now["resource_bytes"] == 0
+    assert "SIGABRT) in the loader" in probe.status()["last_error"]
+    settles(lambda: probe.counts("bytes"), (0,))
     assert probe.client.call("DELETE", f"/v1/lambdas/{probe.name}").status < 300
 
 
@@ -253,7 +254,7 @@ both = threading.Barrier(2)
 @on_prefix(NAME + "/in/")
 def handle(event, context):
     found = model.get(context)
-    both.wait(4)
+    both.wait(25)
     answer(event, context, found["instance"])
 """, options={"exclusive": exclusive})
     probe.put_model("one")

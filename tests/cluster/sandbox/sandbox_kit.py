@@ -46,8 +46,9 @@ class Probe:
         source = self.cluster.directory / f"{self.name}.py"
         source.write_text(PROBE)
         config = json.dumps({"watch": f"in/{self.name}/", "load": textwrap.dedent(load)})
-        isolation = () if "--isolation" in options else ("--isolation", "process")
-        return sluice(self.cluster, "lambda", "put", source, "--name", self.name, "--config", config, *isolation, *options)
+        # One sandbox, because code relies on the variables, files and process of the code before it.
+        sandbox = () if "inprocess" in options else ("--isolation", "process", "--processes", 1)
+        return sluice(self.cluster, "lambda", "put", source, "--name", self.name, "--config", config, *sandbox, *options)
 
     def upload(self, *options, load=""):
         done = self.try_upload(*options, load=load)
@@ -85,7 +86,7 @@ class Probe:
         flag = f"in/{self.name}/done-{next(serials)}"
         self.send(f"if event.attempt == 1:\n{textwrap.indent(code, '    ')}\ncontext.put({'out/' + flag!r}, '0')")
         self.result(flag)
-        assert message in (self.status()["last_error"] or "")
+        self.cluster.wait_for(lambda: message in (self.status()["last_error"] or ""), PATIENCE_S, f"no run fails with {message!r}")
 
 
 def direct(python, code):

@@ -14,7 +14,7 @@ pytestmark = pytest.mark.deep
 
 PACKAGES = ["onnxruntime==1.32.0", "opencv-python-headless==5.1.0.95", "scikit-learn==1.9.1", "pandas==3.1.2", "requests==2.34.2"]
 ENVIRONMENT = BUILD.resolve() / "sandbox-environments" / "libraries"
-TIMES = "--environment", ENVIRONMENT.name, "--load-timeout-ms", 120000, "--deadline-ms", 60000, "--processes", 1
+TIMES = "--environment", ENVIRONMENT.name, "--load-timeout-ms", 120000, "--deadline-ms", 60000
 # The code, and what its result must begin with.
 WORK = {
     "onnxruntime": ("""

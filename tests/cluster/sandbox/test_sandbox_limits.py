@@ -144,19 +144,19 @@ def test_a_sandbox_is_killed_beyond_its_limits(cluster):
     probe = Probe(cluster, "small").upload("--memory-mib", 40, "--scratch-mib", 1, "--threads", 8, load="import threading, time")
     home = probe("os.getcwd()")
     probe.fails("kept = b'x' * (50 << 20); time.sleep(20)", "killed for exceeding its memory limit of 40 MiB (memory_mib)")
-    assert not os.path.exists(home)
+    cluster.wait_for(lambda: not os.path.exists(home), PATIENCE_S, "the folder stays")
     assert probe("open('large', 'wb').write(bytes(1 << 21))") == "EFBIG"
     probe.fails("[open(str(i), 'wb', 0).write(bytes(1 << 19)) for i in range(3)]; time.sleep(20)", "its scratch limit of 1 MiB")
     home = probe("os.getcwd()")
     probe.fails("[(os.mkdir('d'), os.chdir('d')) for _ in range(100)]; time.sleep(20)", "20000 files or 32 levels")
-    assert not os.path.exists(home)
+    cluster.wait_for(lambda: not os.path.exists(home), PATIENCE_S, "the folder stays")
     threads = "[threading.Thread(target=time.sleep, args=[20], daemon=True).start() for _ in range(8)]; time.sleep(20)"
     probe.fails(threads, "can't start new thread" if probe("os.getuid()") != os.getuid() else "its limit of 8 threads")
 
 
 @pytest.mark.deep
 def test_memory_is_limited_during_validation(cluster):
-    done = Probe(cluster, "large").try_upload("--memory-mib", 40, load="import time; kept = b'x' * (50 << 20); time.sleep(4)")
+    done = Probe(cluster, "large").try_upload("--memory-mib", 40, "--load-timeout-ms", 60000, load="import time; kept = b'x' * (50 << 20); time.sleep(50)")
     assert "initialize exceeded its memory limit of 40 MiB" in done.stderr
 
 
@@ -182,8 +182,14 @@ def test_a_deadline_can_be_longer_than_the_default():
 @pytest.mark.deep
 def test_processes_limits_the_sandboxes_of_a_node(cluster):
     probe = Probe(cluster, "pair").upload("--processes", 2)
-    keys = [probe.send(f"import time; time.sleep({seconds}); os.getpid()") for seconds in (3, 0.3, 0.3, 0.3, 0.3)]
-    assert len({probe.result(key) for key in keys}) == 2
+    pids = set()
+
+    def two_have_run():
+        pids.update(map(probe.result, [probe.send("import time; time.sleep(0.3); os.getpid()") for _ in range(8)]))
+        return len(pids) > 1
+
+    cluster.wait_for(two_have_run, PATIENCE_S, "no second process starts")
+    assert len(pids) == 2
 
 
 @pytest.mark.deep
