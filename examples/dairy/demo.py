@@ -45,8 +45,9 @@ def play(store: Store, frames: list[Image.Image], patient: str, new_model: Path)
     running.result(store, DECISIONS, 1)
     record = store.get("dairy/health/" + patient)
     store.put(record.key, replace(record.decode(Health), treatment="penicillin"), if_match=record)
-    store.put("models/embedder.onnx", new_model)
-    print(f"\nAfter frame {half}, the vet gives {patient} penicillin, and the embedder is replaced.\n")
+    swap = store.put("models/embedder.onnx", new_model)
+    print(f"\nAfter frame {half}, the vet gives {patient} penicillin, and the embedder is replaced.")
+    print(f"Frames still in the pipeline at the swap: {half - store.head(DECISIONS, at=swap).version}\n")
     return written + [store.put(CAMERA, frame, "image/jpeg") for frame in frames[half:]]
 
 
