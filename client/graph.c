@@ -312,7 +312,7 @@ static bool within(int kind, const char *text, const char *prefix)
 static bool check_watch(struct graph_job *self, const struct graph_vertex *vertex, int kind, const char *text)
 {
     char words[CLIENT_DETAIL_BYTES];
-    if (text != NULL && kind == MAP_WATCH_TIMED && strncmp(text, "fan-in ", 7) == 0)
+    if (text != NULL && map_watch_is_fan_in(kind, text))
         self->joining |= UINT64_C(1) << self->at;
     if (text != NULL && (kind >= MAP_WATCH_DELTAS || within(kind, text, vertex->prefix)))
         return true;

@@ -114,6 +114,7 @@ struct map_watch {
 #define MAP_WATCH_DELTAS 5
 /* No watch either: a timer, window or fan-in, which the pattern describes. From MAP_LEVEL_IDENTITY on. */
 #define MAP_WATCH_TIMED 6
+bool map_watch_is_fan_in(int kind, const char *pattern);
 
 #define MAP_LAMBDA_NAME_BYTES_MAX 48u
 #define MAP_SHARE_WHOLE           1000000u /* shares are millionths of all keys */

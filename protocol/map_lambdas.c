@@ -19,6 +19,11 @@ const char *map_lambda_name_error(const char *name)
                : "a lambda's name has 1 to 48 of the characters a-z A-Z 0-9 _ - . and does not begin with a dot";
 }
 
+bool map_watch_is_fan_in(int kind, const char *pattern)
+{
+    return kind == MAP_WATCH_TIMED && strncmp(pattern, "fan-in ", 7) == 0;
+}
+
 static enum sluice_status read_watches(const struct map__reading *reading, const json_t *item,
                                        struct map_lambda *lambda)
 {
@@ -58,7 +63,7 @@ static enum sluice_status check_timed(const struct map__reading *reading, const 
         if (strcmp(lambda->placement, "all") == 0)
             return map__refuse(reading, "lambda %.64s: the placement \"all\" allows no timers, windows or fan-in",
                                lambda->name);
-        if ((strncmp(text, "window ", 7) == 0 || strncmp(text, "fan-in ", 7) == 0) &&
+        if ((strncmp(text, "window ", 7) == 0 || map_watch_is_fan_in(MAP_WATCH_TIMED, text)) &&
             (lambda->options.batch > 1 || strcmp(map_lambda_order(lambda), "latest") == 0))
             return map__refuse(reading,
                                "lambda %.64s: windows and fan-in need a run for every event, so they allow neither "

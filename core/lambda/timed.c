@@ -89,9 +89,8 @@ int lambda__timed_call(const struct lambda__library *library, struct sluice_cont
     int result = 0;
     for (size_t i = 0; i < library->watch_count && result == 0; i++) {
         const struct lambda__watch *watch = &library->watches[i];
-        const char *text = watch->text;
         if (event->timer != NULL ? applies(library->watches, i, event->timer, event->object.key)
-                                 : watch->kind == MAP_WATCH_TIMED && word_take(&text, "fan-in "))
+                                 : map_watch_is_fan_in(watch->kind, watch->text))
             result = watch->callback(context, event, watch->closure);
     }
     return result;
@@ -129,7 +128,7 @@ static int add(const struct sluice_host *host, const char *text, int kind, const
     if (self->watch_count + count >= LAMBDA_WATCHES_MAX)
         return refuse(host, "a lambda registers at most 64 watches; each timer, window and fan-in counts as one more");
     for (size_t i = 0; timed.kind == LAMBDA__FAN_IN && i < self->watch_count; i++)
-        if (self->watches[i].kind == MAP_WATCH_TIMED && strncmp(self->watches[i].text, "fan-in ", 7) == 0)
+        if (map_watch_is_fan_in(self->watches[i].kind, self->watches[i].text))
             return refuse(host, "a lambda has at most one fan-in");
     for (size_t i = 0; i < count; i++) {
         int result = host->watch(host, kind, patterns[i], ignore, NULL);
