@@ -361,9 +361,9 @@ static void prepared(void *arg, const struct sluice_answer *answer)
 /* What the vertex changes in the manifest of its lambda. A backfill or an identity that the stage already has is left
  * out, so that applying a graph again does not repeat the backfill. NULL: out of memory. */
 static json_t *overrides_of(const struct graph_job *self, const struct graph_vertex *vertex,
-                            const struct map_lambda *image, const struct map_lambda *stage)
+                            const struct map_lambda *image, const struct map_lambda *stage,
+                            const struct lambda_options *options)
 {
-    struct lambda_options options = image->options;
     json_t *order = json_object_get(vertex->json, "order"), *from = json_object_get(vertex->json, "from");
     json_t *identity = json_object_get(self->identities, vertex->name);
     uint64_t from_ns = 0;
@@ -375,8 +375,7 @@ static json_t *overrides_of(const struct graph_job *self, const struct graph_ver
     json_t *overrides = json_pack("{s:o, s:O*, s:O*}", "order",
                                   order != NULL ? json_incref(order) : json_string(map_lambda_order(image)), "from",
                                   from, "identity", identity);
-    graph_stage_options(self->graph, vertex, &options);
-    if (lambda_options_write(&options, true, overrides))
+    if (lambda_options_write(options, true, overrides))
         return overrides;
     json_decref(overrides);
     return NULL;
@@ -455,7 +454,7 @@ static void next_stage(struct graph_job *self)
         struct lambda_options options = image->options;
         graph_stage_options(self->graph, vertex, &options);
         self->batching |= (uint64_t)(options.batch > 1) << self->at;
-        json_t *overrides = overrides_of(self, vertex, image, stage);
+        json_t *overrides = overrides_of(self, vertex, image, stage, &options);
         if (overrides == NULL) {
             job__fail(&self->job, SLUICE_MEMORY, "no memory; nothing was changed");
             return;
@@ -464,9 +463,7 @@ static void next_stage(struct graph_job *self)
             uint64_t now = clock_monotonic_ns();
             uint64_t left_ms = self->job.deadline_ns > now ? (self->job.deadline_ns - now) / NS_PER_MS : 0;
             const struct sluice_call call = {.timeout_ms = left_ms == 0 ? 1 : (uint32_t)left_ms, .admin = true};
-            /* As for an upload, the time that it may take to load is added to the timeout. */
-            self->job.deadline_ns +=
-                2 * NS_PER_MS * (uint64_t)json_integer_value(json_object_get(overrides, "load_timeout_ms"));
+            self->job.deadline_ns += lambda_options_upload_ns(&options);
             self->preparing = lambda__prepare(self->job.client, &call, vertex->lambda, name, vertex->config, overrides,
                                               prepared, self);
             json_decref(overrides);

@@ -675,8 +675,7 @@ static bool take_limits(struct lambda_job *self)
     }
     if (sandboxed != NULL && self->isolation[0] == '\0')
         (void)snprintf(self->isolation, sizeof(self->isolation), "process");
-    /* It is loaded twice: for validation, and for service. */
-    self->job.deadline_ns += 2 * NS_PER_MS * self->options.limits.load_timeout_ms;
+    self->job.deadline_ns += lambda_options_upload_ns(&self->options);
     return true;
 }
 

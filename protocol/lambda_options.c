@@ -163,3 +163,8 @@ const char *lambda_options_used(const struct lambda_options *self)
             return lambda_option_table[i].name;
     return NULL;
 }
+
+uint64_t lambda_options_upload_ns(const struct lambda_options *self)
+{
+    return 2 * UINT64_C(1000000) * self->limits.load_timeout_ms;
+}

@@ -53,5 +53,7 @@ bool lambda_options_read(struct lambda_options *self, const struct json_t *objec
 bool lambda_options_write(const struct lambda_options *self, bool all, struct json_t *object);
 /* The name of the first option that differs from its default; NULL if none does. */
 const char *lambda_options_used(const struct lambda_options *self);
+/* What an upload adds to its timeout. A lambda is loaded twice: for validation, and for service. */
+uint64_t lambda_options_upload_ns(const struct lambda_options *self);
 
 #endif
