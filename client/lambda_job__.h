@@ -1,0 +1,63 @@
+/* A call that concerns one lambda; shared by lambda.c, lambda_manifest.c and lambda_adopt.c. */
+#ifndef CLIENT_LAMBDA_JOB_INTERNAL_H
+#define CLIENT_LAMBDA_JOB_INTERNAL_H
+
+#include <jansson.h>
+
+#include "client/client__.h"
+#include "protocol/signature.h"
+
+struct lambda_job {
+    struct job job;
+    struct change change;
+    struct gather gather;
+    struct ask check;
+    struct image image; /* the file, where it is there already */
+    struct job *put;    /* the write of the object, while it is under way */
+    struct job *notes;  /* what is parked is being read */
+    struct timer again;
+    char *check_body; /* u32 size of the configuration, the configuration, the signature, the limits */
+    json_t *config;   /* its text */
+    json_t *watches;
+    json_t *overrides; /* of the manifest of `made_of`; NULL: none */
+    struct lambda_options options;
+    uint64_t from_ns;  /* 0: no backfill */
+    char identity[24]; /* in decimal, from a backup; "": the map chooses it */
+    char placement[32];
+    char isolation[32];                       /* "": as the nodes have it */
+    char order[32];                           /* of events; "": a canary's, as with the version in service */
+    char signature[SIGNATURE_TEXT_BYTES + 1]; /* "": none */
+    char *made_of;                            /* the lambda whose file it is; NULL: the file came with the call */
+    char *reconfig; /* the configuration that it is given then; NULL: that lambda becomes what it was before */
+    uint64_t made_of_version;
+    bool beside;    /* its file is no longer where it was uploaded to */
+    uint32_t share; /* as a canary, of the keys; 0: it is none */
+    bool idle;      /* kept for graphs: it is loaded on trial, but neither initialised nor run */
+    bool unnamed;   /* the map is not changed: the answer is the change */
+    char *crashed;  /* how `version` has */
+    struct sluice_value *file;
+    struct sluice_value *former; /* of the version in service, while a canary comes */
+    size_t file_size;
+    char sha256[65];
+    uint64_t version;
+    uint64_t settled_by_ns;
+    uint64_t checked_ns; /* when validation began, and then how long it took */
+    json_t *warning;     /* of the node that validated it; NULL: none */
+};
+
+/* lambda.c. NULL: the call has been answered. */
+struct lambda_job *lambda_job__create(struct sluice_client *client, const struct sluice_call *call, const char *name,
+                                      sluice_done done, void *arg);
+bool lambda_job__hash_file(struct lambda_job *self);
+/* Continues the upload of a job that has its file, its hash and its manifest. */
+void lambda_job__validate(struct lambda_job *self);
+
+/* lambda_manifest.c. False: the call has been refused. */
+bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_json);
+const char *lambda_job__signed_as(const struct lambda_job *self);
+bool lambda_job__has_limits(const struct lambda_job *self);
+
+/* lambda_adopt.c */
+void lambda_job__roll_back(struct lambda_job *self);
+
+#endif
