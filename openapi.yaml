@@ -1901,6 +1901,7 @@ components:
         scratch_mib: {description: "Size of a sandbox's scratch folder; 64 by default.", type: integer, minimum: 0, maximum: 1048576, default: 0}
         network: {description: The sandbox may open outbound TCP and UDP connections., type: boolean, default: false}
         devices: {description: The kinds of accelerator that the sandbox may use., type: array, items: {enum: [cuda, opencl]}, default: []}
+        selector: {description: "Only the nodes that match validate, load and run the lambda; 409 if none of them is running. Not with the placement `all` or for a delta codec. A canary without one gets the current version's.", $ref: "#/components/schemas/Selector"}
     Cut:
       description: "The time at which a run reads. `event`: its event's. `origin`: that of the write that started the pipeline."
       enum: [event, origin]
@@ -1978,7 +1979,7 @@ components:
       required: [name, state, stages, times, flows]
       properties:
         name: {type: string}
-        state: {description: The worst state of its stages., enum: [active, loading, failed, disabled, behind, missing]}
+        state: {description: The worst state of its stages., enum: [active, loading, failed, waiting, disabled, behind, missing]}
         stages:
           type: array
           items:
@@ -1989,7 +1990,7 @@ components:
               name: {description: "The stage's lambda name, for GET /v1/lambdas/NAME.", type: string}
               version: {description: "The version, or 0 if its lambda is missing.", type: integer}
               sha256: {type: string}
-              state: {description: "As for a lambda. `missing`: its lambda was removed by force, and `error` says how to restore it.", enum: [active, loading, failed, disabled, behind, missing]}
+              state: {description: "As for a lambda. `missing`: its lambda was removed by force, and `error` says how to restore it.", enum: [active, loading, failed, waiting, disabled, behind, missing]}
               error: {type: [string, "null"]}
               events: {type: integer}
               runs: {type: integer}
@@ -2075,7 +2076,7 @@ components:
         object: {description: "Only in the response to an upload from an object: the version that was read.", type: object, required: [key, version], properties: {key: {type: string}, version: {type: integer}}}
         version: {type: integer}
         sha256: {type: string}
-        state: {description: "`behind`: the lambda is too slow, so retention no longer waits for it and it skips removed versions. `error` says what to do.", enum: [active, loading, failed, disabled, behind]}
+        state: {description: "`behind`: the lambda is too slow, so retention no longer waits for it and it skips removed versions. `error` says what to do. `waiting`: no node that its selector matches is running.", enum: [active, loading, failed, waiting, disabled, behind]}
         canary: {description: "The canary, if there is one.", allOf: [{$ref: "#/components/schemas/Trial"}]}
         beside_canary: {description: "The current version, for comparison with the canary.", allOf: [{$ref: "#/components/schemas/Trial"}]}
         warning: {description: "Only if a node's kernel cannot provide the whole sandbox: what is missing.", type: string}
@@ -2112,7 +2113,8 @@ components:
             required: [node, state, runs]
             properties:
               node: {type: integer}
-              state: {type: string, enum: [active, loading, failed, disabled, behind]}
+              state: {type: string, enum: [active, loading, failed, waiting, disabled, behind]}
+              selected: {description: "False if this node does not load the lambda. It may still lead shards, and pass their events to other nodes.", type: boolean}
               error: {description: Why it is not active on this node., type: [string, "null"]}
               runs: {description: "Runs on this node since it started, including runs for other leaders. The lambda's other counters are also given per node.", type: integer}
         isolation: {description: See Manifest., enum: [inprocess, process]}

@@ -271,7 +271,7 @@ static json_t *split_list(const char *text)
 static void read_option(const struct argp_state *state, struct lambda *self, const struct lambda_option *option,
                         const char *arg)
 {
-    char flag[32], error[128];
+    char flag[32], error[LAMBDA_OPTION_ERROR_BYTES];
     snprintf(flag, sizeof(flag), "--%s", option->flag);
     json_t *value = option->kind == LAMBDA_OPTION_FLAG  ? json_true()
                     : option->kind == LAMBDA_OPTION_SET ? split_list(arg)

@@ -198,7 +198,9 @@ static const struct argp_option put_options[] = {
     {"replicas", OPTION_REPLICAS, "N", 0, "Copies of each shard (default: 3)", 0},
     {"affinity", OPTION_AFFINITY, "REGEX", 0, "Place keys with the same first capture group in the same shard", 0},
     {"selector", OPTION_SELECTOR, "SELECTOR", 0,
-     "Keep the replicas on the nodes with these labels, such as disk=ssd; '' removes the selector", 0},
+     "Keep the replicas on the nodes with these labels, such as disk=ssd; '' removes the selector. The chunks of "
+     "values over 64 MiB can be on any storage node",
+     0},
     {"lateness", OPTION_LATENESS, "SECONDS", 0, "How far an event time may lag before the version is marked late", 0},
     {"policy", OPTION_POLICY, "JSON", 0, "The policy as in the REST API; other options are added to it", 0},
     {0},
@@ -270,7 +272,7 @@ static int pool_put(int argc, char **argv)
             "versions yet. A selector stays until you give another one, which moves the replicas.\n"
             "Examples:\n"
             "  sluice pool put farm/frames --kind volatile --shards 4\n"
-            "  sluice pool put farm/video --selector disk=ssd\n"
+            "  sluice pool put farm/recent --selector disk=ssd\n"
             "  sluice pool put bell --kind trigger --shards 1\n"
             "  sluice pool put farm/herd --affinity 'farm/herd/(cow[0-9]+)/.*'\n" CLI_EXIT_DOC};
     struct pool self = {.policy = cli_must(json_object())};

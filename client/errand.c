@@ -28,6 +28,7 @@ void sluice__lambda_run(struct sluice_client *client, uint16_t node, uint32_t sh
     struct errand_job *self = job__create(client, sizeof(*self), &call, done, arg, errand_deinit);
     if (self == NULL)
         return;
+    self->job.deadline_ns = clock_monotonic_ns() + timeout_ms * NS_PER_MS; /* a run may outlast any other call */
     job__ask(&self->job, &self->ask, WIRE_LAMBDA_RUN, ran);
     self->ask.target = ASK_NODE;
     self->ask.node = node;

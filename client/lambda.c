@@ -9,6 +9,7 @@
 
 #include "client/lambda_job__.h"
 #include "client/lambda_object__.h"
+#include "client/lambda_status__.h"
 #include "protocol/bundle.h"
 
 #define SETTLE_NS       (2 * NS_PER_S) /* so long an upload waits until the nodes have loaded it */
@@ -483,6 +484,51 @@ bool lambda_job__hash_file(struct lambda_job *self)
     return true;
 }
 
+/* On any node if `node` is 0. */
+static void check_at(struct lambda_job *self, uint16_t node)
+{
+    size_t body_size = self->check.body_size;
+    job__ask(&self->job, &self->check, WIRE_LAMBDA_CHECK, checked);
+    self->check.flags |= WIRE_FLAG_ADMIN | (strcmp(self->isolation, "process") == 0 ? WIRE_FLAG_ISOLATED : 0) |
+                         (self->signature[0] != '\0' ? WIRE_FLAG_SIGNED : 0) |
+                         (lambda_job__has_limits(self) ? WIRE_FLAG_LIMITS : 0);
+    self->checked_ns = clock_monotonic_ns();
+    self->check.target = node == 0 ? ASK_ANY : ASK_NODE;
+    self->check.node = node;
+    self->check.body = self->check_body;
+    self->check.body_size = body_size;
+    self->check.payload = (struct buf *)(void *)self->file;
+    self->check.payload_size = (uint32_t)self->file_size;
+    ask__start(&self->check);
+}
+
+static void validators_known(struct gather *gather)
+{
+    struct lambda_job *self = LIST__OF(gather, struct lambda_job, gather);
+    char words[LAMBDA_STATUS_WORDS_BYTES];
+    uint16_t node = lambda_status__loader(gather, self->options.selector, words);
+    if (node != 0)
+        check_at(self, node);
+    else if (!change__renew(&self->change, &self->job, upload_go))
+        job__fail(&self->job, SLUICE_CONFLICT, words);
+}
+
+/* Only a node that will load the lambda has the devices, environments and caps by which to judge it. */
+static void choose_validator(struct lambda_job *self)
+{
+    const struct map *map = self->job.client->map;
+    const struct map_lambda *serving = self->share == 0 ? NULL : map_lambda_find(map, self->job.name);
+    if (serving != NULL && self->options.selector[0] == '\0')
+        memcpy(self->options.selector, serving->options.selector, SELECTOR_BYTES);
+    bool any = self->options.selector[0] == '\0';
+    for (size_t i = 0; any && i < map->node_count; i++)
+        any = !map->nodes[i].compute;
+    if (any)
+        check_at(self, 0);
+    else
+        gather_statuses(self, validators_known);
+}
+
 /* Nodes judge the signature too, and the map what may come now; who sends what they would refuse is told at once. */
 void lambda_job__validate(struct lambda_job *self)
 {
@@ -512,18 +558,7 @@ void lambda_job__validate(struct lambda_job *self)
         job__fail(&self->job, status, why);
         return;
     }
-    size_t body_size = self->check.body_size;
-    job__ask(&self->job, &self->check, WIRE_LAMBDA_CHECK, checked);
-    self->check.flags |= WIRE_FLAG_ADMIN | (strcmp(self->isolation, "process") == 0 ? WIRE_FLAG_ISOLATED : 0) |
-                         (self->signature[0] != '\0' ? WIRE_FLAG_SIGNED : 0) |
-                         (lambda_job__has_limits(self) ? WIRE_FLAG_LIMITS : 0);
-    self->checked_ns = clock_monotonic_ns();
-    self->check.target = ASK_ANY;
-    self->check.body = self->check_body;
-    self->check.body_size = body_size;
-    self->check.payload = (struct buf *)(void *)self->file;
-    self->check.payload_size = (uint32_t)self->file_size;
-    ask__start(&self->check);
+    choose_validator(self);
 }
 
 static void upload_go(struct job *job)

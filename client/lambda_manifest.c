@@ -119,7 +119,7 @@ static bool is_identity(const char *text)
 
 static bool take_options(struct lambda_job *self, const json_t *manifest)
 {
-    char error[128];
+    char error[LAMBDA_OPTION_ERROR_BYTES];
     const json_t *from = json_object_get(manifest, "from"), *identity = json_object_get(manifest, "identity");
     const char *why = NULL;
     if (!take_text(self, manifest, "identity", "", self->identity, sizeof(self->identity)))

@@ -1,8 +1,10 @@
 /* What the nodes say of a lambda, put together. */
 #include <jansson.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "client/client__.h"
+#include "client/lambda_status__.h"
 
 const void *lambda__entry(const struct gather_node *node, const char *name)
 {
@@ -32,7 +34,8 @@ static void add_counters(json_t *sums, const json_t *counters)
 
 const char *lambda__worse_state(const char *a, const char *b)
 {
-    static const char *const worst_first[] = {"missing", "failed", "loading", "behind", "active", "disabled"};
+    static const char *const worst_first[] = {"missing", "failed", "waiting", "loading",
+                                              "behind",  "active", "disabled"};
     for (size_t i = 0; i < sizeof(worst_first) / sizeof(worst_first[0]); i++)
         if (strcmp(a, worst_first[i]) == 0 || strcmp(b, worst_first[i]) == 0)
             return worst_first[i];
@@ -79,6 +82,7 @@ static const char *add_node(json_t *document, const struct gather_node *node, co
                             json_string_value(error), "lag_ns", json_integer_value(lag));
     for (size_t i = 0; i < sizeof(summed) / sizeof(summed[0]); i++)
         json_object_set_new(own, summed[i], json_integer(json_integer_value(json_object_get(entry, summed[i]))));
+    json_object_set_new(own, "selected", json_boolean(!json_is_false(json_object_get(entry, "selected"))));
     if (json_is_object(json_object_get(entry, "counters")))
         json_object_set(own, "counters", json_object_get(entry, "counters"));
     json_array_append_new(json_object_get(document, "nodes"), own);
@@ -119,6 +123,42 @@ void *lambda__config_json(const struct map_lambda *lambda)
     return config != NULL ? config : json_string(lambda->config);
 }
 
+uint16_t lambda_status__loader(const struct gather *gather, const char *selector, char words[LAMBDA_STATUS_WORDS_BYTES])
+{
+    uint64_t loaders = map_loaders(gather->client->map, selector);
+    uint16_t connected = 0;
+    for (size_t i = 0; i < gather->count; i++) {
+        uint16_t node = gather->nodes[i].node;
+        const struct peer *peer = link__peer(gather->client, node);
+        if (node >= 64 || (loaders >> node & 1) == 0)
+            continue;
+        if (gather->nodes[i].json != NULL)
+            return node;
+        connected = peer != NULL && peer->link != NULL ? node : connected;
+    }
+    if (selector[0] == '\0')
+        snprintf(words, LAMBDA_STATUS_WORDS_BYTES, "no storage node is running");
+    else if (loaders == 0)
+        snprintf(words, LAMBDA_STATUS_WORDS_BYTES,
+                 "no node matches the selector \"%s\"; sluice cluster shows the nodes' labels", selector);
+    else
+        snprintf(words, LAMBDA_STATUS_WORDS_BYTES,
+                 "no node that matches the selector \"%s\" is running; start one, such as node %d", selector,
+                 __builtin_ctzll(loaders));
+    return connected;
+}
+
+/* Whether or not events have come yet. */
+static bool lacks_nodes(json_t *document, const struct gather *gather, const struct map_lambda *lambda)
+{
+    char words[LAMBDA_STATUS_WORDS_BYTES];
+    if (lambda == NULL || lambda->options.selector[0] == '\0' ||
+        lambda_status__loader(gather, lambda->options.selector, words) != 0)
+        return false;
+    json_object_set_new(document, "error", json_sprintf("events wait: %s", words));
+    return true;
+}
+
 void *lambda__json(const struct gather *gather, const struct map_lambda *lambda)
 {
     json_t *document =
@@ -156,6 +196,8 @@ void *lambda__json(const struct gather *gather, const struct map_lambda *lambda)
         const char *its = add_node(document, &gather->nodes[i], entry, lambda->version);
         state = state == NULL ? its : lambda__worse_state(state, its);
     }
+    if (lambda->enabled && (lacks_nodes(document, gather, lambda) || lacks_nodes(document, gather, lambda->canary)))
+        state = "waiting";
     json_object_set_new(document, "state",
                         json_string(!lambda->enabled ? "disabled"
                                     : state == NULL  ? "loading"

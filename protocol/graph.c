@@ -103,7 +103,7 @@ static enum sluice_status read_lambda(const struct reading *reading, const char 
         if (lambda == NULL && is_stage_member(name))
             return refuse(reading, "%s.%s is for a lambda, and the vertex names none", place, name);
     }
-    char error[128];
+    char error[LAMBDA_OPTION_ERROR_BYTES];
     if (!lambda_options_read(&(struct lambda_options){0}, item, error, sizeof(error)))
         return refuse(reading, "%s.%s", place, error);
     vertex->json = item;
@@ -294,7 +294,7 @@ void graph_strip(json_t *answer)
 static enum sluice_status read_document(const struct reading *reading, const char *name, json_t *document)
 {
     static const char *const known[] = {"vertices", "edges", "description", "cut", NULL};
-    char error[128];
+    char error[LAMBDA_OPTION_ERROR_BYTES];
     if (!name_good(name))
         return refuse(reading, "a graph's name has 1 to %u of the characters a-z A-Z 0-9 _ -", GRAPH_NAME_BYTES_MAX);
     if (!json_is_object(document))

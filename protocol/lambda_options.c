@@ -35,11 +35,15 @@ const struct lambda_option lambda_option_table[LAMBDA_OPTION_COUNT] = {
      AT(limits.network)},
     {"devices", "devices", LAMBDA_OPTION_SET, 1, "cuda|opencl",
      "Let a sandbox use these kinds of accelerator, separated by commas", AT(limits.devices)},
+    {"selector", "selector", LAMBDA_OPTION_SELECTOR, 0, "SELECTOR",
+     "Load and run the lambda only on nodes with these labels, such as gpu or gpu=a100,site=barn", AT(selector)},
 };
 
 static uint32_t value_of(const struct lambda_options *self, const struct lambda_option *option)
 {
     uint32_t value;
+    if (option->kind == LAMBDA_OPTION_SELECTOR)
+        return self->selector[0] != '\0';
     memcpy(&value, (const char *)self + option->offset, sizeof(value));
     return value;
 }
@@ -95,6 +99,15 @@ static bool read_value(const struct lambda_option *option, const json_t *json, u
     return json_is_array(json);
 }
 
+static bool read_selector(struct lambda_options *self, const json_t *json, char *error, size_t size)
+{
+    char why[LABEL_ERROR_BYTES];
+    if (selector_read(json, self->selector, why))
+        return true;
+    (void)snprintf(error, size, "selector: %s", why);
+    return false;
+}
+
 bool lambda_options_read(struct lambda_options *self, const json_t *object, char *error, size_t size)
 {
     for (size_t i = 0; i < LAMBDA_OPTION_COUNT; i++) {
@@ -103,6 +116,8 @@ bool lambda_options_read(struct lambda_options *self, const json_t *object, char
         uint32_t value = 0;
         if (json == NULL)
             continue;
+        if (option->kind == LAMBDA_OPTION_SELECTOR) /* the last one */
+            return read_selector(self, json, error, size);
         if (read_value(option, json, &value)) {
             memcpy((char *)self + option->offset, &value, sizeof(value));
             continue;
@@ -127,8 +142,11 @@ static json_t *choice_json(const struct lambda_option *option, uint32_t value)
     return json_stringn(text, size);
 }
 
-static json_t *value_json(const struct lambda_option *option, uint32_t value)
+static json_t *value_json(const struct lambda_options *self, const struct lambda_option *option)
 {
+    uint32_t value = value_of(self, option);
+    if (option->kind == LAMBDA_OPTION_SELECTOR)
+        return json_string(self->selector);
     if (option->kind == LAMBDA_OPTION_FLAG)
         return json_boolean(value != 0);
     if (option->kind == LAMBDA_OPTION_NUMBER)
@@ -149,8 +167,8 @@ bool lambda_options_write(const struct lambda_options *self, bool all, json_t *o
 {
     for (size_t i = 0; i < LAMBDA_OPTION_COUNT; i++) {
         const struct lambda_option *option = &lambda_option_table[i];
-        uint32_t value = value_of(self, option);
-        if ((all || value != 0) && json_object_set_new(object, option->name, value_json(option, value)) != 0)
+        if ((all || value_of(self, option) != 0) &&
+            json_object_set_new(object, option->name, value_json(self, option)) != 0)
             return false;
     }
     return true;

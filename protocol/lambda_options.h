@@ -8,6 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "protocol/labels.h"
 #include "protocol/lambda_limits.h"
 
 struct json_t;
@@ -16,7 +17,7 @@ struct json_t;
 
 enum lambda_cut { LAMBDA_CUT_EVENT, LAMBDA_CUT_ORIGIN };
 
-/* Every member is a uint32_t whose default is 0. */
+/* Every member but the last is a uint32_t. All zeros are the defaults, and equal options are equal bytes. */
 struct lambda_options {
     uint32_t deterministic; /* 1: every run of an event has the same effects */
     uint32_t cut;           /* enum lambda_cut: the time at which a run reads */
@@ -24,9 +25,16 @@ struct lambda_options {
     uint32_t batch_ms;      /* how long an event waits for its batch to fill */
     uint32_t max_hops;      /* an event with at least this many hops is parked; 0: no limit */
     struct lambda_limits limits;
+    char selector[SELECTOR_BYTES]; /* of the nodes that run it; "": those that its placement names */
 };
 
-enum lambda_option_kind { LAMBDA_OPTION_FLAG, LAMBDA_OPTION_CHOICE, LAMBDA_OPTION_NUMBER, LAMBDA_OPTION_SET };
+enum lambda_option_kind {
+    LAMBDA_OPTION_FLAG,
+    LAMBDA_OPTION_CHOICE,
+    LAMBDA_OPTION_NUMBER,
+    LAMBDA_OPTION_SET,
+    LAMBDA_OPTION_SELECTOR
+};
 
 struct lambda_option {
     const char *name; /* in JSON */
@@ -37,12 +45,13 @@ struct lambda_option {
     const char *help;
     size_t offset;
 };
-#define LAMBDA_OPTION_COUNT (sizeof(struct lambda_options) / sizeof(uint32_t))
+#define LAMBDA_OPTION_COUNT       (offsetof(struct lambda_options, selector) / sizeof(uint32_t) + 1)
+#define LAMBDA_OPTION_ERROR_BYTES (LABEL_ERROR_BYTES + 16)
 extern const struct lambda_option lambda_option_table[LAMBDA_OPTION_COUNT];
 /* For messages that list what a document may contain. */
 #define LAMBDA_OPTION_NAMES                                                                                            \
     "deterministic, cut, batch, batch_ms, max_hops, load_timeout_ms, deadline_ms, memory_mib, threads, processes, "    \
-    "subprocesses, scratch_mib, network, devices"
+    "subprocesses, scratch_mib, network, devices, selector"
 
 /* NULL if no option has this name. */
 const struct lambda_option *lambda_option_find(const char *name);

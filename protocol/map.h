@@ -218,6 +218,10 @@ const struct map_replica *map_replica_find(const struct map_shard *shard, uint16
 uint64_t map_wanted(const struct map_shard *shard);
 /* The nodes whose labels match and that have not gone, as a mask. */
 uint64_t map_selected(const struct map *self, const char *selector);
+/* Does a node with this role and these labels load a lambda that has this selector, or none? */
+bool map_loads(const char *selector, bool compute, const char *labels);
+/* The members that load such a lambda, as a mask. */
+uint64_t map_loaders(const struct map *self, const char *selector);
 /* "storage" or "compute". */
 const char *map_role_name(bool compute);
 const char *map_node_state_name(enum map_node_state state);

@@ -24,6 +24,23 @@ bool map_watch_is_fan_in(int kind, const char *pattern)
     return kind == MAP_WATCH_TIMED && strncmp(pattern, "fan-in ", 7) == 0;
 }
 
+bool map_loads(const char *selector, bool compute, const char *labels)
+{
+    return selector[0] == '\0' ? !compute : selector_matches(selector, labels);
+}
+
+uint64_t map_loaders(const struct map *self, const char *selector)
+{
+    uint64_t mask = 0;
+    for (size_t i = 0; i < self->node_count; i++) {
+        const struct map_node *node = &self->nodes[i];
+        if (node->id < 64 && (node->state == MAP_NODE_UP || node->state == MAP_NODE_DRAINING) &&
+            map_loads(selector, node->compute, node->labels))
+            mask |= UINT64_C(1) << node->id;
+    }
+    return mask;
+}
+
 static enum sluice_status read_watches(const struct map__reading *reading, const json_t *item,
                                        struct map_lambda *lambda)
 {
@@ -73,6 +90,22 @@ static enum sluice_status check_timed(const struct map__reading *reading, const 
     return SLUICE_OK;
 }
 
+static enum sluice_status check_selector(const struct map__reading *reading, const struct map_lambda *lambda)
+{
+    if (lambda->options.selector[0] == '\0')
+        return SLUICE_OK;
+    if (strcmp(lambda->placement, "all") == 0)
+        return map__refuse(reading,
+                           "lambda %.64s: the placement \"all\" runs on every replica, so it allows no selector",
+                           lambda->name);
+    for (size_t i = 0; i < lambda->watch_count; i++)
+        if (lambda->watches[i].kind == MAP_WATCH_DELTAS)
+            return map__refuse(reading,
+                               "lambda %.64s: a delta codec runs on the replicas of its pool, so it allows no selector",
+                               lambda->name);
+    return SLUICE_OK;
+}
+
 static enum sluice_status read_lambda(const struct map__reading *reading, const json_t *item,
                                       struct map_lambda *lambda);
 
@@ -96,7 +129,7 @@ static enum sluice_status read_canary(const struct map__reading *reading, const 
 
 static enum sluice_status read_lambda(const struct map__reading *reading, const json_t *item, struct map_lambda *lambda)
 {
-    char error[128];
+    char error[LAMBDA_OPTION_ERROR_BYTES];
     const json_t *enabled = json_object_get(item, "enabled");
     enum sluice_status status = map__text_of(reading, item, "a lambda", "name", MAP__NAME_BYTES_MAX, &lambda->name);
     if (status == SLUICE_OK && (lambda->name[0] == '\0' || !map__prefix_good(lambda->name)))
@@ -140,6 +173,8 @@ static enum sluice_status read_lambda(const struct map__reading *reading, const 
         status = map__refuse(reading, "cluster map: lambda %.64s: %s", lambda->name, error);
     if (status == SLUICE_OK)
         status = check_timed(reading, lambda);
+    if (status == SLUICE_OK)
+        status = check_selector(reading, lambda);
     if (status == SLUICE_OK && json_object_get(item, "canary") != NULL)
         status = read_canary(reading, json_object_get(item, "canary"), lambda);
     return status;

@@ -19,6 +19,8 @@ static bool read_share(struct edit *edit, uint32_t *out)
 /* What the upload does not say is as with the version in service, since the two share its feeds. */
 static enum sluice_status inherit(const struct edit *edit, const struct map_lambda *lambda, struct map_lambda *canary)
 {
+    if (canary->options.selector[0] == '\0')
+        memcpy(canary->options.selector, lambda->options.selector, SELECTOR_BYTES);
     if (json_object_get(edit->document, "placement") == NULL) {
         free(canary->placement);
         canary->placement = strdup(lambda->placement);

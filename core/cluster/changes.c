@@ -540,7 +540,7 @@ static enum sluice_status take_order(struct edit *edit, struct map_lambda *lambd
 /* Older releases ignore these members, so this one does too while they may be in the cluster. */
 static void take_options(struct edit *edit, struct map_lambda *lambda)
 {
-    char error[128];
+    char error[LAMBDA_OPTION_ERROR_BYTES];
     if (edit->next->level < MAP_LEVEL_OPTIONS)
         return;
     const struct map_lambda *former = map_lambda_find(edit->next, lambda->name);

@@ -57,6 +57,7 @@ static char *member_fill(struct lambda__member *self, const struct lambda__event
     self->view.object.key = memcpy(text, event->text, text_size(event));
     self->view.object.content_type = text + event->key_size + 1;
     self->owner = event->owner == NULL ? NULL : buf_ref(event->owner);
+    self->content_type_size = event->content_type_size;
     text += text_size(event);
     if (trace != NULL) {
         sluice_trace_text(trace, text);
@@ -65,14 +66,31 @@ static char *member_fill(struct lambda__member *self, const struct lambda__event
     return text + SLUICE_TRACE_TEXT_BYTES;
 }
 
+struct lambda__batch *lambda__batch_of(struct lambda__event *const *events, uint32_t count)
+{
+    size_t size = sizeof(struct lambda__batch);
+    for (uint32_t i = 0; i < count; i++)
+        size += sizeof(struct lambda__member) + text_size(events[i]) + SLUICE_TRACE_TEXT_BYTES;
+    struct lambda__batch *self = malloc(size);
+    if (self == NULL)
+        return NULL;
+    atomic_init(&self->refs, 1);
+    self->count = count;
+    char *text = (char *)&self->members[count];
+    for (uint32_t i = 0; i < count; i++) {
+        text = member_fill(&self->members[i], events[i], text);
+        self->events[i] = &self->members[i].view;
+    }
+    return self;
+}
+
 struct lambda__batch *lambda__batch_form(struct lambda__event *event)
 {
     struct lambda_feed *feed = event->item.feed;
-    const struct lambda__event *each = event, *last = event;
+    struct lambda__event *members[LAMBDA_BATCH_MAX], *each = event, *last = event;
     uint32_t count = 0;
     uint64_t bytes = 0;
-    size_t size = sizeof(struct lambda__batch);
-    if (event->attempts > 1 || event != feed->oldest)
+    if (event->attempts > 0 || event != feed->oldest)
         return NULL;
     for (; each != NULL && count < event->lambda->options.batch && may_join(each, event->lambda); each = each->newer) {
         bytes += each->value_size;
@@ -81,27 +99,16 @@ struct lambda__batch *lambda__batch_form(struct lambda__event *event)
         if (event->lambda->latest && lambda__event_number(event) <= feed->pinned &&
             lambda__event_number(each) > feed->pinned)
             break;
-        count += !each->superseded;
-        size += sizeof(struct lambda__member) + text_size(each) + SLUICE_TRACE_TEXT_BYTES;
+        if (!each->superseded)
+            members[count++] = each;
         last = each;
     }
     /* With the order "latest" and more keys than a batch holds, every waiting key gets a turn before any gets two. */
     if (count > 0 && lambda__event_number(last) > feed->pinned)
         feed->pinned = lambda__event_number(lambda__event_number(event) > feed->pinned ? feed->newest : last);
-    struct lambda__batch *self = count < 2 ? NULL : malloc(size);
-    if (self == NULL)
-        return NULL;
-    atomic_init(&self->refs, 1);
-    self->count = 0;
-    char *text = (char *)&self->members[count];
-    for (each = event; self->count < count; each = each->newer) {
-        if (each->superseded)
-            continue;
-        text = member_fill(&self->members[self->count], each, text);
-        self->events[self->count] = &self->members[self->count].view;
-        self->count++;
-    }
-    event->batch_end = lambda__event_number(last);
+    struct lambda__batch *self = count < 2 ? NULL : lambda__batch_of(members, count);
+    if (self != NULL)
+        event->batch_end = lambda__event_number(last);
     return self;
 }
 

@@ -21,14 +21,17 @@ struct lambda__batch {
     struct lambda__member {
         struct sluice_event view;
         struct buf *owner;
+        uint32_t content_type_size; /* with its trace context */
     } members[];
 };
 /* The event has just become its feed's newest, and may fill the batch for which the oldest one waits. */
 void lambda__batch_enter(struct lambda__event *event);
 /* Until when the event, which may begin, waits for its batch to fill; 0: it does not. */
 uint64_t lambda__batch_due(const struct lambda__event *event);
-/* The event begins a run, and takes the events behind it along. NULL: it runs alone. */
+/* The event is about to begin a run, and takes the events behind it along. NULL: it runs alone. */
 struct lambda__batch *lambda__batch_form(struct lambda__event *event);
+/* Without the lock: a batch of these events, which it copies. NULL: no memory. */
+struct lambda__batch *lambda__batch_of(struct lambda__event *const *events, uint32_t count);
 /* Without the lock: `view` becomes the batch's last event, and the context reads as of that. */
 void lambda__batch_open(struct lambda__batch *self, struct sluice_event *view, struct sluice_context *context);
 /* Any thread; both accept NULL. */

@@ -9,6 +9,7 @@
 #include "core/base/crc.h"
 #include "core/lambda/delivery__.h"
 #include "core/lambda/origin__.h"
+#include "core/lambda/remote__.h"
 #include "core/lambda/timed__.h"
 
 static void intake_push(struct lambda_host *host, struct lambda__item *item)
@@ -373,9 +374,9 @@ bool lambda__may_run(const struct lambda_host *self, const struct lambda *lambda
     bool sends = lambda->ready_first != NULL && lambda->ready_first->sending;
     bool can_call =
         lambda->overdue < LAMBDA__OVERDUE_MAX && (!lambda->isolated || lambda->running < lambda->limits.processes);
-    if (lambda->running < self->options.workers && (can_call || sends))
+    if (lambda->running < self->options.workers && ((can_call && !lambda->absent) || sends))
         return true;
-    return lambda->placement == LAMBDA_SPREAD && lambda__away_may_run(self, lambda);
+    return (lambda->placement == LAMBDA_SPREAD || lambda->selects) && lambda__away_may_run(self, lambda);
 }
 
 /* For a picked event that has no result yet. Returns the event to work on, which is `sending` if it is not to run. */
@@ -426,7 +427,7 @@ struct lambda__event *lambda__pick(struct lambda_host *self)
         }
         if (!event->sending)
             event = before_run(event);
-        if (event->item.feed->peer_count > 0)
+        if (event->item.feed->peers != 0 || lambda->selects)
             lambda__away_choose(event);
         event->state = LAMBDA__HELD;
         event->item.feed->held++;

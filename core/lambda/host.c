@@ -11,6 +11,7 @@
 
 #include "core/base/log.h"
 #include "core/lambda/crash__.h"
+#include "core/lambda/remote__.h"
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/timed__.h"
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "core/base/log.h"
-#include "core/lambda/lambda__.h"
+#include "core/lambda/remote__.h"
 
 #define REPORT_PAUSE_FIRST_NS (100 * NS_PER_MS)
 #define REPORT_PAUSE_LAST_NS  (1 * NS_PER_S)
@@ -86,7 +86,7 @@ static void watch_runs(struct lambda_host *self, uint64_t now, uint64_t *until)
     /* Nobody tells when another node may be asked again. */
     bool spread = false;
     for (const struct lambda *lambda = self->turn_first; lambda != NULL && !spread; lambda = lambda->turn_next)
-        spread = lambda->placement == LAMBDA_SPREAD;
+        spread = lambda->selects ? lambda->selected != 0 : lambda->placement == LAMBDA_SPREAD;
     if (spread)
         earlier(until, now + LAMBDA__TICK_NS);
 }

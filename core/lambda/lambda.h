@@ -115,8 +115,7 @@ struct lambda_errand {
     uint32_t shard;
     uint32_t timeout_ms;
     uint64_t ticket;
-    const void *body; /* a wire_lambda_run */
-    size_t size;
+    struct buf *request; /* a wire_lambda_run; borrowed */
 };
 
 /* Synchronous, any thread but the reactor, several at a time. They return by the call's deadline. Pointers given are
@@ -204,7 +203,7 @@ struct lambda_host_options {
     uint64_t check_ns;         /* wall clock and processor time of a check; 0: 5 s */
     uint32_t queue_events_max; /* of a feed; 0: 1,024 */
     uint64_t queue_bytes_max;  /* of a feed's values; 0: 16 MiB */
-    uint16_t node;             /* names the steps of traces where every replica runs a lambda */
+    uint16_t node;             /* this one's number */
     bool gathers;              /* the reactor calls lambda_host_rest or lambda_host_call after it has offered events */
 
     uint64_t resource_bytes; /* the budget of cached resources in this node's memory; 0: 2 GiB */
@@ -217,6 +216,9 @@ struct lambda_host_options {
     const char *python_environments; /* the folder of those that a bundle may name, or NULL. Not copied */
     uint64_t wheel_keep_ns;          /* so long unused wheels and unpacked bundles are kept; 0: one hour */
     uint32_t free_percent;           /* of the disk, that unpacking leaves free */
+
+    bool compute; /* as in struct map_node: with the labels it decides which lambdas are loaded here */
+    char labels[LABELS_BYTES];
 };
 
 /* Copies the options and starts the threads. On failure `error` says why. */
@@ -299,9 +301,8 @@ void lambda_feed_locate(struct lambda_feed *feed, const struct map *map);
  * this is called again, so that it misses nothing. */
 void lambda_feed_serve(struct lambda_feed *feed, struct lambda *lambda, struct lambda *canary, uint32_t share,
                        struct lambda *upcoming);
-/* Which nodes may be asked to run it: other replicas of the shard that can be reached. */
-#define LAMBDA_PEERS_MAX MAP_REPLICAS_MAX
-void lambda_feed_peers(struct lambda_feed *feed, uint16_t own, const uint16_t *nodes, size_t count);
+/* Which nodes may be asked to run it: a mask of the other replicas of the shard that can be reached. */
+void lambda_feed_peers(struct lambda_feed *feed, uint64_t nodes);
 /* Events up to this platform time may have been in the hands of a former leader, which may have parked them. Before the
  * first offer. */
 void lambda_feed_inherits(struct lambda_feed *feed, uint64_t time);
@@ -347,8 +348,12 @@ void lambda_feed_stop(struct lambda_feed *feed);
 /* --- Runs for other nodes -------------------------------------------------------------------------------------------
  */
 
-/* The answer to env.run, any thread: OK and the effects (wire_lambda_effect), UNPROCESSABLE and why the run failed;
- * with anything else it has not run to its end, and runs here. */
+/* Reactor, after lambda_host_apply_map and when `reachable` has changed: the mask of the other nodes that can be asked.
+ * A lambda with a selector runs on those of them that match. */
+void lambda_host_reach(struct lambda_host *self, const struct map *map, uint64_t reachable);
+
+/* The answer to env.run, any thread: OK and the effects (wire_lambda_effect), UNPROCESSABLE and why the run failed, or
+ * as protocol/errand.h says; with anything else it has not run to its end, and runs here or on another node. */
 void lambda_host_ran(struct lambda_host *self, uint64_t ticket, enum sluice_status status, const void *body,
                      size_t size);
 
@@ -361,6 +366,10 @@ typedef void (*lambda_guest_done)(void *arg, enum sluice_status status, const vo
 enum sluice_status lambda_host_run(struct lambda_host *self, const char *name, uint64_t version, uint32_t shard,
                                    uint64_t epoch, const struct version *event, const struct run_origin *origin,
                                    lambda_guest_done done, void *arg) SLUICE_MUST_CHECK;
+/* The same for a request that carries its events (protocol/errand.h), of which it takes references. INVALID: it is
+ * malformed. */
+enum sluice_status lambda_host_run_errand(struct lambda_host *self, uint32_t shard, struct buf *request,
+                                          lambda_guest_done done, void *arg) SLUICE_MUST_CHECK;
 
 /* --- Delta codecs ---------------------------------------------------------------------------------------------------
  */

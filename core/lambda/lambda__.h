@@ -102,6 +102,8 @@ struct lambda {
     unsigned timed;          /* the kinds of its registrations that need timers, see timed__.h */
     char *path;
     bool isolated; /* runs in processes of its own; `library` has patterns and no code then */
+    bool selects;  /* it has a selector: any node that matches may run any of its events */
+    bool absent;   /* this node does not load it. It has patterns and no code, and all of its runs are elsewhere */
     enum lambda_placement placement;
     enum lambda__order order;
     struct lambda_options options;
@@ -122,6 +124,7 @@ struct lambda {
     bool in_turn;
     unsigned running;
     unsigned overdue;                   /* runs past their deadline that have not returned */
+    uint64_t selected;                  /* a mask of the other nodes that match its selector and can be reached */
     unsigned away[LAMBDA__NODES];       /* events that another node was asked to run, by node */
     uint64_t shunned_ns[LAMBDA__NODES]; /* it is not asked until then */
     struct lambda__trial trial;
@@ -298,7 +301,7 @@ struct lambda__event {
     bool replays;    /* asks that a parked event be handled again; its value is the note */
     bool timer;      /* a timer has fired: the key is the timer's, the version and the value are its record's */
     bool parked;     /* now, or by a former leader */
-    bool stays;      /* was away once, and runs on this node from now on */
+    bool stays;      /* was away once, and runs on this node from now on, unless its lambda selects */
     uint16_t node;   /* is away there; 0: it is not */
     uint64_t ticket; /* by which the answer finds it */
     bool sending;    /* the callbacks have returned 0, or it is being parked; the outbox is what is left to do */
@@ -392,14 +395,13 @@ struct lambda_feed {
     struct lambda_backfill backfill;
     struct lambda__mark marks[LAMBDA__MARKS]; /* from `mark_first` on, round */
     unsigned mark_first, mark_count;
-    uint64_t sent, sent_confirmed;         /* effects; those that may be forgotten */
-    _Atomic uint64_t confirmed;            /* what the watermark is made of; 0 none */
-    uint64_t passed_seen;                  /* before the intake was last drained */
-    char stall[WIRE_KEY_BYTES_MAX + 256];  /* why the event that stalled last did so */
-    bool starved;                          /* refused for want of memory */
-    uint16_t own, peers[LAMBDA_PEERS_MAX]; /* nodes that may be asked to run an event */
-    unsigned peer_count;
-    struct lambda__guest *guest; /* it has one event, for another node; NULL: it is a shard's */
+    uint64_t sent, sent_confirmed;        /* effects; those that may be forgotten */
+    _Atomic uint64_t confirmed;           /* what the watermark is made of; 0 none */
+    uint64_t passed_seen;                 /* before the intake was last drained */
+    char stall[WIRE_KEY_BYTES_MAX + 256]; /* why the event that stalled last did so */
+    bool starved;                         /* refused for want of memory */
+    uint64_t peers;                       /* a mask of the other replicas that may be asked to run an event */
+    struct lambda__guest *guest;          /* it has one event, for another node; NULL: it is a shard's */
 };
 
 static inline struct run_feed lambda__feed_of(const struct lambda_feed *feed, uint64_t settled)
@@ -652,6 +654,8 @@ bool lambda__trace_begin(struct sluice_context *context, const struct lambda__ev
 void lambda__garbage_add(struct lambda_host *host, struct lambda__event *event);
 /* Under host->lock: the callbacks have failed on another node. */
 void lambda__run_failed(struct lambda_host *host, struct lambda__event *event, const char *error);
+/* Under host->lock: the run is discarded and repeated, which is no failure. */
+void lambda__run_again(struct lambda_host *host, struct lambda__event *event);
 
 /* effects.c */
 /* Lays them out as wire_lambda_effect, one behind the other; returns their size. NULL: only that. */
@@ -659,29 +663,6 @@ uint64_t lambda__effects_lay(const struct lambda__outbox *outbox, uint8_t *out);
 /* One effect, judged anew: INVALID for what the other side could not have been allowed to put down. Its value is copied
  * while a process may change it; nothing is made of it but bytes. */
 int lambda__effect_take(struct sluice_context *context, const uint8_t *at, uint64_t size, uint64_t *used);
-
-/* away.c; under host->lock. */
-/* For a lambda that has its threads: is its next event another node's, who ran it or could now? That does not wait for
- * the runs here. */
-bool lambda__away_may_run(const struct lambda_host *host, const struct lambda *lambda);
-/* Sets event->node: that of the replicas which the key belongs to, of those that have room. */
-void lambda__away_choose(struct lambda__event *event);
-/* The event is this node's again: it came back, is overdue, or is dropped. */
-void lambda__away_over(struct lambda__event *event);
-void lambda__away_overdue(struct lambda__event *event);
-/* Called without the lock, comes back with it: asks event->node to run it. */
-void lambda__away_go(struct lambda_host *host, struct lambda__event *event);
-
-/* guest.c */
-bool lambda__guest_late(const struct lambda__guest *self, uint64_t now);
-void lambda__guest_answer(const struct lambda__guest *self, enum sluice_status status, const void *body, size_t size);
-/* Comes and goes with host->lock: the run is over, or (`abandoned`) returned after it had been answered for. */
-void lambda__guest_end(struct lambda_host *host, struct lambda__event *event, enum sluice_status status,
-                       const char *error, bool abandoned);
-/* Under host->lock: those that have not begun will not. */
-void lambda__guests_stop(struct lambda_host *host);
-/* The workers have left: frees those that had no turn, where runs that do not return held their lambda up. */
-void lambda__guests_free(struct lambda_host *host);
 
 /* parked.c */
 enum sluice_status lambda__parked_pattern(const char *lambda, struct pattern **out) SLUICE_MUST_CHECK;

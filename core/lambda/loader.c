@@ -52,6 +52,8 @@ struct lambda *lambda__create(struct lambda_host *host, struct lambda__slot *slo
     self->placement = lambda__placed(entry);
     self->order = lambda__ordered(entry);
     self->options = entry->options;
+    self->selects = entry->options.selector[0] != '\0';
+    self->absent = !map_loads(entry->options.selector, host->options.compute, host->options.labels);
     (void)lambda__limits_resolve(host, &self->options.limits, &self->limits, self->error); /* judged by load */
     self->identity = entry->identity;
     self->from_ns = entry->from_ns;
@@ -207,6 +209,8 @@ static enum sluice_status load(struct lambda_host *host, struct lambda *self, ch
         snprintf(error, error_size, "%s", lambda__timed_error(self));
         return SLUICE_UNPROCESSABLE;
     }
+    if (self->absent)
+        return SLUICE_OK;
     if (!lambda__limits_resolve(host, &self->options.limits, &(struct lambda_limits){0}, error))
         return SLUICE_FORBIDDEN;
     if (!self->isolated && !host->options.allow_inprocess) {
@@ -344,12 +348,15 @@ static void install(struct lambda_host *self, struct lambda *lambda, enum sluice
     pthread_mutex_unlock(&self->lock);
     if (!wanted)
         return;
-    if (status == SLUICE_OK)
+    if (status == SLUICE_OK && !lambda->absent)
         lambda__print(slot, "version %llu is active", (unsigned long long)lambda->version);
-    else
+    else if (status != SLUICE_OK)
         lambda__print(slot, "version %llu can't be loaded: %s", (unsigned long long)lambda->version, error);
     LOG_INFO("lambda", "%s version %llu: %s%s", slot->name, (unsigned long long)lambda->version,
-             status == SLUICE_OK ? "active" : "failed: ", error);
+             status != SLUICE_OK ? "failed: "
+             : lambda->absent    ? "runs on other nodes"
+                                 : "active",
+             error);
     lambda_unref(former);
     lambda__tell_changed(self);
 }
@@ -377,7 +384,7 @@ static void job_load(struct lambda_host *self, struct lambda *lambda)
     }
     (void)instance_remove(self, lambda);
     enum sluice_status status = load(self, lambda, error);
-    if (status == SLUICE_OK || lambda->loading != NULL) {
+    if ((status == SLUICE_OK && !lambda->absent) || lambda->loading != NULL) {
         lambda->next_instance = self->instances;
         self->instances = lambda;
     }

@@ -145,7 +145,7 @@ bool lambda__outbox_finish(struct lambda__event *event)
     char key[NOTE_KEY_BYTES];
     /* With a generation, a note is a commit like any other. */
     bool claims = feed->generation == 0 && event->time <= feed->inherited && (outbox->first != NULL || event->replays);
-    if (!claims && !event->replays)
+    if ((!claims && !event->replays) || feed->guest != NULL) /* the node that has asked for the run adds them */
         return true;
     note_key(event, key);
     if (event->replays) {

@@ -6,6 +6,7 @@
 
 #include "core/base/text.h"
 #include "core/lambda/delivery__.h"
+#include "core/lambda/remote__.h"
 #include "core/lambda/resources/resources__.h"
 
 struct lambda_log_subscription {
@@ -228,6 +229,14 @@ static uint64_t stalled_of(const struct lambda__slot *slot, char error[LAMBDA__E
     return count;
 }
 
+/* The version whose events wait for a node that it selects; NULL: none. */
+static const struct lambda *stranded_of(const struct lambda__slot *slot)
+{
+    return lambda__away_stranded(slot->current) > 0  ? slot->current
+           : lambda__away_stranded(slot->canary) > 0 ? slot->canary
+                                                     : NULL;
+}
+
 static const char *state_name(const struct lambda__slot *slot)
 {
     if (!slot->enabled)
@@ -236,6 +245,8 @@ static const char *state_name(const struct lambda__slot *slot)
         return "loading";
     if (slot->current->state == LAMBDA__FAILED)
         return "failed";
+    if (stranded_of(slot) != NULL)
+        return "waiting";
     return behind_of(slot) != NULL ? "behind" : "active";
 }
 
@@ -275,6 +286,10 @@ static json_t *slot_json(struct lambda__slot *slot)
                  "Make its runs shorter, give the nodes more lambda-workers, or the pool a longer retention",
                  (unsigned long long)behind->behind_from, (unsigned long long)behind->behind_upto, behind->shard);
     uint64_t stalled = stalled_of(slot, error);
+    const struct lambda *stranded = stranded_of(slot);
+    if (stranded != NULL)
+        snprintf(error, sizeof(error), "events wait: node %u reaches no node that matches the selector \"%s\"",
+                 slot->host->options.node, stranded->options.selector);
     if (lambda != NULL && lambda->overdue > 0)
         snprintf(error, sizeof(error),
                  "%u run%s past the deadline and not returned; code in this process can't be stopped%s",
@@ -308,12 +323,15 @@ static json_t *slot_json(struct lambda__slot *slot)
     json_object_set_new(out, "resource_load_ns", number(slot->statistics.resource_load_ns));
     json_object_set_new(out, "resource_evictions", number(slot->statistics.resource_evictions));
     json_object_set_new(out, "resource_bytes", number(lambda__resources_bytes(slot)));
-    json_object_set_new(out, "stalled", number(stalled));
+    json_object_set_new(out, "stalled",
+                        number(stalled > lambda__away_stranded(stranded) ? stalled : lambda__away_stranded(stranded)));
     json_object_set_new(out, "queued", number(queued));
     json_object_set_new(out, "lag_ns", number(lag_ns));
     json_object_set_new(out, "run_ns", number(slot->statistics.run_ns));
     json_object_set_new(out, "overdue", number(lambda == NULL ? 0 : lambda->overdue));
-    if (lambda != NULL && lambda->isolated && sandbox_warning() != NULL)
+    if (lambda != NULL && lambda->absent)
+        json_object_set_new(out, "selected", json_false());
+    else if (lambda != NULL && lambda->isolated && sandbox_warning() != NULL)
         json_object_set_new(out, "warning", json_string(sandbox_warning()));
     if (slot->arrival_count > 0) {
         json_object_set_new(out, "times", lambda__arrivals_json(slot, false));

@@ -6,6 +6,7 @@
 #include "core/lambda/crash__.h"
 #include "core/lambda/delivery__.h"
 #include "core/lambda/origin__.h"
+#include "core/lambda/remote__.h"
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/timed__.h"
 #include "core/lambda/values__.h"
@@ -49,16 +50,20 @@ void lambda__run_begin(struct lambda_host *host, struct lambda__run *run, struct
         lambda__keeper_due(host, run->started_ns + lambda__deadline_ns(event->lambda));
     if (feed->guest != NULL && lambda__guest_late(feed->guest, run->started_ns))
         atomic_store(&feed->stopped, true);
-    if (event->sending || event->node != 0 || atomic_load(&feed->stopped))
+    if (event->sending || atomic_load(&feed->stopped))
+        return;
+    if (event->node != 0 && event->lambda->options.batch > 1)
+        run->batch = lambda__batch_form(event);
+    if (lambda__away_leaves(event))
         return;
     run->listed = true;
     run->next = host->runs;
     if (host->runs != NULL)
         host->runs->previous = run;
     host->runs = run;
-    event->attempts++;
     if (event->lambda->options.batch > 1)
-        run->batch = lambda__batch_form(event);
+        run->batch = feed->guest != NULL ? lambda__guest_batch(feed->guest) : lambda__batch_form(event);
+    event->attempts++;
     event->lambda->trial.runs++;
     feed->slot->statistics.runs++;
 }
@@ -217,7 +222,8 @@ void lambda__run_abandon(struct lambda_host *host, struct lambda__run *run)
         lambda__worker_wake(host);
     }
     if (feed->guest != NULL)
-        lambda__guest_answer(feed->guest, SLUICE_UNPROCESSABLE, error, strlen(error));
+        lambda__guest_answer(feed->guest, event->lambda->selects ? SLUICE_GONE : SLUICE_UNPROCESSABLE, error,
+                             strlen(error));
     else
         lambda__print(feed->slot, "run on %s is %s: %s", lambda__event_label(event).text, parks ? "parked" : "given up",
                       error);
@@ -267,8 +273,8 @@ void lambda__run_failed(struct lambda_host *host, struct lambda__event *event, c
         try_later(host, event);
 }
 
-/* Under the lock. The pause is random, so that the runs that share a name do not meet again. */
-static void run_again(struct lambda_host *host, struct lambda__event *event)
+/* The pause is random, so that the runs that share a name do not meet again. */
+void lambda__run_again(struct lambda_host *host, struct lambda__event *event)
 {
     uint64_t now = clock_monotonic_ns();
     uint32_t doublings = event->conflicts < CONFLICT_DOUBLINGS ? event->conflicts : CONFLICT_DOUBLINGS;
@@ -330,7 +336,7 @@ static void settle(struct lambda_host *host, const struct lambda__run *run, enum
         try_later(host, event);
         return;
     } else if (outcome == OUTCOME_CONFLICT) {
-        run_again(host, event);
+        lambda__run_again(host, event);
         return;
     } else {
         if (!event->parked && !event->superseded)
@@ -439,8 +445,10 @@ static enum lambda__outcome run_callbacks(struct lambda_host *host, struct lambd
 }
 
 /* What whoever asked for the run is told. */
-static enum sluice_status status_of(enum lambda__outcome outcome)
+static enum sluice_status status_of(const struct lambda *lambda, enum lambda__outcome outcome)
 {
+    if (outcome == OUTCOME_CONFLICT && lambda->selects)
+        return SLUICE_CONFLICT;
     return outcome == OUTCOME_DONE     ? SLUICE_OK
            : outcome == OUTCOME_FAILED ? SLUICE_UNPROCESSABLE
            : outcome == OUTCOME_UNSENT ? SLUICE_UNAVAILABLE
@@ -454,8 +462,8 @@ void lambda__run_work(struct lambda_host *host, struct lambda__run *run)
     struct sluice_context context;
     enum lambda__outcome outcome = OUTCOME_DISCARD;
     bool abandoned = false, locked = run->listed;
-    if (event->node != 0) {
-        lambda__away_go(host, event);
+    if (lambda__away_leaves(event)) {
+        lambda__away_go(host, event, run->batch);
         return;
     }
     context.error[0] = '\0';
@@ -465,7 +473,7 @@ void lambda__run_work(struct lambda_host *host, struct lambda__run *run)
     if (feed->guest != NULL) {
         if (!locked)
             pthread_mutex_lock(&host->lock);
-        lambda__guest_end(host, event, status_of(outcome), context.error, abandoned);
+        lambda__guest_end(host, event, status_of(event->lambda, outcome), context.error, abandoned);
         return;
     }
     if (abandoned) {

@@ -150,7 +150,8 @@ void lambda__workers_grow(struct lambda_host *self)
     bool wanted = able < self->options.workers;
     if (!wanted && !lambda__worker_idle(self) && able < self->options.workers * LAMBDA__GROWTH)
         for (const struct lambda *lambda = self->turn_first; lambda != NULL && !wanted; lambda = lambda->turn_next)
-            wanted = (lambda->running == 0 || lambda->placement == LAMBDA_SPREAD) && lambda__may_run(self, lambda);
+            wanted = (lambda->running == 0 || lambda->placement == LAMBDA_SPREAD || lambda->selects) &&
+                     lambda__may_run(self, lambda);
     if (!wanted || self->stopping)
         return;
     if (spawn(self) != SLUICE_OK)

@@ -91,6 +91,7 @@ struct node__lambdas {
     struct node__codecs *codecs;               /* codecs.c */
     struct node__visit *visits;                /* spread.c: runs for other nodes */
     _Atomic(struct node__visit *) visits_over; /* of those, what is to be answered */
+    uint64_t answering;                        /* a mask of the nodes that the host was told of */
     pthread_mutex_t host_lock;                 /* for answers of other nodes, which may come late */
     bool host_open;
     bool closed; /* no feeds, checks or tails any more */
@@ -124,8 +125,8 @@ enum sluice_status lambda_writes__state_pool(struct node__lambdas *self,
 /* Any thread: the reactor has a round. */
 void lambda_env__wake(struct node__lambdas *self);
 
-/* spread.c: lambdas with the placement `spread`, whose runs may be another replica's. */
-/* Tells the feeds whom they may ask. */
+/* spread.c: lambdas with the placement `spread` or a selector, whose runs may be another node's. */
+/* Tells the feeds and the host whom they may ask. */
 void spread__peers(struct node__lambdas *self);
 /* As in lambda_env. */
 bool spread__run(void *arg, const struct lambda_errand *what);

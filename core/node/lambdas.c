@@ -60,7 +60,7 @@ enum sluice_status lambdas__start(struct node *self)
     if (status != SLUICE_OK)
         return status;
     char *directory = data__path(self, "lambdas");
-    const struct lambda_host_options options = {
+    struct lambda_host_options options = {
         .env = lambda_env__make(lambdas),
         .directory = directory,
         .allow_inprocess = self->options.allow_inprocess,
@@ -77,7 +77,9 @@ enum sluice_status lambdas__start(struct node *self)
         .free_percent = self->options.free_percent_min,
         .node = self->options.id,
         .gathers = true,
+        .compute = self->options.compute,
     };
+    memcpy(options.labels, self->options.labels, sizeof(options.labels));
     status = directory == NULL ? SLUICE_MEMORY : lambda_host_create(&options, &lambdas->host, error, sizeof(error));
     free(directory);
     if (status != SLUICE_OK) {

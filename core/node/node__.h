@@ -282,6 +282,8 @@ void lambdas__role(void *arg, uint32_t group, uint64_t epoch, bool leading);
 void lambdas__left(void *arg, uint32_t group, uint64_t epoch);
 /* A node can be reached, or can't any more. */
 void lambdas__peers_changed(struct node *self);
+/* spread.c: now and then, since nothing signals that a node has fallen silent. */
+void spread__look(struct node *node);
 void lambdas__request(struct node *self, struct fabric_link *link, const struct wire_header *header, const void *body);
 void lambdas__link_down(struct node *self, struct fabric_link *link);
 void lambdas__cancel(struct node *self, struct fabric_link *link, uint64_t request_id);

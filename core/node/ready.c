@@ -84,6 +84,7 @@ void ready__look(struct node *self)
         return;
     const struct node__reach reach = own_reach(self, now);
     tell_peers(self, &reach);
+    spread__look(self);
     for (size_t i = 0; i < self->member_count; i++) {
         const struct node__member *member = &self->members[i];
         bool lacks = member->reach_heard && lacks_clients(&member->reach, &reach);

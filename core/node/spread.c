@@ -1,44 +1,58 @@
-/* Runs of lambdas that one node does for another: this one asks (struct errand), or is asked (struct visit). Who is
- * asked has the event itself, and runs the lambda once its own replica has got there. */
+/* Runs of lambdas that one node does for another: this one asks (struct asking), or is asked (struct visit). A replica
+ * that is asked has the event itself, and runs the lambda once it has got there. A selected node is sent the event. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "client/client.h"
 #include "core/node/lambda_env.h"
+#include "protocol/errand.h"
 
-#define LAG_NS (250 * NS_PER_MS) /* so long a run waits for the replica to get to its event */
+#define LAG_NS    (250 * NS_PER_MS) /* so long a run waits for the replica to get to its event */
+#define SILENT_NS (3 * NS_PER_S)    /* the link to a frozen or cut-off node stays up */
 
 /* ---- Asking ---- */
 
+static uint64_t answering(const struct node *node)
+{
+    uint64_t nodes = 0;
+    for (size_t i = 0; i < node->member_count; i++) {
+        const struct node__member *member = &node->members[i];
+        if (member->link != NULL && (member->heard_ns == 0 || node->round_ns < member->heard_ns + SILENT_NS))
+            nodes |= UINT64_C(1) << member->id;
+    }
+    return nodes;
+}
+
+void spread__look(struct node *node)
+{
+    if (node->lambdas != NULL && node->lambdas->answering != answering(node))
+        lambdas__peers_changed(node);
+}
+
 void spread__peers(struct node__lambdas *self)
 {
-    struct node *node = self->node;
+    const struct map *map = node__map(self->node);
+    self->answering = answering(self->node);
+    if (map == NULL || self->closed)
+        return;
+    lambda_host_reach(self->host, map, self->answering);
     for (const struct node__feed *feed = self->feeds; feed != NULL; feed = feed->next) {
-        const struct map_shard *shard = map_shard_find(node__map(node), feed->group);
-        uint16_t nodes[LAMBDA_PEERS_MAX];
-        size_t count = 0;
-        if (lambda_placement(feed->lambda) != LAMBDA_SPREAD || shard == NULL)
-            continue;
-        for (size_t i = 0; i < shard->replica_count; i++) {
-            const struct node__member *member = members__find(node, shard->replicas[i].node);
-            if (member != NULL && member->id != node->options.id && member->link != NULL)
-                nodes[count++] = member->id;
-        }
-        lambda_feed_peers(feed->sink, node->options.id, nodes, count);
+        const struct map_shard *shard = map_shard_find(map, feed->group);
+        if (lambda_placement(feed->lambda) == LAMBDA_SPREAD && shard != NULL)
+            lambda_feed_peers(feed->sink, map_wanted(shard) & self->answering);
     }
 }
 
-struct errand {
+struct asking {
     struct inner_call call;
     struct node__lambdas *self;
-    struct lambda_errand what; /* its body is the one here */
-    uint8_t body[];
+    struct lambda_errand what; /* with a reference to its request */
 };
 
 static void ran(void *arg, const struct sluice_answer *answer)
 {
-    struct errand *errand = arg;
+    struct asking *errand = arg;
     struct node__lambdas *self = errand->self;
     const struct sluice_object *effects = answer->object_count == 1 ? answer->objects : NULL;
     /* Without an answer from there it is not the lambda that failed. */
@@ -49,28 +63,30 @@ static void ran(void *arg, const struct sluice_answer *answer)
         lambda_host_ran(self->host, errand->what.ticket, status, effects == NULL ? NULL : effects->data,
                         effects == NULL ? 0 : effects->data_size);
     pthread_mutex_unlock(&self->host_lock);
+    buf_unref(errand->what.request);
     free(errand);
 }
 
 static void start(struct sluice_client *client, struct inner_call *call)
 {
-    struct errand *errand = call->arg;
-    sluice__lambda_run(client, errand->what.node, errand->what.shard, errand->body, errand->what.size,
-                       errand->what.timeout_ms, ran, errand);
+    struct asking *errand = call->arg;
+    sluice__lambda_run(client, errand->what.node, errand->what.shard, errand->what.request->data,
+                       errand->what.request->size, errand->what.timeout_ms, ran, errand);
 }
 
 bool spread__run(void *arg, const struct lambda_errand *what)
 {
     struct node__lambdas *self = arg;
-    struct errand *errand = malloc(sizeof(*errand) + what->size);
+    struct asking *errand = malloc(sizeof(*errand));
     if (errand == NULL)
         return false;
     errand->call = (struct inner_call){.start = start, .arg = errand};
     errand->self = self;
     errand->what = *what;
-    memcpy(errand->body, what->body, what->size);
+    (void)buf_ref(what->request);
     if (inner_post(self->inner, &errand->call))
         return true;
+    buf_unref(what->request);
     free(errand);
     return false;
 }
@@ -220,9 +236,33 @@ static bool sizes_good(const struct wire_lambda_run *run, size_t size)
            run->value_size <= WIRE_EVENT_BYTES_MAX;
 }
 
+static void serve_errand(struct node__lambdas *self, struct fabric_link *link, const struct wire_header *header,
+                         const void *body)
+{
+    struct node__visit *visit = malloc(sizeof(*visit));
+    struct buf *request = buf_dup(body, header->body_size);
+    enum sluice_status status = SLUICE_MEMORY;
+    if (visit != NULL && request != NULL) {
+        *visit =
+            (struct node__visit){.next = self->visits, .self = self, .link = link, .header = *header, .running = true};
+        status = lambda_host_run_errand(self->host, header->shard, request, over, visit);
+    }
+    buf_unref(request);
+    if (status == SLUICE_OK) {
+        self->visits = visit;
+        return;
+    }
+    free(visit);
+    host_reply(self->node->host, link, header, status, 0, NULL, 0);
+}
+
 void spread__serve(struct node__lambdas *self, struct fabric_link *link, const struct wire_header *header,
                    const void *body)
 {
+    if (errand_is(body, header->body_size)) {
+        serve_errand(self, link, header, body);
+        return;
+    }
     struct wire_lambda_run run = {0};
     if (header->body_size >= sizeof(run))
         memcpy(&run, body, sizeof(run));

@@ -4,10 +4,7 @@ import json
 import signal
 import sys
 
-from harness import BUILD, ROOT, Cluster, Process, free_ports
-
-sys.path.append(str(ROOT / "tests/cluster/lambdas"))
-
+from harness import BUILD, Cluster, Process, free_ports
 from lambda_kit import PATIENCE_S
 
 

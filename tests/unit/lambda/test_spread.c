@@ -119,8 +119,9 @@ static void carry(const struct lambda_errand *errand, struct letter *letter)
 {
     struct wire_lambda_run run;
     char key[64];
-    memcpy(&run, errand->body, sizeof(run));
-    snprintf(key, sizeof(key), "%.*s", (int)run.key_size, (const char *)errand->body + sizeof(run) + run.name_size);
+    memcpy(&run, errand->request->data, sizeof(run));
+    snprintf(key, sizeof(key), "%.*s", (int)run.key_size,
+             (const char *)errand->request->data + sizeof(run) + run.name_size);
     enum sluice_status status = run_far(run.lambda, run.revision, key, letter);
     if (status != SLUICE_OK)
         answer(letter, status, NULL, 0);
@@ -217,10 +218,11 @@ static void begin(enum manner manner, uint64_t away_ns)
     cr_assert_eq(lambda_host_create(&far, &test.far, error, sizeof(error)), SLUICE_OK, "%s", error);
     lambda_unref(load(test.far));
     options.env.run = ask;
+    options.node = 1;
     cr_assert_eq(lambda_host_create(&options, &test.near, error, sizeof(error)), SLUICE_OK, "%s", error);
     test.lambda = load(test.near);
     cr_assert_eq(lambda_feed_start(test.near, test.lambda, 3, 1, 1, 0, &test.feed), SLUICE_OK);
-    lambda_feed_peers(test.feed, 1, (const uint16_t[]){2, 3}, 2);
+    lambda_feed_peers(test.feed, 1u << 2 | 1u << 3);
     cr_assert_eq(pthread_create(&test.postman, NULL, bring, NULL), 0);
 }
 
@@ -351,7 +353,7 @@ Test(spread, a_node_that_is_lost_while_it_runs_an_event_is_not_waited_for)
     atomic_store(&test.far_halts, true);
     offer(test.feed, 1, 60, "x");
     EVENTUALLY(fake_status(test.far, "probe", "runs") > 0, "%s", lambda_host_status(test.far, "probe"));
-    lambda_feed_peers(test.feed, 1, NULL, 0);
+    lambda_feed_peers(test.feed, 0);
     balance(60);
     /* It was only cut off, and has finished meanwhile. */
     atomic_store(&test.far_halts, false);

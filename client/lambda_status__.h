@@ -1,0 +1,13 @@
+#ifndef CLIENT_LAMBDA_STATUS_INTERNAL_H
+#define CLIENT_LAMBDA_STATUS_INTERNAL_H
+
+#include "client/client__.h"
+
+#define LAMBDA_STATUS_WORDS_BYTES 400u
+
+/* A node that loads lambdas with this selector: one that has answered, or else one that is connected. 0: there is none,
+ * and `words` say why. */
+uint16_t lambda_status__loader(const struct gather *gather, const char *selector,
+                               char words[LAMBDA_STATUS_WORDS_BYTES]);
+
+#endif

@@ -1,0 +1,22 @@
+/* Any bytes as the request for a run. One that is accepted has its events inside it, and is written back as long. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/base/panic.h"
+#include "protocol/errand.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    static struct errand errand, again;
+    if (!errand_read(&errand, data, size))
+        return 0;
+    uint8_t *written = malloc(size);
+    ASSERT(written != NULL && errand_write(&errand, NULL) == size && errand_write(&errand, written) == size);
+    ASSERT(errand_read(&again, written, size) && strcmp(again.head.name, errand.head.name) == 0);
+    for (uint32_t i = 0; i < errand.head.count; i++)
+        ASSERT(memcmp(again.events[i].value, errand.events[i].value, errand.events[i].head.value_size) == 0);
+    free(written);
+    return 0;
+}
