@@ -8,13 +8,13 @@
 
 #define SILENCE_SECONDS 600 /* the store may have to examine every key before a restore continues */
 
-enum { OPTION_AT = 256, OPTION_NO_LAMBDAS, OPTION_ONLY_LAMBDAS };
+enum { OPTION_AT = 256, OPTION_NO_LAMBDAS, OPTION_ONLY_LAMBDAS, OPTION_NO_SELECTORS };
 
 struct restore {
     struct cli_common common;
     char at_text[CLI_TIME_BYTES];
     uint64_t at; /* 0: everything */
-    bool no_lambdas, only_lambdas;
+    bool no_lambdas, only_lambdas, no_selectors;
     char **paths;
     size_t path_count;
 
@@ -34,6 +34,8 @@ static const struct argp_option restore_options[] = {
     {"no-lambdas", OPTION_NO_LAMBDAS, NULL, 0, "Leave out lambdas, graphs and signing keys", 0},
     {"only-lambdas", OPTION_ONLY_LAMBDAS, NULL, 0,
      "Install only lambdas, graphs and signing keys; the store may have data", 0},
+    {"no-selectors", OPTION_NO_SELECTORS, NULL, 0,
+     "Leave out the selectors of pools and lambdas, for a cluster whose nodes lack those labels", 0},
     {0},
 };
 
@@ -54,6 +56,9 @@ static error_t parse_restore(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_ONLY_LAMBDAS:
         self->only_lambdas = true;
+        return 0;
+    case OPTION_NO_SELECTORS:
+        self->no_selectors = true;
         return 0;
     case ARGP_KEY_ARGS:
         self->paths = state->argv + state->next;
@@ -159,8 +164,11 @@ static int begin_files(struct restore *self)
 {
     const struct backup_chain *chain = &self->chain;
     int code = begin_run(self, chain->links[0]->begin, self->last_at, true);
-    for (size_t i = 0; code == CLI_OK && i < chain->length; i++)
-        code = restore_pools_create(chain, i, chain->links[i]->begin);
+    for (size_t i = 0; code == CLI_OK && i < chain->length; i++) {
+        json_t *begin = restore_begin_dup(chain->links[i]->begin, !self->no_selectors);
+        code = restore_pools_create(chain, i, begin);
+        json_decref(begin);
+    }
     return code;
 }
 
@@ -173,12 +181,13 @@ static int begin_streamed(struct restore *self, const json_t *begin)
     return code == CLI_OK ? restore_pools_create(&self->chain, self->chain.length, begin) : code;
 }
 
-static int take_begin(struct restore *self, json_t *begin)
+static int take_begin(struct restore *self, const json_t *original)
 {
     const struct backup_chain *chain = &self->chain;
-    bool known = chain->links != NULL && json_equal(begin, chain->links[chain->next - 1]->begin);
+    bool known = chain->links != NULL && json_equal(original, chain->links[chain->next - 1]->begin);
+    json_t *begin = restore_begin_dup(original, !self->no_selectors);
     int code = known || self->only_lambdas ? CLI_OK : begin_streamed(self, begin);
-    json_array_append(self->begins, begin);
+    json_array_append_new(self->begins, begin);
     backup_lambdas_free(&self->earlier);
     self->earlier = self->lambdas;
     self->lambdas = (struct backup_lambdas){.keep = true};

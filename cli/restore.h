@@ -5,6 +5,9 @@
 #include "cli/backup_chain.h"
 #include "cli/backup_lambdas.h"
 
+/* A copy of a BEGIN document, with or without the selectors of its pools, lambdas and graphs. */
+json_t *restore_begin_dup(const json_t *begin, bool selectors);
+
 /* Creates the missing pools that will store the versions of a backup, without retention so that nothing expires during
  * the restore. `begin` is that of link `index`, or of a backup in a stream. */
 int restore_pools_create(const struct backup_chain *chain, size_t index, const json_t *begin);

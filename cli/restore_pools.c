@@ -27,6 +27,8 @@ static int put_pool(const struct cli_common *common, const json_t *pool, const c
     struct http_request request = {.method = "PUT", .path = cli_text(&path), .what = prefix, .repeatable = true};
     http_add_json(common, &request, text);
     int code = http_call(common, &request, &answer);
+    if (code != CLI_OK && answer.status == 409 && json_object_get(policy, "selector") != NULL)
+        cli_complain(common, "give the nodes those labels, or restore with --no-selectors");
     http_answer_free(&answer);
     free(text);
     json_decref(policy);
@@ -53,6 +55,17 @@ static bool is_live(const json_t *pool)
     return strcmp(backup_text(pool, "state"), "live") == 0;
 }
 
+/* The root pool is always there, so it gets its selector by a change. Its other policies stay as they are. */
+static int select_root(const struct cli_common *common, const json_t *existing, json_t *selector)
+{
+    static const char *const members[] = {"retention", "lateness", "deltas", "selector", NULL};
+    json_t *pool = cli_must(json_deep_copy(existing));
+    json_object_set(pool, "selector", selector);
+    int code = put_pool(common, pool, members);
+    json_decref(pool);
+    return code;
+}
+
 int restore_pools_create(const struct backup_chain *chain, size_t index, const json_t *begin)
 {
     json_t *here, *wanted;
@@ -73,6 +86,9 @@ int restore_pools_create(const struct backup_chain *chain, size_t index, const j
             cli_complain(chain->common, "\"%s\" is a trigger pool here, but stores objects in the backup; remove it",
                          prefix);
             code = CLI_ERROR;
+        } else if (prefix[0] == '\0' && json_object_get(wanted, "selector") != NULL &&
+                   json_object_get(existing, "selector") == NULL) {
+            code = select_root(chain->common, existing, json_object_get(wanted, "selector"));
         }
     }
     json_decref(here);
