@@ -77,6 +77,15 @@ services:
     volumes: ["node4:/var/lib/sluice", "state:/var/lib/sluice-state"]
     depends_on: {node1: {condition: service_healthy}}
 
+  # A compute node: it holds no replicas, and runs the lambdas that select it (sluice lambda put --selector compute).
+  node5:
+    <<: *node
+    profiles: [compute]
+    environment:
+      {<<: *environment, SLUICE_ID: "5", SLUICE_ADVERTISE: "tcp:node5:7000", SLUICE_ROLE: compute, SLUICE_LABELS: compute=yes}
+    volumes: ["node5:/var/lib/sluice", "state:/var/lib/sluice-state"]
+    depends_on: {node1: {condition: service_healthy}}
+
   gateway:
     <<: *node
     command:
@@ -105,6 +114,7 @@ volumes:
   node2:
   node3:
   node4:
+  node5:
   state:
 
 networks:

@@ -3,7 +3,7 @@
 import os
 
 import pytest
-from harness import BUILD, Cluster, free_ports
+from harness import BUILD, Cluster, Http, Process, free_ports
 from testbed.chart import CHART, manifests, template
 from testbed.system import require, run, wait_for
 
@@ -112,3 +112,25 @@ def test_the_hook_refuses_to_stop_a_member(default):
 def test_the_hook_without_a_cluster(default, next_pod, status):
     result = check_members(default, f"tcp:127.0.0.1:{free_ports(1)[0]}", 3, next_pod, attempts=1)
     assert result.returncode == status, result.stdout + result.stderr
+
+
+@pytest.mark.deep
+def test_a_compute_pod_joins_with_its_labels_and_again_with_an_empty_volume(tmp_path):
+    group = '{"firstId":32,"replicas":2,"labels":{"gpu":"a100","site":"barn"},"allowInprocess":false}'
+    objects = manifests("--set-json", f'compute.gpu={group},core.labels={{"disk":"ssd"}}')
+    sets = {each["metadata"]["labels"]["app.kubernetes.io/component"]: each for each in objects if each["kind"] == "StatefulSet"}
+    assert variables(sets["core"])["SLUICE_LABELS"] == "disk=ssd"
+    assert variables(sets["compute"])["SLUICE_ALLOW_INPROCESS"] == "no"
+    assert "node ID 3, which a core node" in template("--set-json", f"compute.gpu={group.replace('32', '3')}", check=False).stderr
+    with Cluster(nodes=1, fabric="tcp") as cluster:
+        port, health = free_ports(2)
+        for life in (1, 2):
+            local = {"POD_NAME": sets["compute"]["metadata"]["name"] + "-1", "SLUICE_DATA": str(tmp_path / f"life{life}"), "SLUICE_JOIN": cluster.addresses[1],
+                     "SLUICE_LISTEN": f"tcp:127.0.0.1:{port}", "SLUICE_ADVERTISE": f"tcp:127.0.0.1:{port}", "SLUICE_HEALTH": f"127.0.0.1:{health}",
+                     "PATH": f"{BUILD.resolve()}:{os.environ['PATH']}"}
+            pod = cluster.nodes[33] = Process("pod", container(sets["compute"])["command"], tmp_path / "pod.log", variables(sets["compute"]) | local).start()
+            cluster.wait_for(lambda: Http(health).call("GET", "/readyz").status == 200, 60, "the pod is not ready")
+            cluster.wait_for(lambda: cluster.status()["nodes"][-1]["labels"] == {"gpu": "a100", "site": "barn"}, 30, "the pod has no labels")
+            assert [(node["id"], node["role"]) for node in cluster.status()["nodes"]] == [(1, "storage"), (33, "compute")]
+            pod.kill()
+            cluster.wait_for(lambda: not cluster.status()["nodes"][-1]["reachable"], 30, "the pod is still reachable")

@@ -35,6 +35,8 @@ core:
   # How long a restarted node must stay ready before a rolling update stops the next one.
   minReadySeconds: 10
   logLevel: info
+  # Labels of all core nodes, by which pools and lambdas can select them: {disk: ssd}. They are not the pods' labels.
+  labels: {}
   # Lambdas may run inside the core nodes, as trusted code. false: only in sandboxed processes.
   allowInprocess: true
   # Lambdas may be uploaded as C source, which the nodes compile in a sandbox.
@@ -76,6 +78,19 @@ core:
   podDisruptionBudget:
     enabled: true
     maxUnavailable: 1 # more would stop the quorum of three
+
+# Groups of compute nodes, by name. They hold no replicas, and run the lambdas that select their labels. A group's node IDs
+# start at firstId. It may also set image, runtimeClassName, lambdaEnv, and its own allowInprocess, allowCompiler,
+# lambdaCaps and logLevel, which otherwise are those of core.
+#   gpu:
+#     firstId: 32
+#     replicas: 2
+#     labels: {gpu: a100}
+#     extraEnv: [{name: SLUICE_DEVICES, value: "cuda:0=8000000000"}]
+#     resources: {limits: {nvidia.com/gpu: 1}}
+#     nodeSelector: {}
+#     tolerations: []
+compute: {}
 
 gateway:
   replicas: 2 # without autoscaling

@@ -13,7 +13,7 @@ url=http://$SLUICE_GATEWAY_LISTEN
 if curl --silent --fail --noproxy '*' --retry "$ATTEMPTS" --retry-delay 1 --retry-all-errors --max-time 3 "$url/readyz" >/dev/null &&
     cluster=$(sluice cluster --json --url "$url" --timeout 15); then
     members=$(printf '%s' "$cluster" | jq -r --argjson replicas "$REPLICAS" \
-        '[.nodes[] | select(.id > $replicas and .membership != "gone") | "\(.id) (\(.membership))"] | join(", ")')
+        '[.nodes[] | select(.id > $replicas and .membership != "gone" and .role != "compute") | "\(.id) (\(.membership))"] | join(", ")')
     if [ -n "$members" ]; then
         echo "refused: core.replicas=$REPLICAS leaves no pod for these members of the cluster: $members."
         echo "Run 'sluice cluster remove NODE' for each and wait until 'sluice cluster' shows it as gone."

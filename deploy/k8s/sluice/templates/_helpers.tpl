@@ -158,3 +158,48 @@ resources:
 {{- toYaml . }}
 {{- end }}
 {{- end }}
+
+{{/* The variables that core and compute nodes share. Called with (dict "root" $ "node" VALUES). */}}
+{{- define "sluice.nodeEnv" -}}
+{{- $root := .root }}
+{{- with .node }}
+- name: SLUICE_PEER_TIMEOUT_MS
+  value: {{ .peerTimeoutMs | default 60 | int64 | toString | quote }}
+- name: SLUICE_PEER_TIMEOUT_MAX_MS
+  value: {{ max (.peerTimeoutMs | default 60) (.peerTimeoutMaxMs | default 3000) | toString | quote }}
+- name: SLUICE_ALLOW_INPROCESS
+  value: {{ ternary "yes" "no" .allowInprocess | quote }}
+- name: SLUICE_ALLOW_COMPILER
+  value: {{ ternary "yes" "no" (.allowCompiler | default false) | quote }}
+{{- with .lambdaCaps }}
+{{- $caps := list }}
+{{- range $name, $value := . }}
+{{- $caps = append $caps (printf "%s=%v" $name (ternary $value (int64 $value) (kindIs "bool" $value))) }}
+{{- end }}
+- name: SLUICE_LAMBDA_CAPS
+  value: {{ join "," $caps | quote }}
+{{- end }}
+{{- with .lambdaEnv }}
+- name: SLUICE_LAMBDA_ENV
+  value: {{ join "," . | quote }}
+{{- end }}
+- name: SLUICE_LOG_LEVEL
+  value: {{ .logLevel | quote }}
+{{- if $root.Values.fabricTls.nodesSecret }}
+- name: SLUICE_TLS_CA
+  value: /etc/sluice/fabric-tls/ca.crt
+- name: SLUICE_TLS_CERT
+  value: /etc/sluice/fabric-tls/tls.crt
+- name: SLUICE_TLS_KEY
+  value: /etc/sluice/fabric-tls/tls.key
+{{- end }}
+{{- with .labels }}
+{{- $labels := list }}
+{{- range $key, $value := . }}
+{{- $labels = append $labels (printf "%s=%s" $key $value) }}
+{{- end }}
+- name: SLUICE_LABELS
+  value: {{ join "," $labels | quote }}
+{{- end }}
+{{- end }}
+{{- end }}

@@ -84,37 +84,9 @@ spec:
               value: {{ int64 .cacheBytes | toString | quote }}
             - name: SLUICE_VOLATILE_BYTES
               value: {{ int64 .volatileBytes | toString | quote }}
-            - name: SLUICE_PEER_TIMEOUT_MS
-              value: {{ .peerTimeoutMs | default 60 | int64 | toString | quote }}
-            - name: SLUICE_PEER_TIMEOUT_MAX_MS
-              value: {{ max (.peerTimeoutMs | default 60) (.peerTimeoutMaxMs | default 3000) | toString | quote }}
-            - name: SLUICE_ALLOW_INPROCESS
-              value: {{ ternary "yes" "no" .allowInprocess | quote }}
-            - name: SLUICE_ALLOW_COMPILER
-              value: {{ ternary "yes" "no" (.allowCompiler | default false) | quote }}
-            {{- with .lambdaCaps }}
-            {{- $caps := list }}
-            {{- range $name, $value := . }}
-            {{- $caps = append $caps (printf "%s=%v" $name (ternary $value (int64 $value) (kindIs "bool" $value))) }}
-            {{- end }}
-            - name: SLUICE_LAMBDA_CAPS
-              value: {{ join "," $caps | quote }}
-            {{- end }}
-            {{- with .lambdaEnv }}
-            - name: SLUICE_LAMBDA_ENV
-              value: {{ join "," . | quote }}
-            {{- end }}
-            - name: SLUICE_LOG_LEVEL
-              value: {{ .logLevel | quote }}
-            {{- if $root.Values.fabricTls.nodesSecret }}
-            - name: SLUICE_TLS_CA
-              value: /etc/sluice/fabric-tls/ca.crt
-            - name: SLUICE_TLS_CERT
-              value: /etc/sluice/fabric-tls/tls.crt
-            - name: SLUICE_TLS_KEY
-              value: /etc/sluice/fabric-tls/tls.key
-            {{- end }}
+            {{- include "sluice.nodeEnv" (dict "root" $root "node" .) | trim | nindent 12 }}
             {{- $own := splitList " " "SLUICE_ID SLUICE_DATA SLUICE_LISTEN SLUICE_PEERS POD_NAME SLUICE_ADVERTISE SLUICE_HEALTH SLUICE_CLUSTER_NAME SLUICE_BOOTSTRAP SLUICE_CACHE_BYTES SLUICE_VOLATILE_BYTES SLUICE_PEER_TIMEOUT_MS SLUICE_PEER_TIMEOUT_MAX_MS SLUICE_ALLOW_INPROCESS SLUICE_ALLOW_COMPILER SLUICE_LAMBDA_CAPS SLUICE_LAMBDA_ENV SLUICE_LOG_LEVEL SLUICE_TLS_CA SLUICE_TLS_CERT SLUICE_TLS_KEY" }}
+            {{- if .labels }}{{ $own = append $own "SLUICE_LABELS" }}{{ end }}
             {{- include "sluice.extraEnv" (dict "own" $own "extra" .extraEnv "path" "core.extraEnv") | nindent 12 }}
           ports:
             - name: fabric

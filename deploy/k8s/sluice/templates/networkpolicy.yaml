@@ -25,10 +25,42 @@ spec:
         - podSelector:
             matchLabels:
               {{- include "sluice.selector" (dict "root" $root "component" "members-check") | nindent 14 }}
+        {{- if .Values.compute }}
+        - podSelector:
+            matchLabels:
+              {{- include "sluice.selector" (dict "root" $root "component" "compute") | nindent 14 }}
+        {{- end }}
       ports:
         - port: fabric
     - ports:
         - port: health
+{{- if .Values.compute }}
+---
+# Compute nodes: the same.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "sluice.fullname" . }}-compute
+  labels:
+    {{- include "sluice.labels" . | nindent 4 }}
+    app.kubernetes.io/component: compute
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "sluice.selector" (dict "root" $root "component" "compute") | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        {{- range list "core" "compute" "gateway" "members-check" }}
+        - podSelector:
+            matchLabels:
+              {{- include "sluice.selector" (dict "root" $root "component" .) | nindent 14 }}
+        {{- end }}
+      ports:
+        - port: fabric
+    - ports:
+        - port: health
+{{- end }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
