@@ -24,14 +24,12 @@ _PACKAGES = {"numpy": "numpy", "PIL": "Pillow", "pandas": "pandas", "torch": "to
 
 
 class Stored(Protocol):
-    """An object of this package, or an event or object of a lambda."""
+    """An object of this package, or an event, an object or a Load of a lambda."""
 
     @property
     def key(self) -> str: ...
     @property
     def version(self) -> int: ...
-    @property
-    def deleted(self) -> bool: ...
     @property
     def content_type(self) -> str: ...
     @property
@@ -161,7 +159,7 @@ def content(found: Stored) -> bytes | memoryview:
     """The value without its content encoding."""
     value = found.value
     if value is None:
-        raise LookupError(f"{found.key} " + ("is deleted" if found.deleted else "was read without its value"))
+        raise LookupError(f"{found.key} " + ("is deleted" if getattr(found, "deleted", False) else "was read without its value"))
     encoding = getattr(found, "content_encoding", None) or found.content_type.partition(ENCODING_PARAMETER)[2]
     return _inflate(value, encoding.lower()) if encoding else value
 

@@ -66,11 +66,16 @@ def test_a_wheel_brings_the_fixture_and_the_types(source, tmp_path):
     # With --strict, mypy also fails for an ignore that is not needed.
     (project / "mistakes.py").write_text("""
 import sluice
-from sluice_lambda import Context, Object, on_key
+from sluice_lambda import Context, Load, Object, on_key, resource
+
+@resource("labels")
+def labels(load: Load) -> str:
+    return sluice.decode(load, str)
 
 @on_key("k", batch=True)  # type: ignore[type-var]
 def run(event: Object, context: Context) -> None:
     context.put(event.version, "")  # type: ignore[arg-type]
+    labels.get(context) + event.decode(float)  # type: ignore[operator]
     context.get("k").key  # type: ignore[union-attr]
     context.query("p", float).select(lambda row: row.data.upper())  # type: ignore[attr-defined]
 
