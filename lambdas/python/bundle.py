@@ -16,6 +16,15 @@ def _includes_system_packages(packages: str) -> bool:
         return False
 
 
+def _separate_gflags(packages: str) -> None:
+    """RocksDB links gflags. A conda environment's copy, which pyarrow needs, exits if it binds to that one's symbols."""
+    library = os.path.join(packages, "../../libgflags.so")
+    if os.path.exists(library):
+        import ctypes
+
+        ctypes.CDLL(library, os.RTLD_DEEPBIND)
+
+
 def _refuse_hidden_modules(directory: str) -> None:
     for file in os.listdir(directory):
         name = file.removesuffix(".py")
@@ -39,6 +48,7 @@ def _module_name(root: str, path: str) -> str:
 def prepare(directory: str, entry: str, packages: str | None) -> types.ModuleType:
     """Returns the entry's module, which has not run yet. With `packages`, the interpreter started without `site`."""
     if packages is not None:
+        _separate_gflags(packages)
         site.addsitedir(packages)
         if _includes_system_packages(packages):
             site.addsitepackages(None)

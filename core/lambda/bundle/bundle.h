@@ -8,8 +8,6 @@
 #include "core/lambda/lambda.h"
 #include "protocol/bundle.h"
 
-#define BUNDLE_CXX_RUNTIME "libstdc++.so.6"
-
 /* All zero for a lambda that is no bundle. Paths are absolute, and borrowed from `document`. */
 struct bundle_layout {
     struct json_t *document;
@@ -18,7 +16,7 @@ struct bundle_layout {
     const char *entry;       /* relative to `directory` */
     const char *packages;    /* its site-packages; NULL: those of the system */
     const char *environment; /* the installed environment that `packages` is in, or NULL */
-    const char *runtime;     /* the environment's folder of libraries, if its C++ runtime is newer than the node's */
+    const char *preload;     /* LD_PRELOAD: that environment's libraries that replace the system's, or NULL */
     bool python;
     bool libraries; /* it has shared libraries besides its entry */
 };

@@ -74,8 +74,13 @@ bool bundle__packages_install(struct bundle__job *job, const struct bundle *bund
 /* Finds an installed environment and its site-packages. */
 bool bundle__environment_find(struct bundle__job *job, const char *name, char environment[PATH_MAX],
                               char packages[PATH_MAX]);
-/* Finds the environment's folder of libraries, if a sandbox should use the C++ runtime in it. */
-bool bundle__runtime_find(const char *environment, char folder[PATH_MAX]);
+
+/* --- conda.c --- */
+
+#define BUNDLE__PRELOAD_BYTES (4 * (PATH_MAX + 32))
+
+/* The value of LD_PRELOAD for a sandbox with this environment; empty: none. */
+void bundle__conda_preload(const char *environment, char list[BUNDLE__PRELOAD_BYTES]);
 
 /* --- platform.c --- */
 

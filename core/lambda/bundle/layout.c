@@ -31,7 +31,7 @@ bool bundle_layout_read(const char *file, struct bundle_layout *out)
     free(text);
     if (json_unpack(out->document, "{s:s, s:s, s:s, s?s, s?s, s?s, s:b, s:b}", "root", &out->root, "directory",
                     &out->directory, "entry", &out->entry, "packages", &out->packages, "environment", &out->environment,
-                    "runtime", &out->runtime, "python", &python, "libraries", &libraries) != 0) {
+                    "preload", &out->preload, "python", &python, "libraries", &libraries) != 0) {
         bundle_layout_free(out);
         return false;
     }
@@ -84,8 +84,8 @@ static bool save(struct bundle__job *job, const struct bundle_layout *layout, co
     char path[PATH_MAX];
     json_t *document =
         json_pack("{s:s, s:s, s:s, s:s*, s:s*, s:s*, s:b, s:b}", "root", layout->root, "directory", layout->directory,
-                  "entry", layout->entry, "packages", layout->packages, "environment", layout->environment, "runtime",
-                  layout->runtime, "python", layout->python, "libraries", layout->libraries);
+                  "entry", layout->entry, "packages", layout->packages, "environment", layout->environment, "preload",
+                  layout->preload, "python", layout->python, "libraries", layout->libraries);
     char *text = json_dumps(document, JSON_COMPACT);
     layout_path(file, path);
     if (text == NULL)
@@ -100,7 +100,7 @@ static bool save(struct bundle__job *job, const struct bundle_layout *layout, co
 bool bundle__layout_write(struct bundle__job *job, const struct bundle *bundle, const char *root, const char *file)
 {
     const char *named = json_string_value(json_object_get(bundle->manifest, "environment"));
-    char directory[PATH_MAX], packages[PATH_MAX], environment[PATH_MAX], runtime[PATH_MAX];
+    char directory[PATH_MAX], packages[PATH_MAX], environment[PATH_MAX], preload[BUNDLE__PRELOAD_BYTES];
     struct bundle_layout layout = {.root = root,
                                    .directory = directory,
                                    .entry = bundle->entry,
@@ -111,7 +111,9 @@ bool bundle__layout_write(struct bundle__job *job, const struct bundle *bundle, 
     if (named != NULL && !bundle__environment_find(job, named, environment, packages))
         return false;
     layout.environment = named != NULL ? environment : NULL;
-    layout.runtime = named != NULL && bundle__runtime_find(environment, runtime) ? runtime : NULL;
+    if (named != NULL)
+        bundle__conda_preload(environment, preload);
+    layout.preload = named != NULL && preload[0] != '\0' ? preload : NULL;
     layout.packages = access(packages, F_OK) == 0 ? packages : NULL;
     return entry_copy(job, &layout, file) && save(job, &layout, file);
 }

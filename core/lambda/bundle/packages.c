@@ -1,11 +1,9 @@
 /* The Python packages of a bundle: wheels from the store or from the bundle itself, or an installed environment. */
 #include <ctype.h>
 #include <dirent.h>
-#include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <jansson.h>
-#include <link.h>
 #include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -324,30 +322,4 @@ bool bundle__environment_find(struct bundle__job *job, const char *name, char en
            (access(packages, R_OK | X_OK) == 0 ||
             bundle__refuse(job, "the environment %s has no readable %s; create it with Python %s, which this node runs",
                            name, below, bundle_python));
-}
-
-/* The file behind the libstdc++ of this process. Its name ends with its version. */
-static bool own_runtime(char out[PATH_MAX])
-{
-    struct link_map *map = NULL;
-    void *handle = dlopen(BUNDLE_CXX_RUNTIME, RTLD_LAZY | RTLD_NOLOAD);
-    bool found =
-        handle != NULL && dlinfo(handle, RTLD_DI_LINKMAP, (void *)&map) == 0 && realpath(map->l_name, out) != NULL;
-    if (handle != NULL)
-        (void)dlclose(handle);
-    return found;
-}
-
-/* Conda builds its packages for its own libstdc++, and a process has only one. A newer one serves this program too.
- * It loads before the sandbox is closed, so it must belong to a user who could already act as the node. */
-bool bundle__runtime_find(const char *environment, char folder[PATH_MAX])
-{
-    char path[PATH_MAX + 32], own[PATH_MAX], theirs[PATH_MAX];
-    struct stat facts;
-    if (strpbrk(environment, ": $") != NULL || snprintf(folder, PATH_MAX, "%s/lib", environment) >= PATH_MAX)
-        return false; /* LD_PRELOAD cannot name it */
-    (void)snprintf(path, sizeof(path), "%s/" BUNDLE_CXX_RUNTIME, folder);
-    return realpath(path, theirs) != NULL && stat(theirs, &facts) == 0 &&
-           (facts.st_uid == 0 || facts.st_uid == geteuid()) && own_runtime(own) &&
-           strverscmp(basename(theirs), basename(own)) > 0;
 }

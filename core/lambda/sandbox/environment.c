@@ -1,5 +1,4 @@
 /* The environment of a child process. The node's own may hold secrets, so a sandbox inherits only listed variables. */
-#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -71,16 +70,13 @@ static bool set_defaults(struct sandbox *self)
             (set(self, "OMP_NUM_THREADS", pool) && set(self, "OPENCV_FOR_THREADS_NUM", pool)));
 }
 
-/* The dynamic loader ignores a library that is missing. The child reports a layout that cannot be read. */
-static bool set_runtime(struct sandbox *self, const char *file)
+/* The child reports a layout that cannot be read. */
+static bool set_preload(struct sandbox *self, const char *file)
 {
     struct bundle_layout layout;
-    char libraries[2 * PATH_MAX + 64] = "";
-    if (bundle_layout_read(file, &layout) && layout.runtime != NULL)
-        (void)snprintf(libraries, sizeof(libraries), "%s/libgcc_s.so.1:%s/" BUNDLE_CXX_RUNTIME, layout.runtime,
-                       layout.runtime);
+    bool good = !bundle_layout_read(file, &layout) || layout.preload == NULL || set(self, "LD_PRELOAD", layout.preload);
     bundle_layout_free(&layout);
-    return libraries[0] == '\0' || set(self, "LD_PRELOAD", libraries);
+    return good;
 }
 
 bool sandbox__environment_create(struct sandbox *self, const char *inherited, const char *file)
@@ -100,7 +96,7 @@ bool sandbox__environment_create(struct sandbox *self, const char *inherited, co
         if (value != NULL && (!self->confined || listed(always_inherited, environ[i]) || listed(inherited, environ[i])))
             good = add(self->environment, environ[i], (size_t)(value - environ[i]), value + 1);
     }
-    return good && (!self->confined || (set_defaults(self) && set_runtime(self, file)));
+    return good && (!self->confined || (set_defaults(self) && set_preload(self, file)));
 }
 
 void sandbox__environment_free(struct sandbox *self)

@@ -1,7 +1,6 @@
 """The Python packages of a lambda: wheels in the store, requirements that pip resolves, and installed environments."""
 
 import hashlib
-import os
 import platform
 import random
 import shutil
@@ -80,17 +79,31 @@ def test_an_installed_environment(cluster, environments, tmp_path):
     assert f"create it with Python 3.{sys.version_info.minor}" in refused(cluster, "lambda", "put", source, "--environment", "older")
 
 
+def system_library(name):
+    return subprocess.run(["c++", f"-print-file-name={name}"], capture_output=True, text=True, check=True).stdout.strip()
+
+
 @pytest.mark.deep
-@pytest.mark.parametrize(("version", "used"), [("6.0.999", True), ("6.0.9", False)])
-def test_an_environments_cpp_runtime_is_used_if_it_is_newer(cluster, environments, tmp_path, version, used):
-    """Conda's packages need it."""
-    system = subprocess.run(["c++", "-print-file-name=libstdc++.so.6"], capture_output=True, text=True, check=True).stdout.strip()
-    name = f"conda{version}"
-    runtime = folder(environments / name, {f"{SITE}/x.py": ""}) / f"lib/libstdc++.so.{version}"
-    shutil.copyfile(system, runtime)
-    runtime.with_name("libstdc++.so.6").symlink_to(runtime.name)
+def test_an_environment_can_have_its_own_gflags(cluster, environments, tmp_path):
+    library = folder(environments / "arrow", {f"{SITE}/x.py": ""}) / "lib/libgflags.so"
+    shutil.copy(system_library("libgflags.so.2.2"), library)
+    files = {**lambda_files("arrow", environment="arrow"), "main.py": f"import ctypes; gflags = ctypes.CDLL({str(library)!r})\n{MAIN}"}
+    works(cluster, "lambda", "put", folder(tmp_path / "arrow", files))
+    assert ask(cluster, "arrow", "gflags._name") == str(library)
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize(("cxx", "openssl", "used"), [("6.0.999", "3.100.0", True), ("6.0.9", "3.0.0", False)])
+def test_the_libraries_of_a_conda_environment_are_used_if_they_are_newer(cluster, environments, tmp_path, cxx, openssl, used):
+    name = f"conda{cxx}"
+    root = folder(environments / name, {f"{SITE}/x.py": "", f"conda-meta/openssl-{openssl}-h0_0.json": ""})
+    for library in "libstdc++.so.6", "libcrypto.so.3", "libssl.so.3":
+        shutil.copy(system_library(library), root / "lib")
+    (root / "lib/libstdc++.so.6").rename(root / f"lib/libstdc++.so.{cxx}")
+    (root / "lib/libstdc++.so.6").symlink_to(f"libstdc++.so.{cxx}")
     works(cluster, "lambda", "put", folder(tmp_path / name, lambda_files(name, environment=name)))
-    assert ask(cluster, name, "{line.split()[-1] for line in open('/proc/self/maps') if 'libstdc++' in line}") == str({os.path.realpath(runtime if used else system)})
+    mapped = ask(cluster, name, f"' '.join(sorted({{line.split('/')[-1].strip() for line in open('/proc/self/maps') if '/{name}/' in line}}))")
+    assert mapped == (f"libcrypto.so.3 libssl.so.3 libstdc++.so.{cxx}" if used else "")
 
 
 @pytest.mark.deep
