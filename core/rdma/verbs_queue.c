@@ -222,6 +222,7 @@ void verbs__queue_end(struct verbs__queue *self)
         (void)rdma_disconnect(self->id);
     if (self->qp) {
         verbs__destroyed(ibv_destroy_qp(self->qp), "a queue pair");
+        self->qp = NULL;
         verbs__drain(verbs); /* nothing more comes of it, and what lies in the completion queue is out of it now */
     }
     for (uint32_t i = 0; i < VERBS__SENDS; i++)
@@ -353,6 +354,8 @@ static void take_receive(struct verbs__queue *self, const struct ibv_wc *wc)
 
 void verbs__queue_take(struct verbs__queue *self, const struct ibv_wc *wc)
 {
+    if (!self->qp) /* left in the completion queue by a destroyed pair, which must not get new receives */
+        return;
     if ((uint32_t)wc->wr_id & RECEIVE_FLAG)
         take_receive(self, wc);
     else

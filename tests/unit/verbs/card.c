@@ -59,6 +59,14 @@ static unsigned fail_at, lose, post_taken, refuse_at;
 static enum ibv_wc_status fail_status;
 static int post_error, receive_error;
 
+static struct pair *pair_of(struct ibv_qp *qp)
+{
+    unsigned i = 0;
+    while (pairs[i] != (struct pair *)qp)
+        cr_assert_lt(++i, PAIRS_MAX, "a queue pair is used after it was destroyed");
+    return pairs[i];
+}
+
 pthread_mutex_t card__lock = PTHREAD_RECURSIVE_MUTEX_INITIALIZER_NP;
 struct card_figures card__figures;
 bool card__absent;
@@ -245,7 +253,7 @@ static void carry_out(struct pair *self)
 static int post_send(struct ibv_qp *qp, struct ibv_send_wr *wr, struct ibv_send_wr **bad)
 {
     LOCKED;
-    struct pair *self = (struct pair *)qp;
+    struct pair *self = pair_of(qp);
     int error = card__absent ? EIO : post_error;
     unsigned most = error ? post_taken : UINT32_MAX;
     card__figures.posts++;
@@ -271,7 +279,7 @@ static int post_send(struct ibv_qp *qp, struct ibv_send_wr *wr, struct ibv_send_
 static int post_recv(struct ibv_qp *qp, struct ibv_recv_wr *wr, struct ibv_recv_wr **bad)
 {
     LOCKED;
-    struct pair *self = (struct pair *)qp;
+    struct pair *self = pair_of(qp);
     int error = card__absent ? EIO : receive_error;
     receive_error = 0;
     for (; wr && !error; wr = wr->next) {
@@ -516,7 +524,7 @@ struct ibv_qp *ibv_create_qp(struct ibv_pd *pd, struct ibv_qp_init_attr *attribu
 int ibv_modify_qp(struct ibv_qp *qp, struct ibv_qp_attr *attributes, int mask)
 {
     LOCKED;
-    struct pair *self = (struct pair *)qp;
+    struct pair *self = pair_of(qp);
     if (card__absent)
         return EIO;
     if (mask & IBV_QP_STATE)
@@ -530,7 +538,7 @@ int ibv_modify_qp(struct ibv_qp *qp, struct ibv_qp_attr *attributes, int mask)
 int ibv_destroy_qp(struct ibv_qp *qp)
 {
     LOCKED;
-    struct pair *self = (struct pair *)qp;
+    struct pair *self = pair_of(qp);
     forget_events(qp->context, qp);
     for (unsigned i = 0; i < PAIRS_MAX; i++)
         pairs[i] = pairs[i] == self ? NULL : pairs[i];

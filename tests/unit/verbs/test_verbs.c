@@ -265,6 +265,23 @@ Test(verbs, receives_that_are_not_taken_end_the_link)
     bed_close(&bed);
 }
 
+Test(verbs, a_link_can_be_closed_with_any_number_of_unread_messages)
+{
+    for (unsigned unread = 0; unread <= 70; unread++) {
+        struct peer left = {0}, right = {0};
+        peers_plain(&left, &right, "verbs"); /* with nothing of its own under way, `right` ends its pair at once */
+        for (unsigned i = 0; i < unread; i++) {
+            cr_assert_eq(peer_send(&left, "moo", 3), SLUICE_OK);
+            fabric_flush(left.fabric);
+        }
+        fabric_link_close(right.link);
+        POLL_UNTIL(&left, &right, left.downs == 1);
+        cr_assert_eq(right.messages, 0);
+        peer_destroy(&left);
+        peer_destroy(&right);
+    }
+}
+
 Test(verbs, a_pair_that_takes_no_receives_from_the_start_is_refused)
 {
     struct peer left = {0}, right = {0};
