@@ -143,7 +143,7 @@ static bool take_block(struct backup *self, const struct backup_block *block, co
         self->mark[block->body_size] = '\0';
         self->marked = self->reader;
     }
-    return block->kind == BACKUP_RECORDS || write_held(self);
+    return block->kind == BACKUP_RECORDS || block->kind == BACKUP_CHUNK || write_held(self);
 }
 
 static bool on_data(void *arg, const char *data, size_t size)

@@ -8,6 +8,8 @@
 
 #include "cli/backup_lambdas.h"
 #include "core/base/clock.h"
+#include "core/base/crc.h"
+#include "protocol/large.h"
 
 /* The latest version so far of a key that an incremental backup changes. */
 struct backup_chain_key {
@@ -162,6 +164,27 @@ static bool wanted(const struct backup_chain *self, const struct backup_view *vi
     return (self->at == 0 || view->record.time <= self->at) && !in_removed_pool(self, view);
 }
 
+static void take_chunk(struct backup_chain *self)
+{
+    struct backup_view view;
+    size_t offset = 0;
+    (void)backup_record_next(self->file.body.data, self->file.body.size, &offset, &view); /* the body was checked */
+    self->chunk_wanted = wanted(self, &view);
+    self->chunk_bytes += view.record.value_size;
+    self->chunk_crc = crc32c_extend(self->chunk_crc, view.value, view.record.value_size);
+}
+
+static bool has_chunks(struct backup_chain *self, const struct backup_view *view)
+{
+    const struct sluice_large *large = large_find(view->content_type, view->record.content_type_size);
+    bool good = large == NULL || (large_size(large) == self->chunk_bytes && large_crc(large) == self->chunk_crc);
+    if (!good)
+        cli_complain(self->common, "%s: the chunks of \"%.*s\", version %llu, do not have its size and checksum",
+                     self->file.path, (int)view->record.key_size, view->key, (unsigned long long)view->record.version);
+    self->chunk_bytes = self->chunk_crc = 0;
+    return good;
+}
+
 static bool take_records(struct backup_chain *self)
 {
     struct backup_file *file = &self->file;
@@ -169,6 +192,8 @@ static bool take_records(struct backup_chain *self)
     struct bytes body = {0};
     uint32_t count = 0;
     for (size_t offset = 0; backup_record_next(file->body.data, file->body.size, &offset, &view);) {
+        if (!has_chunks(self, &view))
+            return false;
         if (!wanted(self, &view))
             continue;
         if (!continues_key(self, &view))
@@ -202,6 +227,9 @@ int backup_chain_next(struct backup_chain *self)
         self->next++;
         more = backup_file_next(self->common, file);
     }
+    self->chunk_wanted = false;
+    if (more == 1 && file->block.kind == BACKUP_CHUNK)
+        take_chunk(self);
     if (more == 1 && file->block.kind == BACKUP_BEGIN)
         return take_begin(self, opens) ? 1 : -1;
     if (more == 1 && file->block.kind == BACKUP_RECORDS)

@@ -19,6 +19,9 @@ struct backup_chain {
     json_t *previous;        /* the BEGIN document of the backup before the current one; NULL: none */
     json_t *removed;         /* the current backup's pools that a later one lacks, by prefix */
     struct backup_chain_key *keys;
+    uint64_t chunk_bytes; /* of the CHUNK blocks since the last version */
+    uint32_t chunk_crc;
+    bool chunk_wanted; /* the block is a CHUNK of a version that is to be restored */
 };
 
 /* 1: `file` has the next block, without the versions that a restore leaves out; 0: the end; -1: after a complaint. */

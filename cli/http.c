@@ -82,6 +82,7 @@ void http_add_idempotency(const struct cli_common *common, struct http_request *
 struct transfer {
     const struct http_request *request;
     struct http_answer *answer;
+    bool headers_ended;
 };
 
 static bool good(const struct http_answer *answer)
@@ -105,6 +106,7 @@ static size_t take_header(char *data, size_t one, size_t size, void *arg)
     size_t length = size;
     while (length > 0 && (data[length - 1] == '\r' || data[length - 1] == '\n'))
         length--;
+    ((struct transfer *)arg)->headers_ended = length == 0;
     if (length >= 5 && memcmp(data, "HTTP/", 5) == 0) /* the headers of "100 Continue" came before it */
         clear(answer);
     else if (length > 0 && answer->header_count < HTTP_HEADERS_MAX)
@@ -134,8 +136,21 @@ static bool loopback(const char *url)
     return strncmp(host, "127.", 4) == 0 || strncmp(host, "localhost", 9) == 0 || strncmp(host, "[::1]", 5) == 0;
 }
 
+static int tell_sent(void *arg, curl_off_t to_receive, curl_off_t received, curl_off_t to_send, curl_off_t sent)
+{
+    const struct http_request *request = arg;
+    (void)to_receive, (void)received, (void)to_send;
+    request->sent(request->arg, (uint64_t)sent);
+    return 0;
+}
+
 static void set_body(CURL *curl, const struct http_request *request)
 {
+    if (request->sent != NULL) {
+        curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, tell_sent);
+        curl_easy_setopt(curl, CURLOPT_XFERINFODATA, request);
+        curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
+    }
     if (request->mime != NULL) {
         curl_easy_setopt(curl, CURLOPT_MIMEPOST, request->mime);
     } else if (request->body != NULL) {
@@ -185,7 +200,10 @@ static CURLcode perform(const struct cli_common *common, const struct http_reque
     if (code != CURLE_COULDNT_CONNECT)
         curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &answer->status);
     bytes_free(&url);
-    return code;
+    /* libcurl takes the end of the connection for the end of the headers, and then reports an empty body. */
+    bool cut = code == CURLE_OK && (!transfer.headers_ended || answer->status < 200) && !answer->sunk &&
+               answer->body.size == 0;
+    return cut ? CURLE_PARTIAL_FILE : code;
 }
 
 /* --- what came of it --------------------------------------------------------------------------------------------- */
@@ -241,6 +259,13 @@ static int complain_transfer(const struct cli_common *common, CURLcode code)
     return code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_URL_MALFORMAT ? CLI_ERROR : CLI_UNAVAILABLE;
 }
 
+static int complain_size(const struct cli_common *common)
+{
+    cli_complain(common,
+                 "the response is over 1 GiB, which is too large for this form of the command; use get -o FILE");
+    return CLI_ERROR;
+}
+
 static struct curl_slist *with_timeout(const struct http_request *request, uint64_t left_ms)
 {
     char line[64];
@@ -268,6 +293,8 @@ static bool again(const struct http_request *request, const struct http_answer *
         return false;
     if (code == CURLE_OK)
         return answer->status == 429 || answer->status == 503 || (answer->status == 504 && request->repeatable);
+    if (code == CURLE_COULDNT_CONNECT)
+        return request->resumes;
     return request->repeatable && (code == CURLE_GOT_NOTHING || code == CURLE_RECV_ERROR || code == CURLE_SEND_ERROR ||
                                    code == CURLE_PARTIAL_FILE);
 }
@@ -319,6 +346,8 @@ int http_call(const struct cli_common *common, struct http_request *request, str
     int result = CLI_OK;
     if (code == CURLE_WRITE_ERROR && answer->sunk)
         result = CLI_ERROR; /* the sink has said why */
+    else if (code == CURLE_WRITE_ERROR && good(answer))
+        result = complain_size(common);
     else if (code != CURLE_OK)
         result = complain_transfer(common, code);
     else if (answer->status == request->quiet[0] || answer->status == request->quiet[1])

@@ -18,9 +18,11 @@ struct http_request {
     size_t body_size;
     curl_mime *mime; /* instead of body; freed by http_call */
     bool repeatable; /* may be sent again where nobody knows whether it was applied */
+    bool resumes;    /* a part of a long transfer: it also waits for a gateway that refuses connections */
     long silence_s;  /* so long no byte may come; 0: a little more than the timeout */
     long quiet[2];   /* statuses that the caller handles, which get no complaint; 0: none */
     http_sink sink;  /* NULL: the body is kept in the answer */
+    void (*sent)(void *arg, uint64_t bytes); /* or NULL: told how much of the body has left */
     void *arg;
 };
 

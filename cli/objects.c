@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cli/http.h"
+#include "cli/large.h"
 
 #define VERSION_MAX UINT64_C(18446744073709551615)
 
@@ -180,7 +180,8 @@ int cli_put(int argc, char **argv)
         .args_doc = "KEY [FILE|-]",
         .doc = "Writes a new version of an object from FILE, or from standard input.\v"
                "A KEY is a path such as farm/cow2716/photo. In a persistent pool, success means that the version is on "
-               "disk on a quorum of replicas.\n"
+               "disk on a quorum of replicas. A value can have up to 16 GiB; over 64 MiB it is sent in parts, and the "
+               "upload continues after a broken connection.\n"
                "Examples:\n"
                "  sluice put farm/cow2716/photo cow.jpg\n"
                "  echo 38.5 | sluice put farm/cow2716/temperature --content-type text/plain\n"
@@ -190,15 +191,16 @@ int cli_put(int argc, char **argv)
     struct put self = {.file = "-"};
     cli_parse(&argp, argc, argv, &self);
 
-    struct bytes value = {0}, path = {0};
+    struct bytes path = {0};
     struct http_answer answer = {0};
     int code = CLI_ERROR;
-    if (cli_read_file(&self.common, self.file, &value)) {
+    FILE *file = strcmp(self.file, "-") == 0 ? stdin : fopen(self.file, "rb");
+    if (file == NULL) {
+        cli_complain(&self.common, "%s cannot be read: %s", self.file, strerror(errno));
+    } else {
         cli_key_path(&path, "/v1/objects/", self.key);
         cli_query(&path, "ack", self.ack);
-        struct http_request request = {
-            .method = "PUT", .path = cli_text(&path), .what = self.key, .body = cli_text(&value)};
-        request.body_size = value.size;
+        struct http_request request = {.method = "PUT", .path = cli_text(&path), .what = self.key};
         http_add(&self.common, &request, "Content-Type",
                  self.content_type != NULL ? self.content_type : cli_content_type(self.file));
         http_add(&self.common, &request, "Content-Encoding", self.content_encoding);
@@ -208,7 +210,7 @@ int cli_put(int argc, char **argv)
         http_add(&self.common, &request, "traceparent", self.traceparent);
         if (!self.once)
             http_add_idempotency(&self.common, &request, self.idempotency);
-        code = http_call(&self.common, &request, &answer);
+        code = large_put(&self.common, self.key, file, self.file, &request, &answer);
         if (code == CLI_OK)
             code = http_show_written(&self.common, &answer, "written");
         if (code == CLI_OK && self.ack != NULL && strcmp(self.ack, "persisted") == 0)
@@ -216,7 +218,8 @@ int cli_put(int argc, char **argv)
     }
     http_answer_free(&answer);
     bytes_free(&path);
-    bytes_free(&value);
+    if (file != NULL && file != stdin)
+        fclose(file);
     return code;
 }
 
@@ -533,7 +536,8 @@ int cli_get(int argc, char **argv)
     output.path = named ? self.file : output.path;
     output.file = named ? NULL : output.file;
     if ((self.from == NULL || cli_read_file(&self.common, self.from, &old)) && (!named || output_open(&output))) {
-        code = http_call(&self.common, &request, &answer);
+        code = request.sink != NULL ? large_get(&self.common, self.key, &request, &answer)
+                                    : http_call(&self.common, &request, &answer);
         if (code == CLI_OK && self.since[0] != '\0')
             code = http_since(&self.common, &since, &old, &answer);
         if (code == CLI_OK && request.sink == NULL && !shown && answer.body.size > 0 &&

@@ -1,11 +1,12 @@
 /* replay: what happened between two times, in its order and at its pace or faster: shown, or put into a store. */
+#include <errno.h>
 #include <math.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
-#include "cli/http.h"
+#include "cli/large.h"
 #include "core/base/clock.h"
 
 #define PAGE_RECORDS   500
@@ -152,6 +153,37 @@ static void show(const struct replay *self, const json_t *event, bool deleted)
     bytes_free(&value);
 }
 
+static bool to_file(void *file, const char *data, size_t size)
+{
+    return fwrite(data, 1, size, file) == size;
+}
+
+/* A history leaves out a large value. It goes through a temporary file, since the CLI makes one request at a time. */
+static int put_large(const struct replay *self, const json_t *event, const char *name, struct http_request *request,
+                     struct http_answer *answer)
+{
+    char number[CLI_NUMBER_BYTES];
+    const char *key = json_string_value(json_object_get(event, "key"));
+    struct bytes path = {0};
+    FILE *file = tmpfile();
+    cli_key_path(&path, "/v1/objects/", key);
+    cli_query(&path, "version", cli_member(event, "version", number));
+    struct http_request get = {.method = "GET", .path = cli_text(&path), .what = key, .sink = to_file, .arg = file};
+    int code = file != NULL ? large_get(&self->common, key, &get, answer) : CLI_ERROR;
+    if (file == NULL || ferror(file) || fflush(file) != 0 || fseek(file, 0, SEEK_SET) != 0) {
+        cli_complain(&self->common, "%s: a temporary file cannot be written: %s", key, strerror(errno));
+        code = CLI_ERROR;
+    }
+    answer->sunk = false;
+    if (code == CLI_OK)
+        code = large_put(&self->target, name, file, "a temporary file", request, answer);
+    curl_slist_free_all(request->headers);
+    if (file != NULL)
+        fclose(file);
+    bytes_free(&path);
+    return code;
+}
+
 /* The version that is replayed names the write, so that one that is repeated after a break applies once. */
 static int put(const struct replay *self, const json_t *event, bool deleted)
 {
@@ -184,7 +216,9 @@ static int put(const struct replay *self, const json_t *event, bool deleted)
     snprintf(idempotency, sizeof(idempotency), "replay-%s-%llu", cli_member(event, "version", number),
              (unsigned long long)time_of(event, "time_ns"));
     http_add_idempotency(&self->common, &request, idempotency);
-    int code = http_call(&self->target, &request, &answer);
+    int code = json_is_true(json_object_get(event, "truncated"))
+                   ? put_large(self, event, cli_text(&name), &request, &answer)
+                   : http_call(&self->target, &request, &answer);
     if (deleted && answer.status == 404) /* it was never put there, or it is gone already */
         code = CLI_OK;
     http_answer_free(&answer);

@@ -206,7 +206,7 @@ static int take_blocks(struct restore *self)
             code = take_begin(self, file->begin);
         else if (file->block.kind == BACKUP_LAMBDAS && !self->no_lambdas)
             backup_lambdas_take(&self->lambdas, file->body.data, file->body.size, self->at);
-        else if (file->block.count > 0 && !self->only_lambdas)
+        else if ((file->block.count > 0 || self->chain.chunk_wanted) && !self->only_lambdas)
             code = send_versions(self, file);
     }
     if (code == CLI_OK && more == 0 && self->at > backup_time(self->chain.previous, "at_ns")) {

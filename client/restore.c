@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/client__.h"
+#include "client/large/large__.h"
 #include "core/base/crc.h"
 #include "core/base/text.h"
 
@@ -32,6 +32,7 @@ struct restore_job {
     size_t part_count, left;
     bool traces; /* the cluster keeps them */
     uint64_t step_ns;
+    uint64_t until_ns; /* the deadline of its commands; 0: none */
 };
 
 static void restore_deinit(struct job *job)
@@ -94,6 +95,9 @@ static uint8_t *put(const struct part *part, uint8_t *at, const struct sluice_ve
     memcpy(at + sizeof(operation), version->key, version->key_size);
     wire_traced_put(at + sizeof(operation) + version->key_size, version->content_type, version->content_type_size,
                     trace);
+    const struct sluice_large *large = large_find((char *)at + sizeof(operation) + version->key_size, type_size);
+    if (large != NULL) /* its chunks are placed as its pool is here */
+        (void)large__place(part->restore->job.client, version->key, version->key_size, (char *)(uintptr_t)large->id);
     memcpy(value, &head, sizeof(head));
     if (version->data_size > 0)
         memcpy(value + sizeof(head), version->data, version->data_size);
@@ -117,7 +121,8 @@ static bool build(struct part *part)
     *part->command = (struct wire_command){.version = 1,
                                            .kind = WIRE_COMMAND_RESTORE,
                                            .operation_count = (uint16_t)(end - part->next),
-                                           .size = (uint32_t)size};
+                                           .size = (uint32_t)size,
+                                           .deadline = part->restore->until_ns};
     uint8_t *at = (uint8_t *)(part->command + 1);
     part->first = part->next;
     for (; part->next < end; part->next++)
@@ -251,24 +256,41 @@ static const char *version_error(const struct sluice_version *version)
         return "a version's content type has at most 255 bytes, and its value 64 MiB";
     if (version->version == 0 || version->time_ns == 0 || version->object_time_ns == 0)
         return "a version from a backup has a number and both times";
+    if ((version->deleted || version->data_size > 0) &&
+        large_find(version->content_type, version->content_type_size) != NULL)
+        return "a version with the descriptor of a large object is no tombstone, and has no value of its own";
     return version->deleted && version->data_size > 0 ? "a tombstone has no value" : NULL;
+}
+
+void restore__until(struct sluice_client *client, const struct sluice_call *call, const struct sluice_version *versions,
+                    size_t count, uint64_t until_ns, sluice_done done, void *arg)
+{
+    struct restore_job *self = job__create(client, sizeof(*self), call, done, arg, restore_deinit);
+    if (self == NULL)
+        return;
+    self->versions = versions;
+    self->count = count;
+    self->until_ns = until_ns;
+    self->step_ns = job__left_ns(&self->job);
+    job__when_mapped(&self->job, NULL, go);
 }
 
 void sluice_restore(struct sluice_client *client, const struct sluice_call *call, const struct sluice_version *versions,
                     size_t count, sluice_done done, void *arg)
 {
-    struct restore_job *self = job__create(client, sizeof(*self), call, done, arg, restore_deinit);
-    if (self == NULL)
-        return;
     const char *why = !call->admin ? "bringing versions back needs admin" : count == 0 ? "no version came" : NULL;
-    for (size_t i = 0; why == NULL && i < count; i++)
+    bool large = false;
+    for (size_t i = 0; why == NULL && i < count; i++) {
         why = version_error(&versions[i]);
-    if (why != NULL) {
-        job__refuse(&self->job, SLUICE_INVALID, "%s", why);
-        return;
+        large = large || large_find(versions[i].content_type, versions[i].content_type_size) != NULL;
     }
-    self->versions = versions;
-    self->count = count;
-    self->step_ns = job__left_ns(&self->job);
-    job__when_mapped(&self->job, NULL, go);
+    if (why != NULL) {
+        struct job *job = job__create(client, sizeof(*job), call, done, arg, NULL);
+        if (job != NULL)
+            job__refuse(job, SLUICE_INVALID, "%s", why);
+    } else if (large) {
+        large__restore(client, call, versions, count, done, arg);
+    } else {
+        restore__until(client, call, versions, count, 0, done, arg);
+    }
 }

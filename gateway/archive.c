@@ -9,11 +9,13 @@
 #include <string.h>
 
 #include "api/sluice_backup.h"
+#include "api/sluice_large.h"
 #include "core/base/clock.h"
 #include "core/base/panic.h"
 #include "core/base/random.h"
 #include "gateway/emit.h"
 #include "gateway/parse.h"
+#include "protocol/large.h"
 #include "protocol/parked.h"
 #include "protocol/run.h"
 
@@ -43,6 +45,16 @@ struct plan {
     uint32_t pool;    /* the one that is being read; 0: all at once */
     uint64_t history; /* of the store; until the backup has begun, that of the backup before */
     uint64_t changed; /* the last change of history before the backup began */
+    uint64_t sent;    /* versions and chunks that follow the cursor, and have been sent */
+};
+
+/* A page with large versions, which is sent in several parts. */
+struct held_page {
+    struct bytes records; /* empty: none */
+    size_t offset;        /* of the next one */
+    uint64_t chunk;       /* the next one of that record */
+    uint64_t skip;        /* versions and chunks that were sent before the stream broke */
+    char *cursor;         /* behind it; NULL: the phase ends */
 };
 
 struct archive_writer {
@@ -55,6 +67,7 @@ struct archive_writer {
     char since[BACKUP_ID_TEXT_BYTES]; /* the backup before; empty: none */
     char *cursor;                     /* of the phase; NULL: its beginning */
     bool unchecked;                   /* resumed from a mark: the history may have changed meanwhile */
+    struct held_page page;
 
     bool lambdas;
     bool preface; /* their files, parked events, state and wheels are being sent, between BEGIN and the first mark */
@@ -90,7 +103,10 @@ static void write_mark(const struct archive_writer *self, char out[MARK_BYTES_MA
     if (plan->changed != 0)
         snprintf(history, sizeof(history), "h%llx.%llx.", (unsigned long long)plan->history,
                  (unsigned long long)plan->changed);
-    snprintf(out, MARK_BYTES_MAX, "%s%s.%llx.%llx.%llx.%llx.%llx.%llx.%x.%x.%x.%s", history, id,
+    char sent[24] = "";
+    if (plan->sent != 0)
+        snprintf(sent, sizeof(sent), "s%llx.", (unsigned long long)plan->sent);
+    snprintf(out, MARK_BYTES_MAX, "%s%s%s.%llx.%llx.%llx.%llx.%llx.%llx.%x.%x.%x.%s", sent, history, id,
              (unsigned long long)plan->at, (unsigned long long)plan->cut, (unsigned long long)plan->after,
              (unsigned long long)plan->number, (unsigned long long)plan->records, (unsigned long long)plan->bytes,
              (unsigned)plan->phase, (unsigned)plan->ranges, (unsigned)plan->pool,
@@ -103,8 +119,11 @@ static bool read_mark(const char *text, struct plan *out, const char **cursor)
     char id[BACKUP_ID_TEXT_BYTES];
     unsigned long long numbers[6];
     unsigned phase = 0, ranges = 0, pool = 0;
-    unsigned long long history = 0, changed = 0;
+    unsigned long long history = 0, changed = 0, sent = 0;
     int end = 0;
+    if (sscanf(text, "s%llx.%n", &sent, &end) == 1)
+        text += end;
+    end = 0;
     if (sscanf(text, "h%llx.%llx.%n", &history, &changed, &end) == 2)
         text += end;
     end = 0;
@@ -122,7 +141,8 @@ static bool read_mark(const char *text, struct plan *out, const char **cursor)
                          .ranges = ranges == 1,
                          .pool = pool,
                          .history = history,
-                         .changed = changed};
+                         .changed = changed,
+                         .sent = sent};
     *cursor = text + end;
     return backup_id_parse(id, out->id);
 }
@@ -177,9 +197,15 @@ static void block_close(struct archive_writer *self, struct emit *out, size_t at
 
 static void put_record(const struct sluice_object *object, uint8_t flags, struct emit *out)
 {
+    char type[UINT8_MAX];
+    size_t type_size = object->content_type_size;
+    if (object->large != NULL) {
+        memcpy(mempcpy(type, object->content_type, type_size), object->large, sizeof(*object->large));
+        type_size += sizeof(*object->large);
+    }
     const struct backup_view view = {
         .record = {.key_size = (uint16_t)object->key_size,
-                   .content_type_size = (uint8_t)object->content_type_size,
+                   .content_type_size = (uint8_t)type_size,
                    .flags = (uint8_t)((object->deleted ? BACKUP_DELETED : 0) | (object->late ? BACKUP_LATE : 0) |
                                       (object->trace != NULL ? BACKUP_TRACED : 0) | flags),
                    .value_size = (uint32_t)object->data_size,
@@ -187,7 +213,7 @@ static void put_record(const struct sluice_object *object, uint8_t flags, struct
                    .time = object->time_ns,
                    .object_time = object->object_time_ns},
         .key = object->key,
-        .content_type = object->content_type,
+        .content_type = object->large != NULL ? type : object->content_type,
         .trace = object->trace,
         .value = object->data,
     };
@@ -279,6 +305,8 @@ static void put_end(struct archive_writer *self, struct emit *out)
 static void writer_free(struct archive_writer *self)
 {
     json_decref(self->definitions);
+    bytes_free(&self->page.records);
+    free(self->page.cursor);
     free(self->cursor);
     free(self);
 }
@@ -339,17 +367,126 @@ static void keep_cursor(struct archive_writer *self, const struct sluice_answer 
     out->failed |= answer->cursor != NULL && self->cursor == NULL;
 }
 
+/* --- Pages with large versions --- */
+
+/* The page's next record, and where the one behind it begins. False: there is none. */
+static bool held_record(const struct held_page *page, struct backup_view *view, size_t *next)
+{
+    *next = page->offset;
+    return backup_record_next(page->records.data, page->records.size, next, view);
+}
+
+static uint64_t chunks_of(const struct backup_view *view)
+{
+    const struct sluice_large *large = large_find(view->content_type, view->record.content_type_size);
+    return large == NULL ? 0 : (large_size(large) + SLUICE_CHUNK_BYTES - 1) / SLUICE_CHUNK_BYTES;
+}
+
+static void on_chunk(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    struct emit out = {0};
+    struct backup_view view;
+    size_t next;
+    if (over(self, answer))
+        return;
+    (void)held_record(&self->page, &view, &next);
+    view.record.flags = 0;
+    view.record.version = ++self->page.chunk;
+    view.record.value_size = (uint32_t)answer->objects[0].data_size;
+    view.value = answer->objects[0].data;
+    size_t at = block_open(&out);
+    out.failed = out.failed || backup_record_append(&out.out, &view) != SLUICE_OK;
+    block_close(self, &out, at, BACKUP_CHUNK, 0);
+    self->plan.sent++;
+    put_mark(self, &out);
+    send(self, &out, false);
+}
+
+static void ask_chunk(struct archive_writer *self, const struct backup_view *view)
+{
+    const struct sluice_large *large = large_find(view->content_type, view->record.content_type_size);
+    const struct sluice_object object = {.key = "", .content_type = "", .size = large_size(large), .large = large};
+    self->asking = true;
+    sluice_large_read(self->client, &self->call, &object, self->page.chunk * SLUICE_CHUNK_BYTES, SLUICE_CHUNK_BYTES,
+                      on_chunk, self);
+}
+
+/* Sends the next chunk, or else the records up to the next one that has chunks. */
+static void send_held(struct archive_writer *self)
+{
+    struct held_page *page = &self->page;
+    struct emit out = {0};
+    struct backup_view view;
+    size_t next, first = page->offset;
+    uint32_t count = 0;
+    while (held_record(page, &view, &next) && (page->skip > 0 || page->chunk == chunks_of(&view))) {
+        bool whole = page->chunk == chunks_of(&view), skipped = page->skip > 0;
+        page->chunk = whole ? 0 : page->chunk + 1;
+        page->offset = whole ? next : page->offset;
+        page->skip -= skipped;
+        first = skipped ? page->offset : first;
+        count += !skipped;
+    }
+    bool ends = page->offset == page->records.size;
+    if (count == 0 && !ends) {
+        ask_chunk(self, &view);
+        return;
+    }
+    if (count > 0) {
+        size_t at = block_open(&out);
+        emit_bytes(&out, page->records.data + first, page->offset - first);
+        block_close(self, &out, at, BACKUP_RECORDS, count);
+    }
+    /* A page that is read again may end sooner than it did. */
+    self->plan.sent = ends ? page->skip : self->plan.sent + count;
+    if (ends) {
+        free(self->cursor);
+        self->cursor = page->cursor;
+        bytes_free(&page->records);
+        *page = (struct held_page){0};
+        if (self->cursor == NULL)
+            next_phase(self);
+    }
+    put_mark(self, &out);
+    send(self, &out, false);
+}
+
+static void hold_page(struct archive_writer *self, const struct sluice_answer *answer)
+{
+    struct emit records = {0};
+    for (size_t i = 0; i < answer->object_count; i++)
+        put_record(&answer->objects[i], self->plan.phase == PHASE_CUT ? BACKUP_CUT : 0, &records);
+    self->page = (struct held_page){.records = records.out,
+                                    .skip = self->plan.sent,
+                                    .cursor = answer->cursor != NULL ? strdup(answer->cursor) : NULL};
+    if (records.failed || (answer->cursor != NULL && self->page.cursor == NULL))
+        fail(self, SLUICE_MEMORY);
+    else
+        send_held(self);
+}
+
+/* --- Pages --- */
+
 static void on_page(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *self = arg;
     struct emit out = {0};
     if (over(self, answer))
         return;
-    for (size_t i = 0; i < answer->object_count; i++)
-        if (answer->objects[i].data_size != answer->objects[i].size) {
+    bool in_parts = self->plan.sent > 0;
+    for (size_t i = 0; i < answer->object_count; i++) {
+        const struct sluice_object *object = &answer->objects[i];
+        if (object->large == NULL && object->data_size != object->size) {
             fail(self, SLUICE_INTERNAL);
             return;
         }
+        in_parts = in_parts || object->large != NULL;
+    }
+    if (in_parts) {
+        hold_page(self, answer);
+        return;
+    }
     put_objects(self, answer, BACKUP_RECORDS, &out);
     keep_cursor(self, answer, &out);
     if (answer->cursor == NULL)
@@ -747,6 +884,8 @@ void archive_writer_next(struct archive_writer *self)
         begin(self);
     else if (self->preface)
         ask_preface(self);
+    else if (self->page.records.size > 0)
+        send_held(self);
     else if (self->plan.phase == PHASE_END || self->unchecked)
         ask_state(self, (struct sluice_backup_state){0}, on_state_again);
     else
@@ -760,10 +899,11 @@ enum sluice_status archive_versions(const struct backup_block *block, const void
 {
     struct backup_view view;
     size_t offset = 0, count = 0;
-    struct sluice_version *versions = calloc((size_t)block->count + 1, sizeof(*versions));
+    const size_t records = block->kind == BACKUP_CHUNK ? 1 : block->count;
+    struct sluice_version *versions = calloc(records + 1, sizeof(*versions));
     if (versions == NULL)
         return SLUICE_MEMORY;
-    while (count < block->count && backup_record_next(body, block->body_size, &offset, &view)) {
+    while (count < records && backup_record_next(body, block->body_size, &offset, &view)) {
         bool of_cut = (view.record.flags & BACKUP_CUT) != 0;
         if (of_cut && cut_ns < view.record.time) {
             *why = "the block is of a cut: cut=TIME has to say of which time";
@@ -784,9 +924,18 @@ enum sluice_status archive_versions(const struct backup_block *block, const void
                                                     .late = (view.record.flags & BACKUP_LATE) != 0,
                                                     .trace = view.trace};
     }
-    ASSERT(count == block->count); /* the body was checked */
+    ASSERT(count == records); /* the body was checked */
     *out = versions;
     return SLUICE_OK;
+}
+
+void archive_restore(struct sluice_client *client, const struct sluice_call *call, const struct backup_block *block,
+                     const struct sluice_version *versions, sluice_done done, void *arg)
+{
+    if (block->kind == BACKUP_CHUNK)
+        sluice_restore_chunk(client, call, versions, (versions->version - 1) * SLUICE_CHUNK_BYTES, done, arg);
+    else
+        sluice_restore(client, call, versions, block->count, done, arg);
 }
 
 const char *archive_failure(const struct sluice_answer *answer, char out[ARCHIVE_FAILURE_BYTES])

@@ -37,10 +37,13 @@ struct json_t;
 /* A member that holds nanoseconds as text; 0 if it is missing. */
 uint64_t archive_time(const struct json_t *document, const char *name);
 
-/* The versions in a checked block of them, which borrow its bytes; `cut_ns` is what the backup's beginning says.
- * INVALID with a static sentence, MEMORY. Free `out`. */
+/* The versions in a checked RECORDS or CHUNK block, which borrow its bytes; `cut_ns` is what the backup's beginning
+ * says. INVALID with a static sentence, MEMORY. Free `out`. */
 enum sluice_status archive_versions(const struct backup_block *block, const void *body, uint64_t cut_ns,
                                     struct sluice_version **out, const char **why) SLUICE_MUST_CHECK;
+/* Gives them to the store. */
+void archive_restore(struct sluice_client *client, const struct sluice_call *call, const struct backup_block *block,
+                     const struct sluice_version *versions, sluice_done done, void *arg);
 #define ARCHIVE_FAILURE_BYTES 1536
 /* Why the store did not take versions, with the key that it names. */
 const char *archive_failure(const struct sluice_answer *answer, char out[ARCHIVE_FAILURE_BYTES]);

@@ -195,7 +195,7 @@ static void on_restored(void *arg, const struct sluice_answer *answer)
 
 struct restore_state {
     struct sluice_version *versions;
-    size_t count;
+    struct backup_block block;
 };
 
 static void release_versions(struct request *request)
@@ -212,7 +212,7 @@ static void on_admitted(void *arg, const struct sluice_answer *answer)
     if (answer->status != SLUICE_OK)
         on_restored(request, answer);
     else
-        sluice_restore(request->gateway->client, &request->call, self->versions, self->count, on_restored, request);
+        archive_restore(request->gateway->client, &request->call, &self->block, self->versions, on_restored, request);
 }
 
 /* One block of versions, checked. NULL: it has replied. */
@@ -229,8 +229,8 @@ static const uint8_t *read_block(struct request *request, struct backup_block *b
         memcpy(reader.id, block->id, sizeof(reader.id));
         status = backup_block_read(&reader, data, block, &why);
     }
-    if (status == SLUICE_OK &&
-        (block->kind != BACKUP_RECORDS || block->body_size != request->body.size - sizeof(*block))) {
+    if (status == SLUICE_OK && ((block->kind != BACKUP_RECORDS && block->kind != BACKUP_CHUNK) ||
+                                block->body_size != request->body.size - sizeof(*block))) {
         status = SLUICE_INVALID;
         why = "one block of versions is taken at a time, whole";
     }
@@ -258,7 +258,7 @@ static void restore_block(struct request *request, struct restore_gate *gate)
         reply__problem(request, status, "%s", why != NULL ? why : "there is no memory for this request now; try again");
         return;
     }
-    self->count = block.count;
+    self->block = block;
     request->state = self;
     request->release = release_versions;
     if (gate->step == RESTORE_LONE_BLOCK)

@@ -371,6 +371,7 @@ static Sluice__V1__Object facts_of(const struct sluice_object *object, struct na
     out.deleted = object->deleted;
     out.late = object->late;
     out.patch = object->patch;
+    out.truncated = object->large != NULL && object->data_size == 0;
     show_trace(object, names, &out.traceparent);
     return out;
 }

@@ -208,7 +208,8 @@ static int take_block(struct rpc *rpc)
         status = SLUICE_INVALID;
         why = "the backup's beginning does not say of which time it is";
     }
-    if (status == SLUICE_OK && self->block.kind == BACKUP_RECORDS)
+    bool stores = self->block.kind == BACKUP_RECORDS || self->block.kind == BACKUP_CHUNK;
+    if (status == SLUICE_OK && stores)
         status = archive_versions(&self->block, body, self->cut_ns, &self->sent, &why);
     if (status != SLUICE_OK) {
         rpc_fail(rpc, status == SLUICE_MEMORY ? status : SLUICE_INVALID, why);
@@ -226,8 +227,8 @@ static int take_block(struct rpc *rpc)
         self->gate.step = RESTORE_END;
         memcpy(self->gate.last, self->gate.backup, sizeof(self->gate.last));
     }
-    if (self->block.kind == BACKUP_RECORDS)
-        sluice_restore(client, &call, self->sent, self->block.count, restored, rpc);
+    if (stores)
+        archive_restore(client, &call, &self->block, self->sent, restored, rpc);
     else
         restore_gate_pass(client, &call, &self->gate, restored, rpc);
     return -1;

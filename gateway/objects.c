@@ -115,7 +115,12 @@ bool object__check_put(struct request *request)
         return false;
     }
     char storage[MEDIA_BYTES_MAX + 1];
-    const char *error = set_media(&request->headers, &(struct sluice_operation){0}, storage);
+    struct sluice_operation put = {0};
+    const char *error = set_media(&request->headers, &put, storage), *length = request->headers.content_length;
+    uint64_t size;
+    if (error == NULL && put.content_type_size > SLUICE_LARGE_TYPE_BYTES_MAX && length != NULL &&
+        parse_u64(length, strlen(length), &size) && size > HTTP_VALUE_BYTES_MAX)
+        error = "the content type of a value over 64 MiB is limited to 202 bytes";
     if (error != NULL) {
         reply__problem(request, SLUICE_INVALID, "%s", error);
         return false;

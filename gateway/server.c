@@ -395,6 +395,8 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     struct request *request = *context;
     if (request == NULL || request->broken)
         return MHD_NO;
+    if (request->stage != STAGE_RUNNING && request->gateway->closing)
+        return MHD_NO; /* libsluice has been closed */
     if (request->stage == STAGE_NEW)
         return on_headers(request, method, version);
     if (request->stage == STAGE_RUNNING)

@@ -79,8 +79,8 @@ uint64_t large_value_size(const char *type, size_t type_size, uint64_t stored_si
 unsigned large_pool_replicas(const char *prefix)
 {
     const size_t at = strlen(LARGE_POOL_PREFIX);
-    bool ours =
-        strncmp(prefix, LARGE_POOL_PREFIX, at) == 0 && prefix[at] >= '1' && prefix[at] <= '7' && prefix[at + 1] == '\0';
+    bool ours = strncmp(prefix, LARGE_POOL_PREFIX, at) == 0 && prefix[at] >= '1' && prefix[at] <= '7' &&
+                is_hex(prefix + at, LARGE_PLACE_DIGITS) && prefix[at + LARGE_PLACE_DIGITS] == '\0';
     return ours ? (unsigned)(prefix[at] - '0') : 0;
 }
 

@@ -1,9 +1,11 @@
 /* How large objects are stored; client/large has the rules. Frozen formats, from cluster level LARGE_LEVEL on.
  *
  * The version at the user's key has an empty value. Its descriptor stands between the content type and the trace
- * context, so whoever has a version's metadata has its real size. The bytes are in the pool LARGE_POOL_PREFIX + N,
- * which has N replicas: the record of an upload at POOL/u/ID and its chunks at POOL/c/ID/0, 1, 2 …, all in one shard.
- */
+ * context, so whoever has a version's metadata has its real size. The record of an upload is at POOL/u/ID, and its
+ * chunks are at POOL/c/ID/0, 1, 2 …, all in one shard.
+ *
+ * POOL is LARGE_POOL_PREFIX and the ID's first digits, its place: one for the number of replicas, and the others from
+ * a hash of the selector. Both are those of the user's pool when the upload began. */
 #ifndef PROTOCOL_LARGE_H
 #define PROTOCOL_LARGE_H
 
@@ -12,10 +14,12 @@
 #include <stdint.h>
 
 #define LARGE_LEVEL         4u
-#define LARGE_POOL_PREFIX   "_sluice/large"
+#define LARGE_POOL_PREFIX   "_sluice/large-"
 #define LARGE_POOL_SHARDS   4u
-#define LARGE_POOL_AFFINITY LARGE_POOL_PREFIX "[1-7]/[cu]/([0-9a-f]+).*"
-#define LARGE_ID_DIGITS     32u /* the first is the N of the pool */
+#define LARGE_POOL_AFFINITY LARGE_POOL_PREFIX "[0-9a-f]+/[cu]/([0-9a-f]+).*"
+#define LARGE_ID_DIGITS     32u
+#define LARGE_PLACE_DIGITS  8u
+#define LARGE_POOL_BYTES    (sizeof(LARGE_POOL_PREFIX) + LARGE_PLACE_DIGITS)
 
 /* Lower-case hex digits. Only its first byte is zero, so it is never taken for a trace context, and a content type that
  * is read as a string ends before it. */
@@ -36,7 +40,7 @@ struct sluice_large large_make(const char *id, uint64_t size, uint32_t crc);
 uint64_t large_value_size(const char *type, size_t type_size, uint64_t stored_size);
 
 bool large_id_valid(const char *text, size_t size);
-/* N for the prefix of such a pool; 0 for any other. */
+/* The replicas that the prefix of such a pool names; 0 for any other prefix. */
 unsigned large_pool_replicas(const char *prefix);
 
 enum large_state {

@@ -21,7 +21,7 @@ struct large_collector {
     struct timer timer;
     uint16_t node;
     uint64_t keep_ns;
-    unsigned replicas; /* names the pool of this pass */
+    char pool[LARGE_POOL_BYTES]; /* that is being listed; the map has them in this order */
     char *cursor;
     struct large__upload *due; /* PAGE_RECORDS, during a pass */
     size_t count, at;
@@ -198,18 +198,21 @@ static void on_page(void *arg, const struct sluice_answer *answer)
     examine(self);
 }
 
-/* The nodes that have the pool's first shard collect it. */
-static bool collects(const struct large_collector *self, unsigned replicas)
+/* The nodes that have the first shard of a pool collect it. False: this node has no further pool. */
+static bool next_pool(struct large_collector *self)
 {
     const struct map *map = self->client->map;
     for (size_t i = 0; map != NULL && i < map->pool_count; i++) {
         const struct map_pool *pool = &map->pools[i];
-        if (large_pool_replicas(pool->prefix) != replicas || pool->state != MAP_POOL_LIVE)
+        if (large_pool_replicas(pool->prefix) == 0 || pool->state != MAP_POOL_LIVE ||
+            strcmp(pool->prefix, self->pool) <= 0)
             continue;
         const struct map_shard *shard = map_shard_find(map, pool->shards[0]);
         for (size_t j = 0; shard != NULL && j < shard->replica_count; j++)
-            if (shard->replicas[j].node == self->node)
+            if (shard->replicas[j].node == self->node) {
+                memcpy(self->pool, pool->prefix, sizeof(self->pool));
                 return true;
+            }
     }
     return false;
 }
@@ -219,28 +222,26 @@ static void pause_passes(struct large_collector *self)
     uint64_t ns = self->keep_ns / PASSES_A_KEEP;
     free(self->due);
     self->due = NULL;
-    self->replicas = 0;
+    self->pool[0] = '\0';
     timer__set(&self->client->timers, &self->timer, clock_monotonic_ns() + (ns < PAUSE_NS_MAX ? ns : PAUSE_NS_MAX));
 }
 
 static void next_page(struct large_collector *self)
 {
     char prefix[LARGE__KEY_BYTES];
-    while (self->cursor == NULL && ++self->replicas <= MAP_REPLICAS_MAX && !collects(self, self->replicas))
-        continue;
-    if (self->replicas <= MAP_REPLICAS_MAX && self->due == NULL)
+    bool more = self->cursor != NULL || next_pool(self);
+    if (more && self->due == NULL)
         self->due = calloc(PAGE_RECORDS, sizeof(*self->due));
-    if (self->replicas > MAP_REPLICAS_MAX || self->due == NULL) {
+    if (!more || self->due == NULL) {
         pause_passes(self);
         return;
     }
-    const struct sluice_list list = {
-        .call = admin,
-        .prefix = prefix,
-        .prefix_size = (size_t)snprintf(prefix, sizeof(prefix), LARGE_POOL_PREFIX "%u/u/", self->replicas),
-        .limit = PAGE_RECORDS,
-        .cursor = self->cursor,
-        .values = true};
+    const struct sluice_list list = {.call = admin,
+                                     .prefix = prefix,
+                                     .prefix_size = (size_t)snprintf(prefix, sizeof(prefix), "%s/u/", self->pool),
+                                     .limit = PAGE_RECORDS,
+                                     .cursor = self->cursor,
+                                     .values = true};
     sluice_list(self->client, &list, on_page, self);
 }
 

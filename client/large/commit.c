@@ -17,7 +17,7 @@ struct commit {
     char *subject, *idempotency_key;
 };
 
-static void seal(struct large__task *task, sluice_done sealed)
+void large__seal(struct large__task *task, sluice_done sealed)
 {
     struct large_record *record = &task->upload.value.record;
     const struct sluice_call call = large__call(task);
@@ -57,7 +57,7 @@ static void on_searched(void *arg, const struct sluice_answer *answer)
     if (answer->status == SLUICE_OK)
         large__answer(arg, answer);
     else if (answer->status == SLUICE_NOT_FOUND)
-        seal(arg, on_sealed);
+        large__seal(arg, on_sealed);
     else
         large__retry(arg, answer);
 }
@@ -92,7 +92,7 @@ static void on_loaded(struct large__task *task)
 {
     struct commit *self = (struct commit *)task;
     const struct large_record *record = &task->upload.value.record;
-    const char *why = "the key has moved to a pool with more replicas since the upload began; start a new upload";
+    char place[LARGE_PLACE_DIGITS];
     if (record->size != self->put.data_size)
         large__fail(task, SLUICE_CONFLICT, "the upload has %llu bytes, but the request ends at %zu",
                     (unsigned long long)record->size, self->put.data_size);
@@ -101,12 +101,15 @@ static void on_loaded(struct large__task *task)
     else if (self->put.content_type_size > SLUICE_LARGE_TYPE_BYTES_MAX)
         large__fail(task, SLUICE_INVALID, "the content type of a value over 64 MiB is limited to %u bytes",
                     SLUICE_LARGE_TYPE_BYTES_MAX);
-    else if (large__pool_digit(task->client, self->put.key, self->put.key_size, &why) != task->upload.id[0])
-        large__fail(task, SLUICE_CONFLICT, "%s", why);
+    else if (large__place(task->client, self->put.key, self->put.key_size, place) != NULL ||
+             (record->until_ns == 0 && memcmp(place, task->upload.id, sizeof(place)) != 0))
+        large__fail(
+            task, SLUICE_CONFLICT,
+            "the kind, replicas or selector of the key's pool have changed since the upload began; start a new upload");
     else if (record->until_ns != 0)
         large__find(task->client, large__call(task), &task->upload, record->until_ns, on_searched, task);
     else
-        seal(task, on_sealed);
+        large__seal(task, on_sealed);
 }
 
 static void commit_start(struct large__task *task)
@@ -167,58 +170,4 @@ void sluice_upload_commit(struct sluice_client *client, const char *id, const st
         large__refuse(&self->task, SLUICE_MEMORY, "no memory for the write; nothing was applied");
     else
         commit_start(&self->task);
-}
-
-/* --- Versions from a backup --- */
-
-struct adoption {
-    struct large__task task;
-    struct sluice_large large;
-    uint64_t time_ns;
-};
-
-static void on_adopted(void *arg, const struct sluice_answer *answer)
-{
-    if (answer->status == SLUICE_OK)
-        large__answer(arg, answer);
-    else
-        large__retry(arg, answer);
-}
-
-static void adopt_loaded(struct large__task *task)
-{
-    const struct adoption *self = (struct adoption *)task;
-    struct large_record *record = &task->upload.value.record;
-    if (record->size != large_size(&self->large) || record->crc != large_crc(&self->large)) {
-        large__fail(task, SLUICE_CONFLICT, "the chunks of %.*s are missing or differ; restore them before its version",
-                    record->key_size < 200 ? (int)record->key_size : 200, task->upload.value.key);
-        return;
-    }
-    record->from_ns = self->time_ns < record->from_ns ? self->time_ns : record->from_ns;
-    record->until_ns = self->time_ns > record->until_ns ? self->time_ns : record->until_ns;
-    seal(task, on_adopted);
-}
-
-static void adopt_start(struct large__task *task)
-{
-    large__load(task, adopt_loaded);
-}
-
-void large__adopt(struct sluice_client *client, const struct sluice_call *call, const struct sluice_version *version,
-                  sluice_done done, void *arg)
-{
-    const char *why = NULL;
-    struct adoption *self = large__task_create(client, sizeof(*self), call, done, arg);
-    if (self == NULL || !large__task_name(&self->task, version->key, version->key_size, NULL))
-        return;
-    self->large = *large_find(version->content_type, version->content_type_size);
-    self->time_ns = version->time_ns;
-    memcpy(self->task.upload.id, self->large.id, sizeof(self->large.id));
-    self->task.upload.id[0] = large__pool_digit(client, version->key, version->key_size, &why);
-    self->task.creates = true;
-    self->task.start = adopt_start;
-    if (why != NULL)
-        large__refuse(&self->task, SLUICE_TOO_LARGE, why);
-    else
-        adopt_start(&self->task);
 }

@@ -68,8 +68,14 @@ void large__store(struct sluice_client *client, struct sluice_call call, const s
 
 /* --- upload.c --- */
 
-/* The first digit of the IDs of this key's uploads. 0: its pool takes none, and `why` says so. Needs a map. */
-char large__pool_digit(const struct sluice_client *client, const char *key, size_t key_size, const char **why);
+/* Writes the place of this key's uploads to the beginning of an ID. Needs a map. Returns NULL, or why the key's pool
+ * takes no uploads. */
+const char *large__place(const struct sluice_client *client, const char *key, size_t key_size, char *id);
+
+/* --- commit.c --- */
+
+/* Stores the record as sealed until the task's deadline, at least. */
+void large__seal(struct large__task *task, sluice_done sealed);
 
 /* --- find.c --- */
 
@@ -84,9 +90,12 @@ bool large__refers(const struct sluice_object *object, const struct large__uploa
 /* read.c: sluice_large_read of the answer's object, as a part of the call that made this answer. */
 void large__read(struct sluice_client *client, const struct sluice_call *call, const struct sluice_answer *of,
                  uint64_t offset, uint64_t length, sluice_done done, void *arg);
-/* commit.c: checks that the chunks of a version from a backup are complete, and keeps them for it. */
-void large__adopt(struct sluice_client *client, const struct sluice_call *call, const struct sluice_version *version,
-                  sluice_done done, void *arg);
+/* adopt.c: sluice_restore of valid versions, some of which are large. */
+void large__restore(struct sluice_client *client, const struct sluice_call *call, const struct sluice_version *versions,
+                    size_t count, sluice_done done, void *arg);
+/* restore.c: sluice_restore of valid versions. The shards refuse them after `until_ns`; 0: never. */
+void restore__until(struct sluice_client *client, const struct sluice_call *call, const struct sluice_version *versions,
+                    size_t count, uint64_t until_ns, sluice_done done, void *arg);
 /* write.c: sluice_write of a descriptor. The shard refuses it after `until_ns`, however long this process pauses. */
 void write__large(struct sluice_client *client, const struct sluice_write *request, uint64_t until_ns, sluice_done done,
                   void *arg);

@@ -117,12 +117,12 @@ void large__retry(struct large__task *self, const struct sluice_answer *failure)
 
 size_t large__record_key(const char *id, char out[LARGE__KEY_BYTES])
 {
-    return (size_t)snprintf(out, LARGE__KEY_BYTES, LARGE_POOL_PREFIX "%c/u/%.32s", id[0], id);
+    return (size_t)snprintf(out, LARGE__KEY_BYTES, LARGE_POOL_PREFIX "%.8s/u/%.32s", id, id);
 }
 
 size_t large__chunk_key(const char *id, uint64_t offset, char out[LARGE__KEY_BYTES])
 {
-    return (size_t)snprintf(out, LARGE__KEY_BYTES, LARGE_POOL_PREFIX "%c/c/%.32s/%u", id[0], id,
+    return (size_t)snprintf(out, LARGE__KEY_BYTES, LARGE_POOL_PREFIX "%.8s/c/%.32s/%u", id, id,
                             (unsigned)(offset / SLUICE_CHUNK_BYTES));
 }
 

@@ -61,18 +61,20 @@ static const char *id_of(const struct sluice_upload *upload)
 
 /* --- The pool of the chunks --- */
 
-char large__pool_digit(const struct sluice_client *client, const char *key, size_t key_size, const char **why)
+const char *large__place(const struct sluice_client *client, const char *key, size_t key_size, char *id)
 {
+    char place[LARGE_PLACE_DIGITS + 1];
     const struct map_pool *pool = map_pool_of(client->map, key, key_size);
     if (client->map->level < LARGE_LEVEL)
-        *why = "values over 64 MiB and uploads need cluster level 4; finish upgrading the nodes";
-    else if (pool == NULL || pool->kind != MAP_POOL_PERSISTENT)
-        *why = "values over 64 MiB and uploads need a persistent pool, and this key is in a volatile or trigger pool";
-    else if (wire_key_internal(key, key_size))
-        *why = "a value below _sluice/ is limited to 64 MiB";
-    else
-        return (char)('0' + pool->replicas);
-    return 0;
+        return "values over 64 MiB and uploads need cluster level 4; finish upgrading the nodes";
+    if (pool == NULL || pool->kind != MAP_POOL_PERSISTENT)
+        return "values over 64 MiB and uploads need a persistent pool, and this key is in a volatile or trigger pool";
+    if (wire_key_internal(key, key_size))
+        return "a value below _sluice/ is limited to 64 MiB";
+    (void)snprintf(place, sizeof(place), "%08x",
+                   pool->replicas << 28 | crc32c(pool->selector, strlen(pool->selector)) >> 4);
+    memcpy(id, place, LARGE_PLACE_DIGITS);
+    return NULL;
 }
 
 static void on_pool(void *arg, const struct sluice_answer *answer)
@@ -85,24 +87,26 @@ static void on_pool(void *arg, const struct sluice_answer *answer)
 
 static void choose_pool(struct large__task *task)
 {
-    char prefix[sizeof(LARGE_POOL_PREFIX) + 1], policy[192];
-    const char *why = NULL;
-    char digit = large__pool_digit(task->client, task->upload.value.key, task->upload.value.record.key_size, &why);
-    if (digit == 0) {
+    char prefix[LARGE_POOL_BYTES], policy[192 + SELECTOR_BYTES];
+    const char *key = task->upload.value.key;
+    const size_t key_size = task->upload.value.record.key_size;
+    const char *why = large__place(task->client, key, key_size, task->upload.id);
+    if (why != NULL) {
         large__fail(task, SLUICE_TOO_LARGE, "%s", why);
         return;
     }
-    task->upload.id[0] = digit;
-    (void)snprintf(prefix, sizeof(prefix), LARGE_POOL_PREFIX "%c", digit);
+    (void)snprintf(prefix, sizeof(prefix), LARGE_POOL_PREFIX "%.8s", task->upload.id);
     const struct map_pool *pool = map_pool_find(task->client->map, prefix, strlen(prefix));
     if (pool != NULL && pool->state == MAP_POOL_LIVE) {
         load(task);
         return;
     }
     const struct sluice_call call = large__call(task);
-    (void)snprintf(policy, sizeof(policy),
-                   "{\"shards\":%u,\"replicas\":%c,\"affinity\":\"%s\",\"retention\":{\"count\":1}}", LARGE_POOL_SHARDS,
-                   digit, LARGE_POOL_AFFINITY);
+    const struct map_pool *own = map_pool_of(task->client->map, key, key_size);
+    (void)snprintf(
+        policy, sizeof(policy),
+        "{\"shards\":%u,\"replicas\":%u,\"selector\":\"%s\",\"affinity\":\"%s\",\"retention\":{\"count\":1}}",
+        LARGE_POOL_SHARDS, own->replicas, own->selector, LARGE_POOL_AFFINITY);
     sluice_pool_put(task->client, &call, prefix, policy, on_pool, task);
 }
 

@@ -29,10 +29,13 @@ enum sluice_status backup_block_read(struct backup_reader *self, const void *dat
                       "no block of a backup begins here", why);
     if (out->crc != header_crc(out))
         return refuse(SLUICE_CORRUPT, "the header of a block is damaged", why);
-    if (out->version < BACKUP_VERSION || out->version > BACKUP_VERSION_LAMBDAS)
+    if (out->version < BACKUP_VERSION || out->version > BACKUP_VERSION_CHUNKS)
         return refuse(SLUICE_VERSION, "the backup is of a later format; a later release of sluice reads it", why);
-    if (out->kind < BACKUP_BEGIN || out->kind > (out->version < BACKUP_VERSION_LAMBDAS ? BACKUP_END : BACKUP_LAMBDAS) ||
-        memcmp(out->reserved, none, sizeof(none)) != 0 || out->body_size > BACKUP_BODY_BYTES_MAX)
+    unsigned kind_max = out->version < BACKUP_VERSION_LAMBDAS  ? BACKUP_END
+                        : out->version < BACKUP_VERSION_CHUNKS ? BACKUP_LAMBDAS
+                                                               : BACKUP_CHUNK;
+    if (out->kind < BACKUP_BEGIN || out->kind > kind_max || memcmp(out->reserved, none, sizeof(none)) != 0 ||
+        out->body_size > BACKUP_BODY_BYTES_MAX)
         return refuse(SLUICE_CORRUPT, "a block is of a kind or size that no backup has", why);
     if (!self->open)
         return out->kind == BACKUP_BEGIN && out->number == 0
@@ -88,7 +91,8 @@ static const char *record_error(const struct backup_record *record, const char *
 static enum sluice_status check_records(const struct backup_block *block, const uint8_t *body, const char **why)
 {
     size_t offset = 0;
-    for (uint32_t i = 0; block->kind == BACKUP_LAMBDAS ? offset < block->body_size : i < block->count; i++) {
+    uint32_t count = block->kind == BACKUP_CHUNK ? 1 : block->count;
+    for (uint32_t i = 0; block->kind == BACKUP_LAMBDAS ? offset < block->body_size : i < count; i++) {
         struct backup_record record;
         size_t size = record_size(body + offset, block->body_size - offset, &record);
         if (size == 0)
@@ -106,7 +110,7 @@ enum sluice_status backup_body_read(struct backup_reader *self, const struct bac
 {
     if (crc32c(body, block->body_size) != block->body_crc)
         return refuse(SLUICE_CORRUPT, "the contents of a block are damaged", why);
-    if (block->kind == BACKUP_RECORDS || (block->kind == BACKUP_LAMBDAS && block->count == 0)) {
+    if (block->kind == BACKUP_RECORDS || (block->kind >= BACKUP_LAMBDAS && block->count == 0)) {
         enum sluice_status status = check_records(block, body, why);
         if (status != SLUICE_OK)
             return status;
@@ -170,7 +174,8 @@ struct backup_block backup_block_make(enum backup_kind kind, const uint8_t id[BA
                                       const void *body, size_t size, uint32_t count)
 {
     struct backup_block block = {.magic = BACKUP_MAGIC,
-                                 .version = kind == BACKUP_LAMBDAS         ? BACKUP_VERSION_LAMBDAS
+                                 .version = kind == BACKUP_CHUNK           ? BACKUP_VERSION_CHUNKS
+                                            : kind == BACKUP_LAMBDAS       ? BACKUP_VERSION_LAMBDAS
                                             : has_traces(kind, body, size) ? BACKUP_VERSION_TRACES
                                                                            : BACKUP_VERSION,
                                  .kind = (uint16_t)kind,

@@ -19,6 +19,7 @@
 #define BACKUP_VERSION         1u
 #define BACKUP_VERSION_TRACES  2u /* of a block with a TRACED record, so that earlier releases say that they can't */
 #define BACKUP_VERSION_LAMBDAS 3u /* of a LAMBDAS block, for the same reason */
+#define BACKUP_VERSION_CHUNKS  4u /* of a CHUNK block, for the same reason */
 #define BACKUP_ID_BYTES        16u
 #define BACKUP_BODY_BYTES_MAX  (96u << 20) /* a page of versions with the largest value behind it */
 
@@ -30,6 +31,10 @@ enum backup_kind {
     /* Body: records of lambda files or parked events, whose keys are under _sluice/. They are not versions of the
      * backup: `count` is 0. */
     BACKUP_LAMBDAS = 5,
+    /* Body: one record, that of a large version, whose content type ends with its descriptor (protocol/large.h). Its
+     * value is one chunk, and its `version` that chunk's number, from 1. `count` is 0. All chunks of a version come in
+     * order, directly before the RECORDS block that begins with it. */
+    BACKUP_CHUNK = 6,
 };
 
 struct backup_block {

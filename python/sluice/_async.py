@@ -129,6 +129,7 @@ class AsyncClient:
     trigger = _coroutine(Client.trigger)
     batch = _coroutine(Client.batch)
     get = _coroutine(Client.get)
+    download = _coroutine(Client.download)
     head = _coroutine(Client.head)
     list = _coroutine(Client.list)
     snapshot = _coroutine(Client.snapshot)

@@ -11,9 +11,9 @@ import uuid
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import timedelta
-from typing import Any, Literal, Self, TypeVar, overload
+from typing import IO, Any, Literal, Self, TypeVar, overload
 
-from . import _http, _objects, _query, _tensor, _time, _values
+from . import _http, _large, _objects, _query, _tensor, _time, _values
 from ._errors import Error
 from ._http import Progress, Request, Transport
 from ._objects import Listing, Object, Snapshot
@@ -57,20 +57,28 @@ class Client:
 
     # Writes.
 
-    def _write(self, method: str, write: Write, idempotency_key: str | None, progress: Progress | None = None) -> Object:
+    def _write(self, method: str, write: Write, idempotency_key: str | None, progress: Progress | None = None,
+               query: Mapping[str, object] | None = None) -> Object:
         body, headers = write._request()
         if method != "POST":
             headers["Idempotency-Key"] = idempotency_key or uuid.uuid4().hex
-        request = Request(method, _http.path("objects", write.key), {}, headers, body, progress, writes=True)
+        request = Request(method, _http.path("objects", write.key), query or {}, headers, body, progress, writes=True)
         facts = self._transport.call(request, _http.read_json)
         return _objects.from_json({"content_type": headers["Content-Type"] if isinstance(write, Put) else "", "deleted": method == "DELETE", **facts})
 
     def put(self, key: str, value: Any, content_type: str | None = None, *, event_time: Time | None = None,
             if_match: Match | None = None, if_absent: bool = False, content_encoding: str | None = None,
             progress: Progress | None = None, idempotency_key: str | None = None) -> Object:
-        """Writes a new version and returns its metadata. See `sluice.encode` for the types of value."""
-        write = Put(key, value, content_type, event_time=event_time, if_match=if_match, if_absent=if_absent, content_encoding=content_encoding)
-        return self._write("PUT", write, idempotency_key, progress)
+        """Writes a new version and returns its metadata. See `sluice.encode` for the types of value.
+
+        A path or a binary file over 64 MiB is read and sent in parts, and continues after a broken connection."""
+        with _large.opened(value, content_type) as source:
+            write = Put(key, b"" if source.large else source.start, source.content_type, event_time=event_time, if_match=if_match, if_absent=if_absent,
+                        content_encoding=content_encoding)
+            if not source.large:
+                return self._write("PUT", write, idempotency_key, progress)
+            write._request()  # refuses bad arguments before the transfer
+            return self._write("PUT", write, idempotency_key, query=_large.upload(self._transport, key, source, progress))
 
     def patch(self, key: str, patch: Any, format: PatchFormat = "merge", *, event_time: Time | None = None,
               if_match: Match | None = None, idempotency_key: str | None = None) -> Object:
@@ -111,7 +119,17 @@ class Client:
             progress: Progress | None = None) -> Object:
         """The latest version, that version, or the one as of a commit timestamp or event time. Raises NotFound."""
         request = Request("GET", _http.path("objects", key), {"version": version, **self._instant(key, at, event_time)})
-        return self._transport.call(request, lambda response: _from_headers(key, response, _http.read_body(response, progress)))
+        pieces: builtins.list[bytes] = []
+        found = _large.download(self._transport, request, pieces.append, progress, lambda response: _from_headers(key, response))
+        found.value = b"".join(pieces)
+        return found
+
+    def download(self, key: str, file: str | os.PathLike[str] | IO[bytes], *, version: int | None = None, at: Time | None = None,
+                 event_time: Time | None = None, progress: Progress | None = None) -> Object:
+        """Like `get`, but writes the value to a path or a binary file, and returns only the metadata."""
+        request = Request("GET", _http.path("objects", key), {"version": version, **self._instant(key, at, event_time)})
+        with _large.created(file) as out:
+            return _large.download(self._transport, request, out.write, progress, lambda response: _from_headers(key, response))
 
     def head(self, key: str, *, version: int | None = None, at: Time | None = None, event_time: Time | None = None) -> Object:
         """Like `get`, without the value."""
@@ -248,7 +266,7 @@ class Client:
         self.request("DELETE", _http.path("lambdas", name), query={"force": force})
 
 
-def _from_headers(key: str, response: _http.Response, value: bytes | None) -> Object:
+def _from_headers(key: str, response: _http.Response, value: bytes | None = None) -> Object:
     headers = response.headers
     if "Sluice-Version" not in headers:
         raise Error("the response is not from a Sluice gateway: it has no Sluice-Version header", status=response.status)

@@ -132,28 +132,23 @@ class _Response(http.client.HTTPResponse):
 
 
 class _Local(BaseException):
-    """Carries an exception of the user's progress callback past the handlers of network errors."""
+    """Carries an exception of the user's callback or file past the handlers of network errors."""
 
 
-def _report(progress: Progress | None, done: int, total: int) -> None:
+def locally(function: Callable[..., object], *arguments: object) -> None:
     try:
-        if progress is not None:
-            progress(done, total)
+        function(*arguments)
     except Exception as error:
         raise _Local from error
 
 
-def read_body(response: Response, progress: Progress | None = None) -> bytes:
-    if progress is None or not response.length:
-        return response.read()
-    pieces, done, total = [], 0, response.length
-    while done < total:
-        pieces.append(response.read(PIECE_BYTES))
-        if not pieces[-1]:
-            raise http.client.IncompleteRead(b"", total - done)
-        done += len(pieces[-1])
-        _report(progress, done, total)
-    return b"".join(pieces)
+def report(progress: Progress | None, done: int, total: int) -> None:
+    if progress is not None:
+        locally(progress, done, total)
+
+
+def read_body(response: Response) -> bytes:
+    return response.read()
 
 
 def read_json(response: Response) -> Any:
@@ -273,7 +268,7 @@ class Transport:
         def pieces() -> Iterator[memoryview]:
             for start in range(0, len(body), PIECE_BYTES):
                 yield body[start:start + PIECE_BYTES]
-                _report(request.progress, min(start + PIECE_BYTES, len(body)), len(body))
+                report(request.progress, min(start + PIECE_BYTES, len(body)), len(body))
 
         # The gateway may refuse a body before it has read all of it, and its response then says why.
         with contextlib.suppress(BrokenPipeError, ConnectionResetError):

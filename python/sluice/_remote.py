@@ -9,7 +9,7 @@ import json
 from collections.abc import Generator, Iterable, Iterator, Sequence
 from typing import Any
 
-from . import _http, _objects
+from . import _http, _large, _objects
 from ._errors import Error, Gone, NotFound
 from ._http import Request, Transport
 from ._objects import Object
@@ -92,8 +92,20 @@ class RemoteSource(Source):
         pages = self.pages("/v1/objects", {"prefix": prefix, "clock": API_CLOCK[clock], "at": to_text(time)}, "objects", None)
         return (_objects.from_json(each) for page in pages for each in page["objects"])
 
+    def _large(self, wanted: Object) -> Object:
+        """A history leaves such a value out."""
+        pieces: list[bytes] = []
+        request = Request("GET", _http.path("objects", wanted.key), {"version": wanted.version})
+        if _large.download(self._transport, request, pieces.append, None, lambda response: response.headers["ETag"]) != wanted.etag:
+            raise Gone(f"{wanted.key} version {wanted.version} is no longer kept")
+        return _objects.with_value(wanted, b"".join(pieces))
+
     def _stream(self, versions: Sequence[Object], seconds: float) -> Iterator[Object]:
         """As many of the first versions as one request can name."""
+        if versions[0].size > _large.PLAIN_BYTES_MAX:
+            yield self._large(versions[0])
+            return
+        versions = [*itertools.takewhile(lambda each: each.size <= _large.PLAIN_BYTES_MAX, versions)]
         ranges, count, length = [], 0, 0
         for run in consecutive(versions):
             ranges.append(f"{run[0].version}-{run[-1].version}" if len(run) > 1 else str(run[0].version))

@@ -109,14 +109,13 @@ def _encode_array(array: Any, content_type: str) -> bytes:
     return out.getvalue()
 
 
-def _encode_file(path: os.PathLike[str], content_type: str | None) -> tuple[bytes, str]:
+def file_type(path: os.PathLike[str]) -> str:
     import mimetypes
 
     guessed, compression = mimetypes.guess_type(path)
     if os.fspath(path).lower().endswith(".npy"):
         guessed = NPY
-    with open(path, "rb") as file:
-        return file.read(), content_type or (guessed if guessed and not compression else BYTES)
+    return guessed if guessed and not compression else BYTES
 
 
 def encode(value: Any, content_type: str | None = None) -> tuple[bytes, str]:
@@ -126,7 +125,8 @@ def encode(value: Any, content_type: str | None = None) -> tuple[bytes, str]:
     if isinstance(value, bytes | bytearray | memoryview):
         return bytes(value), content_type or BYTES
     if isinstance(value, os.PathLike):
-        return _encode_file(value, content_type)
+        with open(value, "rb") as file:
+            return file.read(), content_type or file_type(value)
     if isinstance(getattr(value, "type", None), str) and callable(getattr(value, "encode", None)):
         return encode(value.encode(), content_type or value.type)
     if _is(value, "PIL.Image", "Image"):

@@ -2,7 +2,7 @@
 """Measures what a cached model adds to each event, beside reading the model in each run.
 
 Two copies of a lambda take turns: one uses no model, and one a resource. Events come one at a time. A figure is the
-median over the rounds of the difference between their means; the target is 50 us. A third copy uses `get`.
+median over the rounds of the difference between their means; the target is 50 us. A third copy uses `get`, which is limited to 64 MiB, on that much of the model.
 """
 
 import argparse
@@ -75,14 +75,14 @@ def measure(cluster, what, language, isolation, options, remote=False):
         print("models   a leader changed during the next measurement, so it mixes both cases", flush=True)
     run, cpu, reads = (statistics.median(each["resource"][figure] - each["none"][figure] for each in rounds) for figure in range(3))
     print(f"models   {what:24} {language:6} {isolation:9}  {'met   ' if max(run, cpu) < TARGET_US else 'MISSED'}  a resource adds {run:6.1f} us to a run, "
-          f"{cpu:6.1f} us of CPU and {reads:.2f} reads; a run with get takes {get / 1000:,.1f} ms", flush=True)
+          f"{cpu:6.1f} us of CPU and {reads:.2f} reads; a run with a get of up to 64 MiB takes {get / 1000:,.1f} ms", flush=True)
     for way in WAYS:
         cluster.http().call("DELETE", f"/v1/lambdas/{way}")
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--bytes", type=int, default=64 << 20, help="size of the model")
+    parser.add_argument("--bytes", type=int, default=100_000_000, help="size of the model")
     parser.add_argument("--events", type=int, default=200, help="in each round")
     parser.add_argument("--rounds", type=int, default=5)
     options = parser.parse_args()
@@ -95,6 +95,7 @@ def main():
             for pool, kind, shards in ("frames", "volatile", nodes), ("models", "persistent", 1):
                 client.call("PUT", f"/v1/pools/{pool}", json.dumps({"kind": kind, "shards": shards}), Content_Type="application/json")
             put(client, "models/m", b"\1" * options.bytes)
+            put(client, "models/part", b"\1" * min(options.bytes, 64 << 20))
             if nodes == 1:
                 for language in "C", "Python":
                     for isolation in "inprocess", "process":

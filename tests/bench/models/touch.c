@@ -24,7 +24,7 @@ static int handle(struct sluice_context *context, const struct sluice_event *eve
     if (strstr(event->object.key, "resource/") != NULL)
         return host->resource(context, &model, NULL, &cached) != 0 || *(const char *)cached.loaded != 1;
     if (strstr(event->object.key, "get/") != NULL)
-        return host->get(context, model.key, &object) != 0 || *(const char *)object.value != 1;
+        return host->get(context, "models/part", &object) != 0 || *(const char *)object.value != 1;
     return 0;
 }
 

@@ -13,4 +13,4 @@ def handle(event, context):
     if "resource/" in event.key:
         assert model.get(context)[0] == 1
     elif "get/" in event.key:
-        assert context.get("models/m").value[0] == 1
+        assert context.get("models/part").value[0] == 1

@@ -1,12 +1,15 @@
 """What the tests of large objects share."""
 
+import os
 import pathlib
 import random
+import signal
+import subprocess
 import sys
 
 from harness import BUILD, ROOT, Http, Process, free_ports
 
-sys.path[:0] = [str(ROOT / "python"), str(pathlib.Path(__file__).resolve().parents[1] / "models")]
+sys.path[:0] = [str(ROOT / "python"), *(str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("models", "python"))]
 
 MIB = 1 << 20
 CHUNK = 4 * MIB
@@ -62,3 +65,25 @@ class Gateway(Process):
 
     def __exit__(self, *_):
         self.kill()
+
+
+def cli(url, *arguments, **options):
+    return subprocess.run([BUILD / "sluice", *map(str, arguments)], env={**os.environ, "SLUICE_URL": url}, capture_output=True, timeout=120, check=False, **options)
+
+
+def run(cluster, *arguments, **options):
+    done = cli(f"http://127.0.0.1:{cluster.http_port}", *arguments, **options)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+def uploads(cluster):
+    return {key.rpartition("/")[2] for key in stored(cluster) if "/u/" in key}
+
+
+def hurry(cluster):
+    """Restarts the nodes with a keep time so short that an upload on a busy machine could expire."""
+    for node in cluster.nodes.values():
+        node.kill(signal.SIGTERM)
+        node.command += ["--upload-keep-ms", "1000"]
+        node.start()

@@ -84,6 +84,7 @@ def test_only_persistent_pools_take_them(cluster, kind):
 
 def test_the_limit_is_checked_before_the_body(cluster):
     assert cluster.http().put("huge", None, Content_Length=str((16 << 30) + 1)).json["detail"].endswith(f"the limit is {16 << 30} bytes")
+    assert "202 bytes" in cluster.http().put("huge", None, Content_Length=str(SIZE), Content_Type="a/" + "b" * 201).json["detail"]
     with Gateway(cluster, "--value-limit", "5M") as low:
         assert low.http().put("huge", None, Content_Length=str(5 * MIB + 1)).status == 413
         upload = begin(low.http(), "huge")
@@ -132,10 +133,11 @@ def test_a_retry_with_the_same_idempotency_key_makes_one_version(cluster):
 
 
 @pytest.mark.deep
-def test_the_chunks_have_as_many_replicas_as_the_objects_pool(cluster):
-    http = cluster.http()
-    assert http.call("PUT", "/v1/pools/five", json.dumps({"replicas": 5, "shards": 1})).status < 300
-    upload = begin(http, "five/a")
-    assert f"_sluice/large5/u/{upload}" in stored(cluster)
-    assert http.call("GET", "/v1/pools/_sluice/large5").json["replicas"] == 5
+@pytest.mark.parametrize("policy", [{"replicas": 5}, {"replicas": 1, "selector": "!edge"}])
+def test_the_chunks_are_placed_as_the_objects_pool_is(cluster, policy):
+    http, prefix = cluster.http(), f"placed{policy['replicas']}"
+    assert http.call("PUT", f"/v1/pools/{prefix}", json.dumps({**policy, "shards": 1})).status < 300
+    upload = begin(http, f"{prefix}/a")
+    assert f"_sluice/large-{upload[:8]}/u/{upload}" in stored(cluster)
+    assert policy.items() <= http.call("GET", f"/v1/pools/_sluice/large-{upload[:8]}").json.items()
     assert not [pool for pool in http.call("GET", "/v1/pools").json["pools"] if pool["prefix"].startswith("_sluice")]

@@ -1,0 +1,173 @@
+"""Transfers that continue after a broken connection: resumable uploads, and downloads by range."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import http.client
+import os
+import pathlib
+import stat
+import uuid
+from collections.abc import Callable, Iterator
+from typing import IO, Any, TypeVar
+
+from . import _http, _values
+from ._errors import Error, Gone, TooLarge, Unavailable
+from ._http import Progress, Request, Transport
+
+T = TypeVar("T")
+PLAIN_BYTES_MAX = 64 << 20
+VALUE_BYTES_MAX = 16 << 30
+PART_BYTES = 16 << 20
+
+
+@dataclasses.dataclass
+class Value:
+    """Bytes to be put: `start`, and then whatever `file` has left."""
+
+    start: bytes
+    content_type: str
+    file: IO[bytes] | None = None
+    size: int = 0
+    """0 if it is not known."""
+
+    @property
+    def large(self) -> bool:
+        return max(len(self.start), self.size) > PLAIN_BYTES_MAX
+
+    def parts(self) -> Iterator[bytes]:
+        whole = len(self.start) - len(self.start) % PART_BYTES
+        for offset in range(0, whole, PART_BYTES):
+            yield self.start[offset:offset + PART_BYTES]
+        part, self.start = self.start[whole:], b""
+        while part := part + _read(self.file, PART_BYTES - len(part)):
+            yield part
+            part = b""
+
+
+def _read(file: IO[bytes] | None, size: int) -> bytes:
+    """Less than `size` only at the end, which a pipe does not promise."""
+    pieces = []
+    while file is not None and size > 0 and (piece := file.read(size)) != b"":
+        if not isinstance(piece, bytes):
+            raise TypeError("a file to put must be blocking, and open in binary mode")
+        pieces.append(piece)
+        size -= len(piece)
+    return b"".join(pieces)
+
+
+@contextlib.contextmanager
+def opened(value: Any, content_type: str | None) -> Iterator[Value]:
+    """Encodes a value. Of a path or an open file, it reads only enough to know whether that is large."""
+    if isinstance(value, os.PathLike):
+        with open(value, "rb") as file:
+            about = os.fstat(file.fileno())
+            size = about.st_size if stat.S_ISREG(about.st_mode) else 0
+            start = b"" if size > PLAIN_BYTES_MAX else _read(file, PLAIN_BYTES_MAX + 1)
+            yield Value(start, content_type or _values.file_type(value), file, size)
+    elif callable(getattr(value, "read", None)):
+        yield Value(_read(value, PLAIN_BYTES_MAX + 1), content_type or _values.BYTES, value)
+    else:
+        body, content_type = _values.encode(value, content_type)
+        yield Value(body, content_type, size=len(body))
+
+
+def _send_part(transport: Transport, route: str, name: str, offset: int, part: bytes, progress: Progress | None) -> None:
+    """A part can take longer than the timeout, so each time that the store has got further, the attempts start again."""
+    stored = None
+    while True:
+        skipped = stored or 0
+        shifted = None if progress is None else lambda done, _, skipped=skipped: progress(offset + skipped + done, 0)
+        try:
+            transport.call(Request("PATCH", route, {"upload": name, "offset": offset + skipped}, {}, part[skipped:], shifted), _http.read_json)
+            return
+        except Unavailable:
+            before, stored = stored, transport.call(Request("GET", route, {"upload": name}), _http.read_json)["offset"] - offset
+            if stored == before or stored < 0:
+                raise
+
+
+def upload(transport: Transport, key: str, value: Value, progress: Progress | None) -> dict[str, object]:
+    """Stores the value in an upload. Returns the query with which a put commits it."""
+    if value.size > VALUE_BYTES_MAX:
+        raise TooLarge(f"the value has {value.size} bytes; the limit is {VALUE_BYTES_MAX}", status=413)
+    route, offset, shown = _http.path("uploads", key), 0, 0
+
+    def report(done: int, _: int) -> None:
+        nonlocal shown
+        if progress is not None and done > shown:
+            shown = done
+            progress(done, value.size)
+
+    name = transport.call(Request("POST", route), _http.read_json)["upload"]
+    try:
+        for part in value.parts():
+            _send_part(transport, route, name, offset, part, report)
+            offset += len(part)
+        if value.size not in (0, offset):
+            raise OSError(f"the file changed while it was read: it had {value.size} bytes, and then {offset}")
+    except Exception as error:
+        if not isinstance(error, Unavailable):
+            with contextlib.suppress(Error):
+                transport.call(Request("DELETE", route, {"upload": name}, seconds=1), _http.read_json)
+        raise
+    return {"upload": name, "offset": offset}
+
+
+def download(transport: Transport, request: Request, write: Callable[[bytes], object], progress: Progress | None,
+             describe: Callable[[_http.Response], T]) -> T:
+    """Passes the value to `write`, each byte once. Returns what `describe` makes of the first response."""
+    first: list[T] = []
+    done, total, etag = 0, 0, ""
+
+    def read(response: _http.Response) -> bool:
+        nonlocal done, total, etag
+        if not first:
+            first.append(describe(response))
+            total, etag = int(response.headers["Content-Length"]), response.headers["ETag"]
+            request.query = {"version": response.headers["Sluice-Version"]}
+        elif response.headers["ETag"] != etag or response.length != total - done:
+            raise Gone(f"the version that was being read, {etag}, is no longer kept")
+        before = done
+        try:
+            while done < total:
+                if not (piece := response.read(_http.PIECE_BYTES if progress or total > PLAIN_BYTES_MAX else total)):
+                    raise http.client.IncompleteRead(b"", total - done)
+                _http.locally(write, piece)
+                done += len(piece)
+                _http.report(progress, done, total)
+        except _http.BROKEN:
+            if done == before:
+                raise
+            request.headers = {"Range": f"bytes={done}-"}
+            return False
+        response.read()  # completes an empty one
+        return True
+
+    while not transport.call(request, read):
+        pass
+    return first[0]
+
+
+@contextlib.contextmanager
+def created(target: str | os.PathLike[str] | IO[bytes]) -> Iterator[IO[bytes]]:
+    """An open file as it is. A regular file at a path is replaced only by a complete one."""
+    if not isinstance(target, str | os.PathLike):
+        yield target
+        return
+    path = pathlib.Path(target)
+    if path.exists() and not path.is_file():
+        with path.open("wb") as file:
+            yield file
+        return
+    path = path.resolve()
+    partial = path.with_name(f".sluice-{uuid.uuid4().hex}")
+    try:
+        with partial.open("xb") as file:
+            if path.exists():
+                partial.chmod(stat.S_IMODE(path.stat().st_mode))
+            yield file
+        partial.replace(path)
+    finally:
+        partial.unlink(missing_ok=True)

@@ -1,0 +1,78 @@
+"""Chunks stay exactly as long as an upload, a version, a hold or a running read needs them."""
+
+import http.client
+import json
+import socket
+
+import pytest
+from harness import Cluster
+from large_kit import CHUNK, MIB, SIZE, append, begin, commit, content, hurry, same, stored, uploads
+
+pytestmark = pytest.mark.deep
+VALUE = content(1)
+OPEN = 1
+
+
+def put(cluster, key, value=VALUE, status=201, **headers):
+    """Returns the ID of the upload."""
+    client = cluster.http()
+    upload = begin(client, key)
+    assert commit(client, key, upload, 0, value, **headers).status == status
+    return upload
+
+
+def pool(cluster, prefix, **retention):
+    assert cluster.http().call("PUT", f"/v1/pools/{prefix}", json.dumps({"shards": 1, "retention": retention})).status == 200
+
+
+def reading(cluster, key):
+    connection = http.client.HTTPConnection("127.0.0.1", cluster.http_port, timeout=30)
+    connection.request("GET", f"/v1/objects/{key}")
+    return connection.getresponse()
+
+
+def test_only_the_chunks_that_no_version_has_are_collected():
+    with Cluster(nodes=1, sluiced_options=("--history-ms-min", 100)) as cluster:
+        client = cluster.http()
+        pool(cluster, "counted", count=1)
+        pool(cluster, "sized", bytes=str(SIZE // 2))
+        pool(cluster, "removed")
+        superseded, held = put(cluster, "history"), put(cluster, "counted/held")
+        hold = client.call("PUT", "/v1/holds/h").json
+        for key in "counted/dropped", "sized/a", "removed/a":
+            put(cluster, key)
+        put(cluster, "history", status=412, If_None_Match="*")
+        abandoned = begin(client, "abandoned")
+        assert append(client, "abandoned", abandoned, 0, VALUE[:CHUNK]).status == 200
+        with socket.create_connection(("127.0.0.1", cluster.http_port), 30) as raw:
+            raw.sendall(f"PUT /v1/objects/broken HTTP/1.1\r\nHost: localhost\r\nContent-Length: {SIZE}\r\n\r\n".encode() + VALUE[:10 * CHUNK])
+        stalled = reading(cluster, "counted/dropped")
+        for key in "history", "counted/held", "counted/dropped", "sized/a", "counted/held":
+            assert client.put(key, b"small").status == 200
+        assert client.call("DELETE", "/v1/pools/removed?force=true").status == 200
+        cluster.wait_for(lambda: client.call("HEAD", "/v1/objects/sized/a?version=1").status == 410, 30, "the byte limit does not count the real size")
+
+        hurry(cluster)
+        cluster.wait_for(lambda: uploads(cluster) <= {superseded, held}, 60, "garbage is left")
+        assert len(stored(cluster)) == 2 * (1 + 18)
+        assert [commit(client, "abandoned", abandoned, CHUNK).status, client.get("broken").status] == [404, 404]
+        for key, query in ("history", "?version=1"), ("counted/held", f"?at={hold['at_ns']}"):
+            assert same(client.get(key, query).body, VALUE)
+        with pytest.raises((http.client.IncompleteRead, ConnectionResetError)):
+            stalled.read()
+        assert client.call("DELETE", "/v1/holds/h").status == 200
+        cluster.wait_for(lambda: uploads(cluster) == {superseded}, 60, "the hold's version is left")
+
+
+def test_a_running_read_renews_a_version_that_retention_has_removed():
+    value = content(2, 100 * MIB)
+    with Cluster(nodes=1, sluiced_options=("--upload-keep-ms", 16_000, "--history-ms-min", 100)) as cluster:
+        client = cluster.http()
+        pool(cluster, "counted", count=1)
+        upload = put(cluster, "counted/read", value)
+        answer, record = reading(cluster, "counted/read"), f"_sluice/large-{upload[:8]}/u/{upload}"
+        assert client.put("counted/read", b"small").status == 200
+        cluster.wait_for(lambda: client.get(record).body[1] == OPEN, 50, "the collector does not notice")
+        noticed = client.get(record).headers["Sluice-Time"]
+        assert same(answer.read(), value)
+        cluster.wait_for(lambda: (now := client.get(record)).body[1] == OPEN and now.headers["Sluice-Time"] > noticed, 30, "the expiry does not restart")
