@@ -7,6 +7,7 @@ import itertools
 import json as json_module
 import os
 import pathlib
+import urllib.parse
 import uuid
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -231,15 +232,15 @@ class Client:
             raise TypeError("put_lambda takes exactly one of path, source and object")
         if "start" in manifest:
             manifest["from"] = str(self._resolve(manifest.pop("start"), "commit", ""))
+        file_name = "-"  # the gateway names the lambda after its file, unless a manifest has a name
         if path is not None:
             file = pathlib.Path(path)
             if file.is_dir():
                 raise IsADirectoryError(f"{file} is a folder; upload a zip archive, or use `sluice lambda put {file}`, which also adds its packages")
-            source = file.read_bytes()
-            manifest.setdefault("name", file.stem if file.suffix in (".py", ".so", ".c", ".zip") else file.name)
+            source, file_name = file.read_bytes(), urllib.parse.quote(file.name)
         boundary = uuid.uuid4().hex
         body = b""
-        for name, filename, value in ("manifest", "", manifest), ("file", '; filename="lambda"', source):
+        for name, filename, value in ("manifest", "", manifest), ("file", f'; filename="{file_name}"', source):
             if value is not None:
                 body += f'--{boundary}\r\nContent-Disposition: form-data; name="{name}"{filename}\r\n\r\n'.encode() + _values.encode(value)[0] + b"\r\n"
         request = Request("POST", "/v1/lambdas", {}, {"Content-Type": f"multipart/form-data; boundary={boundary}"},

@@ -254,5 +254,9 @@ on_key("{key}/in")(lambda event, context: context.put("{key}-out", str(context.q
         store.put_lambda(folder)
     store.cli("lambda", "put", folder)
     assert store.put_lambda(shutil.make_archive(folder, "zip", folder))["version"] == 2
+    (folder / "sluice.json").write_text(f'{{"name": "{key}"}}')
+    assert store.put_lambda(shutil.make_archive(tmp_path / 'other "name"', "zip", folder))["name"] == key
+    with pytest.raises(sluice.Invalid, match="name"):
+        store.put_lambda(source="import sluice_lambda")
     store.put(f"{key}/in", 7)
     assert store.wait_for(f"{key}-out").decode() == "7"
