@@ -66,9 +66,11 @@ static int state_take(struct sluice_context *context, const struct lambda__effec
     int result = lambda__state_add(context, given->key, &none, &entry);
     if (result == 0 && !given->remove)
         result = lambda__state_set(context, entry, given->value, given->value_size, given->content_type);
-    if (result == 0)
-        entry->changed = given->changed;
-    return result;
+    if (result != 0)
+        return result;
+    entry->changed = given->changed;
+    entry->was_live = given->was_live; /* it may be handed on once more, from this node to the leader */
+    return 0;
 }
 
 int lambda__effect_take(struct sluice_context *context, const uint8_t *at, uint64_t size, uint64_t *used)

@@ -121,6 +121,36 @@ def run(event, context):
 
 
 @pytest.mark.deep
+def test_state_is_removed_there(cluster):
+    install(cluster, "toggles", """
+@on_prefix("toggles/")
+def run(event, context):
+    was = context.state.get("on") is not None
+    context.state.remove("on") if was else context.state.put("on", "1")
+    report(context, event.key, was)
+""")
+    for number, was in enumerate([False, True, False]):
+        put(cluster.http(), f"toggles/{number}", b"x")
+        assert result(cluster, "toggles", f"out/toggles/{number}") == [2, was]
+
+
+@pytest.mark.deep
+def test_a_run_that_never_returns_is_parked_after_one_try(cluster):
+    upload(cluster, "hangs", """
+import time
+from sluice_lambda import on_prefix
+
+@on_prefix("hangs/")
+def run(event, context):
+    time.sleep(600 if event.key == "hangs/bad" else 0)
+""", isolation="inprocess", selector="gpu", deadline_ms=300)
+    put(cluster.http(), "hangs/bad", b"x")
+    now = wait_status(cluster, "hangs", lambda now: now.get("parked_events"))
+    assert "has not returned" in now["parked_events"][0]["error"]
+    assert now["failures"] == 1
+
+
+@pytest.mark.deep
 def test_timers_windows_and_fan_in_run_there(cluster):
     assert cluster.put_pool("timed", lateness=str(2 * 10**9), shards=1).status == 200
     install(cluster, "timed", """
