@@ -22,6 +22,7 @@ enum {
     OPTION_LARGE_UPLOADS,
     OPTION_RESOURCE_BYTES,
     OPTION_DEVICE,
+    OPTION_LABEL,
     OPTION_INSECURE
 };
 
@@ -44,6 +45,7 @@ static const struct argp_option options[] = {
      "Receive large values faster, with 256 KiB per HTTP connection instead of 14", 0},
     {"resource-bytes", OPTION_RESOURCE_BYTES, "N", 0, "Memory of each node for cached models (default: 2147483648)", 0},
     {"device", OPTION_DEVICE, "NAME=BYTES", 0, "An accelerator of each node, as for sluiced; may be repeated", 0},
+    {"label", OPTION_LABEL, "KEY=VALUE", 0, "A label of each node, as for sluiced; may be repeated", 0},
     {"verbose", 'v', NULL, 0, "Also print the logs of the processes", 0},
     {0},
 };
@@ -109,6 +111,12 @@ static error_t parse(int key, char *arg, struct argp_state *state)
         const char *expected = device_list_add(&self->devices, arg);
         if (expected != NULL)
             argp_error(state, "--device: %s was expected; came: %s", expected, arg);
+        return 0;
+    }
+    case OPTION_LABEL: {
+        char error[LABEL_ERROR_BYTES];
+        if (!labels_add(self->labels, arg, error))
+            argp_error(state, "--label: %s", error);
         return 0;
     }
     case ARGP_KEY_ARG:

@@ -6,6 +6,7 @@
 
 #include "cli/cli.h"
 #include "protocol/device.h"
+#include "protocol/labels.h"
 
 #define UP_NODES_MAX     9u
 #define UP_ADDRESS_BYTES 128
@@ -24,6 +25,7 @@ struct up {
     uint32_t restart_after_s;
     uint64_t resource_bytes; /* 0: the default */
     struct device_list devices;
+    char labels[LABELS_BYTES];
     int lock_fd;
     char cluster[40]; /* the cluster's name, unlike any other's */
     uint16_t ports[UP_NODES_MAX];

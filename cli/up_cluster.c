@@ -236,6 +236,7 @@ static void prepare_node(const struct up *up, struct process *process, unsigned 
     add_option(process, "--allow-inprocess", "yes");
     add_option(process, "--allow-compiler", "yes");
     add_resource_options(up, process);
+    add_option(process, "--label", up->labels[0] != '\0' ? up->labels : NULL);
     add_option(process, "--lambda-caps", LAMBDA_CAPS_TRUSTED);
     add_option(process, "--log-level", up->log_level);
     free(data);

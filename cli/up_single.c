@@ -116,6 +116,7 @@ int up_single(struct up *self)
                                    .allow_compiler = true,
                                    .python_environments = getenv("SLUICE_PYTHON_ENVIRONMENTS"),
                                    .lambda_environment = getenv("SLUICE_LAMBDA_ENV")};
+    memcpy(options.labels, self->labels, sizeof(options.labels));
     (void)lambda_caps_parse(&options.lambda_caps, LAMBDA_CAPS_TRUSTED, NULL, 0);
     struct node *node = NULL;
     int code = CLI_ERROR;
