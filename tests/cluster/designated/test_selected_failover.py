@@ -54,11 +54,13 @@ def test_each_event_has_one_result_in_order_while_leaders_and_compute_nodes_are_
 
 
 @contextlib.contextmanager
-def empty_cluster(labels):
-    target = Empty(nodes=1, sluiced_options=("--lambda-env", "NODE"))
-    target.nodes[1].env = {"SLUICE_LABELS": labels, "NODE": "1"}
+def empty_cluster(*labels):
+    target = Empty(nodes=len(labels), sluiced_options=("--lambda-env", "NODE"))
+    for number, its in enumerate(labels, 1):
+        target.nodes[number].env = {"SLUICE_LABELS": its, "NODE": str(number)}
     with target:
-        target.wait_for(lambda: bool(target.status()["nodes"][0]["labels"]) == bool(labels), PATIENCE_S, "the labels do not appear")
+        labelled = [bool(its) for its in labels]
+        target.wait_for(lambda: [bool(node["labels"]) for node in target.status()["nodes"]] == labelled, PATIENCE_S, "the labels do not appear")
         yield target
 
 
@@ -90,12 +92,31 @@ def test_a_restore_keeps_selectors_or_drops_them_on_request(tmp_path):
         target.wait_for(lambda: status(target, "tally")["state"] == "active", PATIENCE_S, "the lambda is not active")
 
 
+def chunk_holders(cluster):
+    shards = [shard for shard in cluster.status()["shards"] if shard["pool"].startswith("_sluice/large-")]
+    return {replica["node"] for shard in shards for replica in shard["replicas"]}
+
+
+@pytest.mark.deep
+def test_the_chunks_of_a_large_value_follow_the_selector_also_in_a_restore(tmp_path):
+    large = bytes(65 << 20)
+    with Designated("disk=hdd", "disk=ssd", "disk=hdd") as cluster:
+        assert cluster.put_pool("fast", selector="disk=ssd", replicas=1, shards=1).status == 200
+        put(cluster.http(), "fast/a", large)
+        assert chunk_holders(cluster) == {2}
+        assert sluice(cluster, "backup", tmp_path / "farm").returncode == 0
+    with empty_cluster("disk=ssd", "disk=hdd", "disk=hdd") as target:
+        done = sluice(target, "restore", tmp_path / "farm")
+        assert done.returncode == 0, done.stderr
+        assert value(target, "fast/a") == large
+        assert chunk_holders(target) == {1}
+
+
 @pytest.mark.deep
 def test_a_restore_gives_the_root_pool_its_selector(tmp_path):
     with Designated(*["disk=ssd"] * 3) as cluster:
         assert cluster.put_pool("%2F", selector="disk=ssd").status == 200
         assert sluice(cluster, "backup", tmp_path / "farm").returncode == 0
-    with Empty(sluiced_options=("--label", "disk=ssd")) as target:
-        target.wait_for(lambda: all(node["labels"] for node in target.status()["nodes"]), PATIENCE_S, "the labels do not appear")
+    with empty_cluster(*["disk=ssd"] * 3) as target:
         assert sluice(target, "restore", tmp_path / "farm").returncode == 0
         assert target.http().call("GET", "/v1/pools/%2F").json["selector"] == "disk=ssd"

@@ -1,5 +1,5 @@
-/* Lambdas whose events are spread over the replicas of their shard. Two hosts: `near` leads, `far` stands for all other
- * nodes. */
+/* Lambdas whose events are spread over the replicas of their shard, or run on the nodes that they select. Two hosts:
+ * `near` leads, `far` stands for all other nodes. */
 #include <criterion/criterion.h>
 #include <stdio.h>
 #include <string.h>
@@ -7,14 +7,16 @@
 
 #include "core/lambda/lambda__.h"
 #include "fake.h"
+#include "protocol/errand.h"
 
 #define EVENTS_MAX  400
 #define ERRANDS_MAX (4 * EVENTS_MAX)
 #define KEYS        20u
+#define FAR_NODES   (1u << 2 | 1u << 3)
 
 static const struct sluice_trace trace = {.id = {0x4b}, .parent = {0x0f}};
 
-/* What becomes of a request. */
+/* What becomes of a request. With a selector, node 3 always carries it out. */
 enum manner { CARRIED, REFUSED, NOT_TAKEN, UNANSWERED, ANSWERED_WITH_NONSENSE };
 
 struct letter {
@@ -32,6 +34,7 @@ static struct {
     struct lambda *lambda;
     struct lambda_feed *feed;
     enum manner manner;
+    bool selects;                       /* the lambda selects the far nodes */
     bool traced;                        /* all events belong to `trace` */
     atomic_bool far_halts;              /* callbacks there do not return */
     char values[EVENTS_MAX][16];        /* of the events, by revision: what all replicas have */
@@ -66,16 +69,36 @@ static int copies(const struct sluice_host *host, struct sluice_context *context
     return host->put(context, event->object.key + 3, value, strlen(value), "text/plain");
 }
 
-static struct lambda *load(struct lambda_host *host)
+static struct map *make_map(void)
 {
+    static struct map_node nodes[] = {
+        {.id = 1}, {.id = 2, .compute = true, .labels = "gpu=a100"}, {.id = 3, .labels = "gpu=h100"}};
     const struct fake_lambda one = {"probe", 1, SLUICE_PREFIX, "in/", copies, NULL, false};
     struct map *map = fake_map(test.fake, &one, 1);
+    map->nodes = nodes;
+    map->node_count = sizeof(nodes) / sizeof(nodes[0]);
     map->lambdas[0].placement = (char *)(uintptr_t) "spread";
+    snprintf(map->lambdas[0].options.selector, SELECTOR_BYTES, "%s", test.selects ? "gpu" : "");
+    return map;
+}
+
+static void reach(uint64_t nodes)
+{
+    struct map *map = make_map();
+    lambda_host_reach(test.near, map, nodes);
+    fake_map_free(map);
+}
+
+static struct lambda *load(struct lambda_host *host)
+{
+    struct map *map = make_map();
     cr_assert_eq(lambda_host_apply_map(host, map), SLUICE_OK);
     fake_map_free(map);
+    if (host == test.near)
+        reach(FAR_NODES);
     EVENTUALLY(fake_status_says(host, "probe", "\"state\":\"active\""), "%s", lambda_host_status(host, "probe"));
     struct lambda *lambda = fake_lambda(host, "probe");
-    cr_assert_eq(lambda_placement(lambda), LAMBDA_SPREAD);
+    cr_assert(test.selects || lambda_placement(lambda) == LAMBDA_SPREAD);
     return lambda;
 }
 
@@ -115,14 +138,21 @@ static enum sluice_status run_far(uint64_t version, uint64_t revision, const cha
     return status;
 }
 
-static void carry(const struct lambda_errand *errand, struct letter *letter)
+static enum sluice_status run_on_replica(const struct lambda_errand *errand, struct letter *letter)
 {
     struct wire_lambda_run run;
     char key[64];
     memcpy(&run, errand->request->data, sizeof(run));
     snprintf(key, sizeof(key), "%.*s", (int)run.key_size,
              (const char *)errand->request->data + sizeof(run) + run.name_size);
-    enum sluice_status status = run_far(run.lambda, run.revision, key, letter);
+    return run_far(run.lambda, run.revision, key, letter);
+}
+
+static void carry(const struct lambda_errand *errand, struct letter *letter)
+{
+    enum sluice_status status = errand_is(errand->request->data, errand->request->size)
+                                    ? lambda_host_run_errand(test.far, 3, errand->request, answer, letter)
+                                    : run_on_replica(errand, letter);
     if (status != SLUICE_OK)
         answer(letter, status, NULL, 0);
 }
@@ -135,13 +165,14 @@ static bool ask(void *arg, const struct lambda_errand *errand)
     letter->ticket = errand->ticket;
     test.nodes[errand->node]++;
     pthread_mutex_unlock(&test.lock);
-    if (test.manner == CARRIED)
+    const enum manner manner = test.selects && errand->node == 3 ? CARRIED : test.manner;
+    if (manner == CARRIED)
         carry(errand, letter);
-    else if (test.manner == REFUSED)
+    else if (manner == REFUSED)
         answer(letter, SLUICE_NOT_FOUND, "x", 1);
-    else if (test.manner == ANSWERED_WITH_NONSENSE)
+    else if (manner == ANSWERED_WITH_NONSENSE)
         answer(letter, SLUICE_OK, "these are no effects, however long one looks at them", 50);
-    return test.manner != NOT_TAKEN;
+    return manner != NOT_TAKEN;
 }
 
 static struct letter *next_letter(void)
@@ -201,12 +232,13 @@ static bool answered(const struct letter *letter, enum sluice_status *status)
 /* --- From beginning to end ------------------------------------------------------------------------------------------
  */
 
-static void begin(enum manner manner, uint64_t away_ns)
+static void start(enum manner manner, uint64_t away_ns, bool selects)
 {
     char error[256];
     memset(&test, 0, sizeof(test));
     pthread_mutex_init(&test.lock, NULL);
     test.manner = manner;
+    test.selects = selects;
     test.fake = fake_create();
     struct lambda_host_options options = fake_options(test.fake);
     options.deadline_ns = 30 * NS_PER_S; /* not the matter here, however slow the machine is */
@@ -215,6 +247,7 @@ static void begin(enum manner manner, uint64_t away_ns)
     snprintf(test.far_directory, sizeof(test.far_directory), "%s-far", options.directory);
     struct lambda_host_options far = options;
     far.directory = test.far_directory;
+    snprintf(far.labels, sizeof(far.labels), "gpu=a100");
     cr_assert_eq(lambda_host_create(&far, &test.far, error, sizeof(error)), SLUICE_OK, "%s", error);
     lambda_unref(load(test.far));
     options.env.run = ask;
@@ -222,8 +255,18 @@ static void begin(enum manner manner, uint64_t away_ns)
     cr_assert_eq(lambda_host_create(&options, &test.near, error, sizeof(error)), SLUICE_OK, "%s", error);
     test.lambda = load(test.near);
     cr_assert_eq(lambda_feed_start(test.near, test.lambda, 3, 1, 1, 0, &test.feed), SLUICE_OK);
-    lambda_feed_peers(test.feed, 1u << 2 | 1u << 3);
+    lambda_feed_peers(test.feed, selects ? 0 : FAR_NODES);
     cr_assert_eq(pthread_create(&test.postman, NULL, bring, NULL), 0);
+}
+
+static void begin(enum manner manner, uint64_t away_ns)
+{
+    start(manner, away_ns, false);
+}
+
+static void begin_selected(enum manner manner)
+{
+    start(manner, 0, true);
 }
 
 static void lead_no_more(void)
@@ -429,5 +472,60 @@ Test(spread, a_node_runs_for_others_what_it_has_in_service_and_has_room_for)
     for (unsigned i = 2; i < taken; i++)
         EVENTUALLY(answered(&test.letters[i], &status), "number %u is answered", i);
     cr_assert_eq(status, SLUICE_BUSY, "whoever asked has given the last one up by now");
+    end();
+}
+
+/* --- With a selector ------------------------------------------------------------------------------------------------
+ */
+
+Test(selected, all_runs_are_on_the_nodes_that_match)
+{
+    begin_selected(CARRIED);
+    offer(test.feed, 1, 100, "x");
+    balance(100);
+    cr_assert(test.nodes[2] > 0 && test.nodes[3] > 0);
+    cr_assert_eq(fake_status(test.near, "probe", "runs"), 0);
+    cr_assert_eq(fake_status(test.far, "probe", "runs"), 100);
+    end();
+}
+
+Test(selected, so_are_the_retries)
+{
+    begin_selected(CARRIED);
+    offer(test.feed, 1, 20, "fail");
+    EVENTUALLY(fake_cursor(test.fake, 3) == 20, "%s", lambda_host_status(test.near, "probe"));
+    cr_assert_eq(fake_status(test.near, "probe", "runs"), 0);
+    cr_assert_eq(fake_status(test.far, "probe", "runs"), 40);
+    cr_assert_not_null(strstr(fake_note(test.fake, "_sluice/parked/probe/3.1.7.0").value, "no such thing, try 2"));
+    end();
+}
+
+Test(selected, who_does_not_carry_a_run_out_is_replaced_by_another_that_matches)
+{
+    static const enum manner manners[] = {REFUSED, NOT_TAKEN, ANSWERED_WITH_NONSENSE};
+    for (size_t i = 0; i < sizeof(manners) / sizeof(manners[0]); i++) {
+        begin_selected(manners[i]);
+        offer(test.feed, 1, 60, "x");
+        balance(60);
+        cr_assert_gt(test.nodes[2], 0u);
+        cr_assert_eq(fake_status(test.near, "probe", "runs"), 0);
+        cr_assert_eq(fake_status(test.near, "probe", "failures"), 0);
+        end();
+    }
+}
+
+Test(selected, events_wait_while_no_node_is_left)
+{
+    begin_selected(UNANSWERED);
+    reach(1u << 2);
+    offer(test.feed, 1, 60, "x");
+    EVENTUALLY(count(&test.asked) > 0, "it begins");
+    reach(0);
+    EVENTUALLY(fake_status(test.near, "probe", "queued") == 60, "%s", lambda_host_status(test.near, "probe"));
+    cr_assert_eq(fake_cursor(test.fake, 3), 0u);
+    reach(1u << 3);
+    balance(60);
+    cr_assert_eq(fake_status(test.near, "probe", "runs"), 0);
+    cr_assert_eq(fake_status(test.near, "probe", "failures"), 0);
     end();
 }
