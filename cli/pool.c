@@ -198,8 +198,8 @@ static const struct argp_option put_options[] = {
     {"replicas", OPTION_REPLICAS, "N", 0, "Copies of each shard (default: 3)", 0},
     {"affinity", OPTION_AFFINITY, "REGEX", 0, "Place keys with the same first capture group in the same shard", 0},
     {"selector", OPTION_SELECTOR, "SELECTOR", 0,
-     "Keep the replicas on the nodes with these labels, such as disk=ssd; '' removes the selector. The chunks of "
-     "values over 64 MiB can be on any storage node",
+     "Keep the replicas on the nodes with these labels, such as disk=ssd; '' removes the selector. Changing it "
+     "does not move the chunks of values over 64 MiB",
      0},
     {"lateness", OPTION_LATENESS, "SECONDS", 0, "How far an event time may lag before the version is marked late", 0},
     {"policy", OPTION_POLICY, "JSON", 0, "The policy as in the REST API; other options are added to it", 0},
