@@ -9,7 +9,7 @@ import sys
 
 from harness import BUILD, ROOT, Http, Process, free_ports
 
-sys.path[:0] = [str(ROOT / "python"), *(str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("models", "python"))]
+sys.path[:0] = [str(ROOT / "python"), *(str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("designated", "lambdas", "models", "python"))]
 
 MIB = 1 << 20
 CHUNK = 4 * MIB

@@ -4,6 +4,7 @@ import zlib
 
 import large_kit
 import pytest
+from designated_kit import Designated
 from harness import Cluster
 from resources_kit import ISOLATIONS, Lambda, put
 
@@ -48,7 +49,13 @@ def test_a_large_model_is_mapped_and_swapped(cluster, isolation):
     probe.remove()
 
 
-def test_the_event_of_a_large_value_fails_with_its_size(cluster):
-    probe = Lambda(cluster, "process")
-    put(probe.client, f"{probe.name}/in/large", large_kit.content(3))
-    cluster.wait_for(lambda: f"the value has {large_kit.SIZE} bytes" in str(probe.status()), 60, "the lambda reports no error")
+def test_a_compute_node_loads_a_large_model_and_fails_a_large_event():
+    value = large_kit.content(3)
+    with Designated("disk=ssd") as cluster:
+        cluster.join(2, "gpu=none")
+        probe = Lambda(cluster, "process", SOURCE, selector="gpu")
+        put(probe.client, f"{probe.name}/model", value)
+        assert probe.get()["crc"] == zlib.crc32(value)
+        put(probe.client, f"{probe.name}/in/large", value)
+        cluster.wait_for(lambda: probe.status()["parked"] == 1, 60, "the event is not parked")
+        assert f"the value has {len(value)} bytes" in str(probe.status())
