@@ -78,6 +78,11 @@ static bool give_object(struct serving *self, const struct sluice_lambda_object 
     out->content_type = (const char *)(uintptr_t)content_type;
     if (in->value == NULL)
         return true;
+    /* A large resource gets no room to fall back on, so that only the cache's budget limits it. */
+    out->value = NULL;
+    if (in->size > WIRE_VALUE_BYTES_MAX && lends &&
+        lambda__lend(self->process, self->context, in->value, in->size, &out->value) != NULL)
+        return true;
     if (in->value == self->event_value && self->event_lent == NULL) {
         out->value = (const void *)(uintptr_t)self->event_address;
     } else if (in->value == self->event_value) {

@@ -40,7 +40,7 @@ def cluster():
 @pytest.mark.parametrize("isolation", ISOLATIONS)
 def test_a_large_model_is_mapped_and_swapped(cluster, isolation):
     probe = Lambda(cluster, isolation, SOURCE)
-    for size in 170_000_000, large_kit.SIZE:
+    for size in large_kit.SIZE, 270_000_000 if isolation == "process" else 170_000_000:  # more than a sandboxed run may read
         value = large_kit.content(size, size)
         put(probe.client, f"{probe.name}/model", value)
         found = probe.get()
