@@ -1,6 +1,7 @@
 """The CLI, Python and gRPC with large values, also while gateways and nodes fail."""
 
 import concurrent.futures
+import contextlib
 import io
 import json
 import os
@@ -36,14 +37,18 @@ def path(tmp_path_factory):
 
 
 def test_the_cli_shows_progress_only_on_a_terminal(cluster, path, tmp_path):
-    quiet = cli(cluster.url, "put", "cli/piped", input=VALUE)
+    quiet = cli(cluster.url, "put", "cli/piped", "--timeout", 30, input=VALUE)
     assert (quiet.returncode, quiet.stderr) == (0, b"")
     for arguments, verb in (["put", "cli/file", path], b"uploaded"), (["get", "cli/piped", "-o", tmp_path / "out"], b"downloaded"):
         ours, theirs = pty.openpty()
-        subprocess.run([BUILD / "sluice", *arguments, "--url", cluster.url], stdout=subprocess.DEVNULL, stderr=theirs, check=True, timeout=120)
-        assert verb + b" 68.0 MiB of 68.0 MiB (100%)" in os.read(ours, 1 << 16)
+        shown = b""
+        with subprocess.Popen([BUILD / "sluice", *arguments, "--url", cluster.url, "--timeout", "30"], stdout=subprocess.DEVNULL, stderr=theirs) as command:
+            os.close(theirs)
+            with contextlib.suppress(OSError):  # the end of a terminal's output
+                while piece := os.read(ours, 1 << 16):
+                    shown += piece
         os.close(ours)
-        os.close(theirs)
+        assert (command.returncode, verb + b" 68.0 MiB of 68.0 MiB (100%)" in shown) == (0, True), shown
     assert same(((tmp_path / "out").read_bytes(), run(cluster, "get", "cli/file")), (VALUE, VALUE))
     assert cli(cluster.url, "put", "cli/file", path, "--if-none-match").returncode == 4
 
@@ -51,7 +56,7 @@ def test_the_cli_shows_progress_only_on_a_terminal(cluster, path, tmp_path):
 def test_the_cli_continues_after_broken_connections(cluster, path):
     with Relay(cluster.url) as relay:
         relay.allowances = [400, 300]  # within the responses to parts
-        assert cli(relay.url, "put", "cli/broken", path).returncode == 0
+        assert cli(relay.url, "put", "cli/broken", path, "--timeout", 30).returncode == 0
         relay.allowances = [10 * MIB, 30 * MIB]
         assert same(cli(relay.url, "get", "cli/broken", "--range", "5-").stdout, VALUE[5:])
         assert not relay.allowances
