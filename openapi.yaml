@@ -454,6 +454,7 @@ paths:
         - {name: versions, in: query, description: "Send only these versions and ranges, such as `1,5,10-20`, in this order. Each range is read as with `from` and `to`. Needs a stream; excludes `from`, `to`, `step`, `clock=object`, `order=desc` and `cursor`.", schema: {type: string, pattern: "^[0-9]+(-[0-9]+)?(,[0-9]+(-[0-9]+)?)*$"}}
         - $ref: "#/components/parameters/Cursor"
         - {name: data, in: query, description: "Include the values. Requires `Accept: multipart/mixed` or `application/x-ndjson`.", schema: {type: boolean, default: false}}
+        - {name: truncate, in: query, description: "Leave out values over 64 MiB. Without it, a stream of values that reaches one gets 413, or breaks off if it has begun.", schema: {type: boolean, default: false}}
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/After"
       responses:
@@ -473,6 +474,7 @@ paths:
         "404": {$ref: "#/components/responses/NotFound"}
         "405": {$ref: "#/components/responses/TriggerPool"}
         "410": {$ref: "#/components/responses/Gone"}
+        "413": {$ref: "#/components/responses/TooLarge"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
@@ -492,6 +494,7 @@ paths:
         - {name: limit, in: query, description: "Maximum number of versions in a page, or in a stream (which has no limit by default).", schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
         - $ref: "#/components/parameters/Cursor"
         - {name: data, in: query, description: "Include the values. Requires `Accept: multipart/mixed` or `application/x-ndjson`.", schema: {type: boolean, default: false}}
+        - {name: truncate, in: query, description: "Leave out values over 64 MiB. Without it, a stream of values that reaches one gets 413, or breaks off if it has begun.", schema: {type: boolean, default: false}}
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/After"
       responses:
@@ -508,6 +511,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "410": {$ref: "#/components/responses/Gone"}
+        "413": {$ref: "#/components/responses/TooLarge"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}

@@ -215,6 +215,7 @@ struct sluice_list {
     bool values;         /* then the timeout is for each step, as in a range */
     bool deleted;        /* tombstones too */
     bool by_object_time; /* at_ns is of the object clock */
+    bool truncate;       /* as in a history */
     uint32_t pool;       /* 0: all that can hold such keys; else that pool alone: see sluice_pool_after */
 };
 void sluice_list(struct sluice_client *client, const struct sluice_list *request, sluice_done done, void *arg);
@@ -231,6 +232,7 @@ struct sluice_history {
     bool values;
     bool by_object_time; /* times and order are the object clock's; versions that came late are left out, and
                             version_from and version_to are INVALID */
+    bool truncate;       /* with values: a version over 64 MiB comes without data. Otherwise its page is TOO_LARGE. */
 };
 void sluice_history(struct sluice_client *client, const struct sluice_history *request, sluice_done done, void *arg);
 
@@ -246,6 +248,7 @@ struct sluice_range {
     uint32_t limit;        /* 0: 1,000; at most 10,000 */
     const char *cursor;
     bool values;
+    bool truncate; /* as in a history */
     uint32_t pool; /* as in a list */
 };
 void sluice_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done, void *arg);

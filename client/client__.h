@@ -361,6 +361,7 @@ struct job {
     uint64_t deadline_ns;
     uint64_t after;
     bool admin;
+    bool whole_values;    /* the caller expects the value of every object in the answer */
     char *name;           /* of what the call is about, where it has one */
     struct timer verdict; /* answers with `status` at the next occasion */
     enum sluice_status status;

@@ -384,6 +384,7 @@ void sluice__history_in(struct sluice_client *client, const struct sluice_histor
                   : request->limit > HISTORY_LIMIT_MAX ? HISTORY_LIMIT_MAX
                                                        : request->limit;
     self->values = request->values;
+    self->job.whole_values = request->values && !request->truncate;
     self->descending = request->descending;
     self->by_object_time = request->by_object_time;
     why = history_query(self, request);

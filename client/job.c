@@ -129,8 +129,24 @@ static void remove_job(struct job *self)
     self->client->in_flight--;
 }
 
+/* A caller that knows nothing of large values would take one for empty. */
+static struct sluice_answer refusal_of_large(struct job *self, const struct sluice_object *object)
+{
+    snprintf(self->detail, sizeof(self->detail),
+             "version %llu has %llu bytes, and a page carries values of up to 64 MiB; set truncate to leave such "
+             "values out, and get them one by one",
+             (unsigned long long)object->version, (unsigned long long)object->size);
+    return (struct sluice_answer){.status = SLUICE_TOO_LARGE, .detail = self->detail, .at_ns = self->client->seen_time};
+}
+
 void job__answer(struct job *self, const struct sluice_answer *answer)
 {
+    struct sluice_answer refusal;
+    for (size_t i = 0; self->whole_values && i < answer->object_count; i++)
+        if (answer->objects[i].large != NULL) {
+            refusal = refusal_of_large(self, &answer->objects[i]);
+            answer = &refusal;
+        }
     /* The answer may lie in the job, so that it is freed after the callback; nobody can find it any more by then. */
     remove_job(self);
     /* The objects are the job's own, and constant only to the user. */

@@ -279,6 +279,7 @@ static void list_begin(struct list_job *self, const struct sluice_list *request)
     self->delimiter = request->delimiter;
     self->pool = request->pool;
     self->scan.values = request->values;
+    self->job.whole_values = request->values && !request->truncate;
     if (request->values)
         self->scan.step_ns = job__left_ns(&self->job);
     self->scan.tombstones = request->deleted;

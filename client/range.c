@@ -384,6 +384,7 @@ void sluice__range_in(struct sluice_client *client, const struct sluice_range *r
     self->to = request->time_to_ns;
     self->open = request->time_from_ns == 0 && request->cursor == NULL;
     self->values = request->values;
+    self->job.whole_values = request->values && !request->truncate;
     self->pool = request->pool;
     self->seen = *cut;
     self->limit = request->limit == 0 ? LIMIT_DEFAULT : request->limit > LIMIT_MAX ? LIMIT_MAX : request->limit;

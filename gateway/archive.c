@@ -525,6 +525,7 @@ static void ask_page(struct archive_writer *self)
                                          .cursor = self->cursor,
                                          .at_ns = plan->cut,
                                          .values = true,
+                                         .truncate = true,
                                          .deleted = true,
                                          .pool = plan->pool};
         sluice_list(self->client, &list, on_page, self);
@@ -537,6 +538,7 @@ static void ask_page(struct archive_writer *self)
                                        .limit = PAGE_RECORDS,
                                        .cursor = self->cursor,
                                        .values = true,
+                                       .truncate = true,
                                        .pool = plan->pool};
     sluice_range(self->client, &range, on_page, self);
 }

@@ -237,7 +237,8 @@ const char *convert_history(const Sluice__V1__HistoryRequest *in, struct sluice_
     *out = (struct sluice_history){.version_from = in->version_from,
                                    .version_to = in->version_to,
                                    .descending = in->descending,
-                                   .values = in->data};
+                                   .values = in->data,
+                                   .truncate = in->truncate};
     const char *error = key_of(in->key, &out->key, &out->key_size);
     if (error == NULL)
         error = time_of(in->time_from_ns, &out->time_from_ns);
@@ -248,7 +249,8 @@ const char *convert_history(const Sluice__V1__HistoryRequest *in, struct sluice_
 
 const char *convert_range(const Sluice__V1__RangeRequest *in, struct sluice_range *out)
 {
-    *out = (struct sluice_range){.cursor = in->cursor[0] != '\0' ? in->cursor : NULL, .values = in->data};
+    *out = (struct sluice_range){
+        .cursor = in->cursor[0] != '\0' ? in->cursor : NULL, .values = in->data, .truncate = in->truncate};
     const char *error = prefix_of(in->prefix, &out->prefix, &out->prefix_size);
     if (error == NULL)
         error = time_of(in->time_from_ns, &out->time_from_ns);

@@ -171,7 +171,8 @@ static bool read_history(struct request *request, struct sluice_history *out, bo
     out->cursor = request__parameter(request, "cursor", NULL);
     if (!read_bound(request, "from", &out->version_from, &out->time_from_ns) ||
         !read_bound(request, "to", &out->version_to, &out->time_to_ns) ||
-        !request__number(request, "limit", 1, PAGE_RECORDS_MAX, &limit) || !request__flag(request, "data", values))
+        !request__number(request, "limit", 1, PAGE_RECORDS_MAX, &limit) || !request__flag(request, "data", values) ||
+        !request__flag(request, "truncate", &out->truncate))
         return false;
     out->limit = (uint32_t)limit;
     return true;
@@ -196,7 +197,8 @@ static bool read_range(struct request *request, struct sluice_range *out, bool *
     to = request__parameter(request, "to", &size);
     if (to != NULL && !request__time(request, "to", to, size, &out->time_to_ns))
         return false;
-    if (!request__number(request, "limit", 1, PAGE_RECORDS_MAX, &limit) || !request__flag(request, "data", values))
+    if (!request__number(request, "limit", 1, PAGE_RECORDS_MAX, &limit) || !request__flag(request, "data", values) ||
+        !request__flag(request, "truncate", &out->truncate))
         return false;
     out->limit = (uint32_t)limit;
     return true;

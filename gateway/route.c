@@ -10,9 +10,9 @@ static const char *const chunk_parameters[] = {"upload", "offset", NULL};
 static const char *const id_parameters[] = {"upload", NULL};
 static const char *const get_parameters[] = {"version", "at", "clock", "consistency", "since", NULL};
 static const char *const list_parameters[] = {"prefix", "delimiter", "limit", "cursor", "at", "clock", NULL};
-static const char *const history_parameters[] = {"from",   "to",   "clock", "limit",    "order",
-                                                 "cursor", "data", "step",  "versions", NULL};
-static const char *const range_parameters[] = {"prefix", "from", "to", "limit", "cursor", "data", NULL};
+static const char *const history_parameters[] = {"from", "to",       "clock", "limit",    "order", "cursor",
+                                                 "data", "truncate", "step",  "versions", NULL};
+static const char *const range_parameters[] = {"prefix", "from", "to", "limit", "cursor", "data", "truncate", NULL};
 static const char *const backup_parameters[] = {"at", "history", "since", "cursor", "lambdas", NULL};
 static const char *const restore_parameters[] = {"cut", "step", "backup", "since", "last", "until", "final", NULL};
 static const char *const batch_parameters[] = {"ack", NULL};

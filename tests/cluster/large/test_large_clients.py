@@ -110,7 +110,7 @@ import grpc, json
 from api.proto import sluice_pb2 as pb, sluice_pb2_grpc as rpc
 store = rpc.StoreStub(grpc.insecure_channel("127.0.0.1:{cluster.grpc_port}", [("grpc.enable_http_proxy", 0)]))
 part = store.Get(pb.GetRequest(key="ready/made", offset={CHUNK - 2}, length=4))
-version, = store.History(pb.HistoryRequest(key="ready/made", data=True))
+version, = store.History(pb.HistoryRequest(key="ready/made", data=True, truncate=True))
 try:
     store.Get(pb.GetRequest(key="ready/made"))
 except grpc.RpcError as error:
@@ -157,6 +157,16 @@ def test_the_released_gateway_never_shows_an_empty_value(cluster, released):
     with Gateway(cluster, programs=released) as old:
         assert old.http().get("ready/made").status == 413
         assert cli(old.url, "backup", "--no-lambdas", "--timeout", 1, "-").returncode != 0
+
+
+def test_a_replay_between_releases_works_and_never_writes_an_empty_value(cluster, released):
+    arguments = "--prefix-to", "replayed/", "--speed", "max"
+    done = subprocess.run([released / "sluice", "replay", "ready/", *arguments, "--url", f"http://127.0.0.1:{cluster.http_port}"], capture_output=True, check=False)
+    assert (done.returncode, b"64 MiB" in done.stderr, cluster.http().get("replayed/made").status) == (1, True, 404)
+    cluster.http().put("few/bytes", b"moo")
+    with Gateway(cluster, programs=released) as old:
+        assert cli(old.url, "replay", "few/", *arguments).returncode == 0
+    assert cluster.http().get("replayed/bytes").body == b"moo"
 
 
 def test_a_cluster_below_level_4_refuses_them(released, path):

@@ -52,11 +52,14 @@ def test_conditions_and_metadata_have_the_real_size(cluster):
 def test_readers_of_many_values_say_that_they_leave_it_out(cluster):
     http = cluster.http()
     for path in "/v1/history/big/a?data=true", "/v1/history?prefix=big/a&data=true":
-        small, large = [json.loads(line) for line in http.call("GET", path, Accept="application/x-ndjson").body.splitlines()][:2]
+        refused = http.call("GET", path, Accept="application/x-ndjson")
+        assert (refused.status, f"version 2 has {SIZE} bytes" in refused.json["detail"]) == (413, True)
+        small, large = [json.loads(line) for line in http.call("GET", path + "&truncate=true", Accept="application/x-ndjson").body.splitlines()][:2]
         assert "data" in small
         assert "data" not in large
         assert (large["size"], large["truncated"], large["url"]) == (SIZE, True, "/v1/objects/big/a?version=2")
-    assert f"Sluice-Truncated-Size: {SIZE}\r\n".encode() in http.call("GET", "/v1/history/big/a", Accept="multipart/mixed").body
+    assert http.call("GET", "/v1/history/big/a", Accept="multipart/mixed").status == 413
+    assert f"Sluice-Truncated-Size: {SIZE}\r\n".encode() in http.call("GET", "/v1/history/big/a?truncate=true", Accept="multipart/mixed").body
     for document in {"keys": ["big/a"]}, {"prefixes": ["big/a"]}:
         assert http.call("POST", "/v1/snapshot", json.dumps(document)).status == 413
     with socket.create_connection(("127.0.0.1", cluster.http_port), 30) as watch:
