@@ -71,9 +71,13 @@ struct route {
 /* Finds the route of an encoded path; `tail` is what the route leaves to read, still encoded. NULL: there is none. */
 const struct route *route__match(const char *path, size_t size, const char **tail, size_t *tail_size);
 
-/* Bytes that come in pieces, gathered in one value. */
+/* The body of a part says little about the value, whose limit it is. */
+#define HTTP_UPLOAD_LIMIT_FORMAT "the value is larger than this gateway's limit of %llu bytes"
+
+/* Bytes that come in pieces, gathered in one value. A batch or a block of a backup can be longer than any value. */
 struct collect {
-    struct sluice_value *value; /* NULL: nothing yet */
+    struct sluice_value *value; /* NULL: nothing yet, or see `beyond` */
+    uint8_t *beyond;            /* in its place, for a capacity over HTTP_VALUE_BYTES_MAX */
     uint32_t capacity, size;
 };
 

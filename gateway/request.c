@@ -347,6 +347,11 @@ static bool check_length(struct request *request)
     const char *text = request->headers.content_length;
     if (text != NULL && !parse_u64(text, strlen(text), &size))
         return true;
+    if (size > request->body_limit && request__parameter(request, "upload", NULL) != NULL) {
+        reply__problem(request, SLUICE_TOO_LARGE, HTTP_UPLOAD_LIMIT_FORMAT,
+                       (unsigned long long)request->gateway->object_bytes_max);
+        return false;
+    }
     if (size > request->body_limit) {
         reply__problem(request, SLUICE_TOO_LARGE, "the body is %llu bytes long; the limit is %llu bytes",
                        (unsigned long long)size, (unsigned long long)request->body_limit);
@@ -515,6 +520,11 @@ bool request__number(struct request *request, const char *name, uint64_t low, ui
 
 #define COLLECT_BYTES_MIN 4096u
 
+static uint8_t *collected(const struct collect *self)
+{
+    return self->value != NULL ? sluice_value_data(self->value) : self->beyond;
+}
+
 bool collect__reserve(struct collect *self, uint64_t extra, uint64_t limit)
 {
     uint64_t needed = self->size + extra;
@@ -529,15 +539,17 @@ bool collect__reserve(struct collect *self, uint64_t extra, uint64_t limit)
         capacity = COLLECT_BYTES_MIN;
     if (capacity > limit)
         capacity = limit;
-    struct sluice_value *value = sluice_value_create((uint32_t)capacity);
-    if (value == NULL)
+    struct collect grown = {.capacity = (uint32_t)capacity, .size = self->size};
+    if (capacity > HTTP_VALUE_BYTES_MAX)
+        grown.beyond = malloc(capacity);
+    else
+        grown.value = sluice_value_create(grown.capacity);
+    if (grown.value == NULL && grown.beyond == NULL)
         return false;
     if (self->size > 0)
-        memcpy(sluice_value_data(value), sluice_value_data(self->value), self->size);
-    if (self->value != NULL)
-        sluice_value_unref(self->value);
-    self->value = value;
-    self->capacity = (uint32_t)capacity;
+        memcpy(collected(&grown), collected(self), self->size);
+    collect__free(self);
+    *self = grown;
     return true;
 }
 
@@ -545,22 +557,23 @@ bool collect__append(struct collect *self, const void *data, size_t size, uint64
 {
     if (!collect__reserve(self, size, limit))
         return false;
-    memcpy(sluice_value_data(self->value) + self->size, data, size);
+    memcpy(collected(self) + self->size, data, size);
     self->size += (uint32_t)size;
     struct buf *buf = (struct buf *)(void *)self->value;
-    if (shared_is_value(buf))
+    if (buf != NULL && shared_is_value(buf))
         shared_filled(buf, self->size);
     return true;
 }
 
 const char *collect__data(const struct collect *self)
 {
-    return self->value != NULL ? (const char *)sluice_value_data(self->value) : "";
+    return self->capacity > 0 ? (const char *)collected(self) : "";
 }
 
 void collect__free(struct collect *self)
 {
     if (self->value != NULL)
         sluice_value_unref(self->value);
+    free(self->beyond);
     *self = (struct collect){0};
 }

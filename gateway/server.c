@@ -177,19 +177,28 @@ void server__pause_body(struct request *request, bool pause)
     }
 }
 
-#define BUSY_TEXT        "too many bodies are under way at once; try again"
-#define TOO_LARGE_FORMAT "the body is larger than the limit of %llu bytes"
+#define BUSY_TEXT       "too many bodies are under way at once; try again"
+#define TOO_LARGE_BYTES 96u
+
+static const char *too_large(const struct request *request, char text[TOO_LARGE_BYTES])
+{
+    if (request__parameter(request, "upload", NULL) != NULL)
+        snprintf(text, TOO_LARGE_BYTES, HTTP_UPLOAD_LIMIT_FORMAT,
+                 (unsigned long long)request->gateway->object_bytes_max);
+    else
+        snprintf(text, TOO_LARGE_BYTES, "the body is larger than the limit of %llu bytes",
+                 (unsigned long long)request->body_limit);
+    return text;
+}
 
 static void refuse_body(struct request *request, enum sluice_status status, const char *what)
 {
+    char detail[TOO_LARGE_BYTES];
     request->body_refused = true;
     request->over_limit = status == SLUICE_TOO_LARGE;
     collect__free(&request->body);
     upload__close(request);
-    if (status == SLUICE_TOO_LARGE)
-        reply__problem(request, status, TOO_LARGE_FORMAT, (unsigned long long)request->body_limit);
-    else
-        reply__problem(request, status, "%s", what);
+    reply__problem(request, status, "%s", request->over_limit ? too_large(request, detail) : what);
 }
 
 /* Writes past libmicrohttpd, as far as the socket has room. */
@@ -241,12 +250,11 @@ static void interrupt_body(struct request *request, enum sluice_status status, c
 /* False: so much more of a refused body has come that the connection is to be closed. */
 static bool drain_body(struct request *request)
 {
-    char detail[80];
+    char detail[TOO_LARGE_BYTES];
     bool busy = !request->over_limit && request->body_limit > HTTP_VALUE_BYTES_MAX && request->method == METHOD_PUT;
     if (request->body_bytes <= (busy ? HTTP_VALUE_BYTES_MAX : request->body_limit) + HTTP_DRAIN_BYTES_MAX)
         return true;
-    snprintf(detail, sizeof(detail), TOO_LARGE_FORMAT, (unsigned long long)request->body_limit);
-    interrupt_body(request, busy ? SLUICE_BUSY : SLUICE_TOO_LARGE, busy ? BUSY_TEXT : detail);
+    interrupt_body(request, busy ? SLUICE_BUSY : SLUICE_TOO_LARGE, busy ? BUSY_TEXT : too_large(request, detail));
     return false;
 }
 
