@@ -10,6 +10,7 @@
 #include "cli/backup_chain.h"
 #include "cli/backup_lambdas.h"
 #include "cli/http.h"
+#include "cli/partial.h"
 #include "core/base/clock.h"
 
 #define SILENCE_SECONDS 600 /* a block may be of many shards' answers, each of which may take the timeout */
@@ -364,6 +365,7 @@ static int make(struct backup *self, const char *since)
         bytes_free(&partial);
         return CLI_ERROR;
     }
+    partial_guard(piped ? NULL : cli_text(&partial));
     int code = transfer(self, since);
     backup_progress(&self->progress, true);
     if (code == CLI_OK && piped && fflush(stdout) != 0) {
@@ -378,6 +380,7 @@ static int make(struct backup *self, const char *since)
         if (code != CLI_OK)
             (void)unlink(cli_text(&partial));
     }
+    partial_guard(NULL);
     if (code == CLI_OK && !backup_lambdas_complete(&self->common, &self->lambdas, "the backup has every object, but"))
         code = CLI_ERROR;
     bytes_free(&partial);

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "cli/large.h"
+#include "cli/partial.h"
 
 #define VERSION_MAX UINT64_C(18446744073709551615)
 
@@ -405,6 +406,7 @@ static bool output_open(struct output *self)
     self->partial = cli_must(strdup(cli_text(&name)));
     bytes_free(&name);
     int fd = mkostemp(self->partial, O_CLOEXEC);
+    partial_guard(fd >= 0 ? self->partial : NULL);
     mode_t mask = umask(0);
     (void)umask(mask);
     mode_t mode = replaces ? info.st_mode & 0777 : 0666 & ~mask;
@@ -431,6 +433,7 @@ static bool output_end(struct output *self, bool good)
     }
     if (!good && self->partial != NULL)
         (void)unlink(self->partial);
+    partial_guard(NULL);
     free(self->partial);
     return good;
 }
