@@ -5,7 +5,8 @@
  * chunks are at POOL/c/ID/0, 1, 2 …, all in one shard.
  *
  * POOL is LARGE_POOL_PREFIX and the ID's first digits, its place: one for the number of replicas, and the others from
- * a hash of the selector. Both are those of the user's pool when the upload began. */
+ * a hash of the selector. Both are those of the user's pool when the upload began. If the pool of that name has another
+ * selector, the next number is tried. */
 #ifndef PROTOCOL_LARGE_H
 #define PROTOCOL_LARGE_H
 

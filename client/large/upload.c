@@ -61,9 +61,21 @@ static const char *id_of(const struct sluice_upload *upload)
 
 /* --- The pool of the chunks --- */
 
+/* An operator can give a pool of chunks another selector. It then takes no further uploads for its first one. */
+static void find_place(const struct map *map, const struct map_pool *own, char *id)
+{
+    char prefix[LARGE_POOL_BYTES];
+    const struct map_pool *chunks;
+    uint32_t hash = crc32c(own->selector, strlen(own->selector)) >> 4;
+    do {
+        (void)snprintf(prefix, sizeof(prefix), LARGE_POOL_PREFIX "%08x", own->replicas << 28 | (hash++ & 0x0fffffffu));
+        chunks = map_pool_find(map, prefix, strlen(prefix));
+    } while (chunks != NULL && strcmp(chunks->selector, own->selector) != 0);
+    memcpy(id, prefix + strlen(LARGE_POOL_PREFIX), LARGE_PLACE_DIGITS);
+}
+
 const char *large__place(const struct sluice_client *client, const char *key, size_t key_size, char *id)
 {
-    char place[LARGE_PLACE_DIGITS + 1];
     const struct map_pool *pool = map_pool_of(client->map, key, key_size);
     if (client->map->level < LARGE_LEVEL)
         return "values over 64 MiB and uploads need cluster level 4; finish upgrading the nodes";
@@ -71,9 +83,7 @@ const char *large__place(const struct sluice_client *client, const char *key, si
         return "values over 64 MiB and uploads need a persistent pool, and this key is in a volatile or trigger pool";
     if (wire_key_internal(key, key_size))
         return "a value below _sluice/ is limited to 64 MiB";
-    (void)snprintf(place, sizeof(place), "%08x",
-                   pool->replicas << 28 | crc32c(pool->selector, strlen(pool->selector)) >> 4);
-    memcpy(id, place, LARGE_PLACE_DIGITS);
+    find_place(client->map, pool, id);
     return NULL;
 }
 

@@ -297,6 +297,26 @@ static enum sluice_status pool_reply(struct edit *edit, const struct map_pool *p
     return edit->change->reply == NULL ? SLUICE_MEMORY : SLUICE_OK;
 }
 
+/* The store depends on how its own pools are kept, so a policy may only repeat that, or leave it out. */
+static bool keeps_internal_policy(const struct map_pool *pool, const struct policy *policy)
+{
+    const struct change_retention *retention = &policy->retention;
+    return (retention->count == 0 || retention->count == pool->retention_count) &&
+           (retention->age_ns == 0 || retention->age_ns == pool->retention_age_ns) &&
+           (retention->bytes == 0 || retention->bytes == pool->retention_bytes) && policy->lateness_ns == 0 &&
+           policy->delta_codecs == 0 && policy->delta_chain == 0 && policy->delta_lambda == NULL;
+}
+
+static enum sluice_status set_policy(struct edit *edit, struct map_pool *pool, const struct policy *policy)
+{
+    change__history_pool_policy(edit, pool);
+    pool->lateness_ns = policy->lateness_ns;
+    pool->delta_codecs = policy->delta_codecs;
+    pool->delta_chain = (uint32_t)policy->delta_chain;
+    set_retention(pool, &policy->retention);
+    return set_lambda(pool, policy->delta_lambda);
+}
+
 /* What a pool is cannot be changed; how it is kept may. */
 static enum sluice_status pool_again(struct edit *edit, struct map_pool *pool, const struct policy *policy)
 {
@@ -317,12 +337,12 @@ static enum sluice_status pool_again(struct edit *edit, struct map_pool *pool, c
     bool moves = policy->has_selector && strcmp(policy->selector, pool->selector) != 0;
     if (moves && !selector_suffices(edit, policy->selector, pool->replicas))
         return SLUICE_OK;
-    change__history_pool_policy(edit, pool);
-    pool->lateness_ns = policy->lateness_ns;
-    pool->delta_codecs = policy->delta_codecs;
-    pool->delta_chain = (uint32_t)policy->delta_chain;
-    set_retention(pool, &policy->retention);
-    enum sluice_status status = set_lambda(pool, policy->delta_lambda);
+    bool internal = run_is_internal_pool(pool->prefix);
+    if (internal && !keeps_internal_policy(pool, policy)) {
+        change__refuse(edit, SLUICE_FORBIDDEN, "of a pool below _sluice/, only the selector can be changed");
+        return SLUICE_OK;
+    }
+    enum sluice_status status = internal ? SLUICE_OK : set_policy(edit, pool, policy);
     if (status == SLUICE_OK && moves) {
         memcpy(pool->selector, policy->selector, sizeof(pool->selector));
         status = replicas__replan(edit);

@@ -4,6 +4,7 @@
 
 #include "core/cluster/participant__.h"
 #include "protocol/generation.h"
+#include "protocol/large.h"
 
 #define ERASE_EVERY_NS    (50 * NS_PER_MS) /* a shard at a time */
 #define MEMBERS_MAP_LEVEL 3u               /* from it on members entries say which map they follow */
@@ -188,12 +189,17 @@ static void admit(struct participant *self, const struct map_shard *shard)
         participant__fail(self, status, "what the log had lost could not be made good");
 }
 
-/* Those whose cursors stand in the shards' logs. */
-static uint32_t lambdas_awaited(const struct map *map)
+/* Those whose cursors stand in the shards' logs. A lambda that is only kept for graphs never runs, and no chunk of a
+ * large object is an event. */
+static uint32_t lambdas_awaited(const struct map *map, const struct map_pool *pool)
 {
     uint32_t count = 0;
-    for (size_t i = 0; i < map->lambda_count; i++)
-        count += map->lambdas[i].placement == NULL || strcmp(map->lambdas[i].placement, "all") != 0;
+    if (large_pool_replicas(pool->prefix) != 0)
+        return 0;
+    for (size_t i = 0; i < map->lambda_count; i++) {
+        const struct map_lambda *lambda = &map->lambdas[i];
+        count += lambda->watch_count > 0 && (lambda->placement == NULL || strcmp(lambda->placement, "all") != 0);
+    }
     return count;
 }
 
@@ -208,7 +214,7 @@ static void want_retention(struct participant *self, const struct map *map, cons
                                         pool->retention_bytes == 0 ? 0 : pool->retention_bytes / pool->shard_count + 1,
                                     .map_epoch = map->epoch,
                                     .holds = holds,
-                                    .lambdas = lambdas_awaited(map)};
+                                    .lambdas = lambdas_awaited(map, pool)};
     for (size_t i = 0; i < map->hold_count; i++)
         if (wanted.hold_count == 0 || holds[wanted.hold_count - 1] != map->holds[i].time)
             holds[wanted.hold_count++] = map->holds[i].time;
