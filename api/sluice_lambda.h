@@ -217,7 +217,8 @@ struct sluice_host {
     /* Within a callback. All reads answer as of the event's time, unless told otherwise: a version that came later is
      * not found, a time that lies later is invalid, so that a run that is repeated reads the same. A deleted object is
      * not found; `out` then holds its tombstone
-     * (`deleted`, `version`), else zeros. */
+     * (`deleted`, `version`), else zeros. These three also read values over 64 MiB, within the load timeout instead of
+     * the deadline: with the event's, 2,047 MiB per run, and in a sandbox memory_mib; SLUICE_LAMBDA_MEMORY beyond. */
     int (*get)(struct sluice_context *context, const char *key, struct sluice_lambda_object *out);
     int (*get_version)(struct sluice_context *context, const char *key, uint64_t version,
                        struct sluice_lambda_object *out);

@@ -145,7 +145,7 @@ inline void check(int result, const char *call, const std::string &key)
     static constexpr const char *const reasons[] = {
         "",
         "not found",
-        "refused: a bad key, time or content type, or too much for one run",
+        "refused: a bad key, time or content type, a value over 64 MiB, or too much for one run",
         "the store can't answer now",
         "the deadline has passed",
         "more than a run may hold in memory",

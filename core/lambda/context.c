@@ -7,6 +7,7 @@
 #include "core/base/crc.h"
 #include "core/base/text.h"
 #include "core/lambda/delivery__.h"
+#include "core/lambda/large__.h"
 #include "core/lambda/query__.h"
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/values__.h"
@@ -103,6 +104,26 @@ fail:
     return SLUICE_LAMBDA_MEMORY;
 }
 
+/* As env.get, but a large object comes without its value. */
+static enum sluice_status get_object(struct sluice_context *self, struct lambda_call *call, const char *key,
+                                     size_t size, uint64_t version, struct lambda_object *out)
+{
+    const struct lambda_env *env = &self->host->options.env;
+    enum sluice_status status = env->get(env->arg, call, key, size, version, out);
+    if (status != SLUICE_TOO_LARGE)
+        return status;
+    call->without_value = true;
+    status = env->get(env->arg, call, key, size, version, out);
+    if (status != SLUICE_OK || out->deleted || out->value_size > WIRE_VALUE_BYTES_MAX)
+        return status;
+    /* The origin's cut hides the large version, and shows this one. */
+    release(self, out->owner);
+    call->without_value = false;
+    call->cut_origin = 0;
+    status = env->get(env->arg, call, key, size, out->version, out);
+    return status == SLUICE_NOT_FOUND ? SLUICE_GONE : status;
+}
+
 static int read_one(struct sluice_context *self, const char *key, uint64_t version, uint64_t at,
                     struct sluice_lambda_object *out)
 {
@@ -119,11 +140,10 @@ static int read_one(struct sluice_context *self, const char *key, uint64_t versi
     }
     if (!lambda__env_enter(self->host))
         return SLUICE_LAMBDA_UNAVAILABLE;
-    const struct lambda_env *env = &self->host->options.env;
     struct lambda_call call = self->call;
     struct lambda_object object = {0};
     call.at = at;
-    int result = lambda__code_of(env->get(env->arg, &call, key, size, version, &object));
+    int result = lambda__code_of(get_object(self, &call, key, size, version, &object));
     if (result == 0 && version != 0 && object.time > at) {
         release(self, object.owner);
         result = SLUICE_LAMBDA_NOT_FOUND;
@@ -131,6 +151,10 @@ static int read_one(struct sluice_context *self, const char *key, uint64_t versi
         result = adopt(self, &object, out);
     }
     lambda__env_leave(self->host);
+    if (result == 0 && out->size > WIRE_VALUE_BYTES_MAX && (result = lambda__large_load(self, out)) != 0) {
+        lambda__print(self->feed->slot, "get: %s", self->error); /* the handler learns only the result */
+        memset(out, 0, sizeof(*out));
+    }
     return result == 0 && out->deleted ? SLUICE_LAMBDA_NOT_FOUND : result;
 }
 
@@ -327,8 +351,13 @@ int lambda__effect_add(struct sluice_context *self, const struct lambda__effect 
     size_t key_size, type_size;
     if (self->reads_only && !given->trigger)
         return forbid(self, given);
+    if (given->value_size > WIRE_VALUE_BYTES_MAX) {
+        snprintf(self->error, sizeof(self->error), "put %.200s: the value has %llu bytes; an effect has at most 64 MiB",
+                 key == NULL ? "" : key, (unsigned long long)given->value_size);
+        return SLUICE_LAMBDA_INVALID;
+    }
     if (!key_good(&key, &key_size) || text_prefix_holds("_sluice", 7, key, key_size) || !options_good(given) ||
-        (given->value == NULL && given->value_size > 0) || given->value_size > WIRE_VALUE_BYTES_MAX)
+        (given->value == NULL && given->value_size > 0))
         return SLUICE_LAMBDA_INVALID;
     if (given->remove || given->codec != 0)
         content_type = "";
@@ -529,6 +558,8 @@ void lambda__context_forget(struct sluice_context *self)
 
 void lambda__context_free(struct sluice_context *self)
 {
+    if (self->large != NULL)
+        lambda__large_release(self);
     if (self->kept != NULL) {
         self->kept->arena = self->arena;
         self->kept->owned = self->owned;

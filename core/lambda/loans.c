@@ -6,8 +6,8 @@
 
 #include "core/base/random.h"
 #include "core/base/shared.h"
+#include "core/lambda/large__.h"
 #include "core/lambda/process__.h"
-#include "core/lambda/values__.h"
 
 /* Never waits: a process that does not read its socket gets copies. */
 static bool send_fd(struct lambda__process *self, int fd)
@@ -55,7 +55,11 @@ const void *lambda__lend(struct lambda__process *self, struct sluice_context *co
 {
     if (data == NULL || size < SHARED_BYTES_MIN)
         return NULL;
-    struct lambda__value *value = lambda__value_find(context, data, size);
+    struct lambda__value *value = lambda__large_find(context, data);
+    if (value != NULL && !shared_is_value(value->buf))
+        return NULL;
+    if (value == NULL)
+        value = lambda__value_find(context, data, size);
     if (value == NULL && context->outbox.values_given < LAMBDA__VALUES_GIVEN_MAX) {
         /* From a disk or another node. This copy takes the place of the one into the channel. */
         value = lambda__value_add(context, shared_create(size, 0), size, LAMBDA__VALUE_COPY);

@@ -183,6 +183,8 @@ static bool fetch(struct sluice_context *context, const char *key, uint64_t vers
     bool there = result == 0 || (result == SLUICE_LAMBDA_NOT_FOUND && out->deleted);
     if (there && out->time_ns == time)
         return true;
+    if (!there && context->error[0] != '\0') /* about a large value */
+        return false;
     if (there || result == SLUICE_LAMBDA_NOT_FOUND || result == SLUICE_LAMBDA_GONE)
         snprintf(context->error, sizeof(context->error),
                  "version %llu of %s is not kept any more, so it can't be handled again; skip it",

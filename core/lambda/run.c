@@ -5,6 +5,7 @@
 
 #include "core/lambda/crash__.h"
 #include "core/lambda/delivery__.h"
+#include "core/lambda/large__.h"
 #include "core/lambda/origin__.h"
 #include "core/lambda/remote__.h"
 #include "core/lambda/resources/resources__.h"
@@ -79,11 +80,25 @@ static void run_unlist(struct lambda_host *host, struct lambda__run *run)
     run->listed = false;
 }
 
+/* What a process reads is freed after each request. What was read for its event, as in a replay, has to stay. */
+static bool call_process(struct lambda__process *process, struct sluice_context *context)
+{
+    const struct lambda__arena arena = context->arena;
+    struct lambda__owned *owned = context->owned;
+    context->arena = (struct lambda__arena){0};
+    context->owned = NULL;
+    bool good = lambda__process_run(process, context, &context->feed->stopped);
+    lambda__context_forget(context);
+    context->arena = arena;
+    context->owned = owned;
+    return good;
+}
+
 /* In this process, or in `process`. */
 static bool call_where(const struct lambda *lambda, struct lambda__process *process, struct sluice_context *context)
 {
     if (process != NULL)
-        return lambda__process_run(process, context, &context->feed->stopped);
+        return call_process(process, context);
     lambda__work_begin(lambda, context->feed->shard, context->event->object.revision);
     int result = lambda__library_call(&lambda->library, context, context->event);
     lambda__work_end();
@@ -92,16 +107,14 @@ static bool call_where(const struct lambda *lambda, struct lambda__process *proc
     return result == 0;
 }
 
-/* A callback expects the value in memory, and must not take a large one for an empty one. */
-static bool value_fits(const struct lambda__event *event, struct sluice_context *context)
+/* The event of a large object has only its descriptor. */
+static bool value_load(struct sluice_context *context, const struct lambda__event *event,
+                       struct sluice_lambda_object *object)
 {
-    uint64_t size = large_value_size(lambda__event_content_type(event), event->content_type_size, event->value_size);
-    if (size > WIRE_VALUE_BYTES_MAX)
-        snprintf(context->error, sizeof(context->error),
-                 "the value has %llu bytes, and an event carries at most 64 MiB; load it as a resource instead of "
-                 "watching its key",
-                 (unsigned long long)size);
-    return size <= WIRE_VALUE_BYTES_MAX;
+    if (event->content_type_size < sizeof(struct sluice_large))
+        return true;
+    object->size = large_value_size(lambda__event_content_type(event), event->content_type_size, event->value_size);
+    return object->size <= WIRE_VALUE_BYTES_MAX || lambda__large_load(context, object) == 0;
 }
 
 /* All watches that match run as one. On success the effects are the event's, unless the run was abandoned meanwhile. */
@@ -132,13 +145,14 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
     context->owned = NULL;
     context->event_value = event->owner;
     context->kept = NULL;
+    context->large = NULL;
     context->batch = NULL;
     context->event_count = 0;
     context->reads_only = event->lambda->placement == LAMBDA_ALL;
     context->refused = false;
     context->error[0] = '\0';
     context->repeats = false;
-    if (!value_fits(event, context))
+    if (!value_load(context, event, &view.object))
         return false;
     struct lambda__timer fired;
     const struct lambda__timer *timer =

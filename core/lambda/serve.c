@@ -78,7 +78,7 @@ static bool give_object(struct serving *self, const struct sluice_lambda_object 
     out->content_type = (const char *)(uintptr_t)content_type;
     if (in->value == NULL)
         return true;
-    /* A large resource gets no room to fall back on, so that only the cache's budget limits it. */
+    /* A value over 64 MiB gets no room to fall back on, so that the channel's size does not limit it. */
     out->value = NULL;
     if (in->size > WIRE_VALUE_BYTES_MAX && lends &&
         lambda__lend(self->process, self->context, in->value, in->size, &out->value) != NULL)
@@ -356,7 +356,8 @@ bool lambda__process_run(struct lambda__process *self, struct sluice_context *co
         return fails(context, words);
     }
     const char *text = process__text(self, &context->arena, &request);
-    snprintf(context->error, sizeof(context->error), "%s", text == NULL ? "" : text);
+    if (text != NULL && text[0] != '\0') /* else the node's own words on a failed request stay */
+        snprintf(context->error, sizeof(context->error), "%s", text);
     if (context->error[0] == '\0')
         snprintf(context->error, sizeof(context->error), "the callback returned %d", (int)request.number);
     return false;

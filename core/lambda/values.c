@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/base/shared.h"
+#include "core/lambda/large__.h"
 
 #define OVERHEAD_BYTES 128u /* charged for each created value, so that empty ones are bounded too */
 
@@ -112,6 +113,8 @@ void *lambda__buffer(struct sluice_context *context, uint64_t size)
 void *lambda__pin(struct sluice_context *context, const void *value)
 {
     const struct lambda__value *found = listed(context, value);
+    if (found == NULL)
+        found = lambda__large_find(context, value);
     if (found != NULL)
         return buf_ref(found->buf);
     bool of_event = shared_is_value(context->event_value) && context->event_value->data == value;

@@ -1,4 +1,4 @@
-/* Large objects in a node: their values for the resource cache, and the collector of their chunks. */
+/* Large objects in a node: their values for lambdas, and the collector of their chunks. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -57,7 +57,9 @@ enum sluice_status lambda_large__read(void *arg, const struct lambda_call *call,
         if (reading.status != SLUICE_OK)
             return reading.status;
         /* A pool that is created again repeats version numbers. */
-        bool same = reading.time == object->time && reading.size <= object->value_size - offset;
+        uint64_t left = object->value_size - offset;
+        bool same =
+            reading.time == object->time && reading.size == (left < SLUICE_CHUNK_BYTES ? left : SLUICE_CHUNK_BYTES);
         if (same)
             memcpy((uint8_t *)out + offset, reading.data, reading.size);
         sluice_value_unref(reading.value);

@@ -16,7 +16,7 @@ static __thread struct python_run *own;
 static uint64_t wakes_ns = NEVER; /* when the thread below looks again */
 static sem_t wake;
 
-static uint64_t now_ns(void)
+uint64_t python_now_ns(void)
 {
     struct timespec now;
     clock_gettime(CLOCK_MONOTONIC, &now);
@@ -50,7 +50,7 @@ static void *watch(void *arg)
     (void)arg;
     for (;;) {
         PyGILState_STATE state = PyGILState_Ensure();
-        uint64_t until = wakes_ns = look(now_ns());
+        uint64_t until = wakes_ns = look(python_now_ns());
         PyGILState_Release(state);
         if (until == NEVER) {
             (void)sem_wait(&wake);
@@ -92,7 +92,7 @@ void python_run_begin(struct python_run *self, uint64_t timeout_ns)
     *self = (struct python_run){.next = runs,
                                 .outer = own,
                                 .thread = PyThread_get_thread_ident(),
-                                .until_ns = timeout_ns == 0 ? NEVER : now_ns() + timeout_ns};
+                                .until_ns = timeout_ns == 0 ? NEVER : python_now_ns() + timeout_ns};
     if (runs != NULL)
         runs->previous = self;
     runs = own = self;
@@ -112,13 +112,13 @@ void python_run_resume(uint64_t load_ns)
     own->until_ns += own->until_ns == NEVER ? 0 : load_ns;
     own->paused = false;
     /* The other thread may get Python's lock only during pauses. */
-    raise_if_due(own, now_ns());
+    raise_if_due(own, python_now_ns());
     wake_by(own->until_ns);
 }
 
 PyObject *python_time_left(PyObject *module, PyObject *unused)
 {
-    uint64_t now = now_ns();
+    uint64_t now = python_now_ns();
     (void)module;
     (void)unused;
     return PyFloat_FromDouble(own == NULL || own->late || own->until_ns <= now ? 0

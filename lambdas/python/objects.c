@@ -325,6 +325,8 @@ static PyObject *forward(PyObject *object, const char *name, PyObject *arguments
     return result;
 }
 
+#define LARGE_ABOVE (64u << 20) /* the store does not count the reading of such a value toward the deadline */
+
 static PyObject *context_get(PyObject *object, PyObject *arguments, PyObject *names)
 {
     static char *keywords[] = {"key", "version", "at", NULL};
@@ -337,10 +339,19 @@ static PyObject *context_get(PyObject *object, PyObject *arguments, PyObject *na
         return forward(object, "_get", arguments, names);
     if (!PyArg_ParseTupleAndKeywords(arguments, names, "s|$KK", keywords, &key, &version, &at) || !python_usable(self))
         return NULL;
+    uint64_t began_ns = python_now_ns();
+    python_run_pause();
     Py_BEGIN_ALLOW_THREADS result = version != 0 ? self->host->get_version(self->raw, key, version, &found)
                                     : at != 0    ? self->host->get_at(self->raw, key, at, &found)
                                                  : self->host->get(self->raw, key, &found);
-    Py_END_ALLOW_THREADS if (result == SLUICE_LAMBDA_NOT_FOUND) Py_RETURN_NONE;
+    Py_END_ALLOW_THREADS python_run_resume(result == 0 && found.size > LARGE_ABOVE ? python_now_ns() - began_ns : 0);
+    if (result == SLUICE_LAMBDA_NOT_FOUND)
+        Py_RETURN_NONE;
+    if (result == SLUICE_LAMBDA_MEMORY)
+        return PyErr_Format(PyExc_MemoryError,
+                            "get %s: more than a run may hold in memory; its values over 64 MiB can total 2,047 MiB, "
+                            "and in a sandbox memory_mib",
+                            key);
     return result == 0 ? python_object_create(&found, 0, self->memory) : python_refuse(result, "get", key);
 }
 

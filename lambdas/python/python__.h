@@ -143,9 +143,11 @@ struct python_run {
 /* What is raised in a run at its deadline; no subclass of Exception, so that it isn't caught by accident. */
 extern PyObject *python_deadline;
 bool python_deadlines_start(void);
+uint64_t python_now_ns(void);                                        /* monotonic */
 void python_run_begin(struct python_run *self, uint64_t timeout_ns); /* 0: no deadline */
 void python_run_end(struct python_run *self);
-/* Between the two, the calling thread's run may load a resource, which does not count toward its deadline. */
+/* Between the two, the calling thread's run may load a resource or a large value, which does not count toward its
+ * deadline. */
 void python_run_pause(void);
 void python_run_resume(uint64_t load_ns);
 /* _time_left(): the seconds until the deadline of the calling thread's run. */

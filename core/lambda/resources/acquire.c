@@ -4,18 +4,8 @@
 #include "core/base/shared.h"
 #include "core/base/text.h"
 #include "core/lambda/effects__.h"
+#include "core/lambda/large__.h"
 #include "core/lambda/resources/resources__.h"
-
-#define RESOURCE_BYTES_MAX (2047u << 20) /* a shared value is smaller than 2 GiB */
-
-/* --- The run's clock --------------------------------------------------------------------------------------------- */
-
-/* Under host->lock, where the keeper reads it. The difference wraps around if the deadline comes sooner. */
-static void deadline_move(struct sluice_context *context, uint64_t deadline_ns)
-{
-    context->run->started_ns += deadline_ns - context->call.deadline_ns;
-    context->call.deadline_ns = deadline_ns;
-}
 
 /* --- Loading ----------------------------------------------------------------------------------------------------- */
 
@@ -111,14 +101,14 @@ static int miss(struct resource__request *request, struct resource__entry **entr
     if (began_ns >= context->call.deadline_ns)
         return resource__fail(context, SLUICE_LAMBDA_DEADLINE, "resource %s: the run's deadline has passed",
                               request->key);
-    if (request->span.size > RESOURCE_BYTES_MAX)
+    if (request->span.size > LAMBDA__LARGE_BYTES_MAX)
         return resource__fail(context, SLUICE_LAMBDA_MEMORY, "resource %s has %llu bytes; the limit is %u",
-                              request->key, (unsigned long long)request->span.size, RESOURCE_BYTES_MAX);
+                              request->key, (unsigned long long)request->span.size, LAMBDA__LARGE_BYTES_MAX);
     int result = resource__device_choose(request);
     if (result != 0)
         return result;
     const uint64_t left_ns = context->call.deadline_ns - began_ns;
-    deadline_move(context, began_ns + timeout_ns);
+    lambda__deadline_move(context, began_ns + timeout_ns);
     result = resource__reserve(request, entry);
     bool loads = result == 0 && (*entry)->state == RESOURCE__LOADING;
     if (loads)
@@ -129,7 +119,7 @@ static int miss(struct resource__request *request, struct resource__entry **entr
                                 "resource %s version %llu: loading took longer than the load timeout of %.3f s",
                                 request->key, (unsigned long long)request->span.version,
                                 (double)timeout_ns / (double)NS_PER_S);
-    deadline_move(context, now + left_ns);
+    lambda__deadline_move(context, now + left_ns);
     return result;
 }
 
