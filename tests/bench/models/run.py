@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/python3
 """Measures what a cached model adds to each event, beside reading the model in each run.
 
 Two copies of a lambda take turns: one uses no model, and one a resource. Events come one at a time. A figure is the
