@@ -143,7 +143,9 @@ class Site:
                 if answer.status == 200:
                     assert answer.body.decode() == version.value, (key, version)
                 elif answer.status == 404:  # retention purged the deleted key before the chain began
-                    assert self.lossy and version.time < backup.start and key not in state({key: history}, backup.start)
+                    created_again = any(each.number == 1 and version.time < each.time <= backup.start for each in history)
+                    assert self.lossy and version.time < backup.start
+                    assert created_again or key not in state({key: history}, backup.start)
                 else:
                     assert answer.status == 410 and (self.lossy or version.time <= backup.start), (key, version)
 
