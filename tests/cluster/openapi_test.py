@@ -166,6 +166,11 @@ def uploads(port):
     named = "?upload=" + json.loads(call(port, "POST", base, 201)[2])["upload"]
     call(port, "PUT", "/v1/objects/farm/film" + named, 412, bytes(65 << 20), ('If-Match: "9"',), seconds=60)
     call(port, "DELETE", base + named, 409)
+    call(port, "PUT", "/v1/pools/reels", 200, b'{"shards": 1}', JSON)
+    call(port, "PUT", "/v1/objects/reels/a", 201, bytes(65 << 20), seconds=60)
+    for history in "/v1/history/reels/a?data=true", "/v1/history?prefix=reels/&data=true":
+        call(port, "GET", history, 413, headers=("Accept: application/x-ndjson",))
+    call(port, "DELETE", "/v1/pools/reels?force=true", 200)
     call(port, "DELETE", "/v1/pools/fleeting", 200)
 
 
