@@ -7,8 +7,7 @@
 #include "gateway/large.h"
 #include "protocol/large.h"
 
-#define BLOCK_BYTES      (256u << 10)
-#define CHUNK_TIMEOUT_MS 30000u /* at least, once the response has begun: it must outlast an election */
+#define BLOCK_BYTES (256u << 10)
 
 struct piece {
     struct sluice_value *value; /* NULL: none */

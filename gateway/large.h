@@ -5,6 +5,9 @@
 #include "api/sluice_large.h"
 #include "gateway/http__.h"
 
+/* The least timeout for a chunk of a transfer that is under way: it must outlast an election. */
+#define CHUNK_TIMEOUT_MS 30000u
+
 /* From here on the request's body, with what has been collected of it, goes to the upload that it names, or to a new
  * one. False: no memory. */
 bool upload__open(struct request *request);

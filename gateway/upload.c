@@ -9,8 +9,6 @@
 
 #include "protocol/large.h"
 
-#define CHUNK_TIMEOUT_MS 30000u /* at least: a long transfer must outlast an election */
-
 struct part {
     struct part *next;
     size_t size;
