@@ -5,12 +5,14 @@
 #include <criterion/logging.h>
 #include <fcntl.h>
 #include <fnmatch.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -129,6 +131,23 @@ static void show(int said)
     (void)close(said);
 }
 
+/* AddressSanitizer does not lock its allocator around fork(). If another thread holds that lock, the child hangs in its
+ * next allocation. This makes the rare hang a failure in every run. */
+static void refuse_fork_with_threads(void)
+{
+#ifdef __SANITIZE_ADDRESS__
+    struct stat tasks; /* a folder has two links, and one for each folder in it */
+    /* The kernel still lists a joined thread until that thread has been scheduled once more. */
+    for (int waited_ms = 0; stat("/proc/self/task", &tasks) == 0 && tasks.st_nlink > 3; waited_ms++) {
+        if (waited_ms == 10000) {
+            fprintf(stderr, "[----] the test forks while it has other threads; fork before they start\n");
+            _exit(EXIT_FAILURE);
+        }
+        (void)usleep(1000);
+    }
+#endif
+}
+
 static bool start(struct job *job, const struct criterion_test *test)
 {
     fflush(NULL);
@@ -143,6 +162,7 @@ static bool start(struct job *job, const struct criterion_test *test)
         (void)dup2(job->said, STDOUT_FILENO);
         (void)dup2(job->said, STDERR_FILENO);
         current = test;
+        (void)pthread_atfork(refuse_fork_with_threads, NULL, NULL);
         alarm(getenv("SLUICE_STRESS") == NULL ? TEST_TIMEOUT_S : 0);
         test->test();
         exit(EXIT_SUCCESS);

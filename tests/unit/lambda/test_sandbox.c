@@ -32,18 +32,26 @@ static int use_value(int fd)
     return 0;
 }
 
+/* A descriptor as the node lends it, or -1. This starts a thread, so it must come after the fork. */
+static int lent_value(void)
+{
+    shared_enable(true);
+    struct buf *value = shared_create(SHARED_BYTES_MIN, 0);
+    if (value == NULL)
+        return -1;
+    memset(value->data, 'v', SHARED_BYTES_MIN);
+    return shared_read_fd(value);
+}
+
 static void expect_read_only(const struct lambda_limits *limits)
 {
     char scratch[] = "/tmp/sluice-sandbox-test.XXXXXX";
-    shared_enable(true);
-    struct buf *value = shared_create(SHARED_BYTES_MIN, 0);
-    cr_assert_not_null(value);
-    memset(value->data, 'v', SHARED_BYTES_MIN);
-    int fd = shared_read_fd(value), status = -1;
-    cr_assert(fd >= 0 && mkdtemp(scratch) != NULL);
+    int status = -1;
+    cr_assert_not_null(mkdtemp(scratch));
     pid_t pid = fork();
     if (pid == 0) {
         (void)setenv("TMPDIR", scratch, 1);
+        int fd = lent_value();
         jail_enter(limits, open("/dev/null", O_RDONLY), NULL);
         _exit(10 + use_value(fd));
     }
@@ -51,7 +59,6 @@ static void expect_read_only(const struct lambda_limits *limits)
     sandbox__scratch_remove(scratch);
     cr_expect(WIFEXITED(status) && WEXITSTATUS(status) == 10, "status %#x", status);
     cr_expect_neq(access(scratch, F_OK), 0);
-    buf_unref(value);
 }
 
 Test(sandbox, a_lent_value_is_read_only)
