@@ -13,10 +13,22 @@ struct edit {
     json_t *document;
 };
 
+static inline const char *text_of(const struct edit *edit, const char *name)
+{
+    return json_string_value(json_object_get(edit->document, name));
+}
+
 __attribute__((format(printf, 3, 4))) void change__refuse(struct edit *edit, enum sluice_status outcome,
                                                           const char *format, ...);
 /* 64-bit numbers come as text or as numbers. */
 bool change__number(const json_t *value, uint64_t *out);
+
+/* pools.c: the changes named "pool_*", and the shards of a new pool. */
+enum sluice_status change__pool_begin(struct edit *edit) SLUICE_MUST_CHECK;
+enum sluice_status change__pool_live(struct edit *edit) SLUICE_MUST_CHECK;
+enum sluice_status change__pool_remove(struct edit *edit, bool abort_only) SLUICE_MUST_CHECK;
+enum sluice_status change__add_shards(struct map *map, struct map_pool *pool, size_t pool_index,
+                                      size_t count) SLUICE_MUST_CHECK;
 
 /* retention.c: what a pool keeps, as its policy says it; false: it was refused. And holds. */
 struct change_retention {
@@ -44,6 +56,9 @@ enum sluice_status change__lambda_signed(struct edit *edit, struct map_lambda *l
 enum sluice_status change__canary(struct edit *edit, const char *what) SLUICE_MUST_CHECK;
 void change__canary_drop(struct map_lambda *lambda);
 
+/* lambdas.c: the changes "lambda_delete" and "lambda_enable". */
+enum sluice_status change__lambda_delete(struct edit *edit) SLUICE_MUST_CHECK;
+enum sluice_status change__lambda_enable(struct edit *edit) SLUICE_MUST_CHECK;
 /* What edit->document says of a lambda; `lambda` is to be cleared whatever came of it. And what one is, for the one
  * that takes its place. NULL: no memory. */
 enum sluice_status change__lambda_fill(struct edit *edit, struct map_lambda *lambda) SLUICE_MUST_CHECK;

@@ -1,0 +1,421 @@
+/* The changes that create, alter and remove a pool. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/base/pattern.h"
+#include "core/base/text.h"
+#include "core/cluster/changes__.h"
+#include "core/cluster/cluster.h"
+#include "protocol/large.h"
+#include "protocol/run.h"
+
+enum sluice_status change__add_shards(struct map *map, struct map_pool *pool, size_t pool_index, size_t count)
+{
+    struct map_shard *shards = reallocarray(map->shards, map->shard_count + count, sizeof(*shards));
+    if (shards == NULL)
+        return SLUICE_MEMORY;
+    map->shards = shards;
+    pool->shards = calloc(count, sizeof(*pool->shards));
+    if (pool->shards == NULL)
+        return SLUICE_MEMORY;
+    size_t first = map->shard_count;
+    for (size_t i = 0; i < count; i++) {
+        struct map_shard *shard = &map->shards[map->shard_count++];
+        *shard = (struct map_shard){.id = map->next_shard++, .epoch = 1, .pool = pool_index};
+        pool->shards[pool->shard_count++] = shard->id;
+    }
+    return replicas__place_new(map, first);
+}
+
+struct policy {
+    enum map_pool_kind kind;
+    uint64_t shards, replicas, lateness_ns;
+    struct change_retention retention;
+    const char *affinity;
+    uint64_t delta_chain;
+    uint32_t delta_codecs; /* as in struct map_pool */
+    const char *delta_lambda;
+    char selector[SELECTOR_BYTES];
+    bool has_kind, has_shards, has_affinity, has_replicas, has_selector;
+};
+
+static bool policy_number(struct edit *edit, const json_t *object, const char *name, uint64_t low, uint64_t high,
+                          uint64_t *out, bool *given)
+{
+    const json_t *value = json_object_get(object, name);
+    if (value == NULL || json_is_null(value))
+        return true;
+    if (!change__number(value, out) || *out < low || *out > high) {
+        change__refuse(edit, SLUICE_INVALID, "\"%s\" must be a number from %llu to %llu", name, (unsigned long long)low,
+                       (unsigned long long)high);
+        return false;
+    }
+    if (given != NULL)
+        *given = true;
+    return true;
+}
+
+static bool policy_kind(struct edit *edit, const json_t *object, struct policy *out)
+{
+    const json_t *value = json_object_get(object, "kind");
+    if (value == NULL)
+        return true;
+    const char *kind = json_string_value(value);
+    out->has_kind = true;
+    if (kind != NULL && strcmp(kind, "persistent") == 0)
+        out->kind = MAP_POOL_PERSISTENT;
+    else if (kind != NULL && strcmp(kind, "volatile") == 0)
+        out->kind = MAP_POOL_VOLATILE;
+    else if (kind != NULL && strcmp(kind, "trigger") == 0)
+        out->kind = MAP_POOL_TRIGGER;
+    else {
+        change__refuse(edit, SLUICE_INVALID, "\"kind\" must be \"persistent\", \"volatile\" or \"trigger\"");
+        return false;
+    }
+    return true;
+}
+
+static bool policy_affinity(struct edit *edit, const json_t *object, struct policy *out)
+{
+    const json_t *value = json_object_get(object, "affinity");
+    char error[256];
+    struct pattern *pattern = NULL;
+    if (value == NULL || json_is_null(value))
+        return true;
+    out->affinity = json_string_value(value);
+    out->has_affinity = true;
+    if (out->affinity == NULL ||
+        pattern_compile(4, out->affinity, strlen(out->affinity), &pattern, error, sizeof(error)) != SLUICE_OK) {
+        change__refuse(edit, SLUICE_INVALID, "\"affinity\" must be a regular expression: %s",
+                       out->affinity == NULL ? "a text was expected" : error);
+        return false;
+    }
+    pattern_destroy(pattern);
+    return true;
+}
+
+static bool policy_deltas(struct edit *edit, const json_t *object, struct policy *out)
+{
+    const json_t *deltas = json_object_get(object, "deltas"), *codecs = json_object_get(deltas, "codecs"), *name;
+    const json_t *lambda = json_object_get(deltas, "lambda");
+    size_t i;
+    if ((deltas != NULL && !json_is_object(deltas)) || (codecs != NULL && !json_is_array(codecs))) {
+        change__refuse(edit, SLUICE_INVALID,
+                       "\"deltas\" is an object such as {\"codecs\": [\"merge\", \"append\"], \"chain\": 64}");
+        return false;
+    }
+    out->delta_codecs = codecs != NULL;
+    json_array_foreach(codecs, i, name)
+    {
+        unsigned codec = json_is_string(name) ? wire_codec_named(json_string_value(name)) : 0;
+        if (codec == 0) {
+            change__refuse(edit, SLUICE_UNPROCESSABLE,
+                           "the codecs of deltas are append, merge and zstd; one of your own is named by \"lambda\"");
+            return false;
+        }
+        out->delta_codecs |= 1u << codec;
+    }
+    /* Older releases pass it over, so this one does too while they may be there. It need not be uploaded yet. */
+    if (lambda != NULL && edit->next->level >= MAP_LEVEL_DELTAS) {
+        out->delta_lambda = json_string_value(lambda);
+        const char *why = out->delta_lambda == NULL ? "a lambda's name was expected, and another type came"
+                                                    : map_lambda_name_error(out->delta_lambda);
+        if (why != NULL) {
+            change__refuse(edit, SLUICE_INVALID, "\"lambda\" of \"deltas\" is the name of a lambda: %s", why);
+            return false;
+        }
+    }
+    return policy_number(edit, deltas, "chain", 1, WIRE_CHAIN_MAX, &out->delta_chain, NULL);
+}
+
+static bool policy_selector(struct edit *edit, const json_t *object, struct policy *out)
+{
+    char error[LABEL_ERROR_BYTES];
+    const json_t *value = json_object_get(object, "selector");
+    out->has_selector = value != NULL && !json_is_null(value);
+    if (!out->has_selector || selector_read(value, out->selector, error))
+        return true;
+    change__refuse(edit, SLUICE_INVALID, "\"selector\": %s", error);
+    return false;
+}
+
+/* A pool without a selector gets as many replicas as there are nodes. One with a selector gets all that it asks for. */
+static bool selector_suffices(struct edit *edit, const char *selector, uint64_t replicas)
+{
+    unsigned count = (unsigned)__builtin_popcountll(replicas__usable(edit->next) & map_selected(edit->next, selector));
+    if (selector[0] == '\0' || count >= replicas)
+        return true;
+    change__refuse(edit, SLUICE_CONFLICT,
+                   "the pool has %u replica%s, but %u storage node%s the selector \"%.100s\"; sluice cluster shows the "
+                   "nodes' labels",
+                   (unsigned)replicas, replicas == 1 ? "" : "s", count, count == 1 ? " matches" : "s match", selector);
+    return false;
+}
+
+static bool policy_read(struct edit *edit, struct policy *out)
+{
+    static const char *const known[] = {
+        "kind",   "shards", "replicas", "affinity", "retention",          "lateness",
+        "prefix", "state",  "deltas",   "selector", "misplaced_replicas", "missing_replicas"};
+    /* Older releases refuse the last three, so this one does too while they may be in the cluster. */
+    const size_t known_count = sizeof(known) / sizeof(known[0]) - (edit->next->level < MAP_LEVEL_LABELS ? 3 : 0);
+    const json_t *object = json_object_get(edit->document, "policy");
+    const char *name;
+    json_t *value;
+    *out = (struct policy){.kind = MAP_POOL_PERSISTENT, .shards = CLUSTER_ROOT_SHARDS, .replicas = CLUSTER_REPLICAS};
+    if (object != NULL && !json_is_object(object)) {
+        change__refuse(edit, SLUICE_INVALID, "a pool's policy is a JSON object");
+        return false;
+    }
+    json_object_foreach((json_t *)(uintptr_t)object, name, value)
+    {
+        size_t i = 0;
+        while (i < known_count && strcmp(known[i], name) != 0)
+            i++;
+        if (i == known_count) {
+            change__refuse(edit, SLUICE_INVALID,
+                           "a pool has no \"%s\"; known are kind, shards, replicas, affinity, retention, lateness, "
+                           "deltas%s",
+                           name, edit->next->level < MAP_LEVEL_LABELS ? "" : ", selector");
+            return false;
+        }
+    }
+    const json_t *shards = json_object_get(object, "shards");
+    bool counted = !json_is_array(shards); /* GET answers with the list of shards; PUT of that answer is no change */
+    return policy_kind(edit, object, out) && policy_affinity(edit, object, out) && policy_deltas(edit, object, out) &&
+           policy_selector(edit, object, out) &&
+           (!counted ||
+            policy_number(edit, object, "shards", 1, CLUSTER_POOL_SHARDS_MAX, &out->shards, &out->has_shards)) &&
+           policy_number(edit, object, "replicas", 1, MAP_REPLICAS_MAX, &out->replicas, &out->has_replicas) &&
+           policy_number(edit, object, "lateness", 0, UINT64_MAX, &out->lateness_ns, NULL) &&
+           change__retention(edit, object, &out->retention);
+}
+
+/* Nothing is kept there, so nothing can be said of how. */
+static bool policy_fits(struct edit *edit, const struct policy *policy, enum map_pool_kind kind)
+{
+    const struct change_retention *retention = &policy->retention;
+    if (kind != MAP_POOL_TRIGGER ||
+        (retention->count == 0 && retention->age_ns == 0 && retention->bytes == 0 && policy->lateness_ns == 0 &&
+         policy->delta_codecs == 0 && policy->delta_chain == 0 && policy->delta_lambda == NULL))
+        return true;
+    change__refuse(edit, SLUICE_INVALID,
+                   "a trigger pool stores nothing: leave out \"retention\", \"lateness\" and \"deltas\"");
+    return false;
+}
+
+static void set_retention(struct map_pool *pool, const struct change_retention *retention)
+{
+    pool->retention_count = retention->count;
+    pool->retention_age_ns = retention->age_ns;
+    pool->retention_bytes = retention->bytes;
+}
+
+static enum sluice_status set_lambda(struct map_pool *pool, const char *name)
+{
+    free(pool->delta_lambda);
+    pool->delta_lambda = name == NULL ? NULL : strdup(name);
+    return name == NULL || pool->delta_lambda != NULL ? SLUICE_OK : SLUICE_MEMORY;
+}
+
+static enum sluice_status pool_reply(struct edit *edit, const struct map_pool *pool, bool created)
+{
+    json_t *document =
+        json_pack("{s:{s:s, s:s, s:i, s:i}, s:s, s:b}", "pool", "prefix", pool->prefix, "kind",
+                  map_pool_kind_name(pool->kind), "shards", (int)pool->shard_count, "replicas", (int)pool->replicas,
+                  "state", pool->state == MAP_POOL_LIVE ? "live" : "creating", "created", created);
+    edit->change->reply = document == NULL ? NULL : json_dumps(document, JSON_COMPACT);
+    json_decref(document);
+    return edit->change->reply == NULL ? SLUICE_MEMORY : SLUICE_OK;
+}
+
+/* The store depends on how its own pools are kept, so a policy may only repeat that, or leave it out. */
+static bool keeps_internal_policy(const struct map_pool *pool, const struct policy *policy)
+{
+    const struct change_retention *retention = &policy->retention;
+    return (retention->count == 0 || retention->count == pool->retention_count) &&
+           (retention->age_ns == 0 || retention->age_ns == pool->retention_age_ns) &&
+           (retention->bytes == 0 || retention->bytes == pool->retention_bytes) && policy->lateness_ns == 0 &&
+           policy->delta_codecs == 0 && policy->delta_chain == 0 && policy->delta_lambda == NULL;
+}
+
+static enum sluice_status set_policy(struct edit *edit, struct map_pool *pool, const struct policy *policy)
+{
+    change__history_pool_policy(edit, pool);
+    pool->lateness_ns = policy->lateness_ns;
+    pool->delta_codecs = policy->delta_codecs;
+    pool->delta_chain = (uint32_t)policy->delta_chain;
+    set_retention(pool, &policy->retention);
+    return set_lambda(pool, policy->delta_lambda);
+}
+
+/* What a pool is cannot be changed; how it is kept may. */
+static enum sluice_status pool_again(struct edit *edit, struct map_pool *pool, const struct policy *policy)
+{
+    const char *field = NULL;
+    if (policy->has_kind && policy->kind != pool->kind)
+        field = "kind";
+    else if (policy->has_shards && policy->shards != pool->shard_count)
+        field = "shards";
+    else if (policy->has_affinity && (pool->affinity == NULL || strcmp(pool->affinity, policy->affinity) != 0))
+        field = "affinity";
+    else if (policy->has_replicas && policy->replicas != pool->replicas)
+        field = "replicas";
+    if (field != NULL) {
+        change__refuse(edit, SLUICE_CONFLICT, "the pool's \"%s\" cannot be changed once it exists; make another pool",
+                       field);
+        return SLUICE_OK;
+    }
+    bool moves = policy->has_selector && strcmp(policy->selector, pool->selector) != 0;
+    if (moves && !selector_suffices(edit, policy->selector, pool->replicas))
+        return SLUICE_OK;
+    bool internal = run_is_internal_pool(pool->prefix);
+    if (internal && !keeps_internal_policy(pool, policy)) {
+        change__refuse(edit, SLUICE_FORBIDDEN, "of a pool below _sluice/, only the selector can be changed");
+        return SLUICE_OK;
+    }
+    enum sluice_status status = internal ? SLUICE_OK : set_policy(edit, pool, policy);
+    if (status == SLUICE_OK && moves) {
+        memcpy(pool->selector, policy->selector, sizeof(pool->selector));
+        status = replicas__replan(edit);
+    }
+    return status != SLUICE_OK ? status : pool_reply(edit, pool, false);
+}
+
+/* The pools that may lie below _sluice/. Each keeps in one shard what must change together. */
+static bool is_internal_pool(const struct map *map, const char *prefix, const struct policy *policy)
+{
+    if (map->level < RUN_LEVEL || policy->kind != MAP_POOL_PERSISTENT)
+        return false;
+    if (strcmp(prefix, WHEELS_POOL) == 0)
+        return policy->shards == 1;
+    if (large_pool_replicas(prefix) != 0)
+        return policy->replicas == large_pool_replicas(prefix) && policy->affinity != NULL &&
+               strcmp(policy->affinity, LARGE_POOL_AFFINITY) == 0;
+    return strcmp(prefix, RUN_STATE_POOL) == 0 && policy->affinity != NULL &&
+           strcmp(policy->affinity, RUN_STATE_AFFINITY) == 0;
+}
+
+enum sluice_status change__pool_begin(struct edit *edit)
+{
+    const char *prefix = text_of(edit, "prefix");
+    struct policy policy;
+    const char *why = prefix == NULL      ? "a pool needs a prefix"
+                      : prefix[0] == '\0' ? NULL
+                                          : text_key_error(prefix, strlen(prefix));
+    if (why != NULL) {
+        change__refuse(edit, SLUICE_INVALID, "%s", why);
+        return SLUICE_OK;
+    }
+    if (!policy_read(edit, &policy))
+        return SLUICE_OK;
+    struct map *map = edit->next;
+    struct map_pool *pool = (struct map_pool *)(uintptr_t)map_pool_find(map, prefix, strlen(prefix));
+    if (!policy_fits(edit, &policy, pool != NULL ? pool->kind : policy.kind))
+        return SLUICE_OK;
+    if (pool != NULL)
+        return pool_again(edit, pool, &policy);
+    if (strncmp(prefix, "_sluice", 7) == 0 && !is_internal_pool(map, prefix, &policy) &&
+        (prefix[7] == '/' || prefix[7] == '\0')) {
+        change__refuse(edit, SLUICE_FORBIDDEN, "keys below _sluice/ are the store's own");
+        return SLUICE_OK;
+    }
+    if (map->shard_count + policy.shards > CLUSTER_SHARDS_MAX) {
+        change__refuse(edit, SLUICE_CONFLICT, "a cluster has at most %d shards; %zu are in use", CLUSTER_SHARDS_MAX,
+                       map->shard_count);
+        return SLUICE_OK;
+    }
+    if (!selector_suffices(edit, policy.selector, policy.replicas))
+        return SLUICE_OK;
+    struct map_pool *pools = reallocarray(map->pools, map->pool_count + 1, sizeof(*pools));
+    if (pools == NULL)
+        return SLUICE_MEMORY;
+    map->pools = pools;
+    size_t at = map->pool_count;
+    while (at > 0 && strcmp(pools[at - 1].prefix, prefix) > 0) {
+        pools[at] = pools[at - 1];
+        at--;
+    }
+    map->pool_count++;
+    for (size_t i = 0; i < map->shard_count; i++)
+        map->shards[i].pool += map->shards[i].pool >= at;
+    pool = &pools[at];
+    *pool = (struct map_pool){
+        .prefix = strdup(prefix),
+        .kind = policy.kind,
+        .state = MAP_POOL_CREATING,
+        .replicas = (uint32_t)policy.replicas,
+        .affinity = policy.affinity == NULL ? NULL : strdup(policy.affinity),
+        .lateness_ns = policy.lateness_ns,
+        .delta_codecs = policy.delta_codecs,
+        .delta_chain = (uint32_t)policy.delta_chain,
+    };
+    memcpy(pool->selector, policy.selector, sizeof(pool->selector));
+    set_retention(pool, &policy.retention);
+    if (pool->prefix == NULL || set_lambda(pool, policy.delta_lambda) != SLUICE_OK)
+        return SLUICE_MEMORY;
+    enum sluice_status status = change__add_shards(map, pool, at, (size_t)policy.shards);
+    return status != SLUICE_OK ? status : pool_reply(edit, pool, true);
+}
+
+static struct map_pool *pool_named(struct edit *edit)
+{
+    const char *prefix = text_of(edit, "prefix");
+    struct map_pool *pool =
+        prefix == NULL ? NULL : (struct map_pool *)(uintptr_t)map_pool_find(edit->next, prefix, strlen(prefix));
+    if (pool == NULL)
+        change__refuse(edit, SLUICE_NOT_FOUND, "there is no pool %s", prefix == NULL ? "without a prefix" : prefix);
+    return pool;
+}
+
+enum sluice_status change__pool_live(struct edit *edit)
+{
+    struct map_pool *pool = pool_named(edit);
+    if (pool == NULL)
+        return SLUICE_OK;
+    change__history_pool_live(edit, pool);
+    pool->state = MAP_POOL_LIVE;
+    return pool_reply(edit, pool, false);
+}
+
+static void remove_pool(struct map *map, struct map_pool *pool)
+{
+    size_t at = (size_t)(pool - map->pools), kept = 0;
+    for (size_t i = 0; i < map->shard_count; i++) {
+        if (map->shards[i].pool == at)
+            continue;
+        map->shards[kept] = map->shards[i];
+        map->shards[kept].pool -= map->shards[kept].pool > at;
+        kept++;
+    }
+    map->shard_count = kept;
+    free(pool->prefix);
+    free(pool->affinity);
+    free(pool->delta_lambda);
+    free(pool->shards);
+    memmove(pool, pool + 1, (map->pool_count - at - 1) * sizeof(*pool));
+    map->pool_count--;
+}
+
+enum sluice_status change__pool_remove(struct edit *edit, bool abort_only)
+{
+    struct map_pool *pool = pool_named(edit);
+    if (pool == NULL)
+        return SLUICE_OK;
+    if (pool->prefix[0] == '\0') {
+        change__refuse(edit, SLUICE_CONFLICT, "the root pool cannot be removed");
+        return SLUICE_OK;
+    }
+    if (!abort_only && run_is_internal_pool(pool->prefix)) {
+        change__refuse(edit, SLUICE_CONFLICT, "the pools below _sluice/ cannot be removed");
+        return SLUICE_OK;
+    }
+    if (abort_only && pool->state == MAP_POOL_LIVE) {
+        change__refuse(edit, SLUICE_CONFLICT, "the pool is live by now");
+        return SLUICE_OK;
+    }
+    enum sluice_status status = change__history_pool_removed(edit, pool);
+    remove_pool(edit->next, pool);
+    return status;
+}
