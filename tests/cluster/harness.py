@@ -23,15 +23,41 @@ sys.path.append(str(ROOT / "tests"))
 import skips  # noqa: E402
 
 
+PORTS = range(12000, 32000)  # below those that the kernel gives to outgoing connections
+PORTS_PER_BLOCK = 25
+port_blocks = []  # the sockets that reserve this process's blocks
+spare_ports = []
+os.register_at_fork(after_in_child=spare_ports.clear)
+
+
+def reserve_ports():
+    """A block of ports belongs to the process that has bound its name, until that process ends."""
+    firsts = PORTS[::PORTS_PER_BLOCK]
+    for first in random.SystemRandom().sample(firsts, len(firsts)):
+        claim = socket.socket(socket.AF_UNIX)
+        try:
+            claim.bind(f"\0sluice-test-ports-{first}")
+        except OSError:
+            claim.close()
+            continue
+        port_blocks.append(claim)
+        return range(first, first + PORTS_PER_BLOCK)
+    raise RuntimeError(f"running tests have reserved all ports from {PORTS[0]} to {PORTS[-1]}")
+
+
 def free_ports(count):
-    """Below those that the kernel gives to connections: another test's would take one before its server has."""
-    ports = set()
+    """Ports that no other caller gets while this process runs, even before a server listens on them or while it is down."""
+    ports = []
     while len(ports) < count:
-        port = random.randrange(12000, 32000)
+        try:
+            port = spare_ports.pop()
+        except IndexError:
+            spare_ports.extend(reserve_ports())
+            continue
         with contextlib.suppress(OSError), socket.socket() as tried:
             tried.bind(("127.0.0.1", port))
-            ports.add(port)
-    return list(ports)
+            ports.append(port)
+    return ports
 
 
 class Answer:
@@ -174,7 +200,11 @@ class Cluster:
             process.kill()
 
     def __enter__(self):
-        return self.start()
+        try:
+            return self.start()
+        except BaseException:
+            self.__exit__(*sys.exc_info())
+            raise
 
     def __exit__(self, kind, error, trace):
         self.stop()
