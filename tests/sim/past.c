@@ -31,6 +31,7 @@ struct sim_past {
     struct sim_user *user;
     struct sluice_version versions[OLD_COUNT];
     char names[OLD_KEYS][8];
+    uint32_t taken, part; /* versions that are restored, and those of the request under way */
     bool restored;
     /* The range under way: of the restored keys, or of those that are written. */
     bool of_old;
@@ -76,7 +77,7 @@ static void read_back(void *arg, const struct sluice_answer *answer)
 static void read_from_followers(struct sim_past *self)
 {
     for (uint32_t i = 0; i < OLD_KEYS; i++) {
-        struct sluice_version *version = &self->versions[i];
+        struct sluice_version *version = &self->versions[self->taken - 1 - i];
         const struct sluice_get get = {.call = {.timeout_ms = CALL_MS},
                                        .key = version->key,
                                        .key_size = version->key_size,
@@ -91,11 +92,26 @@ static void restored(void *arg, const struct sluice_answer *answer)
     (void)arg;
     if (answer->status == SLUICE_CONFLICT)
         sim_fail("a backup is not taken back: %s", answer->detail);
-    sim.past->restored = answer->status == SLUICE_OK;
+    if (answer->status == SLUICE_OK) {
+        sim.past->taken += sim.past->part;
+        sim.past->part = 0;
+    }
+    sim.past->restored = sim.past->taken == OLD_COUNT;
     sim.totals.restores += sim.past->restored;
-    if (sim.past->restored && !sim.ending)
+    if (answer->status == SLUICE_OK && !sim.ending)
         read_from_followers(sim.past);
     later(sim.past->restored ? range : restore);
+}
+
+/* One node hears nothing from its peers, so it misses the restore. Its clients still reach it. */
+static void isolate_a_node(void)
+{
+    if (sim.healing || sim.memory_only || sim.node_count < 3)
+        return;
+    uint32_t isolated = 1 + (uint32_t)draw(sim.node_count);
+    for (uint32_t from = 1; from <= sim.node_count; from++)
+        for (uint32_t to = 1; to <= sim.node_count; to++)
+            sim.cut[from][to] = from != to && (from == isolated || to == isolated);
 }
 
 static void restore(struct sim_event *event)
@@ -105,8 +121,11 @@ static void restore(struct sim_event *event)
     free(event);
     if (self->user->client == NULL || sim.ending)
         return;
+    if (self->part == 0)
+        self->part = sim.healing || draw(6) == 0 ? OLD_COUNT - self->taken : OLD_KEYS;
+    isolate_a_node();
     sim.user = self->user;
-    sluice_restore(self->user->client, &call, self->versions, OLD_COUNT, restored, NULL);
+    sluice_restore(self->user->client, &call, self->versions + self->taken, self->part, restored, NULL);
     sim.user = NULL;
     sim_user_turn(self->user);
 }
