@@ -68,15 +68,21 @@ class Stretches(Farm):
         before = dict(self.latest)
         disturb()
         time.sleep(seconds)
-        self.stretches.append((share, before, dict(self.latest)))
+        after = dict(self.latest)
+        self.stretches.append((share, before, after))
+        self.wait_handled(after)  # the share at the time of a run decides, so no event may wait for the next one
+
+    def wait_handled(self, versions):
+        client = self.cluster.http()
+        for key, latest in versions.items():
+            self.cluster.wait_for(lambda key=key, latest=latest: int(client.get(f"greetings/{key}").headers["Sluice-Version"] or 0) >= latest, LOOP_S,
+                                  f"greetings/{key} does not reach version {latest}")
 
     def verify(self):
         """Every event has one effect, in the order of its key, by the version that had the key."""
         client, wrong, total = self.cluster.http(), [], 0
         words = {}
-        for key, latest in self.latest.items():
-            self.cluster.wait_for(lambda key=key, latest=latest: int(client.get(f"greetings/{key}").headers["Sluice-Version"]) >= latest, LOOP_S,
-                                  f"greetings/{key} does not reach version {latest}")
+        self.wait_handled(self.latest)
         time.sleep(0.5)  # a repetition that should not be would come now
         for key, latest in self.latest.items():
             last = int(client.get(f"greetings/{key}").headers["Sluice-Version"])

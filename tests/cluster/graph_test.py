@@ -278,11 +278,13 @@ def test_a_graph_that_is_replaced_under_load_misses_no_event():
         apply(cluster, pipeline("a", "b"))
         wait_active(cluster)
         greet = stages(cluster)["greet"]["version"]
+        client = cluster.http()
         with Line(cluster) as line:
+            cluster.wait_for(lambda: client.get("greetings/w0k1").body.startswith(b"Hello, ba"), LOOP_S, "nothing passes the first graph")
             for first, second in ("cb", "cd", "ef"):
                 time.sleep(0.7)
                 apply(cluster, pipeline(first, second))
-            time.sleep(0.7)
+            cluster.wait_for(lambda: client.get("greetings/w0k1").body.startswith(b"Hello, fe"), LOOP_S, "nothing passes the last graph")
             cluster.nodes[cluster.leader_of("mid/w0k1")].kill(signal.SIGKILL)
             time.sleep(1)
         total, said = line.verify()
