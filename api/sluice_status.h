@@ -34,6 +34,8 @@ extern "C" {
     X(OUTCOME_UNKNOWN, 19, 504, 4, "outcome_unknown", "it may have been applied; repeat it with the same key")         \
     X(STORAGE_FULL, 20, 507, 8, "storage_full", "the node's disk is full; nothing was applied")                        \
     X(TRIGGER_POOL, 21, 405, 9, "trigger_pool", "a trigger pool dispatches events and stores nothing")                 \
+    X(QUOTA_EXCEEDED, 22, 507, 8, "quota_exceeded", "the write would exceed a quota; nothing was applied")             \
+    X(RATE_LIMITED, 23, 429, 8, "rate_limited", "a quota's request rate is exceeded; nothing was applied")             \
     /* The rest stays inside: between client, node and disk. Users see the mapping given. */                           \
     X(NOT_LEADER, 32, 503, 14, "not_leader", "another replica leads this shard")                                       \
     X(STALE_MAP, 33, 503, 14, "stale_map", "the cluster map has moved on")                                             \

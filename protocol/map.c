@@ -53,6 +53,7 @@ void map_destroy(struct map *self)
     for (size_t i = 0; i < self->hold_count; i++)
         free(self->holds[i].name);
     free(self->holds);
+    free(self->quotas);
     map_history_clear(&self->history);
     free(self->nodes);
     free(self->pools);

@@ -14,6 +14,7 @@
 #include "protocol/release.h"
 
 struct json_t;
+struct map_quota; /* see quota.h */
 
 #define MAP_GROUP        0u /* the Paxos group that keeps the map; shards are 1, 2, 3 … */
 #define MAP_FORMAT       1
@@ -196,6 +197,8 @@ struct map {
     size_t graph_count;
     struct map_key *keys;
     size_t key_count;
+    struct map_quota *quotas; /* sorted by prefix */
+    size_t quota_count;
     struct map_history history;
     struct map_recovery recovery;
 };

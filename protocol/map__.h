@@ -41,6 +41,10 @@ enum sluice_status map__read_pool_history(const struct map__reading *reading, co
                                           struct map_pool *pool);
 bool map__write_history(const struct map *self, json_t *document);
 
+/* quota.c */
+enum sluice_status map__read_quotas(const struct map__reading *reading, const json_t *document);
+bool map__write_quotas(const struct map *self, json_t *document);
+
 /* map_lambdas.c */
 enum sluice_status map__read_lambdas(const struct map__reading *reading, const json_t *document);
 enum sluice_status map__read_graphs(const struct map__reading *reading, const json_t *document);

@@ -44,6 +44,8 @@ Test(status, wire_numbers_are_frozen)
     cr_assert_eq(SLUICE_UNAVAILABLE, 17);
     cr_assert_eq(SLUICE_OUTCOME_UNKNOWN, 19);
     cr_assert_eq(SLUICE_TRIGGER_POOL, 21);
+    cr_assert_eq(SLUICE_QUOTA_EXCEEDED, 22);
+    cr_assert_eq(SLUICE_RATE_LIMITED, 23);
     cr_assert_eq(SLUICE_NOT_LEADER, 32);
     cr_assert_eq(SLUICE_CORRUPT, 36);
     cr_assert_eq(SLUICE_INTERNAL, 40);
@@ -51,7 +53,7 @@ Test(status, wire_numbers_are_frozen)
 
 Test(status, an_unknown_number_is_no_status_and_answers_as_internal)
 {
-    static const uint32_t unknown[] = {22, 31, 41, 255, 0x80000000u, UINT32_MAX};
+    static const uint32_t unknown[] = {30, 31, 41, 255, 0x80000000u, UINT32_MAX};
     for (size_t i = 0; i < sizeof(unknown) / sizeof(unknown[0]); i++) {
         cr_assert_not(sluice_status_known(unknown[i]));
         cr_assert_str_eq(sluice_status_code((enum sluice_status)unknown[i]), "internal");
