@@ -49,7 +49,7 @@ say = $(if $(V),,@printf '%-7s %s\n' $(1) $(2);)
 # --- What is built -----------------------------------------------------------------------------------------------
 
 # From high to low, as the linker needs them; scripts/borders checks this order.
-folders := gateway core/node client core/lambda core/cluster core/shard core/clock core/versions core/rdma core/consensus core/base protocol
+folders := gateway gateway/http gateway/grpc gateway/service gateway/text core/node client core/lambda core/cluster core/shard core/clock core/versions core/rdma core/consensus core/base protocol
 protos := $(wildcard api/proto/*.proto)
 lambdas := $(patsubst lambdas/%/,%,$(sort $(dir $(wildcard lambdas/*/*.c lambdas/*/*.cc))))
 units := $(patsubst tests/unit/%/,%,$(sort $(dir $(wildcard tests/unit/*/test_*.c))))
@@ -110,7 +110,7 @@ $(out)/gen/%.pb-c.c.o: $(out)/gen/%.pb-c.c $(out)/flags
 	$(call say,CC,$<)$(CC) -std=gnu11 $(common) $(CFLAGS) -c -o $@ $<
 
 # The gateway serves the description that it was built with.
-$(out)/gateway/status.c.o: openapi.yaml
+$(out)/gateway/http/status.c.o: openapi.yaml
 
 $(foreach d,$(folders),$(eval $(call library,$(d)): $(call objects,$(d))))
 $(call library,protocol): $(proto_c:=.o)

@@ -17,10 +17,10 @@
 #include "core/base/log.h"
 #include "core/base/panic.h"
 #include "core/base/queue.h"
-#include "gateway/grpc.h"
-#include "gateway/http__.h"
-#include "gateway/linger.h"
-#include "gateway/stream.h"
+#include "gateway/grpc/grpc.h"
+#include "gateway/http/http__.h"
+#include "gateway/http/linger.h"
+#include "gateway/http/stream.h"
 
 #define JOBS_MAX            65536u
 #define CONNECTIONS_DEFAULT 20000u

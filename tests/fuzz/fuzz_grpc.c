@@ -5,9 +5,9 @@
 
 #include "core/base/panic.h"
 #include "core/base/text.h"
-#include "gateway/convert.h"
-#include "gateway/protowire.h"
-#include "gateway/reflection.h"
+#include "gateway/grpc/convert.h"
+#include "gateway/grpc/protowire.h"
+#include "gateway/grpc/reflection.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

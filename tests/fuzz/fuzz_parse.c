@@ -6,9 +6,9 @@
 #include "api/trace.h"
 #include "client/watch__.h"
 #include "core/base/panic.h"
-#include "gateway/emit.h"
-#include "gateway/media.h"
-#include "gateway/parse.h"
+#include "gateway/text/emit.h"
+#include "gateway/text/media.h"
+#include "gateway/text/parse.h"
 #include "protocol/lambda_limits.h"
 
 static void try_caps(const char *text)

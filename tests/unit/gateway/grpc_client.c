@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "core/base/panic.h"
-#include "gateway/protowire.h"
+#include "gateway/grpc/protowire.h"
 
 #define WAIT_S 60
 

@@ -1,7 +1,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-#include "gateway/convert.h"
+#include "gateway/grpc/convert.h"
 
 #define TEXT(text) ((char *)(uintptr_t)(text))
 

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "core/base/random.h"
-#include "gateway/emit.h"
-#include "gateway/parse.h"
+#include "gateway/text/emit.h"
+#include "gateway/text/parse.h"
 
 static void expect_text(struct emit *self, const char *expected)
 {

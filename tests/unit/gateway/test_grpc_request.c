@@ -5,7 +5,7 @@
 
 #include "api/proto/sluice.pb-c.h"
 #include "core/base/clock.h"
-#include "gateway/grpc__.h"
+#include "gateway/grpc/grpc__.h"
 
 static size_t detail_of(const char *text, const char **out)
 {

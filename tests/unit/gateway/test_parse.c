@@ -1,7 +1,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-#include "gateway/parse.h"
+#include "gateway/text/parse.h"
 
 static bool percent(const char *text, char out[64])
 {

@@ -4,7 +4,7 @@
 
 #include "api/proto/sluice.pb-c.h"
 #include "core/base/random.h"
-#include "gateway/protowire.h"
+#include "gateway/grpc/protowire.h"
 
 #define PUT       (&sluice__v1__put_request__descriptor)
 #define PUT_DATA  2

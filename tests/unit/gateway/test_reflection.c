@@ -1,8 +1,8 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-#include "gateway/protowire.h"
-#include "gateway/reflection.h"
+#include "gateway/grpc/protowire.h"
+#include "gateway/grpc/reflection.h"
 
 typedef Grpc__Reflection__V1alpha__ServerReflectionRequest request_type;
 typedef Grpc__Reflection__V1alpha__ServerReflectionResponse response_type;

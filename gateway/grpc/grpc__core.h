@@ -1,0 +1,59 @@
+/* What the two files that speak with gRPC's C core share: grpc.c, the server, and grpc_call.c, its calls. Nobody else
+ * includes this. One thread takes completions; sends may start in the loop's thread too. */
+#ifndef GATEWAY_GRPC__CORE_H
+#define GATEWAY_GRPC__CORE_H
+
+#include <grpc/byte_buffer.h>
+#include <grpc/grpc.h>
+#include <grpc/grpc_security.h>
+#include <grpc/slice.h>
+#include <grpc/support/alloc.h>
+#include <grpc/support/log.h>
+#include <grpc/support/time.h>
+
+#include "gateway/grpc/grpc__.h"
+
+/* Calls of one method that may arrive before the thread has taken one: more wait inside gRPC. */
+#define SLOTS_PER_METHOD 4
+#define SLOTS_MAX        (RPC_METHODS_MAX * SLOTS_PER_METHOD)
+
+/* What a completion belongs to. */
+struct tag {
+    void (*done)(struct tag *self, bool ok);
+};
+#define OWNER(tag, type, member) ((type *)(void *)((char *)(tag)-offsetof(type, member)))
+
+struct slot {
+    struct tag tag;
+    struct gateway_grpc *server;
+    const struct rpc_method *method; /* NULL: what no method is registered for */
+    struct rpc_figures *figures;
+    void *registered;
+    grpc_call *call;
+    gpr_timespec deadline;
+    grpc_metadata_array metadata;
+    grpc_byte_buffer *payload;
+    grpc_call_details details;
+};
+
+struct gateway_grpc {
+    struct rpc_shared shared;
+    grpc_server *server;
+    grpc_completion_queue *queue;
+    pthread_t thread;
+    bool has_thread;
+    struct tag stopped;
+    int port;
+    struct accept_limit *limit;
+    atomic_uint refs; /* the gateway's, each call's, the posted job's */
+    atomic_uint calls;
+    atomic_uint sending;            /* calls whose client has not taken the last send yet */
+    atomic_uint_fast64_t active_ns; /* when a call last sent or received, or the drain began */
+    struct slot slots[SLOTS_MAX];
+    size_t slot_count;
+};
+
+/* Begins the call that has come to a slot; takes it and its payload. */
+void rpc__call_create(struct slot *slot);
+
+#endif

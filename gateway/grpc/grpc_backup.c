@@ -1,0 +1,317 @@
+/* sluice.v1.Store.Backup and Restore: the bytes of GET /v1/backup, both ways. */
+#include <jansson.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "api/proto/sluice.pb-c.h"
+#include "core/base/panic.h"
+#include "gateway/grpc/grpc__.h"
+#include "gateway/grpc/protowire.h"
+#include "gateway/service/archive.h"
+#include "gateway/service/restore_gate.h"
+
+#define PART_BYTES ((size_t)1 << 20) /* clients take messages of 4 MiB unless they say otherwise */
+
+enum { PART_DATA = 1 };
+
+static void release(void *state)
+{
+    free(state);
+}
+
+/* --- Backup ------------------------------------------------------------------------------------------------------- */
+
+struct backup {
+    struct archive_writer *writer;
+    bool asking;
+};
+
+/* The writer is the loop's: what is left of the call may be freed elsewhere. */
+static struct archive_writer *take_writer(struct rpc *rpc)
+{
+    struct backup *self = rpc->state;
+    struct archive_writer *writer = self->writer;
+    self->writer = NULL;
+    return writer;
+}
+
+static void backup_end(struct rpc *rpc, const struct sluice_answer *failure)
+{
+    archive_writer_destroy(take_writer(rpc));
+    if (failure != NULL)
+        rpc_fail_answer(rpc, failure);
+    else
+        rpc_succeed(rpc, NULL);
+}
+
+static void backup_ask(struct rpc *rpc)
+{
+    struct backup *self = rpc->state;
+    self->asking = true;
+    archive_writer_next(self->writer);
+}
+
+/* False: no memory. `room` as rpc_send says it. */
+static bool send_parts(struct rpc *rpc, const struct bytes *blocks, bool *room)
+{
+    for (size_t at = 0, size; at < blocks->size; at += size) {
+        struct rpc_message message = {0};
+        size = blocks->size - at < PART_BYTES ? blocks->size - at : PART_BYTES;
+        if (protowire_append_field(&message.head, PART_DATA, blocks->data + at, size) != SLUICE_OK) {
+            rpc_message_free(&message);
+            return false;
+        }
+        *room = rpc_send(rpc, &message);
+    }
+    return true;
+}
+
+static void backup_part(void *arg, struct bytes *blocks, bool last, const struct sluice_answer *failure)
+{
+    static const struct sluice_answer no_memory = {.status = SLUICE_MEMORY};
+    struct rpc *rpc = arg;
+    struct backup *self = rpc->state;
+    bool room = true;
+    self->asking = false;
+    if (failure == NULL && !send_parts(rpc, blocks, &room))
+        failure = &no_memory;
+    if (failure != NULL || last)
+        backup_end(rpc, failure);
+    else if (room)
+        backup_ask(rpc);
+}
+
+static void backup_ready(struct rpc *rpc)
+{
+    if (!((struct backup *)rpc->state)->asking)
+        backup_ask(rpc);
+}
+
+static void backup_gone(struct rpc *rpc)
+{
+    archive_writer_destroy(take_writer(rpc));
+    rpc_fail(rpc, SLUICE_UNAVAILABLE, "the call was given up");
+}
+
+static const char *given(const char *text)
+{
+    return text[0] != '\0' ? text : NULL;
+}
+
+static void backup_start(struct rpc *rpc)
+{
+    const Sluice__V1__BackupRequest *request = (const Sluice__V1__BackupRequest *)rpc->request;
+    const struct archive_wanted wanted = {.at_ns = (uint64_t)request->at_ns,
+                                          .history = request->history,
+                                          .since = given(request->since),
+                                          .cursor = given(request->cursor)};
+    const struct sluice_call call = rpc_call(rpc);
+    const char *error =
+        request->at_ns < 0 ? "times are nanoseconds since 1970 and not negative" : archive_wanted_error(&wanted);
+    if (error != NULL) {
+        rpc_fail(rpc, SLUICE_INVALID, error);
+        return;
+    }
+    struct backup *self = calloc(1, sizeof(*self));
+    rpc->state = self;
+    if (self != NULL)
+        self->writer = archive_writer_create(gateway__client(rpc->shared->gateway), &call, &wanted, backup_part, rpc);
+    if (self == NULL || self->writer == NULL)
+        rpc_fail(rpc, SLUICE_MEMORY, NULL);
+    else
+        backup_ask(rpc);
+}
+
+/* --- Restore ------------------------------------------------------------------------------------------------------ */
+
+struct restore {
+    struct bytes parts; /* of which blocks are taken off the front */
+    size_t taken;
+    struct backup_reader reader;
+    struct backup_block block;
+    bool has_block; /* its header was read: the body follows */
+    uint64_t cut_ns, versions;
+    struct sluice_version *sent; /* the store has them; NULL: none */
+    struct restore_gate gate;    /* each backup of the stream is one run */
+    bool waiting;                /* for the store */
+    bool gone;
+};
+
+static void restore_release(void *state)
+{
+    struct restore *self = state;
+    free(self->sent);
+    bytes_free(&self->parts);
+    free(self);
+}
+
+/* The time of the cut that a backup begins with; false: its beginning says none. */
+static bool read_begin(struct restore *self, const void *body, size_t size)
+{
+    json_t *begin = json_loadb(body, size, 0, NULL);
+    const char *cut = json_string_value(json_object_get(begin, "cut_ns"));
+    const char *since = json_string_value(json_object_get(begin, "since"));
+    if (cut != NULL)
+        self->cut_ns = strtoull(cut, NULL, 10);
+    self->gate =
+        (struct restore_gate){.step = RESTORE_BEGIN, .until_ns = archive_time(begin, "at_ns"), .skip_unrecorded = true};
+    backup_id_text(self->block.id, self->gate.backup);
+    snprintf(self->gate.since, sizeof(self->gate.since), "%s", since != NULL ? since : "");
+    json_decref(begin);
+    return cut != NULL;
+}
+
+static void restore_on(struct rpc *rpc);
+
+static void restored(void *arg, const struct sluice_answer *answer)
+{
+    struct rpc *rpc = arg;
+    struct restore *self = rpc->state;
+    struct sluice_answer failure = *answer;
+    char words[ARCHIVE_FAILURE_BYTES];
+    free(self->sent);
+    self->sent = NULL;
+    self->waiting = false;
+    if (self->gone) {
+        rpc_fail(rpc, SLUICE_UNAVAILABLE, "the call was given up");
+    } else if (answer->status != SLUICE_OK) {
+        failure.detail = archive_failure(answer, words);
+        rpc_fail_answer(rpc, &failure);
+    } else {
+        self->versions += self->block.count;
+        restore_on(rpc);
+    }
+}
+
+/* The block whose header was read, if all of it is there: 1 it was taken, 0 more has to come, -1 the rpc is not ours
+ * any more. */
+static int take_block(struct rpc *rpc)
+{
+    struct restore *self = rpc->state;
+    const uint8_t *at = self->parts.data + self->taken;
+    size_t left = self->parts.size - self->taken;
+    const char *why = NULL;
+    enum sluice_status status = SLUICE_OK;
+    if (!self->has_block) {
+        if (left < sizeof(self->block))
+            return 0;
+        status = backup_block_read(&self->reader, at, &self->block, &why);
+        self->has_block = true;
+    }
+    if (status == SLUICE_OK && left - sizeof(self->block) < self->block.body_size)
+        return 0;
+    const uint8_t *body = at + sizeof(self->block);
+    if (status == SLUICE_OK)
+        status = backup_body_read(&self->reader, &self->block, body, &why);
+    if (status == SLUICE_OK && self->block.kind == BACKUP_BEGIN && !read_begin(self, body, self->block.body_size)) {
+        status = SLUICE_INVALID;
+        why = "the backup's beginning does not say of which time it is";
+    }
+    bool stores = self->block.kind == BACKUP_RECORDS || self->block.kind == BACKUP_CHUNK;
+    if (status == SLUICE_OK && stores)
+        status = archive_versions(&self->block, body, self->cut_ns, &self->sent, &why);
+    if (status != SLUICE_OK) {
+        rpc_fail(rpc, status == SLUICE_MEMORY ? status : SLUICE_INVALID, why);
+        return -1;
+    }
+    self->has_block = false;
+    self->taken += sizeof(self->block) + self->block.body_size;
+    if (self->block.kind == BACKUP_MARK || self->block.kind == BACKUP_LAMBDAS)
+        return 1;
+    struct sluice_client *client = gateway__client(rpc->shared->gateway);
+    struct sluice_call call = rpc_call(rpc);
+    call.admin = true;
+    self->waiting = true;
+    if (self->block.kind == BACKUP_END) {
+        self->gate.step = RESTORE_END;
+        memcpy(self->gate.last, self->gate.backup, sizeof(self->gate.last));
+    }
+    if (stores)
+        archive_restore(client, &call, &self->block, self->sent, restored, rpc);
+    else
+        restore_gate_pass(client, &call, &self->gate, restored, rpc);
+    return -1;
+}
+
+/* Takes the blocks that are there, then lets more come. */
+static void restore_on(struct rpc *rpc)
+{
+    struct restore *self = rpc->state;
+    int taken;
+    do
+        taken = take_block(rpc);
+    while (taken > 0);
+    if (taken < 0)
+        return;
+    self->parts.size -= self->taken;
+    if (self->taken > 0 && self->parts.size > 0)
+        memmove(self->parts.data, self->parts.data + self->taken, self->parts.size);
+    self->taken = 0;
+    rpc_next(rpc, self->parts.size);
+}
+
+static void restore_end(struct rpc *rpc)
+{
+    const struct restore *self = rpc->state;
+    struct rpc_message message = {0};
+    Sluice__V1__RestoreResponse response = SLUICE__V1__RESTORE_RESPONSE__INIT;
+    if (self == NULL || self->reader.open || self->parts.size > 0) {
+        rpc_fail(rpc, SLUICE_INVALID, "the backup has no end: it was broken off; what came of it is restored");
+        return;
+    }
+    response.versions = self->versions;
+    if (protowire_append(&message.head, &response.base) == SLUICE_OK) {
+        rpc_succeed(rpc, &message);
+        return;
+    }
+    rpc_message_free(&message);
+    rpc_fail(rpc, SLUICE_MEMORY, NULL);
+}
+
+static void restore_start(struct rpc *rpc)
+{
+    if (rpc->request == NULL) {
+        restore_end(rpc);
+        return;
+    }
+    if (rpc->state == NULL)
+        rpc->state = calloc(1, sizeof(struct restore));
+    struct restore *self = rpc->state;
+    if (self == NULL ||
+        (rpc->value != NULL && bytes_append(&self->parts, sluice_value_data(rpc->value), rpc->value_size) != SLUICE_OK))
+        rpc_fail(rpc, SLUICE_MEMORY, NULL);
+    else
+        restore_on(rpc);
+}
+
+static void restore_gone(struct rpc *rpc)
+{
+    struct restore *self = rpc->state;
+    if (self != NULL && self->waiting)
+        self->gone = true; /* the store has its bytes */
+    else
+        rpc_fail(rpc, SLUICE_UNAVAILABLE, "the call was given up");
+}
+
+const struct rpc_method rpc_backup_methods[] = {
+    {.path = "/sluice.v1.Store/Backup",
+     .role = AUTH_READ,
+     .request = &sluice__v1__backup_request__descriptor,
+     .request_bytes_max = RPC_SMALL_BYTES_MAX,
+     .start = backup_start,
+     .ready = backup_ready,
+     .gone = backup_gone,
+     .release = release},
+    {.path = "/sluice.v1.Store/Restore",
+     .takes_stream = true,
+     .by_turns = true,
+     .role = AUTH_ADMIN,
+     .request = &sluice__v1__backup_part__descriptor,
+     .value_field = PART_DATA,
+     .request_bytes_max = RPC_SMALL_BYTES_MAX,
+     .start = restore_start,
+     .gone = restore_gone,
+     .release = restore_release},
+};
+const size_t rpc_backup_method_count = sizeof(rpc_backup_methods) / sizeof(rpc_backup_methods[0]);

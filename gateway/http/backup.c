@@ -1,0 +1,281 @@
+/* Backups over HTTP: one stream of checked blocks, and their way back, a block a request. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "gateway/http/stream.h"
+#include "gateway/service/archive.h"
+#include "gateway/service/restore_gate.h"
+
+struct backup_state {
+    struct stream stream;
+    struct request *request;
+    struct archive_writer *writer;
+    bool opened, asking, last;
+};
+
+static bool read_backup(struct request *request, struct archive_wanted *out)
+{
+    size_t size;
+    const char *at = request__parameter(request, "at", &size);
+    *out = (struct archive_wanted){.since = request__parameter(request, "since", NULL),
+                                   .cursor = request__parameter(request, "cursor", NULL)};
+    if ((at != NULL && !request__time(request, "at", at, size, &out->at_ns)) ||
+        !request__flag(request, "history", &out->history) || !request__flag(request, "lambdas", &out->lambdas))
+        return false;
+    const char *error = archive_wanted_error(out);
+    if (error != NULL)
+        reply__problem(request, SLUICE_INVALID, "%s", error);
+    return error == NULL;
+}
+
+bool backup__check(struct request *request)
+{
+    const char *why;
+    struct archive_wanted wanted;
+    enum sluice_status status = auth_everything(request->subject, AUTH_READ, &why);
+    if (status != SLUICE_OK)
+        reply__problem(request, status, "%s", why);
+    if (status != SLUICE_OK || !read_backup(request, &wanted))
+        return false;
+    status = wanted.lambdas ? auth_everything(request->subject, AUTH_ADMIN, &why) : SLUICE_OK;
+    if (status != SLUICE_OK)
+        reply__problem(request, status, "a backup with lambdas needs the admin role: %s", why);
+    return status == SLUICE_OK;
+}
+
+static void ask_part(struct backup_state *self)
+{
+    self->asking = true;
+    archive_writer_next(self->writer);
+}
+
+static void on_drained(struct stream *stream)
+{
+    struct backup_state *self = (struct backup_state *)((char *)stream - offsetof(struct backup_state, stream));
+    if (!self->asking && !self->last)
+        ask_part(self);
+}
+
+static void open_stream(struct backup_state *self)
+{
+    self->opened = true;
+    stream__open(&self->stream, self->request);
+    self->stream.drained = on_drained;
+    struct MHD_Response *response = stream__response(&self->stream);
+    if (response != NULL) {
+        reply__header(response, "Content-Type", "application/vnd.sluice.backup");
+        reply__header(response, "X-Content-Type-Options", "nosniff");
+    }
+    reply__response(self->request, 200, response);
+}
+
+static void on_part(void *arg, struct bytes *blocks, bool last, const struct sluice_answer *failure)
+{
+    struct backup_state *self = arg;
+    self->asking = false;
+    if (failure != NULL && !self->opened) {
+        reply__answer_problem(self->request, failure);
+        return;
+    }
+    if (!self->opened)
+        open_stream(self);
+    if (failure != NULL) {
+        stream__push(&self->stream, NULL); /* broken off, so that nobody takes the part for the whole */
+        return;
+    }
+    struct emit text = {.out = *blocks};
+    *blocks = (struct bytes){0};
+    stream__push_text(&self->stream, &text);
+    self->last = last;
+    if (last)
+        stream__end(&self->stream);
+}
+
+static void release_backup(struct request *request)
+{
+    struct backup_state *self = request->state;
+    if (self->opened)
+        stream__close(&self->stream);
+    archive_writer_destroy(self->writer);
+    free(self);
+}
+
+void backup__run(struct request *request)
+{
+    struct archive_wanted wanted;
+    if (!read_backup(request, &wanted))
+        return;
+    struct backup_state *self = calloc(1, sizeof(*self));
+    if (self != NULL)
+        self->writer = archive_writer_create(request->gateway->client, &request->call, &wanted, on_part, self);
+    if (self == NULL || self->writer == NULL) {
+        free(self);
+        reply__problem(request, SLUICE_MEMORY, "there is no memory for a stream now; try again");
+        return;
+    }
+    self->request = request;
+    request->state = self;
+    request->release = release_backup;
+    ask_part(self);
+}
+
+/* --- The way back ------------------------------------------------------------------------------------------------- */
+
+static bool read_cut(struct request *request, uint64_t *cut)
+{
+    size_t size;
+    const char *text = request__parameter(request, "cut", &size);
+    *cut = 0;
+    return text == NULL || (size == 1 && text[0] == '0') || request__time(request, "cut", text, size, cut);
+}
+
+static bool read_id(struct request *request, const char *name, bool required, char out[BACKUP_ID_TEXT_BYTES])
+{
+    uint8_t id[BACKUP_ID_BYTES];
+    const char *text = request__parameter(request, name, NULL);
+    if (text == NULL ? required : !backup_id_parse(text, id)) {
+        reply__problem(request, SLUICE_INVALID, "%s must be the ID of a backup, 32 hexadecimal digits", name);
+        return false;
+    }
+    snprintf(out, BACKUP_ID_TEXT_BYTES, "%s", text != NULL ? text : "");
+    return true;
+}
+
+static bool read_gate(struct request *request, struct restore_gate *out)
+{
+    size_t size;
+    const char *step = request__parameter(request, "step", NULL), *until = request__parameter(request, "until", &size);
+    *out = (struct restore_gate){0};
+    if (!read_id(request, "backup", step != NULL, out->backup))
+        return false;
+    if (step == NULL) {
+        out->step = out->backup[0] != '\0' ? RESTORE_BLOCK : RESTORE_LONE_BLOCK;
+        return true;
+    }
+    if ((strcmp(step, "begin") != 0 && strcmp(step, "end") != 0) || until == NULL) {
+        reply__problem(request, SLUICE_INVALID, "step must be begin or end, and needs until=TIME");
+        return false;
+    }
+    out->step = strcmp(step, "begin") == 0 ? RESTORE_BEGIN : RESTORE_END;
+    return request__time(request, "until", until, size, &out->until_ns) &&
+           request__flag(request, "final", &out->final) &&
+           (out->step == RESTORE_BEGIN ? read_id(request, "since", false, out->since)
+                                       : read_id(request, "last", false, out->last));
+}
+
+bool restore__check(struct request *request)
+{
+    const char *why;
+    uint64_t cut;
+    struct restore_gate gate;
+    enum sluice_status status = auth_everything(request->subject, AUTH_ADMIN, &why);
+    request->call.admin = true;
+    if (status != SLUICE_OK)
+        reply__problem(request, status, "%s", why);
+    return status == SLUICE_OK && read_cut(request, &cut) && read_gate(request, &gate);
+}
+
+static void on_restored(void *arg, const struct sluice_answer *answer)
+{
+    struct request *request = arg;
+    char words[ARCHIVE_FAILURE_BYTES];
+    if (answer->status == SLUICE_CONFLICT) {
+        reply__problem(request, answer->status, "%s", archive_failure(answer, words));
+        return;
+    }
+    if (answer->status != SLUICE_OK) {
+        reply__answer_problem(request, answer);
+        return;
+    }
+    struct emit json = {0};
+    emit_text(&json, "{\"restored\":true}");
+    reply__json_at(request, &json, answer->at_ns);
+}
+
+struct restore_state {
+    struct sluice_version *versions;
+    struct backup_block block;
+};
+
+static void release_versions(struct request *request)
+{
+    struct restore_state *self = request->state;
+    free(self->versions);
+    free(self);
+}
+
+static void on_admitted(void *arg, const struct sluice_answer *answer)
+{
+    struct request *request = arg;
+    const struct restore_state *self = request->state;
+    if (answer->status != SLUICE_OK)
+        on_restored(request, answer);
+    else
+        archive_restore(request->gateway->client, &request->call, &self->block, self->versions, on_restored, request);
+}
+
+/* One block of versions, checked. NULL: it has replied. */
+static const uint8_t *read_block(struct request *request, struct backup_block *block)
+{
+    const uint8_t *data = (const uint8_t *)collect__data(&request->body);
+    const char *why = "a block of a backup is longer than this";
+    struct backup_reader reader = {.open = true};
+    enum sluice_status status = SLUICE_INVALID;
+    if (request->body.size >= sizeof(*block)) {
+        /* Its place in the backup is the business of who reads the file. */
+        memcpy(block, data, sizeof(*block));
+        reader.next = block->number;
+        memcpy(reader.id, block->id, sizeof(reader.id));
+        status = backup_block_read(&reader, data, block, &why);
+    }
+    if (status == SLUICE_OK && ((block->kind != BACKUP_RECORDS && block->kind != BACKUP_CHUNK) ||
+                                block->body_size != request->body.size - sizeof(*block))) {
+        status = SLUICE_INVALID;
+        why = "one block of versions is taken at a time, whole";
+    }
+    if (status == SLUICE_OK)
+        status = backup_body_read(&reader, block, data + sizeof(*block), &why);
+    if (status == SLUICE_OK)
+        return data + sizeof(*block);
+    reply__problem(request, SLUICE_INVALID, "the body is no sound block of a backup: %s", why);
+    return NULL;
+}
+
+static void restore_block(struct request *request, struct restore_gate *gate)
+{
+    struct backup_block block;
+    uint64_t cut;
+    const uint8_t *body = read_block(request, &block);
+    if (body == NULL || !read_cut(request, &cut))
+        return;
+    const char *why = NULL;
+    struct restore_state *self = calloc(1, sizeof(*self));
+    enum sluice_status status =
+        self == NULL ? SLUICE_MEMORY : archive_versions(&block, body, cut, &self->versions, &why);
+    if (status != SLUICE_OK) {
+        free(self);
+        reply__problem(request, status, "%s", why != NULL ? why : "there is no memory for this request now; try again");
+        return;
+    }
+    self->block = block;
+    request->state = self;
+    request->release = release_versions;
+    if (gate->step == RESTORE_LONE_BLOCK)
+        backup_id_text(block.id, gate->backup);
+    gate->cut = cut != 0;
+    restore_gate_pass(request->gateway->client, &request->call, gate, on_admitted, request);
+}
+
+void restore__run(struct request *request)
+{
+    struct restore_gate gate;
+    if (!read_gate(request, &gate))
+        return;
+    if (gate.step == RESTORE_BLOCK || gate.step == RESTORE_LONE_BLOCK)
+        restore_block(request, &gate);
+    else if (request->body.size > 0)
+        reply__problem(request, SLUICE_INVALID, "a request with step has no body; send blocks without step");
+    else
+        restore_gate_pass(request->gateway->client, &request->call, &gate, on_restored, request);
+}

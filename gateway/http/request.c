@@ -1,0 +1,579 @@
+/* From bytes to a request: target, headers, query, key, rights. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "core/base/panic.h"
+#include "core/base/shared.h"
+#include "core/base/text.h"
+#include "gateway/http/large.h"
+#include "gateway/text/media.h"
+
+struct request *request__create(struct gateway *gateway, struct MHD_Connection *connection, const char *target)
+{
+    /* The target itself, its path decoded, its query decoded, each with a zero byte. */
+    size_t size = strlen(target), storage = 2 * size + 4;
+    struct request *request = malloc(sizeof(*request) + storage);
+    if (request == NULL)
+        return NULL;
+    memset(request, 0, sizeof(*request));
+    request->gateway = gateway;
+    request->connection = connection;
+    request->started_ns = clock_monotonic_ns();
+    request->storage_size = size;
+    memcpy(request->storage, target, size + 1);
+    request->next = gateway->in_flight;
+    if (request->next != NULL)
+        request->next->previous = request;
+    gateway->in_flight = request;
+    gateway->requests++;
+    return request;
+}
+
+void request__destroy(struct request *request)
+{
+    struct gateway *gateway = request->gateway;
+    if (request->release != NULL)
+        request->release(request);
+    upload__close(request);
+    download__close(request);
+    if (request->held != NULL)
+        MHD_destroy_response(request->held);
+    collect__free(&request->body);
+    ASSERT(gateway->memory >= request->memory && gateway->requests > 0);
+    gateway->memory -= request->memory;
+    gateway->requests--;
+    *(request->previous != NULL ? &request->previous->next : &gateway->in_flight) = request->next;
+    if (request->next != NULL)
+        request->next->previous = request->previous;
+    free(request);
+}
+
+/* --- Headers ------------------------------------------------------------------------------------------------------ */
+
+#define H(text, member)                                                                                                \
+    {                                                                                                                  \
+        text, sizeof(text) - 1, offsetof(struct headers, member)                                                       \
+    }
+static const struct known_header {
+    const char *name;
+    size_t size, offset;
+} known_headers[] = {
+    H("Host", host),
+    H("Origin", origin),
+    H("Authorization", authorization),
+    H("Content-Type", content_type),
+    H("Content-Length", content_length),
+    H("Content-Encoding", content_encoding),
+    H("Content-Range", content_range),
+    H("Transfer-Encoding", transfer_encoding),
+    H("Expect", expect),
+    H("Accept", accept),
+    H("Range", range),
+    H("If-Range", if_range),
+    H("If-Match", if_match),
+    H("If-None-Match", if_none_match),
+    H("If-Modified-Since", if_modified_since),
+    H("If-Unmodified-Since", if_unmodified_since),
+    H("Accept-Datetime", accept_datetime),
+    H("Last-Event-ID", last_event_id),
+    H("Idempotency-Key", idempotency_key),
+    H("Sluice-Object-Time", object_time),
+    H("Sluice-Timeout", timeout),
+    H("Sluice-Processing-Timeout", processing_timeout),
+    H("Sluice-After", after),
+    H("traceparent", traceparent),
+    H("Access-Control-Request-Method", request_method),
+};
+#undef H
+
+struct header_pass {
+    struct headers *out;
+    size_t bytes;
+    const char *twice; /* a header that may be given once */
+    bool zero;         /* a value with a zero byte in it */
+    bool malformed;    /* a name that is no token, a folded line, or a bare carriage return */
+};
+
+static enum MHD_Result on_header(void *arg, enum MHD_ValueKind kind, const char *name, size_t name_size,
+                                 const char *value, size_t value_size)
+{
+    (void)kind;
+    struct header_pass *pass = arg;
+    pass->bytes += name_size + value_size + 4;
+    if (value == NULL)
+        return MHD_YES;
+    if (strlen(value) != value_size || strlen(name) != name_size)
+        pass->zero = true;
+    /* libmicrohttpd 0.9.75 appends a folded line to a copy of the name, which then lies behind its value. */
+    bool folded = MHD_VERSION < 0x01000000 && (uintptr_t)value < (uintptr_t)name;
+    if (folded || !parse_is_token(name, name_size) || memchr(value, '\r', value_size) != NULL)
+        pass->malformed = true;
+    for (size_t i = 0; i < sizeof(known_headers) / sizeof(known_headers[0]); i++) {
+        const struct known_header *known = &known_headers[i];
+        if (known->size != name_size || strncasecmp(known->name, name, name_size) != 0)
+            continue;
+        const char **slot = (const char **)((char *)pass->out + known->offset);
+        /* Lists may be given in parts (RFC 9110, 5.3); of those, Accept alone is of use without the rest. A trace
+         * context that came twice says nothing, and is no error. */
+        if (*slot != NULL && known->offset == offsetof(struct headers, traceparent))
+            *slot = "";
+        else if (*slot != NULL && known->offset != offsetof(struct headers, accept))
+            pass->twice = known->name;
+        else if (*slot == NULL)
+            *slot = value;
+        break;
+    }
+    return MHD_YES;
+}
+
+static bool read_headers(struct request *request)
+{
+    struct header_pass pass = {.out = &request->headers};
+    MHD_get_connection_values_n(request->connection, MHD_HEADER_KIND, on_header, &pass);
+    const struct headers *headers = &request->headers;
+    if (pass.bytes > HTTP_HEADER_BYTES_MAX) {
+        reply__problem_as(request, SLUICE_INVALID, 431, "the headers are %zu bytes long; at most %u are taken",
+                          pass.bytes, HTTP_HEADER_BYTES_MAX);
+        return false;
+    }
+    if (pass.twice != NULL) {
+        reply__problem(request, SLUICE_INVALID, "the header %s is given more than once", pass.twice);
+        return false;
+    }
+    if (pass.zero) {
+        reply__problem(request, SLUICE_INVALID, "a header has a zero byte in it");
+        return false;
+    }
+    if (pass.malformed) {
+        reply__problem(request, SLUICE_INVALID, "a header is malformed: expected \"Name: value\" on one line");
+        return false;
+    }
+    uint64_t size;
+    if (headers->content_length != NULL &&
+        !parse_u64(headers->content_length, strlen(headers->content_length), &size)) {
+        reply__problem(request, SLUICE_INVALID, "Content-Length is a decimal number");
+        return false;
+    }
+    if (headers->transfer_encoding != NULL && request->http_1_0) {
+        reply__problem(request, SLUICE_INVALID, "HTTP/1.0 has no Transfer-Encoding; send a Content-Length");
+        return false;
+    }
+    /* Where two readers could disagree on where a body ends, a second request could hide in it (RFC 9112, 11.2). */
+    if (headers->transfer_encoding != NULL &&
+        (headers->content_length != NULL || strcasecmp(headers->transfer_encoding, "chunked") != 0)) {
+        reply__problem(request, SLUICE_INVALID,
+                       "a body has either a Content-Length or \"Transfer-Encoding: chunked\", and no other encoding");
+        return false;
+    }
+    return true;
+}
+
+static bool read_timing(struct request *request)
+{
+    const struct headers *headers = &request->headers;
+    const char *timeout = headers->processing_timeout != NULL ? headers->processing_timeout : headers->timeout;
+    if (timeout != NULL && !parse_timeout(timeout, &request->call.timeout_ms)) {
+        reply__problem(request, SLUICE_INVALID,
+                       "%s is a duration from 1ms to 60s, for example 250ms or 2s, not \"%.40s\"",
+                       timeout == headers->timeout ? "Sluice-Timeout" : "Sluice-Processing-Timeout", timeout);
+        return false;
+    }
+    /* The nodes refuse a time in the future; this machine's clock may be wrong. */
+    return headers->after == NULL ||
+           request__time(request, "Sluice-After", headers->after, strlen(headers->after), &request->call.after_ns);
+}
+
+/* --- Paths -------------------------------------------------------------------------------------------------------- */
+
+bool request__is_name(const char *text, size_t size)
+{
+    return size <= 255 && memchr(text, '/', size) == NULL && text_key_error(text, size) == NULL;
+}
+
+/* What follows the route's path, decoded once. A key may begin with one slash, which is dropped. */
+static bool read_tail(struct request *request, const char *tail, size_t size)
+{
+    enum tail_kind kind = request->route->tail;
+    if (kind == TAIL_NONE)
+        return true;
+    char *decoded = request->storage + request->storage_size + 1;
+    size_t length;
+    if (!parse_percent(tail, size, decoded, &length)) {
+        reply__problem(request, SLUICE_INVALID,
+                       "the path is badly encoded: a percent sign is followed by two hex digits, and they are not 00");
+        return false;
+    }
+    decoded[length] = '\0';
+    request->key = decoded;
+    request->key_size = length;
+    if (kind == TAIL_LAMBDA) {
+        if (request__is_name(decoded, length))
+            return true;
+        reply__problem(request, SLUICE_INVALID, "the name is 1 to 255 bytes of UTF-8 without a slash");
+        return false;
+    }
+    if (kind == TAIL_NODE) {
+        uint64_t id = 0;
+        if (parse_u64(decoded, length, &id) && id >= 1 && id <= 63)
+            return true;
+        reply__problem(request, SLUICE_INVALID, "a node's number lies between 1 and 63");
+        return false;
+    }
+    if (length > 0 && decoded[0] == '/') {
+        request->key++;
+        request->key_size--;
+    }
+    if (kind == TAIL_POOL && request->key_size == 0 && length == 1)
+        return true; /* the root */
+    const char *error = text_key_error(request->key, request->key_size);
+    if (error != NULL)
+        reply__problem(request, SLUICE_INVALID, "%s: %s",
+                       kind == TAIL_POOL ? "a pool's prefix is spelled like a key" : "the key is malformed", error);
+    return error == NULL;
+}
+
+static void reply_method(struct request *request)
+{
+    /* The name of the method is the client's bytes, so it is not quoted. */
+    reply__problem(request, SLUICE_METHOD_NOT_ALLOWED, "this method is not offered here; see the header Allow");
+    char allow[64] = "";
+    for (size_t i = 0; i < ROUTE_OPERATIONS_MAX; i++) {
+        static const char *const names[] = {"GET", "HEAD", "PUT", "POST", "DELETE", "OPTIONS", "PATCH"};
+        const struct operation *operation = &request->route->operations[i];
+        if (operation->run == NULL)
+            break;
+        size_t used = strlen(allow);
+        snprintf(allow + used, sizeof(allow) - used, "%s%s%s", used > 0 ? ", " : "", names[operation->method],
+                 operation->method == METHOD_GET && !operation->no_head ? ", HEAD" : "");
+    }
+    if (request->held != NULL)
+        reply__header(request->held, "Allow", allow);
+}
+
+static bool find_operation(struct request *request, const char **tail, size_t *tail_size)
+{
+    const struct parse_target *target = &request->target;
+    request->route = route__match(target->path, target->path_size, tail, tail_size);
+    if (request->route == NULL) {
+        reply__problem(request, SLUICE_NOT_FOUND,
+                       "there is nothing at this path; GET /openapi.yaml describes what is there");
+        return false;
+    }
+    for (size_t i = 0; i < ROUTE_OPERATIONS_MAX; i++) {
+        const struct operation *operation = &request->route->operations[i];
+        if (operation->run != NULL &&
+            (operation->method == request->method ||
+             (request->method == METHOD_HEAD && operation->method == METHOD_GET && !operation->no_head))) {
+            request->operation = operation;
+            return true;
+        }
+    }
+    reply_method(request);
+    return false;
+}
+
+/* A page of another origin that is allowed to call asks first what it may send (the Fetch standard's preflight). */
+static bool is_preflight(const struct request *request)
+{
+    return request->method == METHOD_OPTIONS && request->headers.origin != NULL &&
+           request->headers.request_method != NULL && origin__allowed(request->gateway, request->headers.origin);
+}
+
+static bool reply_preflight(struct request *request)
+{
+    struct MHD_Response *response = MHD_create_response_from_buffer(0, (void *)(uintptr_t) "", MHD_RESPMEM_PERSISTENT);
+    if (response != NULL) {
+        reply__header(response, "Access-Control-Allow-Methods", "GET, HEAD, PUT, PATCH, POST, DELETE");
+        reply__header(response, "Access-Control-Allow-Headers",
+                      "Authorization, Content-Type, If-Match, If-None-Match, Idempotency-Key, Range, Last-Event-ID, "
+                      "Accept-Datetime, Sluice-Object-Time, Sluice-Timeout, Sluice-After, traceparent, "
+                      "Content-Encoding, If-Range, Sluice-Processing-Timeout");
+        reply__header(response, "Access-Control-Max-Age", "600");
+    }
+    reply__response(request, 204, response);
+    return false;
+}
+
+static bool may_upload(const struct request *request)
+{
+    enum body_kind body = request->operation->body;
+    return body == BODY_CHUNKS || (body == BODY_VALUE && request->method == METHOD_PUT);
+}
+
+static uint64_t body_limit(const struct request *request)
+{
+    uint64_t values = request->gateway->options.value_bytes_max;
+    switch (request->operation->body) {
+    case BODY_VALUE:
+    case BODY_CHUNKS:
+        return may_upload(request) ? request->gateway->object_bytes_max - upload__offset(request) : values;
+    case BODY_LAMBDA:
+        return values + HTTP_JSON_BYTES_MAX;
+    case BODY_BATCH: /* values in base64 */
+        return values / 3 * 4 + HTTP_JSON_BYTES_MAX;
+    case BODY_BACKUP: /* a block: a page of versions, the last one perhaps of the largest size */
+        return values + HTTP_BACKUP_BYTES_MAX;
+    case BODY_JSON:
+    case BODY_NONE:
+        break;
+    }
+    return HTTP_JSON_BYTES_MAX;
+}
+
+#define SHARED_BODIES_BYTES_MAX (128u << 20)
+
+/* A node in this process takes a shared value as it is. Its pages exist before the body has come, so only a few bodies
+ * at a time get one. */
+static void collect_shared(struct request *request, uint64_t size)
+{
+    uint64_t reserved = size;
+    if (size < SHARED_BYTES_MIN)
+        return;
+    for (const struct peer *peer = request->gateway->uploading; peer != NULL; peer = peer->next)
+        if (shared_is_value((struct buf *)(void *)peer->request->body.value))
+            reserved += peer->request->body.capacity;
+    if (reserved > SHARED_BODIES_BYTES_MAX)
+        return;
+    request->body.value = (struct sluice_value *)(void *)shared_create(size, 0);
+    request->body.capacity = request->body.value == NULL ? 0 : (uint32_t)size;
+}
+
+static bool check_length(struct request *request)
+{
+    uint64_t size = 0;
+    request->body_limit = body_limit(request);
+    const char *text = request->headers.content_length;
+    if (text != NULL && !parse_u64(text, strlen(text), &size))
+        return true;
+    if (size > request->body_limit && request__parameter(request, "upload", NULL) != NULL) {
+        reply__problem(request, SLUICE_TOO_LARGE, HTTP_UPLOAD_LIMIT_FORMAT,
+                       (unsigned long long)request->gateway->object_bytes_max);
+        return false;
+    }
+    if (size > request->body_limit) {
+        reply__problem(request, SLUICE_TOO_LARGE, "the body is %llu bytes long; the limit is %llu bytes",
+                       (unsigned long long)size, (unsigned long long)request->body_limit);
+        return false;
+    }
+    if (may_upload(request) && (size > HTTP_VALUE_BYTES_MAX || request__parameter(request, "upload", NULL) != NULL)) {
+        if (!upload__open(request))
+            reply__problem(request, SLUICE_BUSY, "there is no memory for an upload now; try again");
+        return request->upload != NULL;
+    }
+    bool gathered = request->operation->body != BODY_NONE && request->operation->body != BODY_LAMBDA;
+    if (request->operation->body == BODY_VALUE)
+        collect_shared(request, size);
+    if (gathered && size > 0 && !collect__reserve(&request->body, size, size)) {
+        reply__problem(request, SLUICE_BUSY, "there is no memory for a body of this size now; try again");
+        return false;
+    }
+    return true;
+}
+
+/* A body that is a part of something, or encoded, must not be taken for the plain whole. */
+static bool check_representation(struct request *request)
+{
+    enum body_kind body = request->operation->body;
+    if (body == BODY_NONE)
+        return true;
+    if (request->headers.content_range != NULL) {
+        reply__problem(request, SLUICE_INVALID,
+                       "Content-Range is not supported in a request, and nothing was written; send the whole body, or "
+                       "append with PATCH and Content-Type: application/vnd.sluice.append");
+        return false;
+    }
+    bool stored_as_sent = body == BODY_VALUE && request->method != METHOD_PATCH;
+    if (stored_as_sent || media_is_identity(request->headers.content_encoding))
+        return true;
+    reply__problem(request, SLUICE_UNSUPPORTED_MEDIA,
+                   "only the value of a put can have a Content-Encoding; send this body unencoded");
+    if (request->held != NULL)
+        reply__header(request->held, "Accept-Encoding", "identity");
+    return false;
+}
+
+static bool log_in(struct request *request)
+{
+    const char *why;
+    const char *authorization = request->headers.authorization;
+    enum sluice_status status = auth_login(request->gateway->auth, authorization,
+                                           authorization != NULL ? strlen(authorization) : 0, &request->subject, &why);
+    if (status != SLUICE_OK)
+        reply__problem(request, status, "%s", why);
+    return status == SLUICE_OK;
+}
+
+bool request__open(struct request *request)
+{
+    const char *tail = NULL;
+    size_t tail_size = 0;
+    request->unframed = !read_headers(request);
+    if (request->unframed)
+        return false;
+    if (request->storage_size > HTTP_TARGET_BYTES_MAX) {
+        reply__problem_as(request, SLUICE_INVALID, 414, "the request's target is %zu bytes long; at most %u are taken",
+                          request->storage_size, HTTP_TARGET_BYTES_MAX);
+        return false;
+    }
+    if (!parse_target(request->storage, request->storage_size, &request->target)) {
+        reply__problem(request, SLUICE_INVALID, "the request's target is a path that begins with a slash");
+        return false;
+    }
+    const char *foreign = origin__error(request->gateway, request);
+    if (foreign != NULL) {
+        reply__problem(request, SLUICE_FORBIDDEN, "%s", foreign);
+        return false;
+    }
+    if (is_preflight(request))
+        return reply_preflight(request);
+    if (!find_operation(request, &tail, &tail_size))
+        return false;
+    bool open = request->route->id == METRICS_HEALTH || request->route->id == METRICS_READY ||
+                request->route->id == METRICS_OPENAPI;
+    if (!open && !log_in(request))
+        return false;
+    char error[160];
+    char *storage = request->storage + request->storage_size + 1 + tail_size + 1;
+    if (parse_query(request->target.query, request->target.query_size, request->operation->parameters, storage,
+                    &request->query, error, sizeof(error)) != SLUICE_OK) {
+        reply__problem(request, SLUICE_INVALID, "%s", error);
+        return false;
+    }
+    return read_tail(request, tail, tail_size) && read_timing(request) && check_representation(request) &&
+           (request->operation->check == NULL || request->operation->check(request)) && check_length(request);
+}
+
+/* --- Values from queries and headers ----------------------------------------------------------------------------- */
+
+const char *request__parameter(const struct request *request, const char *name, size_t *size)
+{
+    const struct parse_parameter *parameter = parse_query_find(&request->query, name);
+    if (size != NULL)
+        *size = parameter != NULL ? parameter->value_size : 0;
+    return parameter != NULL ? parameter->value : NULL;
+}
+
+bool request__time(struct request *request, const char *name, const char *text, size_t size, uint64_t *out)
+{
+    if (clock_parse(text, size, out) && *out > 0)
+        return true;
+    reply__problem(request, SLUICE_INVALID,
+                   "%s is a time: RFC 3339 with a zone (2026-11-23T02:40:00.5Z) or nanoseconds since 1970", name);
+    return false;
+}
+
+const struct sluice_trace *request__trace(const struct request *request, struct sluice_trace *out)
+{
+    const char *text = request->headers.traceparent;
+    return text != NULL && sluice_trace_read(text, strlen(text), out) ? out : NULL;
+}
+
+bool request__clock(struct request *request, const char *text)
+{
+    request->object_clock = text != NULL && strcmp(text, "object") == 0;
+    if (text == NULL || request->object_clock || strcmp(text, "platform") == 0)
+        return true;
+    reply__problem(request, SLUICE_INVALID, "clock is platform or object");
+    return false;
+}
+
+bool request__takes_json(struct request *request, const char *what)
+{
+    const char *type = request->headers.content_type;
+    if (type == NULL || type[0] == '\0' || parse_media_type_is(type, "application/json"))
+        return true;
+    reply__problem(request, SLUICE_UNSUPPORTED_MEDIA, "%s is a JSON document: Content-Type: application/json", what);
+    return false;
+}
+
+bool request__flag(struct request *request, const char *name, bool *out)
+{
+    const char *text = request__parameter(request, name, NULL);
+    if (text == NULL)
+        return true;
+    *out = strcmp(text, "true") == 0;
+    if (*out || strcmp(text, "false") == 0)
+        return true;
+    reply__problem(request, SLUICE_INVALID, "%s is true or false", name);
+    return false;
+}
+
+bool request__number(struct request *request, const char *name, uint64_t low, uint64_t high, uint64_t *out)
+{
+    size_t size;
+    uint64_t value;
+    const char *text = request__parameter(request, name, &size);
+    if (text == NULL)
+        return true;
+    if (parse_u64(text, size, &value) && value >= low && value <= high) {
+        *out = value;
+        return true;
+    }
+    reply__problem(request, SLUICE_INVALID, "%s is a number from %llu to %llu", name, (unsigned long long)low,
+                   (unsigned long long)high);
+    return false;
+}
+
+/* --- Bodies ------------------------------------------------------------------------------------------------------- */
+
+#define COLLECT_BYTES_MIN 4096u
+
+static uint8_t *collected(const struct collect *self)
+{
+    return self->value != NULL ? sluice_value_data(self->value) : self->beyond;
+}
+
+bool collect__reserve(struct collect *self, uint64_t extra, uint64_t limit)
+{
+    uint64_t needed = self->size + extra;
+    if (needed <= self->capacity)
+        return true;
+    if (needed > limit || limit > UINT32_MAX)
+        return false;
+    uint64_t capacity = self->capacity > 0 ? (uint64_t)self->capacity * 2 : extra;
+    if (capacity < needed)
+        capacity = needed;
+    if (capacity < COLLECT_BYTES_MIN && self->capacity > 0)
+        capacity = COLLECT_BYTES_MIN;
+    if (capacity > limit)
+        capacity = limit;
+    struct collect grown = {.capacity = (uint32_t)capacity, .size = self->size};
+    if (capacity > HTTP_VALUE_BYTES_MAX)
+        grown.beyond = malloc(capacity);
+    else
+        grown.value = sluice_value_create(grown.capacity);
+    if (grown.value == NULL && grown.beyond == NULL)
+        return false;
+    if (self->size > 0)
+        memcpy(collected(&grown), collected(self), self->size);
+    collect__free(self);
+    *self = grown;
+    return true;
+}
+
+bool collect__append(struct collect *self, const void *data, size_t size, uint64_t limit)
+{
+    if (!collect__reserve(self, size, limit))
+        return false;
+    memcpy(collected(self) + self->size, data, size);
+    self->size += (uint32_t)size;
+    struct buf *buf = (struct buf *)(void *)self->value;
+    if (buf != NULL && shared_is_value(buf))
+        shared_filled(buf, self->size);
+    return true;
+}
+
+const char *collect__data(const struct collect *self)
+{
+    return self->capacity > 0 ? (const char *)collected(self) : "";
+}
+
+void collect__free(struct collect *self)
+{
+    if (self->value != NULL)
+        sluice_value_unref(self->value);
+    free(self->beyond);
+    *self = (struct collect){0};
+}

@@ -1,0 +1,264 @@
+/* Bodies that go to the store chunk by chunk, and the routes of resumable uploads. One chunk is being written while the
+ * next is received; beyond that the connection is suspended. */
+#include "gateway/http/large.h"
+
+#include <jansson.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "protocol/large.h"
+
+struct part {
+    struct part *next;
+    size_t size;
+    uint8_t data[SLUICE_CHUNK_BYTES];
+};
+
+/* It outlives its request until the store has answered. */
+struct upload {
+    struct gateway *gateway;
+    struct request *request; /* NULL: gone */
+    char id[SLUICE_UPLOAD_ID_BYTES];
+    bool hidden; /* begun by a plain put, whose client cannot resume it */
+    bool busy;
+    uint64_t offset; /* of `first` */
+    struct part *first, *last;
+    unsigned parts;
+    void (*stored)(struct request *request); /* NULL: the body has not ended */
+    enum sluice_status status;
+    char detail[512];
+};
+
+static struct sluice_upload named(const struct request *request, const char *id)
+{
+    struct sluice_upload upload = {.call = request->call, .key = request->key, .key_size = request->key_size, .id = id};
+    if (upload.call.timeout_ms < CHUNK_TIMEOUT_MS && request->upload != NULL)
+        upload.call.timeout_ms = CHUNK_TIMEOUT_MS;
+    return upload;
+}
+
+static void drop_first(struct upload *self)
+{
+    struct part *part = self->first;
+    self->first = part->next;
+    self->last = self->first != NULL ? self->last : NULL;
+    self->offset += part->size;
+    self->parts--;
+    self->gateway->memory -= sizeof(*part);
+    free(part);
+}
+
+static void upload_free(struct upload *self)
+{
+    while (self->first != NULL)
+        drop_first(self);
+    free(self);
+}
+
+static void fail(struct upload *self, enum sluice_status status, const char *detail)
+{
+    self->status = status;
+    (void)snprintf(self->detail, sizeof(self->detail), "%s", detail);
+}
+
+static void advance(struct upload *self);
+
+static void on_step(void *arg, const struct sluice_answer *answer)
+{
+    struct upload *self = arg;
+    self->busy = false;
+    if (self->request == NULL) {
+        upload_free(self);
+        return;
+    }
+    if (answer->status != SLUICE_OK) {
+        fail(self, answer->status, answer->detail);
+    } else if (self->id[0] != '\0') {
+        drop_first(self);
+    } else {
+        json_t *state = json_loads(answer->json, 0, NULL);
+        const char *id = json_string_value(json_object_get(state, "upload"));
+        if (id != NULL)
+            (void)snprintf(self->id, sizeof(self->id), "%s", id);
+        else
+            fail(self, SLUICE_MEMORY, sluice_status_text(SLUICE_MEMORY));
+        json_decref(state);
+    }
+    advance(self);
+}
+
+static void advance(struct upload *self)
+{
+    struct request *request = self->request;
+    const struct sluice_upload upload = named(request, self->id);
+    bool ended = self->stored != NULL, failed = self->status != SLUICE_OK;
+    if (!ended)
+        server__pause_body(request, !failed && self->parts > 2);
+    if (self->busy || (failed && !ended))
+        return;
+    if (failed) {
+        reply__problem(request, self->status, "%s", self->detail);
+    } else if (self->id[0] == '\0') {
+        self->busy = true;
+        sluice_upload_begin(self->gateway->client, &upload, on_step, self);
+    } else if (self->first != NULL && (ended || self->first->size == SLUICE_CHUNK_BYTES)) {
+        self->busy = true;
+        sluice_upload_append(self->gateway->client, &upload, self->offset, self->first->data, self->first->size,
+                             on_step, self);
+    } else if (ended) {
+        self->stored(request);
+    }
+}
+
+static void queue(struct upload *self, const char *data, size_t size)
+{
+    struct gateway *gateway = self->gateway;
+    while (size > 0 && self->status == SLUICE_OK) {
+        if (self->last == NULL || self->last->size == SLUICE_CHUNK_BYTES) {
+            struct part *part =
+                sizeof(*part) <= gateway->options.memory_max - gateway->memory ? malloc(sizeof(*part)) : NULL;
+            if (part == NULL) {
+                fail(self, SLUICE_BUSY, "too many bodies are under way at once; try again");
+                return;
+            }
+            gateway->memory += sizeof(*part);
+            part->next = NULL;
+            part->size = 0;
+            *(self->last != NULL ? &self->last->next : &self->first) = part;
+            self->last = part;
+            self->parts++;
+        }
+        size_t room = SLUICE_CHUNK_BYTES - self->last->size, taken = size < room ? size : room;
+        memcpy(self->last->data + self->last->size, data, taken);
+        self->last->size += taken;
+        data += taken;
+        size -= taken;
+    }
+}
+
+bool upload__open(struct request *request)
+{
+    struct upload *self = calloc(1, sizeof(*self));
+    if (self == NULL)
+        return false;
+    const char *id = request__parameter(request, "upload", NULL);
+    *self = (struct upload){
+        .gateway = request->gateway, .request = request, .hidden = id == NULL, .offset = upload__offset(request)};
+    (void)snprintf(self->id, sizeof(self->id), "%s", id != NULL ? id : "");
+    request->upload = self;
+    request->gateway->memory -= request->memory;
+    request->memory = 0;
+    queue(self, collect__data(&request->body), request->body.size);
+    collect__free(&request->body);
+    return true;
+}
+
+enum sluice_status upload__take(struct request *request, const char *data, size_t size, const char **why)
+{
+    struct upload *self = request->upload;
+    queue(self, data, size);
+    advance(self);
+    *why = self->detail;
+    return self->status;
+}
+
+void upload__flush(struct request *request, void (*stored)(struct request *request))
+{
+    request->upload->stored = stored;
+    advance(request->upload);
+}
+
+void upload__commit(struct request *request, const struct sluice_write *write, sluice_done done)
+{
+    struct sluice_operation put = write->operations[0];
+    struct sluice_write commit = *write;
+    put.data_size = request->upload->offset;
+    commit.operations = &put;
+    request->upload->hidden = false;
+    sluice_upload_commit(request->gateway->client, request->upload->id, &commit, done, request);
+}
+
+static void ignore(void *arg, const struct sluice_answer *answer)
+{
+    (void)arg;
+    (void)answer;
+}
+
+void upload__close(struct request *request)
+{
+    struct upload *self = request->upload;
+    if (self == NULL)
+        return;
+    const struct sluice_upload upload = named(request, self->id);
+    if (self->hidden && self->id[0] != '\0' && !self->gateway->closing)
+        sluice_upload_abort(self->gateway->client, &upload, ignore, NULL);
+    server__pause_body(request, false);
+    request->upload = NULL;
+    self->request = NULL;
+    if (!self->busy)
+        upload_free(self);
+}
+
+/* --- Routes --- */
+
+uint64_t upload__offset(const struct request *request)
+{
+    size_t size;
+    uint64_t offset = 0;
+    const char *text = request__parameter(request, "offset", &size);
+    return text != NULL && parse_u64(text, size, &offset) ? offset : 0;
+}
+
+bool upload__check_parameters(struct request *request, bool required)
+{
+    size_t size;
+    uint64_t offset = 0;
+    const char *id = request__parameter(request, "upload", &size), *length = request->headers.content_length;
+    if (id == NULL ? required || request__parameter(request, "offset", NULL) != NULL : !large_id_valid(id, size)) {
+        reply__problem(request, SLUICE_INVALID, "upload must be the ID that POST /v1/uploads/KEY returned");
+        return false;
+    }
+    if (!request__number(request, "offset", 0, SLUICE_LARGE_BYTES_MAX, &offset))
+        return false;
+    bool has_body = request->headers.transfer_encoding != NULL || (length != NULL && strcmp(length, "0") != 0);
+    if (offset > request->gateway->object_bytes_max)
+        reply__problem(request, SLUICE_TOO_LARGE, "offset is beyond the limit of %llu bytes for a value",
+                       (unsigned long long)request->gateway->object_bytes_max);
+    else if (has_body && offset % SLUICE_CHUNK_BYTES != 0)
+        reply__problem(request, SLUICE_INVALID, "the offset of a body must be a multiple of %llu",
+                       (unsigned long long)SLUICE_CHUNK_BYTES);
+    return !request->replied;
+}
+
+bool upload__check(struct request *request)
+{
+    const char *why;
+    enum sluice_status status = auth_key(request->subject, AUTH_WRITE, request->key, request->key_size, &why);
+    if (status != SLUICE_OK)
+        reply__problem(request, status, "%s", why);
+    return status == SLUICE_OK && upload__check_parameters(request, request->method != METHOD_POST);
+}
+
+void upload__begin(struct request *request)
+{
+    const struct sluice_upload upload = named(request, NULL);
+    sluice_upload_begin(request->gateway->client, &upload, reply__created, request);
+}
+
+void upload__status(struct request *request)
+{
+    const struct sluice_upload upload = named(request, request__parameter(request, "upload", NULL));
+    sluice_upload_status(request->gateway->client, &upload, reply__done, request);
+}
+
+void upload__append(struct request *request)
+{
+    upload__flush(request, upload__status);
+}
+
+void upload__abort(struct request *request)
+{
+    const struct sluice_upload upload = named(request, request__parameter(request, "upload", NULL));
+    sluice_upload_abort(request->gateway->client, &upload, reply__done, request);
+}

@@ -1,0 +1,951 @@
+/* A history begins with a cut where something of it is no longer kept, so that all that follows is without gaps. Then
+ * it goes pool by pool, for those that keep everything have no cut, and all that they hold. Behind each block of
+ * versions stands a mark from which the stream can be had again if it breaks. */
+#include "gateway/service/archive.h"
+
+#include <jansson.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "api/sluice_backup.h"
+#include "api/sluice_large.h"
+#include "core/base/clock.h"
+#include "core/base/panic.h"
+#include "core/base/random.h"
+#include "gateway/text/emit.h"
+#include "gateway/text/parse.h"
+#include "protocol/large.h"
+#include "protocol/parked.h"
+#include "protocol/run.h"
+
+#define PAGE_RECORDS   1000u
+#define PATIENCE_MS    60000u /* without an answer of any shard, where the caller names no time: values may be large */
+#define FOUNDING_MS    5000u
+#define MARK_BYTES_MAX 2048
+#define YOUNG_NS       (60 * NS_PER_S) /* retention passes nothing that is younger */
+#define MARGIN_NS_MAX  (3600 * NS_PER_S)
+
+enum phase {
+    PHASE_START,
+    PHASE_CUT,
+    PHASE_RANGE,
+    PHASE_END,
+    PHASE_POOL, /* which of them begins the next pool? */
+};
+
+struct plan {
+    uint8_t id[BACKUP_ID_BYTES];
+    uint64_t at;
+    uint64_t cut;   /* 0: there is none */
+    uint64_t after; /* versions with later times follow */
+    uint64_t number, records, bytes;
+    enum phase phase;
+    bool ranges;      /* PHASE_RANGE follows the cut */
+    uint32_t pool;    /* the one that is being read; 0: all at once */
+    uint64_t history; /* of the store; until the backup has begun, that of the backup before */
+    uint64_t changed; /* the last change of history before the backup began */
+    uint64_t sent;    /* versions and chunks that follow the cursor, and have been sent */
+};
+
+/* A page with large versions, which is sent in several parts. */
+struct held_page {
+    struct bytes records; /* empty: none */
+    size_t offset;        /* of the next one */
+    uint64_t chunk;       /* the next one of that record */
+    uint64_t skip;        /* versions and chunks that were sent before the stream broke */
+    char *cursor;         /* behind it; NULL: the phase ends */
+};
+
+struct archive_writer {
+    struct sluice_client *client;
+    struct sluice_call call;
+    archive_part part;
+    void *arg;
+    struct plan plan;
+    bool asking, given_up, history;
+    char since[BACKUP_ID_TEXT_BYTES]; /* the backup before; empty: none */
+    char *cursor;                     /* of the phase; NULL: its beginning */
+    bool unchecked;                   /* resumed from a mark: the history may have changed meanwhile */
+    struct held_page page;
+
+    bool lambdas;
+    bool preface; /* their files, parked events, state and wheels are being sent, between BEGIN and the first mark */
+    json_t *definitions; /* of lambdas, graphs and keys */
+    size_t file;         /* two for each lambda: the version in service, then its canary */
+    bool in_service;     /* retention has dropped that file, so its copy is being read */
+    size_t listed;       /* how many of `lambda_prefixes` have been sent */
+};
+
+/* --- What is asked for -------------------------------------------------------------------------------------------- */
+
+/* "ID-TIME" or "ID-TIME-HISTORY", as the end of the backup before said it. */
+static bool read_since(const char *text, char since[BACKUP_ID_TEXT_BYTES], struct plan *plan)
+{
+    uint8_t id[BACKUP_ID_BYTES];
+    snprintf(since, BACKUP_ID_TEXT_BYTES, "%.*s", BACKUP_ID_TEXT_BYTES - 1, text);
+    if (!backup_id_parse(since, id) || text[BACKUP_ID_TEXT_BYTES - 1] != '-')
+        return false;
+    const char *time = text + BACKUP_ID_TEXT_BYTES, *end = strchrnul(time, '-');
+    return parse_u64(time, (size_t)(end - time), &plan->after) && plan->after > 0 &&
+           (*end == '\0' || parse_u64(end + 1, strlen(end + 1), &plan->history));
+}
+
+/* A mark: numbers in hex, and the cursor. Whoever sends another one gets another stream, which the ends' counts show.
+ */
+static void write_mark(const struct archive_writer *self, char out[MARK_BYTES_MAX])
+{
+    const struct plan *plan = &self->plan;
+    char id[BACKUP_ID_TEXT_BYTES];
+    backup_id_text(plan->id, id);
+    /* Left out where there is nothing to say, so that a gateway of an earlier release can continue the stream. */
+    char history[40] = "";
+    if (plan->changed != 0)
+        snprintf(history, sizeof(history), "h%llx.%llx.", (unsigned long long)plan->history,
+                 (unsigned long long)plan->changed);
+    char sent[24] = "";
+    if (plan->sent != 0)
+        snprintf(sent, sizeof(sent), "s%llx.", (unsigned long long)plan->sent);
+    snprintf(out, MARK_BYTES_MAX, "%s%s%s.%llx.%llx.%llx.%llx.%llx.%llx.%x.%x.%x.%s", sent, history, id,
+             (unsigned long long)plan->at, (unsigned long long)plan->cut, (unsigned long long)plan->after,
+             (unsigned long long)plan->number, (unsigned long long)plan->records, (unsigned long long)plan->bytes,
+             (unsigned)plan->phase, (unsigned)plan->ranges, (unsigned)plan->pool,
+             self->cursor != NULL ? self->cursor : "");
+}
+
+/* `cursor` points to the phase's within the text. */
+static bool read_mark(const char *text, struct plan *out, const char **cursor)
+{
+    char id[BACKUP_ID_TEXT_BYTES];
+    unsigned long long numbers[6];
+    unsigned phase = 0, ranges = 0, pool = 0;
+    unsigned long long history = 0, changed = 0, sent = 0;
+    int end = 0;
+    if (sscanf(text, "s%llx.%n", &sent, &end) == 1)
+        text += end;
+    end = 0;
+    if (sscanf(text, "h%llx.%llx.%n", &history, &changed, &end) == 2)
+        text += end;
+    end = 0;
+    if (sscanf(text, "%32[0-9a-f].%llx.%llx.%llx.%llx.%llx.%llx.%x.%x.%x.%n", id, &numbers[0], &numbers[1], &numbers[2],
+               &numbers[3], &numbers[4], &numbers[5], &phase, &ranges, &pool, &end) != 10 ||
+        end == 0 || phase < PHASE_CUT || phase > PHASE_POOL || ranges > 1 || numbers[0] == 0)
+        return false;
+    *out = (struct plan){.at = numbers[0],
+                         .cut = numbers[1],
+                         .after = numbers[2],
+                         .number = numbers[3],
+                         .records = numbers[4],
+                         .bytes = numbers[5],
+                         .phase = (enum phase)phase,
+                         .ranges = ranges == 1,
+                         .pool = pool,
+                         .history = history,
+                         .changed = changed,
+                         .sent = sent};
+    *cursor = text + end;
+    return backup_id_parse(id, out->id);
+}
+
+static const char *read_wanted(const struct archive_wanted *wanted, struct plan *plan, char since[BACKUP_ID_TEXT_BYTES],
+                               const char **cursor)
+{
+    *plan = (struct plan){.at = wanted->at_ns};
+    *cursor = "";
+    since[0] = '\0';
+    if (wanted->since != NULL && !read_since(wanted->since, since, plan))
+        return "since is the \"next\" that the last backup's manifest has";
+    if (wanted->since != NULL && wanted->history)
+        return "since and history exclude each other: what came since holds all versions";
+    if (wanted->since != NULL && plan->at != 0 && plan->at <= plan->after)
+        return "the time to back up is not later than that of the backup before";
+    if (wanted->cursor != NULL && !read_mark(wanted->cursor, plan, cursor))
+        return "the cursor is not a mark of a backup; begin again without one";
+    return NULL;
+}
+
+const char *archive_wanted_error(const struct archive_wanted *wanted)
+{
+    struct plan plan;
+    char since[BACKUP_ID_TEXT_BYTES];
+    const char *cursor;
+    return read_wanted(wanted, &plan, since, &cursor);
+}
+
+/* --- Blocks ------------------------------------------------------------------------------------------------------- */
+
+/* Room for the header of a block, whose body is appended next. */
+static size_t block_open(struct emit *out)
+{
+    static const struct backup_block later;
+    size_t at = out->out.size;
+    emit_bytes(out, &later, sizeof(later));
+    return at;
+}
+
+static void block_close(struct archive_writer *self, struct emit *out, size_t at, enum backup_kind kind, uint32_t count)
+{
+    if (out->failed)
+        return;
+    uint8_t *body = out->out.data + at + sizeof(struct backup_block);
+    size_t size = out->out.size - at - sizeof(struct backup_block);
+    const struct backup_block block = backup_block_make(kind, self->plan.id, self->plan.number++, body, size, count);
+    memcpy(out->out.data + at, &block, sizeof(block));
+    self->plan.records += count;
+    self->plan.bytes += sizeof(block) + size;
+}
+
+static void put_record(const struct sluice_object *object, uint8_t flags, struct emit *out)
+{
+    char type[UINT8_MAX];
+    size_t type_size = object->content_type_size;
+    if (object->large != NULL) {
+        memcpy(mempcpy(type, object->content_type, type_size), object->large, sizeof(*object->large));
+        type_size += sizeof(*object->large);
+    }
+    const struct backup_view view = {
+        .record = {.key_size = (uint16_t)object->key_size,
+                   .content_type_size = (uint8_t)type_size,
+                   .flags = (uint8_t)((object->deleted ? BACKUP_DELETED : 0) | (object->late ? BACKUP_LATE : 0) |
+                                      (object->trace != NULL ? BACKUP_TRACED : 0) | flags),
+                   .value_size = (uint32_t)object->data_size,
+                   .version = object->version,
+                   .time = object->time_ns,
+                   .object_time = object->object_time_ns},
+        .key = object->key,
+        .content_type = object->large != NULL ? type : object->content_type,
+        .trace = object->trace,
+        .value = object->data,
+    };
+    out->failed = out->failed || backup_record_append(&out->out, &view) != SLUICE_OK;
+}
+
+static void put_objects(struct archive_writer *self, const struct sluice_answer *answer, enum backup_kind kind,
+                        struct emit *out)
+{
+    if (answer->object_count == 0)
+        return;
+    bool versions = kind == BACKUP_RECORDS;
+    size_t at = block_open(out);
+    for (size_t i = 0; i < answer->object_count; i++)
+        put_record(&answer->objects[i], versions && self->plan.phase == PHASE_CUT ? BACKUP_CUT : 0, out);
+    block_close(self, out, at, kind, versions ? (uint32_t)answer->object_count : 0);
+}
+
+/* The pools and, if they were asked for, the definitions of lambdas. */
+static void put_content(const struct archive_writer *self, const char *pools, struct emit *out)
+{
+    json_t *content = json_loads(pools, 0, NULL);
+    bool good = self->definitions == NULL || json_object_update(content, self->definitions) == 0;
+    char *text = good ? json_dumps(content, JSON_COMPACT) : NULL;
+    if (text != NULL)
+        emit_text(out, text);
+    out->failed |= text == NULL;
+    free(text);
+    json_decref(content);
+}
+
+static void put_begin(struct archive_writer *self, const char *pools, struct emit *out)
+{
+    size_t at = block_open(out);
+    char id[BACKUP_ID_TEXT_BYTES];
+    const char *kind = self->since[0] != '\0' ? "since" : self->history ? "history" : "cut";
+    backup_id_text(self->plan.id, id);
+    emit_text(out, "{\"id\":\"");
+    emit_text(out, id);
+    emit_text(out, "\",\"kind\":\"");
+    emit_text(out, kind);
+    emit_text(out, "\",\"since\":\"");
+    emit_text(out, self->since);
+    emit_text(out, "\",");
+    emit_times(out, "at", self->plan.at);
+    emit_text(out, ",\"cut_ns\":\"");
+    emit_u64(out, self->plan.cut);
+    emit_text(out, "\",\"history\":\"");
+    emit_u64(out, self->plan.history);
+    emit_text(out, "\",\"content\":");
+    put_content(self, pools, out);
+    emit_char(out, '}');
+    block_close(self, out, at, BACKUP_BEGIN, 0);
+}
+
+static void put_mark(struct archive_writer *self, struct emit *out)
+{
+    char mark[MARK_BYTES_MAX];
+    size_t at = block_open(out);
+    /* It says where the next one stands, so it counts itself. */
+    self->plan.number++;
+    write_mark(self, mark);
+    self->plan.number--;
+    emit_text(out, mark);
+    block_close(self, out, at, BACKUP_MARK, 0);
+}
+
+static void put_end(struct archive_writer *self, struct emit *out)
+{
+    size_t at = block_open(out);
+    char id[BACKUP_ID_TEXT_BYTES];
+    backup_id_text(self->plan.id, id);
+    emit_text(out, "{\"versions\":\"");
+    emit_u64(out, self->plan.records);
+    emit_text(out, "\",\"next\":\"");
+    emit_text(out, id);
+    emit_char(out, '-');
+    emit_u64(out, self->plan.at);
+    if (self->plan.history != 0) {
+        emit_char(out, '-');
+        emit_u64(out, self->plan.history);
+    }
+    emit_text(out, "\"}");
+    block_close(self, out, at, BACKUP_END, 0);
+}
+
+/* --- Parts -------------------------------------------------------------------------------------------------------- */
+
+static void writer_free(struct archive_writer *self)
+{
+    json_decref(self->definitions);
+    bytes_free(&self->page.records);
+    free(self->page.cursor);
+    free(self->cursor);
+    free(self);
+}
+
+void archive_writer_destroy(struct archive_writer *self)
+{
+    if (self == NULL)
+        return;
+    self->given_up = true;
+    if (!self->asking)
+        writer_free(self);
+}
+
+/* Whoever gets a part may destroy the writer: the last thing that is done with it. */
+static void fail(struct archive_writer *self, enum sluice_status status)
+{
+    const struct sluice_answer failure = {.status = status};
+    self->part(self->arg, NULL, false, &failure);
+}
+
+static void send(struct archive_writer *self, struct emit *out, bool last)
+{
+    if (out->failed)
+        fail(self, SLUICE_MEMORY);
+    else
+        self->part(self->arg, &out->out, last, NULL);
+    emit_free(out);
+}
+
+/* Nobody waits any more, or the store refuses. True: there is nothing more to do with the answer. */
+static bool over(struct archive_writer *self, const struct sluice_answer *answer)
+{
+    self->asking = false;
+    if (self->given_up)
+        writer_free(self);
+    else if (answer->status != SLUICE_OK)
+        self->part(self->arg, NULL, false, answer);
+    else
+        return false;
+    return true;
+}
+
+static void next_phase(struct archive_writer *self)
+{
+    struct plan *plan = &self->plan;
+    if (plan->phase == PHASE_CUT && plan->ranges) {
+        plan->phase = PHASE_RANGE;
+        return;
+    }
+    plan->pool = plan->pool == 0 ? 0 : sluice_pool_after(self->client, plan->pool);
+    plan->phase = plan->pool == 0 ? PHASE_END : PHASE_POOL;
+}
+
+static void keep_cursor(struct archive_writer *self, const struct sluice_answer *answer, struct emit *out)
+{
+    free(self->cursor);
+    self->cursor = answer->cursor != NULL ? strdup(answer->cursor) : NULL;
+    out->failed |= answer->cursor != NULL && self->cursor == NULL;
+}
+
+/* --- Pages with large versions --- */
+
+/* The page's next record, and where the one behind it begins. False: there is none. */
+static bool held_record(const struct held_page *page, struct backup_view *view, size_t *next)
+{
+    *next = page->offset;
+    return backup_record_next(page->records.data, page->records.size, next, view);
+}
+
+static uint64_t chunks_of(const struct backup_view *view)
+{
+    const struct sluice_large *large = large_find(view->content_type, view->record.content_type_size);
+    return large == NULL ? 0 : (large_size(large) + SLUICE_CHUNK_BYTES - 1) / SLUICE_CHUNK_BYTES;
+}
+
+static void on_chunk(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    struct emit out = {0};
+    struct backup_view view;
+    size_t next;
+    if (over(self, answer))
+        return;
+    (void)held_record(&self->page, &view, &next);
+    view.record.flags = 0;
+    view.record.version = ++self->page.chunk;
+    view.record.value_size = (uint32_t)answer->objects[0].data_size;
+    view.value = answer->objects[0].data;
+    size_t at = block_open(&out);
+    out.failed = out.failed || backup_record_append(&out.out, &view) != SLUICE_OK;
+    block_close(self, &out, at, BACKUP_CHUNK, 0);
+    self->plan.sent++;
+    put_mark(self, &out);
+    send(self, &out, false);
+}
+
+static void ask_chunk(struct archive_writer *self, const struct backup_view *view)
+{
+    const struct sluice_large *large = large_find(view->content_type, view->record.content_type_size);
+    const struct sluice_object object = {.key = "", .content_type = "", .size = large_size(large), .large = large};
+    self->asking = true;
+    sluice_large_read(self->client, &self->call, &object, self->page.chunk * SLUICE_CHUNK_BYTES, SLUICE_CHUNK_BYTES,
+                      on_chunk, self);
+}
+
+/* Sends the next chunk, or else the records up to the next one that has chunks. */
+static void send_held(struct archive_writer *self)
+{
+    struct held_page *page = &self->page;
+    struct emit out = {0};
+    struct backup_view view;
+    size_t next, first = page->offset;
+    uint32_t count = 0;
+    while (held_record(page, &view, &next) && (page->skip > 0 || page->chunk == chunks_of(&view))) {
+        bool whole = page->chunk == chunks_of(&view), skipped = page->skip > 0;
+        page->chunk = whole ? 0 : page->chunk + 1;
+        page->offset = whole ? next : page->offset;
+        page->skip -= skipped;
+        first = skipped ? page->offset : first;
+        count += !skipped;
+    }
+    bool ends = page->offset == page->records.size;
+    if (count == 0 && !ends) {
+        ask_chunk(self, &view);
+        return;
+    }
+    if (count > 0) {
+        size_t at = block_open(&out);
+        emit_bytes(&out, page->records.data + first, page->offset - first);
+        block_close(self, &out, at, BACKUP_RECORDS, count);
+    }
+    /* A page that is read again may end sooner than it did. */
+    self->plan.sent = ends ? page->skip : self->plan.sent + count;
+    if (ends) {
+        free(self->cursor);
+        self->cursor = page->cursor;
+        bytes_free(&page->records);
+        *page = (struct held_page){0};
+        if (self->cursor == NULL)
+            next_phase(self);
+    }
+    put_mark(self, &out);
+    send(self, &out, false);
+}
+
+static void hold_page(struct archive_writer *self, const struct sluice_answer *answer)
+{
+    struct emit records = {0};
+    for (size_t i = 0; i < answer->object_count; i++)
+        put_record(&answer->objects[i], self->plan.phase == PHASE_CUT ? BACKUP_CUT : 0, &records);
+    self->page = (struct held_page){.records = records.out,
+                                    .skip = self->plan.sent,
+                                    .cursor = answer->cursor != NULL ? strdup(answer->cursor) : NULL};
+    if (records.failed || (answer->cursor != NULL && self->page.cursor == NULL))
+        fail(self, SLUICE_MEMORY);
+    else
+        send_held(self);
+}
+
+/* --- Pages --- */
+
+static void on_page(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    struct emit out = {0};
+    if (over(self, answer))
+        return;
+    bool in_parts = self->plan.sent > 0;
+    for (size_t i = 0; i < answer->object_count; i++) {
+        const struct sluice_object *object = &answer->objects[i];
+        if (object->large == NULL && object->data_size != object->size) {
+            fail(self, SLUICE_INTERNAL);
+            return;
+        }
+        in_parts = in_parts || object->large != NULL;
+    }
+    if (in_parts) {
+        hold_page(self, answer);
+        return;
+    }
+    put_objects(self, answer, BACKUP_RECORDS, &out);
+    keep_cursor(self, answer, &out);
+    if (answer->cursor == NULL)
+        next_phase(self);
+    put_mark(self, &out);
+    send(self, &out, false);
+}
+
+static void ask_page(struct archive_writer *self);
+
+static void on_pool(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    if (over(self, answer))
+        return;
+    bool whole = answer->from_ns <= 1;
+    self->plan.phase = whole ? PHASE_RANGE : PHASE_CUT;
+    self->plan.after = whole ? 0 : self->plan.cut;
+    ask_page(self);
+}
+
+static void ask_page(struct archive_writer *self)
+{
+    const struct plan *plan = &self->plan;
+    self->asking = true;
+    if (plan->phase == PHASE_POOL) {
+        const struct sluice_range all = {
+            .call = self->call, .prefix = "", .time_to_ns = plan->at, .limit = 1, .pool = plan->pool};
+        sluice_range(self->client, &all, on_pool, self);
+        return;
+    }
+    if (plan->phase == PHASE_CUT) {
+        const struct sluice_list list = {.call = self->call,
+                                         .prefix = "",
+                                         .limit = PAGE_RECORDS,
+                                         .cursor = self->cursor,
+                                         .at_ns = plan->cut,
+                                         .values = true,
+                                         .truncate = true,
+                                         .deleted = true,
+                                         .pool = plan->pool};
+        sluice_list(self->client, &list, on_page, self);
+        return;
+    }
+    const struct sluice_range range = {.call = self->call,
+                                       .prefix = "",
+                                       .time_from_ns = plan->after + 1,
+                                       .time_to_ns = plan->at,
+                                       .limit = PAGE_RECORDS,
+                                       .cursor = self->cursor,
+                                       .values = true,
+                                       .truncate = true,
+                                       .pool = plan->pool};
+    sluice_range(self->client, &range, on_page, self);
+}
+
+/* --- Lambdas: their files, then their parked events, then their state, then their wheels --- */
+
+static const char *const lambda_prefixes[] = {PARKED_PREFIX, RUN_STATE_POOL "/", WHEELS_PREFIX};
+
+static void ask_preface(struct archive_writer *self);
+
+static void on_parked(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    struct emit out = {0};
+    if (over(self, answer))
+        return;
+    put_objects(self, answer, BACKUP_LAMBDAS, &out);
+    keep_cursor(self, answer, &out);
+    if (answer->cursor == NULL && ++self->listed == sizeof(lambda_prefixes) / sizeof(lambda_prefixes[0])) {
+        self->preface = false;
+        put_mark(self, &out);
+    }
+    if (out.out.size == 0 && !out.failed) /* nobody asks for more after an empty part */
+        ask_preface(self);
+    else
+        send(self, &out, false);
+}
+
+/* NULL: the lambda has no canary. */
+static const json_t *file_definition(const struct archive_writer *self, size_t file)
+{
+    const json_t *lambda = json_array_get(json_object_get(self->definitions, "lambdas"), file / 2);
+    return file % 2 == 0 ? lambda : json_object_get(lambda, "canary");
+}
+
+/* A graph's stages run the same file as their lambda. Their records have the time of the upload and no value. */
+static bool file_sent(const struct archive_writer *self)
+{
+    const json_t *sha256 = json_object_get(file_definition(self, self->file), "sha256");
+    for (size_t i = 0; i < self->file; i++)
+        if (json_equal(json_object_get(file_definition(self, i), "sha256"), sha256))
+            return true;
+    return false;
+}
+
+static void on_file(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    struct emit out = {0};
+    bool missing =
+        answer->status == SLUICE_GONE || answer->status == SLUICE_NOT_FOUND || answer->status == SLUICE_DELETED;
+    if (missing && !self->given_up) {
+        /* If the copy is missing too, the objects are still backed up; the reader reports the lambda. */
+        self->file += self->in_service;
+        self->in_service = !self->in_service;
+        ask_preface(self);
+        return;
+    }
+    if (over(self, answer))
+        return;
+    self->file++;
+    self->in_service = false;
+    put_objects(self, answer, BACKUP_LAMBDAS, &out);
+    send(self, &out, false);
+}
+
+static void ask_preface(struct archive_writer *self)
+{
+    char key[128];
+    size_t files = 2 * json_array_size(json_object_get(self->definitions, "lambdas"));
+    struct sluice_call call = self->call;
+    call.admin = true;
+    self->asking = true;
+    while (self->file < files && file_definition(self, self->file) == NULL)
+        self->file++;
+    if (self->file == files) {
+        const char *prefix = lambda_prefixes[self->listed];
+        /* Like the lambdas' files, wheels are those of the present. */
+        uint64_t at = strcmp(prefix, WHEELS_PREFIX) == 0 ? 0 : self->plan.at;
+        const struct sluice_list list = {.call = call,
+                                         .prefix = prefix,
+                                         .prefix_size = strlen(prefix),
+                                         .limit = PAGE_RECORDS,
+                                         .cursor = self->cursor,
+                                         .at_ns = at,
+                                         .values = true};
+        sluice_list(self->client, &list, on_parked, self);
+        return;
+    }
+    const char *name = json_string_value(json_object_get(file_definition(self, self->file), "name"));
+    json_int_t version = json_integer_value(json_object_get(file_definition(self, self->file), "version"));
+    snprintf(key, sizeof(key), "_sluice/lambdas/%s%s", name, self->in_service ? "/in-service" : "");
+    const struct sluice_get get = {.call = call,
+                                   .key = key,
+                                   .key_size = strlen(key),
+                                   .version = self->in_service ? 0 : (uint64_t)version,
+                                   .head = file_sent(self)};
+    sluice_get(self->client, &get, on_file, self);
+}
+
+/* --- Histories --- */
+
+uint64_t archive_time(const json_t *document, const char *name)
+{
+    const char *text = json_string_value(json_object_get(document, name));
+    return text != NULL ? strtoull(text, NULL, 10) : 0;
+}
+
+/* Orders the map group's clock after the backup's time, so that a later change of history has a later time. */
+static void ask_state(struct archive_writer *self, struct sluice_backup_state request, sluice_done done)
+{
+    request.call =
+        (struct sluice_call){.timeout_ms = self->call.timeout_ms, .after_ns = self->plan.at, .admin = request.lambdas};
+    self->asking = true;
+    sluice_backup_state(self->client, &request, done, self);
+}
+
+/* A pool that was removed during the backup is in it only in part. */
+static void on_state_again(void *arg, const struct sluice_answer *answer)
+{
+    static const struct sluice_answer changed = {
+        .status = SLUICE_GONE,
+        .detail = "a pool was removed, or the store was restored, during the backup; start it again"};
+    struct archive_writer *self = arg;
+    struct emit out = {0};
+    if (over(self, answer))
+        return;
+    json_t *state = json_loads(answer->json, 0, NULL);
+    uint64_t time = archive_time(state, "changed");
+    bool read = state != NULL;
+    json_decref(state);
+    self->unchecked = false;
+    if (!read) {
+        fail(self, SLUICE_MEMORY);
+    } else if (self->plan.changed != 0 ? time != self->plan.changed : time > self->plan.at) {
+        self->part(self->arg, NULL, false, &changed);
+    } else if (self->plan.phase == PHASE_END) {
+        put_end(self, &out);
+        send(self, &out, true);
+    } else {
+        ask_page(self);
+    }
+}
+
+/* --- The beginning: which time, from where on, which pools ---------------------------------------------------------
+ */
+
+static void on_pools(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    struct emit out = {0};
+    if (over(self, answer))
+        return;
+    put_begin(self, answer->json, &out);
+    self->preface = json_array_size(json_object_get(self->definitions, "lambdas")) > 0;
+    if (!self->preface)
+        put_mark(self, &out); /* the first block of versions may be the one that takes long */
+    send(self, &out, false);
+}
+
+static void on_state_kept(void *arg, const struct sluice_answer *answer);
+
+static void ask_state_kept(struct archive_writer *self, const char *cursor)
+{
+    struct sluice_list list = {.call = self->call,
+                               .prefix = RUN_STATE_POOL "/",
+                               .prefix_size = strlen(RUN_STATE_POOL "/"),
+                               .limit = PAGE_RECORDS,
+                               .cursor = cursor,
+                               .at_ns = self->plan.at};
+    list.call.admin = true;
+    sluice_list(self->client, &list, on_state_kept, self);
+}
+
+static void on_state_kept(void *arg, const struct sluice_answer *answer)
+{
+    static const struct sluice_answer no_state = {
+        .status = SLUICE_GONE,
+        .detail = "the state of lambdas is kept for only a minute after it changes, or under a hold; back up the "
+                  "present, or leave the lambdas out"};
+    struct archive_writer *self = arg;
+    if (over(self, answer->status == SLUICE_GONE ? &no_state : answer))
+        return;
+    self->asking = true;
+    if (answer->cursor != NULL)
+        ask_state_kept(self, answer->cursor);
+    else
+        sluice_pool_get(self->client, &self->call, NULL, on_pools, self);
+}
+
+/* The stream cannot report an error once it has begun, so the state of lambdas is listed once beforehand. */
+static void ask_pools(struct archive_writer *self)
+{
+    self->asking = true;
+    if (json_array_size(json_object_get(self->definitions, "lambdas")) > 0)
+        ask_state_kept(self, NULL);
+    else
+        sluice_pool_get(self->client, &self->call, NULL, on_pools, self);
+}
+
+/* Retention goes on while the backup is made, so the cut is a little later than it could be. */
+static uint64_t margin(uint64_t kept)
+{
+    if (kept < YOUNG_NS)
+        return 0;
+    return kept / 8 < MARGIN_NS_MAX ? kept / 8 : MARGIN_NS_MAX;
+}
+
+/* Where something of the history is missing, a cut stands before the rest. */
+static void on_beginning(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    if (over(self, answer))
+        return;
+    if (self->history && answer->from_ns > 1) {
+        uint64_t whole = answer->from_ns - 1;
+        self->plan.cut = whole + margin(self->plan.at > whole ? self->plan.at - whole : 0);
+        self->plan.pool = sluice_pool_after(self->client, 0);
+        self->plan.phase = PHASE_POOL;
+    }
+    ask_pools(self);
+}
+
+/* That what is asked for is there, before anything is sent. */
+static void ask_beginning(struct archive_writer *self)
+{
+    const struct sluice_range range = {.call = self->call,
+                                       .prefix = "",
+                                       .time_from_ns = self->history ? 0 : self->plan.after + 1,
+                                       .time_to_ns = self->plan.at,
+                                       .limit = 1};
+    self->asking = true;
+    sluice_range(self->client, &range, on_beginning, self);
+}
+
+static void on_base(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    if (!over(self, answer))
+        ask_beginning(self);
+}
+
+/* Where a pool has lost its memory since the backup before, its versions don't go on from those: both together could
+ * never be restored. Then that time can't be read either. */
+static void ask_base(struct archive_writer *self)
+{
+    const struct sluice_list list = {.call = self->call, .prefix = "", .limit = 1, .at_ns = self->plan.after};
+    self->asking = true;
+    sluice_list(self->client, &list, on_base, self);
+}
+
+static void on_state(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    if (over(self, answer))
+        return;
+    json_t *state = json_loads(answer->json, 0, NULL);
+    if (state == NULL) {
+        fail(self, SLUICE_MEMORY);
+        return;
+    }
+    self->plan.history = archive_time(state, "history");
+    self->plan.changed = archive_time(state, "changed");
+    self->definitions = json_incref(json_object_get(state, "lambdas"));
+    json_decref(state);
+    self->plan.ranges = self->history || self->since[0] != '\0';
+    self->plan.phase = self->plan.ranges ? PHASE_RANGE : PHASE_CUT;
+    if (!self->plan.ranges) {
+        self->plan.cut = self->plan.at;
+        ask_pools(self);
+        return;
+    }
+    if (self->history)
+        ask_beginning(self);
+    else
+        ask_base(self);
+}
+
+static void on_time(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    if (over(self, answer))
+        return;
+    self->plan.at = answer->at_ns;
+    ask_state(self,
+              (struct sluice_backup_state){
+                  .since_ns = self->plan.after, .since_history = self->plan.history, .lambdas = self->lambdas},
+              on_state);
+}
+
+static void on_founded(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    const struct sluice_list list = {.call = self->call, .prefix = "", .limit = 1, .at_ns = self->plan.at};
+    (void)answer;
+    if (self->given_up)
+        writer_free(self);
+    else
+        sluice_list(self->client, &list, on_time, self);
+}
+
+/* A new cluster gets its history when its last initial member registers, and a backup from before that cannot be
+ * continued. So the backup waits a moment for it, but does not depend on it. */
+static void begin(struct archive_writer *self)
+{
+    for (size_t i = 0; i < sizeof(self->plan.id); i += 8) {
+        uint64_t lot = random_os();
+        memcpy(self->plan.id + i, &lot, sizeof(lot));
+    }
+    uint32_t wait_ms = self->call.timeout_ms / 4 < FOUNDING_MS ? self->call.timeout_ms / 4 + 1 : FOUNDING_MS;
+    const struct sluice_backup_state request = {.call = {.timeout_ms = wait_ms}, .await_founding = true};
+    self->asking = true;
+    sluice_backup_state(self->client, &request, on_founded, self);
+}
+
+struct archive_writer *archive_writer_create(struct sluice_client *client, const struct sluice_call *call,
+                                             const struct archive_wanted *wanted, archive_part part, void *arg)
+{
+    const char *cursor;
+    struct archive_writer *self = calloc(1, sizeof(*self));
+    if (self == NULL)
+        return NULL;
+    *self = (struct archive_writer){.client = client,
+                                    .call = *call,
+                                    .part = part,
+                                    .arg = arg,
+                                    .history = wanted->history,
+                                    .lambdas = wanted->lambdas,
+                                    .unchecked = wanted->cursor != NULL};
+    if (self->call.timeout_ms == 0)
+        self->call.timeout_ms = PATIENCE_MS;
+    const char *error = read_wanted(wanted, &self->plan, self->since, &cursor);
+    ASSERT(error == NULL);
+    if (cursor[0] != '\0' && (self->cursor = strdup(cursor)) == NULL) {
+        free(self);
+        return NULL;
+    }
+    return self;
+}
+
+void archive_writer_next(struct archive_writer *self)
+{
+    ASSERT(!self->asking && !self->given_up);
+    if (self->plan.phase == PHASE_START)
+        begin(self);
+    else if (self->preface)
+        ask_preface(self);
+    else if (self->page.records.size > 0)
+        send_held(self);
+    else if (self->plan.phase == PHASE_END || self->unchecked)
+        ask_state(self, (struct sluice_backup_state){0}, on_state_again);
+    else
+        ask_page(self);
+}
+
+/* --- The way back ------------------------------------------------------------------------------------------------- */
+
+enum sluice_status archive_versions(const struct backup_block *block, const void *body, uint64_t cut_ns,
+                                    struct sluice_version **out, const char **why)
+{
+    struct backup_view view;
+    size_t offset = 0, count = 0;
+    const size_t records = block->kind == BACKUP_CHUNK ? 1 : block->count;
+    struct sluice_version *versions = calloc(records + 1, sizeof(*versions));
+    if (versions == NULL)
+        return SLUICE_MEMORY;
+    while (count < records && backup_record_next(body, block->body_size, &offset, &view)) {
+        bool of_cut = (view.record.flags & BACKUP_CUT) != 0;
+        if (of_cut && cut_ns < view.record.time) {
+            *why = "the block is of a cut: cut=TIME has to say of which time";
+            free(versions);
+            return SLUICE_INVALID;
+        }
+        versions[count++] = (struct sluice_version){.key = view.key,
+                                                    .key_size = view.record.key_size,
+                                                    .content_type = view.content_type,
+                                                    .content_type_size = view.record.content_type_size,
+                                                    .data = view.value,
+                                                    .data_size = view.record.value_size,
+                                                    .version = view.record.version,
+                                                    .time_ns = view.record.time,
+                                                    .object_time_ns = view.record.object_time,
+                                                    .cut_ns = of_cut ? cut_ns : 0,
+                                                    .deleted = (view.record.flags & BACKUP_DELETED) != 0,
+                                                    .late = (view.record.flags & BACKUP_LATE) != 0,
+                                                    .trace = view.trace};
+    }
+    ASSERT(count == records); /* the body was checked */
+    *out = versions;
+    return SLUICE_OK;
+}
+
+void archive_restore(struct sluice_client *client, const struct sluice_call *call, const struct backup_block *block,
+                     const struct sluice_version *versions, sluice_done done, void *arg)
+{
+    if (block->kind == BACKUP_CHUNK)
+        sluice_restore_chunk(client, call, versions, (versions->version - 1) * SLUICE_CHUNK_BYTES, done, arg);
+    else
+        sluice_restore(client, call, versions, block->count, done, arg);
+}
+
+const char *archive_failure(const struct sluice_answer *answer, char out[ARCHIVE_FAILURE_BYTES])
+{
+    if (answer->status != SLUICE_CONFLICT || answer->object_count != 1)
+        return answer->detail;
+    const struct sluice_object *object = &answer->objects[0];
+    snprintf(out, ARCHIVE_FAILURE_BYTES, "%.*s and what follows it, from version %llu on: %s", (int)object->key_size,
+             object->key, (unsigned long long)object->version, answer->detail);
+    return out;
+}
