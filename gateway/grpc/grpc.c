@@ -254,11 +254,12 @@ static int listen_on(struct gateway_grpc *self, const struct rpc_listen *how)
     return port;
 }
 
-enum sluice_status gateway_grpc_start(struct gateway *gateway, const char *address, struct gateway_grpc **out,
-                                      char *error, size_t error_size)
+enum sluice_status gateway_grpc_start(struct service *service, const char *certificate, const char *key,
+                                      struct gateway_grpc **out, char *error, size_t error_size)
 {
-    struct rpc_listen how;
-    enum sluice_status status = rpc__listen(gateway, address, &how, error, error_size);
+    const char *address = service->options->grpc_listen;
+    struct rpc_listen how = {.certificate = certificate, .key = key};
+    enum sluice_status status = rpc__listen(service, address, &how, error, error_size);
     if (status != SLUICE_OK)
         return status;
     struct gateway_grpc *self = calloc(1, sizeof(*self));
@@ -266,10 +267,10 @@ enum sluice_status gateway_grpc_start(struct gateway *gateway, const char *addre
         snprintf(error, error_size, "no memory for gRPC");
         return SLUICE_MEMORY;
     }
-    self->shared.gateway = gateway;
-    self->shared.auth = gateway__auth(gateway);
+    self->shared.service = service;
+    self->shared.auth = service->auth;
     self->shared.memory_max = how.memory_max;
-    self->shared.value_bytes_max = (size_t)gateway__value_bytes_max(gateway);
+    self->shared.value_bytes_max = (size_t)service->options->value_bytes_max;
     pthread_mutex_init(&self->shared.lock, NULL);
     atomic_init(&self->refs, 1);
     self->stopped.done = stopped_done;

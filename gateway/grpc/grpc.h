@@ -8,13 +8,13 @@
 
 #include "api/sluice_status.h"
 
-struct gateway;
+struct service;
 struct gateway_grpc;
 
-/* Listens on `address` ("127.0.0.1:8081"; port 0: any free one) and answers from a thread of its own; what touches the
- * store's client runs in the gateway's loop. INVALID, MEMORY or IO with a sentence in `error`. */
-enum sluice_status gateway_grpc_start(struct gateway *gateway, const char *address, struct gateway_grpc **out,
-                                      char *error, size_t error_size) SLUICE_MUST_CHECK;
+/* Listens on the option grpc_listen, with TLS where `key` (PEM text) is not NULL, and answers from a thread of its own;
+ * what touches the store's client runs in the gateway's loop. INVALID, MEMORY or IO with a sentence in `error`. */
+enum sluice_status gateway_grpc_start(struct service *service, const char *certificate, const char *key,
+                                      struct gateway_grpc **out, char *error, size_t error_size) SLUICE_MUST_CHECK;
 /* The port listened on. */
 uint16_t gateway_grpc_port(const struct gateway_grpc *self);
 

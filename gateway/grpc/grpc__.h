@@ -86,7 +86,7 @@ struct rpc_figures {
 struct rpc_shared {
     struct rpc_figures figures[RPC_METHODS_MAX];
     size_t figures_count;
-    struct gateway *gateway;
+    struct service *service;
     const struct auth *auth;
     size_t value_bytes_max;
     bool stopping; /* no new calls, no watches */
@@ -99,13 +99,13 @@ struct rpc_shared {
     struct rpc_hub *hubs;
     uint64_t triggers_missed; /* events of trigger pools for which a client's queue had no room */
     struct rpc *health_watchers;
-    struct gateway_timer health_timer;
+    struct service_timer health_timer;
 
     pthread_mutex_t lock;
     /* Under `lock`. */
     struct rpc *attend_first, *attend_last;
     bool attend_posted;
-    struct gateway_job attend_job;
+    struct service_job attend_job;
 };
 
 struct rpc {
@@ -211,7 +211,7 @@ struct rpc_listen {
     uint32_t connections_max;
     const char *certificate, *key;
 };
-enum sluice_status rpc__listen(const struct gateway *gateway, const char *address, struct rpc_listen *out, char *error,
+enum sluice_status rpc__listen(const struct service *service, const char *address, struct rpc_listen *out, char *error,
                                size_t error_size) SLUICE_MUST_CHECK;
 /* The transport's. */
 void rpc__ref(struct rpc *self);

@@ -116,7 +116,7 @@ static void backup_start(struct rpc *rpc)
     struct backup *self = calloc(1, sizeof(*self));
     rpc->state = self;
     if (self != NULL)
-        self->writer = archive_writer_create(gateway__client(rpc->shared->gateway), &call, &wanted, backup_part, rpc);
+        self->writer = archive_writer_create(rpc->shared->service->client, &call, &wanted, backup_part, rpc);
     if (self == NULL || self->writer == NULL)
         rpc_fail(rpc, SLUICE_MEMORY, NULL);
     else
@@ -219,7 +219,7 @@ static int take_block(struct rpc *rpc)
     self->taken += sizeof(self->block) + self->block.body_size;
     if (self->block.kind == BACKUP_MARK || self->block.kind == BACKUP_LAMBDAS)
         return 1;
-    struct sluice_client *client = gateway__client(rpc->shared->gateway);
+    struct sluice_client *client = rpc->shared->service->client;
     struct sluice_call call = rpc_call(rpc);
     call.admin = true;
     self->waiting = true;

@@ -220,7 +220,7 @@ static void upload_start(struct rpc *rpc)
         rpc_fail(rpc, SLUICE_MEMORY, "no memory for the file");
         return;
     }
-    sluice_lambda_upload(gateway__client(rpc->shared->gateway), &request, lambda_answered, rpc);
+    sluice_lambda_upload(rpc->shared->service->client, &request, lambda_answered, rpc);
     sluice_value_unref(request.file);
 }
 
@@ -229,7 +229,7 @@ static void upload_start(struct rpc *rpc)
 static void lambdas_start(struct rpc *rpc)
 {
     struct sluice_call call = rpc_call(rpc);
-    sluice_lambda_get(gateway__client(rpc->shared->gateway), &call, NULL, lambdas_answered, rpc);
+    sluice_lambda_get(rpc->shared->service->client, &call, NULL, lambdas_answered, rpc);
 }
 
 static bool nameless(struct rpc *rpc, const char *name)
@@ -244,7 +244,7 @@ static void lambda_start(struct rpc *rpc)
     const char *name = ((const Sluice__V1__GetLambdaRequest *)rpc->request)->name;
     struct sluice_call call = rpc_call(rpc);
     if (!nameless(rpc, name))
-        sluice_lambda_get(gateway__client(rpc->shared->gateway), &call, name, lambda_answered, rpc);
+        sluice_lambda_get(rpc->shared->service->client, &call, name, lambda_answered, rpc);
 }
 
 static void delete_start(struct rpc *rpc)
@@ -252,13 +252,13 @@ static void delete_start(struct rpc *rpc)
     const Sluice__V1__DeleteLambdaRequest *request = (const Sluice__V1__DeleteLambdaRequest *)rpc->request;
     struct sluice_call call = rpc_call(rpc);
     if (!nameless(rpc, request->name))
-        sluice_lambda_delete(gateway__client(rpc->shared->gateway), &call, request->name, request->force, deleted, rpc);
+        sluice_lambda_delete(rpc->shared->service->client, &call, request->name, request->force, deleted, rpc);
 }
 
 static void status_start(struct rpc *rpc)
 {
     struct sluice_call call = rpc_call(rpc);
-    sluice_cluster(gateway__client(rpc->shared->gateway), &call, status_answered, rpc);
+    sluice_cluster(rpc->shared->service->client, &call, status_answered, rpc);
 }
 
 const struct rpc_method rpc_control_methods[] = {

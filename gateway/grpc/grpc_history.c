@@ -61,7 +61,7 @@ static void history_page(void *arg, const struct sluice_answer *answer)
         struct rpc_message message = {0};
         char cursor[SLUICE_RANGE_POSITION_BYTES];
         if (self->many)
-            sluice_range_position(gateway__client(rpc->shared->gateway), &answer->objects[i], answer->at_ns, cursor);
+            sluice_range_position(rpc->shared->service->client, &answer->objects[i], answer->at_ns, cursor);
         enum sluice_status status = self->many ? convert_ranged(&answer->objects[i], cursor, &message)
                                                : convert_object(&answer->objects[i], answer->fixed, &message);
         if (status != SLUICE_OK) {
@@ -101,14 +101,14 @@ static void history_ask(struct rpc *rpc)
         range->call.admin = auth_internal(range->prefix, range->prefix_size);
         range->cursor = self->cursor;
         range->limit = limit;
-        sluice_range(gateway__client(rpc->shared->gateway), range, history_page, rpc);
+        sluice_range(rpc->shared->service->client, range, history_page, rpc);
         return;
     }
     request->call = rpc_call(rpc);
     request->call.admin = auth_internal(request->key, request->key_size);
     request->cursor = self->cursor;
     request->limit = limit;
-    sluice_history(gateway__client(rpc->shared->gateway), request, history_page, rpc);
+    sluice_history(rpc->shared->service->client, request, history_page, rpc);
 }
 
 /* May come late, when the next page is on its way already. */

@@ -58,21 +58,20 @@ static void put_start(struct rpc *rpc)
     if (request->at_ns < 0)
         rpc_fail(rpc, SLUICE_INVALID, "times are nanoseconds since 1970 and not negative");
     else
-        sluice_hold_put(gateway__client(rpc->shared->gateway), &call, request->name, (uint64_t)request->at_ns, held,
-                        rpc);
+        sluice_hold_put(rpc->shared->service->client, &call, request->name, (uint64_t)request->at_ns, held, rpc);
 }
 
 static void list_start(struct rpc *rpc)
 {
     const struct sluice_call call = rpc_call(rpc);
-    sluice_hold_get(gateway__client(rpc->shared->gateway), &call, NULL, listed, rpc);
+    sluice_hold_get(rpc->shared->service->client, &call, NULL, listed, rpc);
 }
 
 static void delete_start(struct rpc *rpc)
 {
     const struct sluice_call call = rpc_call(rpc);
-    sluice_hold_delete(gateway__client(rpc->shared->gateway), &call,
-                       ((const Sluice__V1__DeleteHoldRequest *)rpc->request)->name, deleted, rpc);
+    sluice_hold_delete(rpc->shared->service->client, &call, ((const Sluice__V1__DeleteHoldRequest *)rpc->request)->name,
+                       deleted, rpc);
 }
 
 const struct rpc_method rpc_holds_methods[] = {

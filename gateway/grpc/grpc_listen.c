@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "gateway/grpc/grpc__.h"
-#include "gateway/http/http__.h"
+#include "gateway/text/parse.h"
 
 /* gRPC itself also takes paths, names and ranges of ports: here an address is an address. */
 static bool address_of(const char *text, struct rpc_listen *out, bool *loopback)
@@ -26,24 +26,22 @@ static bool address_of(const char *text, struct rpc_listen *out, bool *loopback)
     return parse_host_is_address(host, size) && length > 0 && (size_t)length < sizeof(out->address);
 }
 
-enum sluice_status rpc__listen(const struct gateway *gateway, const char *address, struct rpc_listen *out, char *error,
+enum sluice_status rpc__listen(const struct service *service, const char *address, struct rpc_listen *out, char *error,
                                size_t error_size)
 {
     bool loopback;
-    *out = (struct rpc_listen){.certificate = gateway->tls_certificate,
-                               .key = gateway->tls_key,
-                               .connections_max = gateway->options.grpc_connections_max,
-                               .memory_max = (size_t)gateway->options.memory_max};
+    out->connections_max = service->options->grpc_connections_max;
+    out->memory_max = (size_t)service->options->memory_max;
     if (!address_of(address, out, &loopback)) {
         snprintf(error, error_size,
                  "\"%s\" is no address for gRPC: expected HOST:PORT, HOST an IP address or localhost", address);
         return SLUICE_INVALID;
     }
-    if (loopback || gateway->options.insecure || (!auth_is_open(gateway->auth) && gateway->tls_key != NULL))
+    if (loopback || service->options->insecure || (!auth_is_open(service->auth) && out->key != NULL))
         return SLUICE_OK;
     snprintf(error, error_size,
              "gRPC on %s can be reached from other machines: give %s, or listen on 127.0.0.1, or take the risk with "
              "--insecure",
-             address, auth_is_open(gateway->auth) ? "--tokens FILE" : "--tls-certificate and --tls-key");
+             address, auth_is_open(service->auth) ? "--tokens FILE" : "--tls-certificate and --tls-key");
     return SLUICE_INVALID;
 }

@@ -61,7 +61,7 @@ static void attend_one(struct rpc *self, unsigned attention)
         method->ready(self);
 }
 
-static void attend_all(struct gateway_job *job)
+static void attend_all(struct service_job *job)
 {
     struct rpc_shared *self = (struct rpc_shared *)(void *)((char *)job - offsetof(struct rpc_shared, attend_job));
     pthread_mutex_lock(&self->lock);
@@ -104,7 +104,7 @@ void rpc__attend(struct rpc *self, enum rpc_attention attention)
         /* Where the loop has no room, the next call that needs it tries again. */
         shared->attend_job.run = attend_all;
         rpc__shared_ref(shared);
-        shared->attend_posted = gateway__post(shared->gateway, &shared->attend_job);
+        shared->attend_posted = service_post(shared->service, &shared->attend_job);
         if (!shared->attend_posted)
             rpc__shared_unref(shared);
     }

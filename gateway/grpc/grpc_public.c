@@ -31,7 +31,7 @@ static serving health_of(const struct rpc *rpc)
     const char *service = ((const Grpc__Health__V1__HealthCheckRequest *)rpc->request)->service;
     for (size_t i = 0; i < sizeof(with_store) / sizeof(with_store[0]); i++)
         if (strcmp(service, with_store[i]) == 0)
-            return sluice_ready(gateway__client(rpc->shared->gateway)) ? SERVING : NOT_SERVING;
+            return sluice_ready(rpc->shared->service->client) ? SERVING : NOT_SERVING;
     for (size_t i = 0; i < sizeof(without) / sizeof(without[0]); i++)
         if (strcmp(service, without[i]) == 0)
             return SERVING;
@@ -73,13 +73,13 @@ static void health_tell(struct rpc *self)
     }
 }
 
-static void health_tick(struct gateway_timer *timer)
+static void health_tick(struct service_timer *timer)
 {
     struct rpc_shared *shared =
         (struct rpc_shared *)(void *)((char *)timer - offsetof(struct rpc_shared, health_timer));
     for (struct rpc *rpc = shared->health_watchers; rpc != NULL; rpc = rpc->link)
         health_tell(rpc);
-    gateway__timer_set(shared->gateway, timer, clock_monotonic_ns() + HEALTH_PERIOD_NS);
+    service_timer_set(shared->service, timer, clock_monotonic_ns() + HEALTH_PERIOD_NS);
 }
 
 static void health_watch_start(struct rpc *self)
@@ -96,7 +96,7 @@ static void health_watch_start(struct rpc *self)
     shared->health_watchers = self;
     shared->health_timer.run = health_tick;
     if (self->link == NULL)
-        gateway__timer_set(shared->gateway, &shared->health_timer, clock_monotonic_ns() + HEALTH_PERIOD_NS);
+        service_timer_set(shared->service, &shared->health_timer, clock_monotonic_ns() + HEALTH_PERIOD_NS);
     health_tell(self);
 }
 
@@ -108,7 +108,7 @@ static void health_watch_gone(struct rpc *self)
         link = &(*link)->link;
     *link = self->link;
     if (shared->health_watchers == NULL)
-        gateway__timer_clear(shared->gateway, &shared->health_timer);
+        service_timer_clear(shared->service, &shared->health_timer);
     rpc_fail(self, SLUICE_UNAVAILABLE, "this gateway ends its streams");
 }
 

@@ -83,7 +83,7 @@ static void write_one(struct rpc *self, struct sluice_write *write, const struct
     write->call.admin = auth_internal(operation->key, operation->key_size);
     write->subject = auth_subject_name(self->subject);
     write->trace = self->traced ? &self->trace : NULL;
-    sluice_write(gateway__client(self->shared->gateway), write, done, self);
+    sluice_write(self->shared->service->client, write, done, self);
 }
 
 static void put_start(struct rpc *self)
@@ -164,7 +164,7 @@ static void batch_start(struct rpc *self)
     }
     write.subject = auth_subject_name(self->subject);
     write.trace = self->traced ? &self->trace : NULL;
-    sluice_write(gateway__client(self->shared->gateway), &write, batch_done, self);
+    sluice_write(self->shared->service->client, &write, batch_done, self);
 done:
     free(operations);
 }
@@ -193,7 +193,7 @@ static void get_start(struct rpc *self)
     if (after_ns > get.call.after_ns)
         get.call.after_ns = after_ns;
     get.call.admin = auth_internal(get.key, get.key_size);
-    sluice_get(gateway__client(self->shared->gateway), &get, get_done, self);
+    sluice_get(self->shared->service->client, &get, get_done, self);
 }
 
 static enum sluice_status list_pack(const struct rpc *self, const struct sluice_answer *answer, struct rpc_message *out)
@@ -215,7 +215,7 @@ static void list_start(struct rpc *self)
         return;
     list.call = rpc_call(self);
     list.call.admin = auth_internal(list.prefix, list.prefix_size);
-    sluice_list(gateway__client(self->shared->gateway), &list, list_done, self);
+    sluice_list(self->shared->service->client, &list, list_done, self);
 }
 
 static enum sluice_status snapshot_pack(const struct rpc *self, const struct sluice_answer *answer,
@@ -264,7 +264,7 @@ static void snapshot_start(struct rpc *self)
         goto done;
     snapshot.call = rpc_call(self);
     if (!snapshot_refused(self, &snapshot))
-        sluice_snapshot(gateway__client(self->shared->gateway), &snapshot, snapshot_done, self);
+        sluice_snapshot(self->shared->service->client, &snapshot, snapshot_done, self);
 done:
     free(names);
     free(sizes);

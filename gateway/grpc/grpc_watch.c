@@ -36,7 +36,7 @@ struct watch {
     struct watch *previous, *next;       /* of the hub's */
     struct sluice_watch *own;            /* NULL: none */
     char *cursor;                        /* behind the hub: to go on from; else NULL */
-    struct gateway_timer timer;          /* until all shards are reached */
+    struct service_timer timer;          /* until all shards are reached */
     bool opened;
     bool paused; /* the own watch */
 };
@@ -48,13 +48,13 @@ static void on_own_event(void *arg, const struct sluice_watch_event *event);
 
 static struct sluice_client *client_of(const struct watch *self)
 {
-    return gateway__client(self->rpc->shared->gateway);
+    return self->rpc->shared->service->client;
 }
 
 /* Stops what feeds it, and ends the call. */
 static void watch_finish(struct watch *self, enum sluice_status status, const char *detail)
 {
-    gateway__timer_clear(self->rpc->shared->gateway, &self->timer);
+    service_timer_clear(self->rpc->shared->service, &self->timer);
     hub_leave(self);
     if (self->own != NULL)
         sluice_watch_stop(self->own);
@@ -88,7 +88,7 @@ static void watch_open(struct watch *self, const char *cursor, uint64_t closed_n
     if (self->opened)
         return;
     self->opened = true;
-    gateway__timer_clear(self->rpc->shared->gateway, &self->timer);
+    service_timer_clear(self->rpc->shared->service, &self->timer);
     rpc_open(self->rpc);
     if (cursor == NULL || cursor[0] == '\0')
         return;
@@ -272,7 +272,7 @@ static enum sluice_status hub_join(struct watch *watch, char error[256])
 
 /* --- The call ----------------------------------------------------------------------------------------------------*/
 
-static void on_not_ready(struct gateway_timer *timer)
+static void on_not_ready(struct service_timer *timer)
 {
     struct watch *self = (struct watch *)(void *)((char *)timer - offsetof(struct watch, timer));
     watch_finish(self, SLUICE_UNAVAILABLE, "the watch did not reach all shards in time; try again");
@@ -341,7 +341,7 @@ static void watch_start(struct rpc *rpc)
     }
     *self = (struct watch){.rpc = rpc, .options = options, .timer.run = on_not_ready};
     rpc->state = self;
-    gateway__timer_set(rpc->shared->gateway, &self->timer, clock_monotonic_ns() + READY_NS);
+    service_timer_set(rpc->shared->service, &self->timer, clock_monotonic_ns() + READY_NS);
     status = options.cursor != NULL ? start_own(self, options.cursor, error) : hub_join(self, error);
     if (status != SLUICE_OK)
         watch_finish(self, status, error);

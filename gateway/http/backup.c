@@ -108,7 +108,7 @@ void backup__run(struct request *request)
         return;
     struct backup_state *self = calloc(1, sizeof(*self));
     if (self != NULL)
-        self->writer = archive_writer_create(request->gateway->client, &request->call, &wanted, on_part, self);
+        self->writer = archive_writer_create(request->service->client, &request->call, &wanted, on_part, self);
     if (self == NULL || self->writer == NULL) {
         free(self);
         reply__problem(request, SLUICE_MEMORY, "there is no memory for a stream now; try again");
@@ -212,7 +212,7 @@ static void on_admitted(void *arg, const struct sluice_answer *answer)
     if (answer->status != SLUICE_OK)
         on_restored(request, answer);
     else
-        archive_restore(request->gateway->client, &request->call, &self->block, self->versions, on_restored, request);
+        archive_restore(request->service->client, &request->call, &self->block, self->versions, on_restored, request);
 }
 
 /* One block of versions, checked. NULL: it has replied. */
@@ -264,7 +264,7 @@ static void restore_block(struct request *request, struct restore_gate *gate)
     if (gate->step == RESTORE_LONE_BLOCK)
         backup_id_text(block.id, gate->backup);
     gate->cut = cut != 0;
-    restore_gate_pass(request->gateway->client, &request->call, gate, on_admitted, request);
+    restore_gate_pass(request->service->client, &request->call, gate, on_admitted, request);
 }
 
 void restore__run(struct request *request)
@@ -277,5 +277,5 @@ void restore__run(struct request *request)
     else if (request->body.size > 0)
         reply__problem(request, SLUICE_INVALID, "a request with step has no body; send blocks without step");
     else
-        restore_gate_pass(request->gateway->client, &request->call, &gate, on_restored, request);
+        restore_gate_pass(request->service->client, &request->call, &gate, on_restored, request);
 }

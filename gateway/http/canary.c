@@ -14,7 +14,7 @@ void canary__share(struct request *request)
     bool good = json_object_size(json) == 1 && value > 0 && value < 1;
     json_decref(json);
     if (good)
-        sluice_lambda_canary(request->gateway->client, &request->call, request->key, value, reply__done, request);
+        sluice_lambda_canary(request->service->client, &request->call, request->key, value, reply__done, request);
     else
         reply__problem(request, SLUICE_INVALID,
                        "the body is {\"share\": 0.25}: the part of the keys that the canary has, more than 0 and less "
@@ -23,10 +23,10 @@ void canary__share(struct request *request)
 
 void canary__promote(struct request *request)
 {
-    sluice_lambda_promote(request->gateway->client, &request->call, request->key, reply__done, request);
+    sluice_lambda_promote(request->service->client, &request->call, request->key, reply__done, request);
 }
 
 void canary__drop(struct request *request)
 {
-    sluice_lambda_canary_drop(request->gateway->client, &request->call, request->key, reply__done, request);
+    sluice_lambda_canary_drop(request->service->client, &request->call, request->key, reply__done, request);
 }

@@ -37,7 +37,7 @@ bool pool__check_write(struct request *request)
 
 void pool__get(struct request *request)
 {
-    sluice_pool_get(request->gateway->client, &request->call, request->key, reply__done, request);
+    sluice_pool_get(request->service->client, &request->call, request->key, reply__done, request);
 }
 
 /* The document of the body, as text that ends with a zero byte; free it. NULL: it has replied. */
@@ -65,7 +65,7 @@ void pool__put(struct request *request)
     char *policy = read_policy(request);
     if (policy == NULL)
         return;
-    sluice_pool_put(request->gateway->client, &request->call, request->key, policy, reply__done, request);
+    sluice_pool_put(request->service->client, &request->call, request->key, policy, reply__done, request);
     free(policy);
 }
 
@@ -73,7 +73,7 @@ void pool__delete(struct request *request)
 {
     bool force = false;
     if (request__flag(request, "force", &force))
-        sluice_pool_delete(request->gateway->client, &request->call, request->key, force, reply__done, request);
+        sluice_pool_delete(request->service->client, &request->call, request->key, force, reply__done, request);
 }
 
 /* --- Lambdas --------------------------------------------------------------------------------------------------------
@@ -125,7 +125,7 @@ static enum MHD_Result on_part(void *arg, enum MHD_ValueKind kind, const char *k
     bool is_manifest = key != NULL && strcmp(key, "manifest") == 0;
     bool *seen = is_file ? &self->has_file : &self->has_manifest;
     struct collect *into = is_file ? &self->file : &self->manifest;
-    uint64_t limit = is_file ? self->request->gateway->options.value_bytes_max : MANIFEST_BYTES_MAX;
+    uint64_t limit = is_file ? self->request->service->options->value_bytes_max : MANIFEST_BYTES_MAX;
     if (!is_file && !is_manifest) {
         reply__problem(self->request, SLUICE_INVALID, "the form has the parts file and manifest, and no other");
         return MHD_NO;
@@ -189,7 +189,7 @@ bool lambda__upload_data(struct request *request, const char *data, size_t size)
 {
     struct upload *self = request->state;
     if (self->parts == NULL)
-        return collect__append(&self->file, data, size, request->gateway->options.value_bytes_max);
+        return collect__append(&self->file, data, size, request->service->options->value_bytes_max);
     if (MHD_post_process(self->parts, data, size) == MHD_YES)
         return true;
     if (!request->replied)
@@ -292,31 +292,31 @@ void lambda__upload(struct request *request)
                                               .manifest_json = manifest,
                                               .file = self->file.value,
                                               .file_size = self->file.size};
-        sluice_lambda_upload(request->gateway->client, &upload, reply__created, request);
+        sluice_lambda_upload(request->service->client, &upload, reply__created, request);
     }
     free(manifest);
 }
 
 void lambda__get(struct request *request)
 {
-    sluice_lambda_get(request->gateway->client, &request->call, request->key, reply__done, request);
+    sluice_lambda_get(request->service->client, &request->call, request->key, reply__done, request);
 }
 
 void lambda__delete(struct request *request)
 {
     bool force = false;
     if (request__flag(request, "force", &force))
-        sluice_lambda_delete(request->gateway->client, &request->call, request->key, force, reply__done, request);
+        sluice_lambda_delete(request->service->client, &request->call, request->key, force, reply__done, request);
 }
 
 void lambda__enable(struct request *request)
 {
-    sluice_lambda_action(request->gateway->client, &request->call, request->key, "enable", reply__done, request);
+    sluice_lambda_action(request->service->client, &request->call, request->key, "enable", reply__done, request);
 }
 
 void lambda__rollback(struct request *request)
 {
-    sluice_lambda_action(request->gateway->client, &request->call, request->key, "rollback", reply__done, request);
+    sluice_lambda_action(request->service->client, &request->call, request->key, "rollback", reply__done, request);
 }
 
 /* As in paths, one slash before it is ignored. NULL: all keys. */
@@ -348,7 +348,7 @@ static void change_parked(struct request *request, bool skip)
     struct sluice_lambda_parked parked = {.call = request->call, .name = request->key, .skip = skip};
     parked.key = parked_key(request, &parked.key_size);
     if (request__number(request, "version", 1, INT64_MAX, &parked.version))
-        sluice_lambda_parked(request->gateway->client, &parked, reply__done, request);
+        sluice_lambda_parked(request->service->client, &parked, reply__done, request);
 }
 
 void lambda__replay(struct request *request)
@@ -363,5 +363,5 @@ void lambda__skip(struct request *request)
 
 void lambda__disable(struct request *request)
 {
-    sluice_lambda_action(request->gateway->client, &request->call, request->key, "disable", reply__done, request);
+    sluice_lambda_action(request->service->client, &request->call, request->key, "disable", reply__done, request);
 }

@@ -44,7 +44,7 @@ static void read_chunk(struct download *self, const struct sluice_object *object
     if (self->request->replied && call.timeout_ms < CHUNK_TIMEOUT_MS)
         call.timeout_ms = CHUNK_TIMEOUT_MS;
     self->busy = true;
-    sluice_large_read(self->request->gateway->client, &call, object, self->offset, left < room ? left : room, on_chunk,
+    sluice_large_read(self->request->service->client, &call, object, self->offset, left < room ? left : room, on_chunk,
                       self);
 }
 
@@ -59,7 +59,7 @@ static ssize_t on_read(void *arg, uint64_t position, char *out, size_t size)
         self->sending = self->next;
         self->next = (struct piece){0};
     }
-    self->failed = self->failed || request->gateway->closing;
+    self->failed = self->failed || request->service->closing;
     if (!self->failed && !self->busy && self->next.value == NULL && self->offset < self->end)
         read_chunk(self, &self->object);
     if (self->failed) {
@@ -75,7 +75,7 @@ static ssize_t on_read(void *arg, uint64_t position, char *out, size_t size)
     memcpy(out, self->sending.data, size);
     self->sending.data += size;
     self->sending.size -= size;
-    request->gateway->metrics.sent_bytes += size;
+    request->service->metrics.sent_bytes += size;
     return (ssize_t)size;
 }
 

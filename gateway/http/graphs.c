@@ -23,26 +23,26 @@ static char *read_text(struct request *request, const char *what)
 
 void graph__get(struct request *request)
 {
-    sluice_graph_get(request->gateway->client, &request->call, request->key, reply__done, request);
+    sluice_graph_get(request->service->client, &request->call, request->key, reply__done, request);
 }
 
 void graph__put(struct request *request)
 {
     char *document = read_text(request, "a graph");
     if (document != NULL)
-        sluice_graph_put(request->gateway->client, &request->call, request->key, document, reply__done, request);
+        sluice_graph_put(request->service->client, &request->call, request->key, document, reply__done, request);
     free(document);
 }
 
 void graph__delete(struct request *request)
 {
-    sluice_graph_delete(request->gateway->client, &request->call, request->key, reply__done, request);
+    sluice_graph_delete(request->service->client, &request->call, request->key, reply__done, request);
 }
 
 void lambda__configure(struct request *request)
 {
     char *config = read_text(request, "a configuration");
     if (config != NULL)
-        sluice_lambda_configure(request->gateway->client, &request->call, request->key, config, reply__done, request);
+        sluice_lambda_configure(request->service->client, &request->call, request->key, config, reply__done, request);
     free(config);
 }

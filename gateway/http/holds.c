@@ -14,7 +14,7 @@ bool hold__check_read(struct request *request)
 
 void hold__get(struct request *request)
 {
-    sluice_hold_get(request->gateway->client, &request->call, request->key, reply__done, request);
+    sluice_hold_get(request->service->client, &request->call, request->key, reply__done, request);
 }
 
 /* NULL: it has replied. */
@@ -39,7 +39,7 @@ void hold__put(struct request *request)
     uint64_t at = 0;
     json_t *json = read_hold(request, "{\"at\": TIME}, or {} for now");
     if (json != NULL && request__json_time(request, "at", json_object_get(json, "at"), &at))
-        sluice_hold_put(request->gateway->client, &request->call, request->key, at, reply__done, request);
+        sluice_hold_put(request->service->client, &request->call, request->key, at, reply__done, request);
     json_decref(json);
 }
 
@@ -55,11 +55,11 @@ void hold__post(struct request *request)
         reply__problem(request, SLUICE_INVALID,
                        "\"name\" must be 1 to 64 of the characters a-z A-Z 0-9 _ - . : and not start with a dot");
     else if (request__json_time(request, "at", json_object_get(json, "at"), &at))
-        sluice_hold_put(request->gateway->client, &request->call, json_string_value(name), at, reply__created, request);
+        sluice_hold_put(request->service->client, &request->call, json_string_value(name), at, reply__created, request);
     json_decref(json);
 }
 
 void hold__delete(struct request *request)
 {
-    sluice_hold_delete(request->gateway->client, &request->call, request->key, reply__done, request);
+    sluice_hold_delete(request->service->client, &request->call, request->key, reply__done, request);
 }

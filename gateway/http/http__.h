@@ -7,17 +7,15 @@
 #define GATEWAY_HTTP___H
 
 #include <microhttpd.h>
-#include <stdatomic.h>
 
 #include "core/base/clock.h"
-#include "gateway/gateway.h"
+#include "gateway/http/http.h"
 #include "gateway/service/auth.h"
 #include "gateway/service/metrics.h"
 #include "gateway/service/service.h"
 #include "gateway/text/emit.h"
 #include "gateway/text/parse.h"
 
-#define HTTP_VALUE_BYTES_MAX  (64u << 20)
 #define HTTP_TARGET_BYTES_MAX 6144u        /* 414 beyond; a key of 1,024 bytes needs 3,072 when encoded */
 #define HTTP_HEADER_BYTES_MAX (8u << 10)   /* 431 beyond */
 #define HTTP_POOL_BYTES       (14u << 10)  /* of a connection: headers both ways, read and chunk buffers */
@@ -77,7 +75,7 @@ const struct route *route__match(const char *path, size_t size, const char **tai
 /* Bytes that come in pieces, gathered in one value. A batch or a block of a backup can be longer than any value. */
 struct collect {
     struct sluice_value *value; /* NULL: nothing yet, or see `beyond` */
-    uint8_t *beyond;            /* in its place, for a capacity over HTTP_VALUE_BYTES_MAX */
+    uint8_t *beyond;            /* in its place, for a capacity over SERVICE_VALUE_BYTES_MAX */
     uint32_t capacity, size;
 };
 
@@ -93,7 +91,8 @@ struct headers {
 enum stage { STAGE_NEW, STAGE_BODY, STAGE_RUNNING };
 
 struct request {
-    struct gateway *gateway;
+    struct service *service;
+    struct http_server *server;
     struct MHD_Connection *connection;
     struct peer *peer;
     const struct route *route;         /* NULL: none */
@@ -106,7 +105,7 @@ struct request {
     bool http_1_0;
     bool unframed;                   /* where its body ends is in doubt, so nothing more is read from the connection */
     bool broken;                     /* no memory for an answer: the connection is closed */
-    struct request *previous, *next; /* of gateway.in_flight */
+    struct request *previous, *next; /* of server.in_flight */
     uint64_t started_ns;
     unsigned status;
 
@@ -128,7 +127,7 @@ struct request {
     struct upload *upload;     /* NULL: the body is collected */
     struct download *download; /* NULL: no large value is being sent */
     struct MHD_Response *held; /* an answer that waits */
-    uint64_t memory;           /* what it has taken of gateway.memory */
+    uint64_t memory;           /* what it has taken of service.memory */
 
     void *state; /* the handler's, freed by release */
     void (*release)(struct request *request);
@@ -147,46 +146,29 @@ struct peer {
     bool unread;             /* it closes while the client may still be sending */
 };
 
-struct gateway {
-    struct gateway_options options; /* its value_bytes_max is that of one write: at most HTTP_VALUE_BYTES_MAX */
-    uint64_t object_bytes_max;      /* of a value that goes in chunks */
-    struct sluice_client *client;
-    struct auth *auth;
+struct http_server {
+    struct service *service;
     struct MHD_Daemon *daemon;
-    struct gateway_grpc *grpc;
-    struct queue *jobs;
     struct linger_set *linger;
     struct request *in_flight;
-    int epoll_fd, stop_fd, listen_fd;
+    int epoll_fd, listen_fd;
     uint16_t port;
-    bool loopback;     /* what it listens on */
-    bool check_origin; /* no tokens: Host and Origin are the only shield */
-    atomic_uint stops; /* calls of gateway_stop */
-    bool draining;
+    bool loopback;                       /* what it listens on */
+    bool check_origin;                   /* no tokens: Host and Origin are the only shield */
     bool resumed;                        /* connections wait for libmicrohttpd's next turn */
-    bool closing;                        /* the client is being closed: nothing may be started any more */
-    uint64_t now_ns;                     /* of this turn of the loop */
-    uint64_t memory;                     /* of bodies and answers under way */
-    uint64_t requests;                   /* under way */
-    struct gateway_timer *timers;        /* sorted by due_ns */
     struct peer *waiting, *waiting_last; /* for a request, the longest first */
     struct peer *uploading, *uploading_last;
-    struct gateway_timer waiting_timer, uploading_timer, stream_timer;
+    struct service_timer waiting_timer, uploading_timer, stream_timer;
     struct stream *streams;
     struct stream *wakes, *wakes_last; /* that have something for a client that waits, the first come first */
     struct hub *hubs;
-    struct metrics metrics;
     char *tls_certificate, *tls_key;
 };
 
 /* --- server.c: libmicrohttpd ------------------------------------------------------------------------------------- */
 
-enum sluice_status server__start(struct gateway *self, char *error, size_t error_size) SLUICE_MUST_CHECK;
-/* No new connections. */
-void server__quiesce(struct gateway *self);
-void server__stop(struct gateway *self);
-/* Logs every request that is still in flight as cut off. */
-void server__log_cut(const struct gateway *self);
+enum sluice_status server__start(struct http_server *self, char *error, size_t error_size) SLUICE_MUST_CHECK;
+void server__stop(struct http_server *self);
 /* Pausing is allowed only within a callback of libmicrohttpd for this request. */
 void server__pause_body(struct request *request, bool pause);
 /* Takes `bytes` of the memory that all requests share; false where there is none left. Given back with the request. */
@@ -194,7 +176,7 @@ bool request__charge(struct request *request, uint64_t bytes);
 
 /* --- request.c ---------------------------------------------------------------------------------------------------- */
 
-struct request *request__create(struct gateway *gateway, struct MHD_Connection *connection, const char *target);
+struct request *request__create(struct http_server *server, struct MHD_Connection *connection, const char *target);
 void request__destroy(struct request *request);
 /* Reads headers, finds the operation, checks query, key, rights and conditions. False: it has replied. */
 bool request__open(struct request *request);
@@ -223,8 +205,8 @@ void collect__free(struct collect *self);
 /* --- origin.c ----------------------------------------------------------------------------------------------------- */
 
 /* Host and Origin. NULL, or a sentence that says why the request is refused. */
-const char *origin__error(const struct gateway *gateway, const struct request *request);
-bool origin__allowed(const struct gateway *gateway, const char *origin);
+const char *origin__error(const struct http_server *server, const struct request *request);
+bool origin__allowed(const struct http_server *server, const char *origin);
 
 /* --- reply.c ------------------------------------------------------------------------------------------------------ */
 

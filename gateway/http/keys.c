@@ -5,7 +5,7 @@
 
 void key__get(struct request *request)
 {
-    sluice_lambda_key_get(request->gateway->client, &request->call, request->key, reply__done, request);
+    sluice_lambda_key_get(request->service->client, &request->call, request->key, reply__done, request);
 }
 
 /* {"public_key": PEM}; what GET answers with can be put. */
@@ -19,11 +19,11 @@ void key__put(struct request *request)
         reply__problem(request, SLUICE_INVALID,
                        "a key is a JSON object: {\"public_key\": what openssl pkey -in KEYFILE -pubout writes}");
     else
-        sluice_lambda_key_put(request->gateway->client, &request->call, request->key, public_key, reply__done, request);
+        sluice_lambda_key_put(request->service->client, &request->call, request->key, public_key, reply__done, request);
     json_decref(json);
 }
 
 void key__delete(struct request *request)
 {
-    sluice_lambda_key_delete(request->gateway->client, &request->call, request->key, reply__done, request);
+    sluice_lambda_key_delete(request->service->client, &request->call, request->key, reply__done, request);
 }

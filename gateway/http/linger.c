@@ -21,8 +21,8 @@ struct lingering {
 };
 
 struct linger_set {
-    struct gateway_timer timer; /* first, so that the timer is the object */
-    struct gateway *gateway;
+    struct service_timer timer; /* first, so that the timer is the object */
+    struct service *service;
     int epoll_fd;
     struct lingering sockets[SOCKETS_MAX];
 };
@@ -36,7 +36,7 @@ static void release(struct linger_set *self, struct lingering *socket)
     *socket = (struct lingering){.fd = -1};
 }
 
-static void expire(struct gateway_timer *timer)
+static void expire(struct service_timer *timer)
 {
     struct linger_set *self = (struct linger_set *)timer;
     uint64_t now = clock_monotonic_ns();
@@ -47,10 +47,10 @@ static void expire(struct gateway_timer *timer)
         any = any || socket->fd >= 0;
     }
     if (any)
-        gateway__timer_set(self->gateway, timer, now + NS_PER_S);
+        service_timer_set(self->service, timer, now + NS_PER_S);
 }
 
-struct linger_set *linger_create(struct gateway *gateway)
+struct linger_set *linger_create(struct service *service)
 {
     struct linger_set *self = calloc(1, sizeof(*self));
     if (self == NULL)
@@ -60,7 +60,7 @@ struct linger_set *linger_create(struct gateway *gateway)
         free(self);
         return NULL;
     }
-    self->gateway = gateway;
+    self->service = service;
     self->timer.run = expire;
     for (size_t i = 0; i < SOCKETS_MAX; i++)
         self->sockets[i].fd = -1;
@@ -71,7 +71,7 @@ void linger_destroy(struct linger_set *self)
 {
     if (self == NULL)
         return;
-    gateway__timer_clear(self->gateway, &self->timer);
+    service_timer_clear(self->service, &self->timer);
     for (size_t i = 0; i < SOCKETS_MAX; i++)
         release(self, &self->sockets[i]);
     close(self->epoll_fd);
@@ -118,5 +118,5 @@ void linger_add(struct linger_set *self, int fd)
     if (epoll_ctl(self->epoll_fd, EPOLL_CTL_ADD, copy, &event) != 0)
         release(self, socket);
     else if (!self->timer.armed)
-        gateway__timer_set(self->gateway, &self->timer, now + NS_PER_S);
+        service_timer_set(self->service, &self->timer, now + NS_PER_S);
 }

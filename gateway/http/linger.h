@@ -4,11 +4,11 @@
 #ifndef GATEWAY_LINGER_H
 #define GATEWAY_LINGER_H
 
-struct gateway;
+struct service;
 struct linger_set;
 
 /* NULL: out of memory or descriptors. */
-struct linger_set *linger_create(struct gateway *gateway);
+struct linger_set *linger_create(struct service *service);
 /* Closes every socket that still lingers. NULL is ignored. */
 void linger_destroy(struct linger_set *self);
 /* Readable when linger_process has work. */

@@ -111,7 +111,7 @@ void list__run(struct request *request)
 {
     struct sluice_list list;
     if (read_list(request, &list))
-        sluice_list(request->gateway->client, &list, on_list, request);
+        sluice_list(request->service->client, &list, on_list, request);
 }
 
 /* --- History --------------------------------------------------------------------------------------------------------
@@ -339,7 +339,7 @@ static void emit_version(struct emit *out, const struct sluice_object *object, c
 {
     char cursor[SLUICE_RANGE_POSITION_BYTES];
     if (self->many)
-        sluice_range_position(self->request->gateway->client, object, to_ns, cursor);
+        sluice_range_position(self->request->service->client, object, to_ns, cursor);
     if (self->format == FORMAT_MULTIPART) {
         emit_part(out, object, self->boundary, self->many ? cursor : NULL);
         return;
@@ -444,7 +444,7 @@ static void ask_range(struct history_state *self)
         range.cursor = self->cursor;
     range.limit = (uint32_t)(self->left < RANGE_PAGE ? self->left : RANGE_PAGE);
     self->asking = true;
-    sluice_range(self->request->gateway->client, &range, on_page, self);
+    sluice_range(self->request->service->client, &range, on_page, self);
 }
 
 static void ask_page(struct history_state *self)
@@ -463,7 +463,7 @@ static void ask_page(struct history_state *self)
     history.limit = (uint32_t)(self->left < STREAM_PAGE ? self->left : STREAM_PAGE);
     sample__narrow(&self->sample, &history);
     self->asking = true;
-    sluice_history(self->request->gateway->client, &history, on_page, self);
+    sluice_history(self->request->service->client, &history, on_page, self);
 }
 
 static void release_history(struct request *request)
@@ -508,7 +508,7 @@ void history__run(struct request *request)
         !sample__init(&sample, request, &history, wanted_format(request) != FORMAT_JSON))
         return;
     if (wanted_format(request) == FORMAT_JSON)
-        sluice_history(request->gateway->client, &history, on_history, request);
+        sluice_history(request->service->client, &history, on_history, request);
     else
         stream_history(request, wanted_format(request), &sample, values, history.limit);
 }
@@ -520,7 +520,7 @@ void range__run(struct request *request)
     if (!read_range(request, &range, &values))
         return;
     if (wanted_format(request) == FORMAT_JSON)
-        sluice_range(request->gateway->client, &range, on_history, request);
+        sluice_range(request->service->client, &range, on_history, request);
     else
         stream_history(request, wanted_format(request), NULL, values, range.limit);
 }

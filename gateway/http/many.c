@@ -212,7 +212,7 @@ void snapshot__run(struct request *request)
         snapshot.prefixes = prefixes.texts;
         snapshot.prefix_sizes = prefixes.sizes;
         snapshot.prefix_count = prefixes.count;
-        sluice_snapshot(request->gateway->client, &snapshot, on_snapshot, request);
+        sluice_snapshot(request->service->client, &snapshot, on_snapshot, request);
     }
     names_free(&keys);
     names_free(&prefixes);
@@ -340,9 +340,9 @@ static bool read_data(struct request *request, size_t i, const json_t *json, str
         reply__problem(request, SLUICE_INVALID, "operations[%zu]: data is base64 with its padding", i);
         return false;
     }
-    if (operation->data_size > request->gateway->options.value_bytes_max) {
+    if (operation->data_size > request->service->options->value_bytes_max) {
         reply__problem(request, SLUICE_TOO_LARGE, "operations[%zu]: the value is larger than the limit of %llu bytes",
-                       i, (unsigned long long)request->gateway->options.value_bytes_max);
+                       i, (unsigned long long)request->service->options->value_bytes_max);
         return false;
     }
     operation->data = NULL;
@@ -471,7 +471,7 @@ void batch__run(struct request *request)
             .into = SLUICE_INTO_STORED,
             .trace = request__trace(request, &trace),
         };
-        sluice_write(request->gateway->client, &write, on_batch, request);
+        sluice_write(request->service->client, &write, on_batch, request);
     }
     for (size_t i = 0; batch != NULL && i < batch->count; i++) {
         if (batch->values[i] != NULL)

@@ -92,7 +92,7 @@ static void change(struct request *request, const char *name, json_t *document, 
     if (text == NULL)
         reply__problem(request, SLUICE_MEMORY, "there is no memory for this request now; try again");
     else
-        sluice_node_change(request->gateway->client, &request->call, name, text, done, request);
+        sluice_node_change(request->service->client, &request->call, name, text, done, request);
     free(text);
 }
 
@@ -162,7 +162,7 @@ void nodes__transfer(struct request *request)
     if (good && text == NULL)
         reply__problem(request, SLUICE_MEMORY, "there is no memory for this request now; try again");
     else if (good)
-        sluice_transfer(request->gateway->client, &request->call, text, reply__done, request);
+        sluice_transfer(request->service->client, &request->call, text, reply__done, request);
     free(text);
 }
 
@@ -177,6 +177,6 @@ void nodes__recover(struct request *request)
     if (text == NULL)
         reply__problem(request, SLUICE_MEMORY, "there is no memory for this request now; try again");
     else
-        sluice_recover(request->gateway->client, &request->call, text, reply__done, request);
+        sluice_recover(request->service->client, &request->call, text, reply__done, request);
     free(text);
 }

@@ -119,7 +119,7 @@ bool object__check_put(struct request *request)
     const char *error = set_media(&request->headers, &put, storage), *length = request->headers.content_length;
     uint64_t size;
     if (error == NULL && put.content_type_size > SLUICE_LARGE_TYPE_BYTES_MAX && length != NULL &&
-        parse_u64(length, strlen(length), &size) && size > HTTP_VALUE_BYTES_MAX)
+        parse_u64(length, strlen(length), &size) && size > SERVICE_VALUE_BYTES_MAX)
         error = "the content type of a value over 64 MiB is limited to 202 bytes";
     if (error != NULL) {
         reply__problem(request, SLUICE_INVALID, "%s", error);
@@ -240,7 +240,7 @@ static void send_write(struct request *request, enum plan plan, uint64_t version
     if (request->upload != NULL)
         upload__commit(request, &write, on_written);
     else
-        sluice_write(request->gateway->client, &write, on_written, request);
+        sluice_write(request->service->client, &write, on_written, request);
 }
 
 static void on_written(void *arg, const struct sluice_answer *answer)
@@ -301,7 +301,7 @@ static void on_present(void *arg, const struct sluice_answer *answer)
 static void resolve(struct request *request)
 {
     struct sluice_get get = {.call = request->call, .key = request->key, .key_size = request->key_size, .head = true};
-    sluice_get(request->gateway->client, &get, on_present, request);
+    sluice_get(request->service->client, &get, on_present, request);
 }
 
 static void release_state(struct request *request)
@@ -428,7 +428,7 @@ static void fill_get(const struct request *request, struct sluice_get *out)
     if (text != NULL && !clock_parse(text, size, &out->at_ns))
         out->at_ns = 0;
     out->by_object_time = request->object_clock;
-    if (memento_time(request, &out->at_ns) && out->at_ns >= sluice_now_ns(request->gateway->client))
+    if (memento_time(request, &out->at_ns) && out->at_ns >= sluice_now_ns(request->service->client))
         out->at_ns = 0;
     text = request__parameter(request, "since", &size);
     if (text != NULL && !parse_tag(text, size, &out->since_epoch, &out->since))
@@ -539,7 +539,7 @@ static void reply_value(struct request *request, const struct sluice_object *obj
         reply__problem(request, SLUICE_BUSY, "too many answers are under way at once; try again");
         return;
     }
-    request->gateway->metrics.sent_bytes += object->data_size;
+    request->service->metrics.sent_bytes += object->data_size;
     if (object->value != NULL && object->data_size > 0)
         response = MHD_create_response_from_buffer_with_free_callback_cls(
             object->data_size, (void *)(uintptr_t)object->data, unref_value, sluice_value_ref(object->value));
@@ -649,7 +649,7 @@ static void on_part(void *arg, const struct sluice_answer *answer)
         struct sluice_get get;
         fill_get(request, &get);
         get.head = true;
-        sluice_get(request->gateway->client, &get, on_size_of_range_error, request);
+        sluice_get(request->service->client, &get, on_size_of_range_error, request);
     }
 }
 
@@ -721,7 +721,7 @@ static void on_facts(void *arg, const struct sluice_answer *answer)
     if (request->headers.range != NULL && range_stands(request, object) && !parse_range(request->headers.range, &range))
         range.kind = PARSE_RANGE_NONE;
     if (range.kind == PARSE_RANGE_NONE) {
-        sluice_get(request->gateway->client, &get, on_value, request);
+        sluice_get(request->service->client, &get, on_value, request);
         return;
     }
     uint64_t last = range.last;
@@ -736,7 +736,7 @@ static void on_facts(void *arg, const struct sluice_answer *answer)
         get.offset = range.first;
         get.length = last == UINT64_MAX ? 0 : last - range.first + 1;
     }
-    sluice_get(request->gateway->client, &get, on_part, request);
+    sluice_get(request->service->client, &get, on_part, request);
 }
 
 void object__get(struct request *request)
@@ -756,7 +756,7 @@ void object__get(struct request *request)
         get.offset = range.first;
         get.length = range.last == UINT64_MAX ? 0 : range.last - range.first + 1;
     }
-    sluice_get(request->gateway->client, &get,
+    sluice_get(request->service->client, &get,
                facts_first                      ? on_facts
                : range.kind == PARSE_RANGE_FROM ? on_part
                                                 : on_value,

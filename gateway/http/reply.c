@@ -22,7 +22,7 @@ void reply__sandbox(struct MHD_Response *response)
 static void add_origin_headers(struct request *request, struct MHD_Response *response)
 {
     const char *origin = request->headers.origin;
-    if (origin == NULL || !origin__allowed(request->gateway, origin))
+    if (origin == NULL || !origin__allowed(request->server, origin))
         return;
     reply__header(response, "Access-Control-Allow-Origin", origin);
     reply__header(response, "Access-Control-Expose-Headers",
@@ -53,11 +53,11 @@ void reply__response(struct request *request, unsigned status, struct MHD_Respon
     request->status = status;
     if (response == NULL)
         request->broken = true;
-    else if (request->gateway->options.origin_count > 0)
+    else if (request->service->options->origin_count > 0)
         add_origin_headers(request, response);
     if (response != NULL && request->closed != NULL)
         reply__header(response, "Sluice-Closed", request->closed);
-    if (response != NULL && (request->unframed || request->gateway->draining))
+    if (response != NULL && (request->unframed || request->service->draining))
         reply__header(response, "Connection", "close");
     if (request->stage != STAGE_RUNNING) {
         request->held = response;
@@ -70,7 +70,7 @@ void reply__response(struct request *request, unsigned status, struct MHD_Respon
     }
     if (request->suspended) {
         request->suspended = false;
-        request->gateway->resumed = true;
+        request->server->resumed = true;
         MHD_resume_connection(request->connection);
     }
 }

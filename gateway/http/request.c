@@ -10,7 +10,7 @@
 #include "gateway/http/large.h"
 #include "gateway/text/media.h"
 
-struct request *request__create(struct gateway *gateway, struct MHD_Connection *connection, const char *target)
+struct request *request__create(struct http_server *server, struct MHD_Connection *connection, const char *target)
 {
     /* The target itself, its path decoded, its query decoded, each with a zero byte. */
     size_t size = strlen(target), storage = 2 * size + 4;
@@ -18,22 +18,23 @@ struct request *request__create(struct gateway *gateway, struct MHD_Connection *
     if (request == NULL)
         return NULL;
     memset(request, 0, sizeof(*request));
-    request->gateway = gateway;
+    request->service = server->service;
+    request->server = server;
     request->connection = connection;
     request->started_ns = clock_monotonic_ns();
     request->storage_size = size;
     memcpy(request->storage, target, size + 1);
-    request->next = gateway->in_flight;
+    request->next = server->in_flight;
     if (request->next != NULL)
         request->next->previous = request;
-    gateway->in_flight = request;
-    gateway->requests++;
+    server->in_flight = request;
+    server->service->metrics.in_flight++;
     return request;
 }
 
 void request__destroy(struct request *request)
 {
-    struct gateway *gateway = request->gateway;
+    struct http_server *server = request->server;
     if (request->release != NULL)
         request->release(request);
     upload__close(request);
@@ -41,10 +42,10 @@ void request__destroy(struct request *request)
     if (request->held != NULL)
         MHD_destroy_response(request->held);
     collect__free(&request->body);
-    ASSERT(gateway->memory >= request->memory && gateway->requests > 0);
-    gateway->memory -= request->memory;
-    gateway->requests--;
-    *(request->previous != NULL ? &request->previous->next : &gateway->in_flight) = request->next;
+    ASSERT(server->service->memory >= request->memory && server->service->metrics.in_flight > 0);
+    server->service->memory -= request->memory;
+    server->service->metrics.in_flight--;
+    *(request->previous != NULL ? &request->previous->next : &server->in_flight) = request->next;
     if (request->next != NULL)
         request->next->previous = request->previous;
     free(request);
@@ -278,7 +279,7 @@ static bool find_operation(struct request *request, const char **tail, size_t *t
 static bool is_preflight(const struct request *request)
 {
     return request->method == METHOD_OPTIONS && request->headers.origin != NULL &&
-           request->headers.request_method != NULL && origin__allowed(request->gateway, request->headers.origin);
+           request->headers.request_method != NULL && origin__allowed(request->server, request->headers.origin);
 }
 
 static bool reply_preflight(struct request *request)
@@ -304,11 +305,11 @@ static bool may_upload(const struct request *request)
 
 static uint64_t body_limit(const struct request *request)
 {
-    uint64_t values = request->gateway->options.value_bytes_max;
+    uint64_t values = request->service->options->value_bytes_max;
     switch (request->operation->body) {
     case BODY_VALUE:
     case BODY_CHUNKS:
-        return may_upload(request) ? request->gateway->object_bytes_max - upload__offset(request) : values;
+        return may_upload(request) ? request->service->object_bytes_max - upload__offset(request) : values;
     case BODY_LAMBDA:
         return values + HTTP_JSON_BYTES_MAX;
     case BODY_BATCH: /* values in base64 */
@@ -331,7 +332,7 @@ static void collect_shared(struct request *request, uint64_t size)
     uint64_t reserved = size;
     if (size < SHARED_BYTES_MIN)
         return;
-    for (const struct peer *peer = request->gateway->uploading; peer != NULL; peer = peer->next)
+    for (const struct peer *peer = request->server->uploading; peer != NULL; peer = peer->next)
         if (shared_is_value((struct buf *)(void *)peer->request->body.value))
             reserved += peer->request->body.capacity;
     if (reserved > SHARED_BODIES_BYTES_MAX)
@@ -349,7 +350,7 @@ static bool check_length(struct request *request)
         return true;
     if (size > request->body_limit && request__parameter(request, "upload", NULL) != NULL) {
         reply__problem(request, SLUICE_TOO_LARGE, HTTP_UPLOAD_LIMIT_FORMAT,
-                       (unsigned long long)request->gateway->object_bytes_max);
+                       (unsigned long long)request->service->object_bytes_max);
         return false;
     }
     if (size > request->body_limit) {
@@ -357,7 +358,8 @@ static bool check_length(struct request *request)
                        (unsigned long long)size, (unsigned long long)request->body_limit);
         return false;
     }
-    if (may_upload(request) && (size > HTTP_VALUE_BYTES_MAX || request__parameter(request, "upload", NULL) != NULL)) {
+    if (may_upload(request) &&
+        (size > SERVICE_VALUE_BYTES_MAX || request__parameter(request, "upload", NULL) != NULL)) {
         if (!upload__open(request))
             reply__problem(request, SLUICE_BUSY, "there is no memory for an upload now; try again");
         return request->upload != NULL;
@@ -398,7 +400,7 @@ static bool log_in(struct request *request)
 {
     const char *why;
     const char *authorization = request->headers.authorization;
-    enum sluice_status status = auth_login(request->gateway->auth, authorization,
+    enum sluice_status status = auth_login(request->service->auth, authorization,
                                            authorization != NULL ? strlen(authorization) : 0, &request->subject, &why);
     if (status != SLUICE_OK)
         reply__problem(request, status, "%s", why);
@@ -421,7 +423,7 @@ bool request__open(struct request *request)
         reply__problem(request, SLUICE_INVALID, "the request's target is a path that begins with a slash");
         return false;
     }
-    const char *foreign = origin__error(request->gateway, request);
+    const char *foreign = origin__error(request->server, request);
     if (foreign != NULL) {
         reply__problem(request, SLUICE_FORBIDDEN, "%s", foreign);
         return false;
@@ -540,7 +542,7 @@ bool collect__reserve(struct collect *self, uint64_t extra, uint64_t limit)
     if (capacity > limit)
         capacity = limit;
     struct collect grown = {.capacity = (uint32_t)capacity, .size = self->size};
-    if (capacity > HTTP_VALUE_BYTES_MAX)
+    if (capacity > SERVICE_VALUE_BYTES_MAX)
         grown.beyond = malloc(capacity);
     else
         grown.value = sluice_value_create(grown.capacity);

@@ -20,11 +20,11 @@
 
 /* --- Connections ------------------------------------------------------------------------------------------------- */
 
-static void peer_leave(struct gateway *gateway, struct peer *peer)
+static void peer_leave(struct http_server *server, struct peer *peer)
 {
     if (peer->list == NULL)
         return;
-    struct peer **last = peer->list == &gateway->waiting ? &gateway->waiting_last : &gateway->uploading_last;
+    struct peer **last = peer->list == &server->waiting ? &server->waiting_last : &server->uploading_last;
     if (peer->previous != NULL)
         peer->previous->next = peer->next;
     else
@@ -36,11 +36,11 @@ static void peer_leave(struct gateway *gateway, struct peer *peer)
     peer->list = NULL;
 }
 
-static void peer_enter(struct gateway *gateway, struct peer *peer, struct peer **list)
+static void peer_enter(struct http_server *server, struct peer *peer, struct peer **list)
 {
-    peer_leave(gateway, peer);
-    struct peer **last = list == &gateway->waiting ? &gateway->waiting_last : &gateway->uploading_last;
-    peer->since_ns = gateway->now_ns;
+    peer_leave(server, peer);
+    struct peer **last = list == &server->waiting ? &server->waiting_last : &server->uploading_last;
+    peer->since_ns = server->service->now_ns;
     peer->list = list;
     peer->next = NULL;
     peer->previous = *last;
@@ -58,25 +58,25 @@ static void peer_cut(struct peer *peer)
 }
 
 /* A client may send a byte now and then and so keep the library's own timeout away; here the whole counts. */
-static void on_waiting_timer(struct gateway_timer *timer)
+static void on_waiting_timer(struct service_timer *timer)
 {
-    struct gateway *self = (struct gateway *)((char *)timer - offsetof(struct gateway, waiting_timer));
+    struct http_server *self = (struct http_server *)((char *)timer - offsetof(struct http_server, waiting_timer));
     struct peer *peer;
-    while ((peer = self->waiting) != NULL && self->now_ns >= peer->since_ns + HTTP_HEADERS_NS) {
+    while ((peer = self->waiting) != NULL && self->service->now_ns >= peer->since_ns + HTTP_HEADERS_NS) {
         peer_cut(peer);
         peer_leave(self, peer);
     }
     if (peer != NULL)
-        gateway__timer_set(self, timer, peer->since_ns + HTTP_HEADERS_NS);
+        service_timer_set(self->service, timer, peer->since_ns + HTTP_HEADERS_NS);
 }
 
-static void on_uploading_timer(struct gateway_timer *timer)
+static void on_uploading_timer(struct service_timer *timer)
 {
-    struct gateway *self = (struct gateway *)((char *)timer - offsetof(struct gateway, uploading_timer));
+    struct http_server *self = (struct http_server *)((char *)timer - offsetof(struct http_server, uploading_timer));
     struct peer *next;
     for (struct peer *peer = self->uploading; peer != NULL; peer = next) {
         next = peer->next;
-        uint64_t took_ns = self->now_ns - peer->since_ns;
+        uint64_t took_ns = self->service->now_ns - peer->since_ns;
         uint64_t due = took_ns / NS_PER_S * HTTP_BODY_RATE;
         if (took_ns > HTTP_BODY_GRACE_NS && peer->request->body_bytes < due) {
             peer_cut(peer);
@@ -84,28 +84,28 @@ static void on_uploading_timer(struct gateway_timer *timer)
         }
     }
     if (self->uploading != NULL)
-        gateway__timer_set(self, timer, self->now_ns + 5 * NS_PER_S);
+        service_timer_set(self->service, timer, self->service->now_ns + 5 * NS_PER_S);
 }
 
-static void wait_for_request(struct gateway *self, struct peer *peer)
+static void wait_for_request(struct http_server *self, struct peer *peer)
 {
     peer_enter(self, peer, &self->waiting);
     if (!self->waiting_timer.armed)
-        gateway__timer_set(self, &self->waiting_timer, self->now_ns + HTTP_HEADERS_NS);
+        service_timer_set(self->service, &self->waiting_timer, self->service->now_ns + HTTP_HEADERS_NS);
 }
 
-static void wait_for_body(struct gateway *self, struct peer *peer, struct request *request)
+static void wait_for_body(struct http_server *self, struct peer *peer, struct request *request)
 {
     peer_enter(self, peer, &self->uploading);
     peer->request = request;
     if (!self->uploading_timer.armed)
-        gateway__timer_set(self, &self->uploading_timer, self->now_ns + 5 * NS_PER_S);
+        service_timer_set(self->service, &self->uploading_timer, self->service->now_ns + 5 * NS_PER_S);
 }
 
 static void on_connection(void *arg, struct MHD_Connection *connection, void **context,
                           enum MHD_ConnectionNotificationCode code)
 {
-    struct gateway *self = arg;
+    struct http_server *self = arg;
     if (code == MHD_CONNECTION_NOTIFY_STARTED) {
         struct peer *peer = calloc(1, sizeof(*peer));
         *context = peer;
@@ -113,17 +113,17 @@ static void on_connection(void *arg, struct MHD_Connection *connection, void **c
             return; /* its requests are refused by on_target */
         const union MHD_ConnectionInfo *info = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD);
         peer->fd = info->connect_fd;
-        self->metrics.connections++;
+        self->service->metrics.connections++;
         wait_for_request(self, peer);
         return;
     }
     if (*context == NULL)
         return;
     struct peer *peer = *context;
-    if (peer->unread && !self->closing)
+    if (peer->unread && !self->service->closing)
         linger_add(self->linger, peer->fd);
     peer_leave(self, peer);
-    self->metrics.connections--;
+    self->service->metrics.connections--;
     /* Where the limit of connections was reached, its next turn listens again. */
     self->resumed = true;
     free(*context);
@@ -134,7 +134,7 @@ static void on_connection(void *arg, struct MHD_Connection *connection, void **c
 
 static void *on_target(void *arg, const char *target, struct MHD_Connection *connection)
 {
-    struct gateway *self = arg;
+    struct http_server *self = arg;
     const union MHD_ConnectionInfo *info = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT);
     if (info == NULL || info->socket_context == NULL)
         return NULL;
@@ -156,10 +156,10 @@ static size_t keep_escaped(void *arg, struct MHD_Connection *connection, char *t
 
 bool request__charge(struct request *request, uint64_t bytes)
 {
-    struct gateway *self = request->gateway;
-    if (bytes > self->options.memory_max - self->memory)
+    struct http_server *self = request->server;
+    if (bytes > self->service->options->memory_max - self->service->memory)
         return false;
-    self->memory += bytes;
+    self->service->memory += bytes;
     request->memory += bytes;
     return true;
 }
@@ -172,7 +172,7 @@ void server__pause_body(struct request *request, bool pause)
     if (pause) {
         MHD_suspend_connection(request->connection);
     } else {
-        request->gateway->resumed = true;
+        request->server->resumed = true;
         MHD_resume_connection(request->connection);
     }
 }
@@ -184,7 +184,7 @@ static const char *too_large(const struct request *request, char text[TOO_LARGE_
 {
     if (request__parameter(request, "upload", NULL) != NULL)
         snprintf(text, TOO_LARGE_BYTES, HTTP_UPLOAD_LIMIT_FORMAT,
-                 (unsigned long long)request->gateway->object_bytes_max);
+                 (unsigned long long)request->service->object_bytes_max);
     else
         snprintf(text, TOO_LARGE_BYTES, "the body is larger than the limit of %llu bytes",
                  (unsigned long long)request->body_limit);
@@ -204,7 +204,7 @@ static void refuse_body(struct request *request, enum sluice_status status, cons
 /* Writes past libmicrohttpd, as far as the socket has room. */
 static void send_directly(struct request *request, const struct bytes *bytes)
 {
-    if (request->gateway->tls_key == NULL) {
+    if (request->server->tls_key == NULL) {
         (void)send(request->peer->fd, bytes->data, bytes->size, MSG_DONTWAIT | MSG_NOSIGNAL);
         return;
     }
@@ -230,7 +230,7 @@ static void interrupt_body(struct request *request, enum sluice_status status, c
     emit_text(&out, "\r\nConnection: close\r\nContent-Type: application/problem+json\r\n");
     if (http == 429 || http == 503)
         emit_text(&out, "Retry-After: 1\r\n");
-    if (origin != NULL && origin__allowed(request->gateway, origin)) {
+    if (origin != NULL && origin__allowed(request->server, origin)) {
         emit_text(&out, "Access-Control-Allow-Origin: ");
         emit_text(&out, origin);
         emit_text(&out, "\r\n");
@@ -251,8 +251,8 @@ static void interrupt_body(struct request *request, enum sluice_status status, c
 static bool drain_body(struct request *request)
 {
     char detail[TOO_LARGE_BYTES];
-    bool busy = !request->over_limit && request->body_limit > HTTP_VALUE_BYTES_MAX && request->method == METHOD_PUT;
-    if (request->body_bytes <= (busy ? HTTP_VALUE_BYTES_MAX : request->body_limit) + HTTP_DRAIN_BYTES_MAX)
+    bool busy = !request->over_limit && request->body_limit > SERVICE_VALUE_BYTES_MAX && request->method == METHOD_PUT;
+    if (request->body_bytes <= (busy ? SERVICE_VALUE_BYTES_MAX : request->body_limit) + HTTP_DRAIN_BYTES_MAX)
         return true;
     interrupt_body(request, busy ? SLUICE_BUSY : SLUICE_TOO_LARGE, busy ? BUSY_TEXT : too_large(request, detail));
     return false;
@@ -273,7 +273,7 @@ static bool take_chunks(struct request *request, const char *data, size_t size)
 static bool take_body(struct request *request, const char *data, size_t size)
 {
     request->body_bytes += size;
-    request->gateway->metrics.received_bytes += size;
+    request->service->metrics.received_bytes += size;
     if (request->body_refused)
         return drain_body(request);
     if (request->body_bytes > request->body_limit) {
@@ -283,10 +283,10 @@ static bool take_body(struct request *request, const char *data, size_t size)
     if (request->operation->body == BODY_NONE)
         return true; /* means nothing for this method */
     if (request->upload != NULL ||
-        (request->operation->body == BODY_VALUE && request->body_bytes > HTTP_VALUE_BYTES_MAX))
+        (request->operation->body == BODY_VALUE && request->body_bytes > SERVICE_VALUE_BYTES_MAX))
         return take_chunks(request, data, size);
     uint64_t limit =
-        request->operation->body == BODY_VALUE ? request->gateway->options.value_bytes_max : request->body_limit;
+        request->operation->body == BODY_VALUE ? request->service->options->value_bytes_max : request->body_limit;
     bool taken = request__charge(request, size);
     if (taken)
         taken = request->operation->body == BODY_LAMBDA ? lambda__upload_data(request, data, size)
@@ -340,17 +340,17 @@ static enum MHD_Result on_headers(struct request *request, const char *method, c
         return MHD_NO;
     request->peer->unread = request->unframed || has_body(request);
     if (!request->peer->unread) {
-        peer_leave(request->gateway, request->peer);
+        peer_leave(request->server, request->peer);
         return MHD_YES;
     }
     /* A response that is queued before the body makes libmicrohttpd close the connection without reading on. */
     if (request->unframed || (!accepted && !worth_draining(request))) {
-        peer_leave(request->gateway, request->peer);
+        peer_leave(request->server, request->peer);
         queue_held(request);
         return request->broken ? MHD_NO : MHD_YES;
     }
     request->body_refused = !accepted;
-    wait_for_body(request->gateway, request->peer, request);
+    wait_for_body(request->server, request->peer, request);
     return MHD_YES;
 }
 
@@ -379,7 +379,7 @@ static enum MHD_Result on_complete(struct request *request)
     request->peer->unread = false;
     if (request->peer->request == request) {
         request->peer->request = NULL;
-        peer_leave(request->gateway, request->peer);
+        peer_leave(request->server, request->peer);
     }
     if (request->held != NULL) {
         queue_held(request);
@@ -403,7 +403,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     struct request *request = *context;
     if (request == NULL || request->broken)
         return MHD_NO;
-    if (request->stage != STAGE_RUNNING && request->gateway->closing)
+    if (request->stage != STAGE_RUNNING && request->service->closing)
         return MHD_NO; /* libsluice has been closed */
     if (request->stage == STAGE_NEW)
         return on_headers(request, method, version);
@@ -420,7 +420,7 @@ static void on_completed(void *arg, struct MHD_Connection *connection, void **co
                          enum MHD_RequestTerminationCode code)
 {
     (void)connection;
-    struct gateway *self = arg;
+    struct http_server *self = arg;
     struct request *request = *context;
     *context = NULL;
     /* A connection that ends with its request is closed in libmicrohttpd's next turn, for which nothing else may call.
@@ -429,8 +429,8 @@ static void on_completed(void *arg, struct MHD_Connection *connection, void **co
     if (request == NULL)
         return;
     if (request->replied)
-        metrics_count(&self->metrics, request->route != NULL ? request->route->id : METRICS_NONE, request->status,
-                      clock_monotonic_ns() - request->started_ns);
+        metrics_count(&self->service->metrics, request->route != NULL ? request->route->id : METRICS_NONE,
+                      request->status, clock_monotonic_ns() - request->started_ns);
     struct peer *peer = request->peer;
     request__destroy(request);
     peer->request = NULL;
@@ -449,9 +449,9 @@ static void on_log(void *arg, const char *format, va_list arguments)
     LOG_DEBUG("http", "%s", line);
 }
 
-static enum sluice_status listen_on(struct gateway *self, char *error, size_t error_size)
+static enum sluice_status listen_on(struct http_server *self, char *error, size_t error_size)
 {
-    const char *text = self->options.listen, *host;
+    const char *text = self->service->options->listen, *host;
     size_t host_size;
     uint16_t port;
     const char *colon = strrchr(text, ':');
@@ -510,31 +510,31 @@ static char *read_pem(const char *path, char *error, size_t error_size)
     return text;
 }
 
-static enum sluice_status check_exposure(const struct gateway *self, char *error, size_t error_size)
+static enum sluice_status check_exposure(const struct http_server *self, char *error, size_t error_size)
 {
-    if (self->loopback || self->options.insecure)
+    if (self->loopback || self->service->options->insecure)
         return SLUICE_OK;
-    if (auth_is_open(self->auth)) {
+    if (auth_is_open(self->service->auth)) {
         snprintf(error, error_size,
                  "%s can be reached from other machines: give --tokens FILE, or listen on 127.0.0.1, or take the risk "
                  "with --insecure",
-                 self->options.listen);
+                 self->service->options->listen);
         return SLUICE_INVALID;
     }
-    if (self->options.tls_certificate_path == NULL) {
+    if (self->service->options->tls_certificate_path == NULL) {
         snprintf(error, error_size,
                  "%s can be reached from other machines and tokens would cross the network in the clear: give "
                  "--tls-certificate and "
                  "--tls-key, or take the risk with --insecure",
-                 self->options.listen);
+                 self->service->options->listen);
         return SLUICE_INVALID;
     }
     return SLUICE_OK;
 }
 
-static enum sluice_status load_tls(struct gateway *self, char *error, size_t error_size)
+static enum sluice_status load_tls(struct http_server *self, char *error, size_t error_size)
 {
-    const struct gateway_options *options = &self->options;
+    const struct gateway_options *options = self->service->options;
     if ((options->tls_certificate_path == NULL) != (options->tls_key_path == NULL)) {
         snprintf(error, error_size, "TLS needs both a certificate and its key");
         return SLUICE_INVALID;
@@ -548,7 +548,7 @@ static enum sluice_status load_tls(struct gateway *self, char *error, size_t err
     return self->tls_key != NULL ? SLUICE_OK : SLUICE_IO;
 }
 
-enum sluice_status server__start(struct gateway *self, char *error, size_t error_size)
+enum sluice_status server__start(struct http_server *self, char *error, size_t error_size)
 {
     enum sluice_status status = load_tls(self, error, error_size);
     if (status == SLUICE_OK)
@@ -557,7 +557,7 @@ enum sluice_status server__start(struct gateway *self, char *error, size_t error
         status = check_exposure(self, error, error_size);
     if (status != SLUICE_OK)
         return status;
-    self->check_origin = auth_is_open(self->auth);
+    self->check_origin = auth_is_open(self->service->auth);
 
     struct MHD_OptionItem tls[] = {
         {MHD_OPTION_HTTPS_MEM_CERT, 0, self->tls_certificate},
@@ -569,18 +569,18 @@ enum sluice_status server__start(struct gateway *self, char *error, size_t error
     unsigned flags = MHD_USE_ERROR_LOG | MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME | MHD_USE_TURBO |
                      (self->tls_key != NULL ? MHD_USE_TLS : 0);
     /* clang-format off: one option a line */
-    size_t pool_bytes = self->options.large_uploads ? HTTP_LARGE_POOL_BYTES : HTTP_POOL_BYTES;
+    size_t pool_bytes = self->service->options->large_uploads ? HTTP_LARGE_POOL_BYTES : HTTP_POOL_BYTES;
     self->daemon = MHD_start_daemon(
         flags, self->port, NULL, NULL, on_request, self, MHD_OPTION_LISTEN_SOCKET, self->listen_fd,
         MHD_OPTION_EXTERNAL_LOGGER, on_log, self, MHD_OPTION_URI_LOG_CALLBACK, on_target, self,
         MHD_OPTION_UNESCAPE_CALLBACK, keep_escaped, self, MHD_OPTION_NOTIFY_COMPLETED, on_completed, self,
-        MHD_OPTION_NOTIFY_CONNECTION, on_connection, self, MHD_OPTION_CONNECTION_LIMIT, self->options.connections_max,
-        MHD_OPTION_CONNECTION_TIMEOUT, HTTP_IDLE_S, MHD_OPTION_CONNECTION_MEMORY_LIMIT, pool_bytes,
-        MHD_OPTION_STRICT_FOR_CLIENT, 1, MHD_OPTION_SIGPIPE_HANDLED_BY_APP, 1, MHD_OPTION_ARRAY,
-        self->tls_key != NULL ? tls : none, MHD_OPTION_END);
+        MHD_OPTION_NOTIFY_CONNECTION, on_connection, self, MHD_OPTION_CONNECTION_LIMIT,
+        self->service->options->connections_max, MHD_OPTION_CONNECTION_TIMEOUT, HTTP_IDLE_S,
+        MHD_OPTION_CONNECTION_MEMORY_LIMIT, pool_bytes, MHD_OPTION_STRICT_FOR_CLIENT, 1,
+        MHD_OPTION_SIGPIPE_HANDLED_BY_APP, 1, MHD_OPTION_ARRAY, self->tls_key != NULL ? tls : none, MHD_OPTION_END);
     /* clang-format on */
     if (self->daemon == NULL) {
-        snprintf(error, error_size, "cannot serve HTTP on %s%s", self->options.listen,
+        snprintf(error, error_size, "cannot serve HTTP on %s%s", self->service->options->listen,
                  self->tls_key != NULL ? ": is the TLS certificate the key's?" : "");
         return SLUICE_IO;
     }
@@ -589,7 +589,7 @@ enum sluice_status server__start(struct gateway *self, char *error, size_t error
     return SLUICE_OK;
 }
 
-void server__quiesce(struct gateway *self)
+void http_quiesce(struct http_server *self)
 {
     if (self->daemon == NULL || self->listen_fd < 0)
         return;
@@ -599,7 +599,7 @@ void server__quiesce(struct gateway *self)
     self->listen_fd = -1;
 }
 
-void server__log_cut(const struct gateway *self)
+void http_log_cut(const struct http_server *self)
 {
     const struct request *request = self->in_flight;
     for (unsigned lines = 0; request != NULL && lines < CUT_LINES_MAX; request = request->next, lines++) {
@@ -618,9 +618,9 @@ void server__log_cut(const struct gateway *self)
     }
 }
 
-void server__stop(struct gateway *self)
+void server__stop(struct http_server *self)
 {
-    server__quiesce(self);
+    http_quiesce(self);
     if (self->daemon != NULL)
         MHD_stop_daemon(self->daemon);
     else if (self->listen_fd >= 0)

@@ -2,7 +2,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gateway/grpc/grpc.h"
 #include "gateway/http/http__.h"
 
 /* Compiled in, so that the description always is of this program. */
@@ -28,7 +27,7 @@ bool status__check(struct request *request)
 
 void status__cluster(struct request *request)
 {
-    sluice_cluster(request->gateway->client, &request->call, reply__done, request);
+    sluice_cluster(request->service->client, &request->call, reply__done, request);
 }
 
 void status__health(struct request *request)
@@ -40,12 +39,12 @@ void status__health(struct request *request)
 void status__ready(struct request *request)
 {
     static const char text[] = "{\"status\":\"ready\"}";
-    const struct sluice_client *client = request->gateway->client;
+    const struct sluice_client *client = request->service->client;
     const char *require = request__parameter(request, "require", NULL);
     bool one_node = require != NULL && strcmp(require, "node") == 0;
     if (require != NULL && !one_node && strcmp(require, "quorum") != 0)
         reply__problem(request, SLUICE_INVALID, "require is quorum or node");
-    else if (request->gateway->closing || request->gateway->draining)
+    else if (request->service->closing || request->service->draining)
         reply__problem(request, SLUICE_UNAVAILABLE, "this gateway is shutting down");
     else if (one_node ? sluice_reachable(client) : sluice_ready(client))
         reply__static(request, 200, "application/json", text, sizeof(text) - 1);
@@ -66,13 +65,13 @@ static void release_told(struct request *request)
 /* The gateway's own figures need nobody. */
 static void emit_metrics(struct request *request)
 {
-    struct gateway *gateway = request->gateway;
+    struct http_server *server = request->server;
     struct emit text = {0};
     struct sluice_figures figures = {0};
-    sluice_figures(gateway->client, &figures);
-    metrics_emit(&gateway->metrics, &figures, gateway->requests, gateway->memory, sluice_ready(gateway->client), &text);
-    if (gateway->grpc != NULL)
-        gateway_grpc_metrics(gateway->grpc, &text);
+    sluice_figures(server->service->client, &figures);
+    metrics_emit(&server->service->metrics, &figures, server->service->memory, sluice_ready(server->service->client),
+                 &text);
+    request->service->transport_metrics(request->service->transport_arg, &text);
     const struct emit *told = request->state;
     if (told != NULL)
         emit_bytes(&text, told->out.data, told->out.size);
@@ -92,7 +91,7 @@ static void on_lambdas(void *arg, const struct sluice_answer *answer)
     struct request *request = arg;
     if (answer->status == SLUICE_OK)
         metrics_emit_lambdas(answer->json, request->state);
-    sluice_graph_get(request->gateway->client, &request->call, NULL, on_graphs, request);
+    sluice_graph_get(request->service->client, &request->call, NULL, on_graphs, request);
 }
 
 static void on_nodes(void *arg, const struct sluice_answer *answer)
@@ -100,12 +99,12 @@ static void on_nodes(void *arg, const struct sluice_answer *answer)
     struct request *request = arg;
     if (answer->status == SLUICE_OK)
         metrics_emit_nodes(answer->json, request->state);
-    sluice_lambda_get(request->gateway->client, &request->call, NULL, on_lambdas, request);
+    sluice_lambda_get(request->service->client, &request->call, NULL, on_lambdas, request);
 }
 
 void status__metrics(struct request *request)
 {
-    struct sluice_client *client = request->gateway->client;
+    struct sluice_client *client = request->service->client;
     request->state = sluice_ready(client) ? calloc(1, sizeof(struct emit)) : NULL;
     if (request->state == NULL) {
         emit_metrics(request);

@@ -39,46 +39,46 @@ void chunk__unref(struct chunk *self)
 
 static void wake(struct stream *self)
 {
-    struct gateway *gateway = self->request->gateway;
+    struct http_server *server = self->request->server;
     if (!self->waiting || self->waking)
         return;
     self->waking = true;
     self->wake_next = NULL;
-    self->wake_previous = gateway->wakes_last;
-    if (gateway->wakes_last != NULL)
-        gateway->wakes_last->wake_next = self;
+    self->wake_previous = server->wakes_last;
+    if (server->wakes_last != NULL)
+        server->wakes_last->wake_next = self;
     else
-        gateway->wakes = self;
-    gateway->wakes_last = self;
+        server->wakes = self;
+    server->wakes_last = self;
 }
 
 static void leave_wakes(struct stream *self)
 {
-    struct gateway *gateway = self->request->gateway;
+    struct http_server *server = self->request->server;
     if (!self->waking)
         return;
     if (self->wake_previous != NULL)
         self->wake_previous->wake_next = self->wake_next;
     else
-        gateway->wakes = self->wake_next;
+        server->wakes = self->wake_next;
     if (self->wake_next != NULL)
         self->wake_next->wake_previous = self->wake_previous;
     else
-        gateway->wakes_last = self->wake_previous;
+        server->wakes_last = self->wake_previous;
     self->waking = false;
 }
 
-void stream__wake_some(struct gateway *gateway)
+void stream__wake_some(struct http_server *server)
 {
     /* libmicrohttpd looks through all suspended connections for those to resume, so there is a part for their number.
      */
-    uint64_t most =
-        gateway->metrics.streams / 256 + (gateway->requests > gateway->metrics.streams ? WAKES_BUSY : WAKES_IDLE);
+    uint64_t most = server->service->metrics.streams / 256 +
+                    (server->service->metrics.in_flight > server->service->metrics.streams ? WAKES_BUSY : WAKES_IDLE);
     struct stream *self;
-    for (uint64_t i = 0; i < most && (self = gateway->wakes) != NULL; i++) {
+    for (uint64_t i = 0; i < most && (self = server->wakes) != NULL; i++) {
         leave_wakes(self);
         self->waiting = false;
-        gateway->resumed = true;
+        server->resumed = true;
         MHD_resume_connection(self->request->connection);
     }
 }
@@ -88,7 +88,7 @@ static ssize_t on_read(void *arg, uint64_t position, char *out, size_t size)
     (void)position;
     struct stream *self = arg;
     size_t filled = 0;
-    self->read_ns = self->request->gateway->now_ns;
+    self->read_ns = self->request->service->now_ns;
     if (self->failed) {
         /* libmicrohttpd would close the socket only at its next event, which on an idle gateway is a minute later. */
         shutdown(self->request->peer->fd, SHUT_RDWR);
@@ -121,37 +121,38 @@ static ssize_t on_read(void *arg, uint64_t position, char *out, size_t size)
     return 0;
 }
 
-static void on_tick(struct gateway_timer *timer)
+static void on_tick(struct service_timer *timer)
 {
-    struct gateway *gateway = (struct gateway *)((char *)timer - offsetof(struct gateway, stream_timer));
-    for (struct stream *self = gateway->streams; self != NULL; self = self->next) {
-        if (self->queued > 0 && gateway->now_ns >= self->read_ns + STREAM_CUT_NS) {
-            gateway->metrics.streams_cut++;
-            self->read_ns = gateway->now_ns;
+    struct http_server *server = (struct http_server *)((char *)timer - offsetof(struct http_server, stream_timer));
+    for (struct stream *self = server->streams; self != NULL; self = self->next) {
+        if (self->queued > 0 && server->service->now_ns >= self->read_ns + STREAM_CUT_NS) {
+            server->service->metrics.streams_cut++;
+            self->read_ns = server->service->now_ns;
             shutdown(self->request->peer->fd, SHUT_RDWR);
-        } else if (self->keep_alive && gateway->now_ns >= self->written_ns + STREAM_KEEP_ALIVE_NS) {
+        } else if (self->keep_alive && server->service->now_ns >= self->written_ns + STREAM_KEEP_ALIVE_NS) {
             stream__on_socket(self);
         }
     }
-    if (gateway->streams != NULL)
-        gateway__timer_set(gateway, timer, gateway->now_ns + STREAM_TICK_NS);
+    if (server->streams != NULL)
+        service_timer_set(server->service, timer, server->service->now_ns + STREAM_TICK_NS);
 }
 
 void stream__open(struct stream *self, struct request *request)
 {
-    struct gateway *gateway = request->gateway;
-    *self = (struct stream){.request = request, .read_ns = gateway->now_ns, .written_ns = gateway->now_ns};
-    self->next = gateway->streams;
+    struct http_server *server = request->server;
+    *self =
+        (struct stream){.request = request, .read_ns = server->service->now_ns, .written_ns = server->service->now_ns};
+    self->next = server->streams;
     if (self->next != NULL)
         self->next->previous = self;
-    gateway->streams = self;
-    gateway->metrics.streams++;
-    gateway->stream_timer.run = on_tick;
-    if (!gateway->stream_timer.armed)
-        gateway__timer_set(gateway, &gateway->stream_timer, gateway->now_ns + STREAM_TICK_NS);
+    server->streams = self;
+    server->service->metrics.streams++;
+    server->stream_timer.run = on_tick;
+    if (!server->stream_timer.armed)
+        service_timer_set(server->service, &server->stream_timer, server->service->now_ns + STREAM_TICK_NS);
     /* A suspended connection is out of libmicrohttpd's sight: that its client has gone is learned here. */
     struct epoll_event event = {.events = EPOLLRDHUP | EPOLLET, .data.ptr = self};
-    (void)epoll_ctl(gateway->epoll_fd, EPOLL_CTL_ADD, request->peer->fd, &event);
+    (void)epoll_ctl(server->epoll_fd, EPOLL_CTL_ADD, request->peer->fd, &event);
 }
 
 struct MHD_Response *stream__response(struct stream *self)
@@ -162,17 +163,17 @@ struct MHD_Response *stream__response(struct stream *self)
 
 void stream__close(struct stream *self)
 {
-    struct gateway *gateway = self->request->gateway;
+    struct http_server *server = self->request->server;
     struct epoll_event event = {0};
-    (void)epoll_ctl(gateway->epoll_fd, EPOLL_CTL_DEL, self->request->peer->fd, &event);
+    (void)epoll_ctl(server->epoll_fd, EPOLL_CTL_DEL, self->request->peer->fd, &event);
     leave_wakes(self);
     if (self->previous != NULL)
         self->previous->next = self->next;
     else
-        gateway->streams = self->next;
+        server->streams = self->next;
     if (self->next != NULL)
         self->next->previous = self->previous;
-    gateway->metrics.streams--;
+    server->service->metrics.streams--;
     for (; self->count > 0; self->count--) {
         chunk__unref(self->chunks[self->first]);
         self->first = (self->first + 1) % self->capacity;
@@ -210,7 +211,7 @@ void stream__push(struct stream *self, struct chunk *chunk)
     chunk->references++;
     self->chunks[(self->first + self->count++) % self->capacity] = chunk;
     self->queued += chunk->size;
-    self->written_ns = self->request->gateway->now_ns;
+    self->written_ns = self->request->service->now_ns;
     wake(self);
 }
 
@@ -232,18 +233,18 @@ bool stream__has_room(const struct stream *self)
     return self->queued < STREAM_BYTES_MAX;
 }
 
-void stream__end_events(struct gateway *gateway)
+void http_end_events(struct http_server *server)
 {
-    for (struct stream *self = gateway->streams; self != NULL; self = self->next) {
+    for (struct stream *self = server->streams; self != NULL; self = self->next) {
         if (self->keep_alive)
             stream__end(self);
     }
 }
 
-void stream__cut_all(struct gateway *gateway)
+void http_cut(struct http_server *server)
 {
-    stream__end_events(gateway);
-    for (struct stream *self = gateway->streams; self != NULL; self = self->next)
+    http_end_events(server);
+    for (struct stream *self = server->streams; self != NULL; self = self->next)
         stream__push(self, NULL);
 }
 

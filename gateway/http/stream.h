@@ -50,13 +50,9 @@ void stream__push_text(struct stream *self, struct emit *text);
 void stream__end(struct stream *self);
 /* Is there room for more? */
 bool stream__has_room(const struct stream *self);
-/* Ends the streams of server-sent events, whose clients resume elsewhere. */
-void stream__end_events(struct gateway *gateway);
-/* Also breaks off histories and backups, so that no client takes a part for the whole. */
-void stream__cut_all(struct gateway *gateway);
 /* Resumes some of the connections that have something to send; the others follow in the next turns, so that an event
  * for thousands of clients holds up nobody's request. */
-void stream__wake_some(struct gateway *gateway);
+void stream__wake_some(struct http_server *server);
 /* Its socket says that the client has gone, or half gone. */
 void stream__on_socket(void *stream);
 

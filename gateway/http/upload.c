@@ -17,7 +17,7 @@ struct part {
 
 /* It outlives its request until the store has answered. */
 struct upload {
-    struct gateway *gateway;
+    struct http_server *server;
     struct request *request; /* NULL: gone */
     char id[SLUICE_UPLOAD_ID_BYTES];
     bool hidden; /* begun by a plain put, whose client cannot resume it */
@@ -45,7 +45,7 @@ static void drop_first(struct upload *self)
     self->last = self->first != NULL ? self->last : NULL;
     self->offset += part->size;
     self->parts--;
-    self->gateway->memory -= sizeof(*part);
+    self->server->service->memory -= sizeof(*part);
     free(part);
 }
 
@@ -101,10 +101,10 @@ static void advance(struct upload *self)
         reply__problem(request, self->status, "%s", self->detail);
     } else if (self->id[0] == '\0') {
         self->busy = true;
-        sluice_upload_begin(self->gateway->client, &upload, on_step, self);
+        sluice_upload_begin(self->server->service->client, &upload, on_step, self);
     } else if (self->first != NULL && (ended || self->first->size == SLUICE_CHUNK_BYTES)) {
         self->busy = true;
-        sluice_upload_append(self->gateway->client, &upload, self->offset, self->first->data, self->first->size,
+        sluice_upload_append(self->server->service->client, &upload, self->offset, self->first->data, self->first->size,
                              on_step, self);
     } else if (ended) {
         self->stored(request);
@@ -113,16 +113,17 @@ static void advance(struct upload *self)
 
 static void queue(struct upload *self, const char *data, size_t size)
 {
-    struct gateway *gateway = self->gateway;
+    struct http_server *server = self->server;
     while (size > 0 && self->status == SLUICE_OK) {
         if (self->last == NULL || self->last->size == SLUICE_CHUNK_BYTES) {
-            struct part *part =
-                sizeof(*part) <= gateway->options.memory_max - gateway->memory ? malloc(sizeof(*part)) : NULL;
+            struct part *part = sizeof(*part) <= server->service->options->memory_max - server->service->memory
+                                    ? malloc(sizeof(*part))
+                                    : NULL;
             if (part == NULL) {
                 fail(self, SLUICE_BUSY, "too many bodies are under way at once; try again");
                 return;
             }
-            gateway->memory += sizeof(*part);
+            server->service->memory += sizeof(*part);
             part->next = NULL;
             part->size = 0;
             *(self->last != NULL ? &self->last->next : &self->first) = part;
@@ -144,10 +145,10 @@ bool upload__open(struct request *request)
         return false;
     const char *id = request__parameter(request, "upload", NULL);
     *self = (struct upload){
-        .gateway = request->gateway, .request = request, .hidden = id == NULL, .offset = upload__offset(request)};
+        .server = request->server, .request = request, .hidden = id == NULL, .offset = upload__offset(request)};
     (void)snprintf(self->id, sizeof(self->id), "%s", id != NULL ? id : "");
     request->upload = self;
-    request->gateway->memory -= request->memory;
+    request->service->memory -= request->memory;
     request->memory = 0;
     queue(self, collect__data(&request->body), request->body.size);
     collect__free(&request->body);
@@ -176,7 +177,7 @@ void upload__commit(struct request *request, const struct sluice_write *write, s
     put.data_size = request->upload->offset;
     commit.operations = &put;
     request->upload->hidden = false;
-    sluice_upload_commit(request->gateway->client, request->upload->id, &commit, done, request);
+    sluice_upload_commit(request->service->client, request->upload->id, &commit, done, request);
 }
 
 static void ignore(void *arg, const struct sluice_answer *answer)
@@ -191,8 +192,8 @@ void upload__close(struct request *request)
     if (self == NULL)
         return;
     const struct sluice_upload upload = named(request, self->id);
-    if (self->hidden && self->id[0] != '\0' && !self->gateway->closing)
-        sluice_upload_abort(self->gateway->client, &upload, ignore, NULL);
+    if (self->hidden && self->id[0] != '\0' && !self->server->service->closing)
+        sluice_upload_abort(self->server->service->client, &upload, ignore, NULL);
     server__pause_body(request, false);
     request->upload = NULL;
     self->request = NULL;
@@ -222,9 +223,9 @@ bool upload__check_parameters(struct request *request, bool required)
     if (!request__number(request, "offset", 0, SLUICE_LARGE_BYTES_MAX, &offset))
         return false;
     bool has_body = request->headers.transfer_encoding != NULL || (length != NULL && strcmp(length, "0") != 0);
-    if (offset > request->gateway->object_bytes_max)
+    if (offset > request->service->object_bytes_max)
         reply__problem(request, SLUICE_TOO_LARGE, "offset is beyond the limit of %llu bytes for a value",
-                       (unsigned long long)request->gateway->object_bytes_max);
+                       (unsigned long long)request->service->object_bytes_max);
     else if (has_body && offset % SLUICE_CHUNK_BYTES != 0)
         reply__problem(request, SLUICE_INVALID, "the offset of a body must be a multiple of %llu",
                        (unsigned long long)SLUICE_CHUNK_BYTES);
@@ -243,13 +244,13 @@ bool upload__check(struct request *request)
 void upload__begin(struct request *request)
 {
     const struct sluice_upload upload = named(request, NULL);
-    sluice_upload_begin(request->gateway->client, &upload, reply__created, request);
+    sluice_upload_begin(request->service->client, &upload, reply__created, request);
 }
 
 void upload__status(struct request *request)
 {
     const struct sluice_upload upload = named(request, request__parameter(request, "upload", NULL));
-    sluice_upload_status(request->gateway->client, &upload, reply__done, request);
+    sluice_upload_status(request->service->client, &upload, reply__done, request);
 }
 
 void upload__append(struct request *request)
@@ -260,5 +261,5 @@ void upload__append(struct request *request)
 void upload__abort(struct request *request)
 {
     const struct sluice_upload upload = named(request, request__parameter(request, "upload", NULL));
-    sluice_upload_abort(request->gateway->client, &upload, reply__done, request);
+    sluice_upload_abort(request->service->client, &upload, reply__done, request);
 }

@@ -22,8 +22,8 @@
 #define READY_DEFAULT_MS  5000u
 
 struct hub {
-    UT_hash_handle hh; /* gateway->hubs, by what is watched */
-    struct gateway *gateway;
+    UT_hash_handle hh; /* server->hubs, by what is watched */
+    struct http_server *server;
     struct sluice_watch *watch;
     struct watcher *watchers;
     bool values, ready;
@@ -39,7 +39,7 @@ struct watcher {
     struct hub *hub;                 /* NULL: on its own */
     struct watcher *previous, *next; /* of the hub's */
     struct sluice_watch *own;
-    struct gateway_timer timer; /* until the answer has begun */
+    struct service_timer timer; /* until the answer has begun */
     bool opened;                /* the answer has begun */
     bool paused;
     bool behind;                         /* has left its hub; its own watch starts when its queue is empty */
@@ -142,13 +142,13 @@ static enum sluice_status start_own(struct watcher *self, const char *cursor, ch
     options.cursor = cursor;
     self->behind = false;
     error[0] = '\0';
-    return sluice_watch_start(self->request->gateway->client, &options, on_own_event, self, &self->own, error);
+    return sluice_watch_start(self->request->service->client, &options, on_own_event, self, &self->own, error);
 }
 
 static void give_up(struct watcher *self, enum sluice_status status, const char *detail)
 {
     if (!self->opened) {
-        gateway__timer_clear(self->request->gateway, &self->timer);
+        service_timer_clear(self->request->service, &self->timer);
         reply__problem(self->request, status != SLUICE_OK ? status : SLUICE_UNAVAILABLE, "%s", detail);
         return;
     }
@@ -176,7 +176,7 @@ static void on_drained(struct stream *stream)
 /* Begins the answer. */
 static void open_watcher(struct watcher *self, struct chunk *cursor, uint64_t closed_ns)
 {
-    gateway__timer_clear(self->request->gateway, &self->timer);
+    service_timer_clear(self->request->service, &self->timer);
     /* The kernel would keep megabytes for a client that does not read. */
     int send_bytes = SOCKET_SEND_BYTES;
     (void)setsockopt(self->request->peer->fd, SOL_SOCKET, SO_SNDBUF, &send_bytes, sizeof(send_bytes));
@@ -225,7 +225,7 @@ static void on_own_event(void *arg, const struct sluice_watch_event *event)
     struct chunk *chunk = event_chunk(event, self->options.values);
     stream__push(&self->stream, chunk);
     chunk__unref(chunk);
-    self->request->gateway->metrics.stream_events++;
+    self->request->service->metrics.stream_events++;
     if (!stream__has_room(&self->stream) && !self->paused && self->own != NULL) {
         self->paused = true;
         sluice_watch_pause(self->own);
@@ -240,8 +240,8 @@ static void hub_free(struct hub *self)
     ASSERT(self->watchers == NULL);
     if (self->watch != NULL)
         sluice_watch_stop(self->watch);
-    HASH_DELETE(hh, self->gateway->hubs, self);
-    self->gateway->metrics.hubs--;
+    HASH_DELETE(hh, self->server->hubs, self);
+    self->server->service->metrics.hubs--;
     chunk__unref(self->cursor);
     free(self);
 }
@@ -280,7 +280,7 @@ static bool passes_over(const struct hub *self, const struct watcher *watcher, c
     bool trigger = event->type == SLUICE_WATCH_PUT && event->object->version == 0;
     if (stream__has_room(&watcher->stream) || (!trigger && event->type != SLUICE_WATCH_PROGRESS))
         return false;
-    self->gateway->metrics.triggers_missed += trigger;
+    self->server->service->metrics.triggers_missed += trigger;
     return true;
 }
 
@@ -302,7 +302,7 @@ static void hub_deliver(struct hub *self, const struct sluice_watch_event *event
         }
         stream__push(&watcher->stream, chunk);
         keep_cursor(&watcher->cursor, cursor);
-        self->gateway->metrics.stream_events++;
+        self->server->service->metrics.stream_events++;
     }
     chunk__unref(chunk);
     keep_cursor(&self->cursor, cursor);
@@ -338,22 +338,23 @@ static void on_hub_event(void *arg, const struct sluice_watch_event *event)
 static enum sluice_status hub_create(const struct watcher *watcher, const struct interest *interest, struct hub **out,
                                      char error[256])
 {
-    struct gateway *gateway = watcher->request->gateway;
+    struct http_server *server = watcher->request->server;
     struct sluice_watch_options options = watcher->options;
     struct hub *self = calloc(1, sizeof(*self) + interest->size);
     if (self == NULL)
         return SLUICE_MEMORY;
-    self->gateway = gateway;
+    self->server = server;
     self->values = options.values;
     memcpy(self->name, interest->name, interest->size);
     interest_settle(&options, self->name);
-    enum sluice_status status = sluice_watch_start(gateway->client, &options, on_hub_event, self, &self->watch, error);
+    enum sluice_status status =
+        sluice_watch_start(server->service->client, &options, on_hub_event, self, &self->watch, error);
     if (status != SLUICE_OK) {
         free(self);
         return status;
     }
-    HASH_ADD(hh, gateway->hubs, name, interest->size, self);
-    gateway->metrics.hubs++;
+    HASH_ADD(hh, server->hubs, name, interest->size, self);
+    server->service->metrics.hubs++;
     *out = self;
     return SLUICE_OK;
 }
@@ -363,7 +364,7 @@ static enum sluice_status join_hub(struct watcher *watcher, char error[256])
     struct interest interest;
     struct hub *hub;
     interest_of(&watcher->options, &interest);
-    HASH_FIND(hh, watcher->request->gateway->hubs, interest.name, interest.size, hub);
+    HASH_FIND(hh, watcher->request->server->hubs, interest.name, interest.size, hub);
     if (hub == NULL) {
         enum sluice_status status = hub_create(watcher, &interest, &hub, error);
         if (status != SLUICE_OK)
@@ -382,7 +383,7 @@ static enum sluice_status join_hub(struct watcher *watcher, char error[256])
 /* --- Requests
  * --------------------------------------------------------------------------------------------------------- */
 
-static void on_not_ready(struct gateway_timer *timer)
+static void on_not_ready(struct service_timer *timer)
 {
     struct watcher *self = (struct watcher *)((char *)timer - offsetof(struct watcher, timer));
     hub_leave(self);
@@ -394,7 +395,7 @@ static void release_watcher(struct request *request)
 {
     struct watcher *self = request->state;
     if (self->stream.request != NULL) {
-        gateway__timer_clear(request->gateway, &self->timer);
+        service_timer_clear(request->service, &self->timer);
         hub_leave(self);
         stop_own(self);
         stream__close(&self->stream);
@@ -503,17 +504,17 @@ bool watch__check(struct request *request)
 void watch__run(struct request *request)
 {
     struct watcher *self = request->state;
-    struct gateway *gateway = request->gateway;
+    struct http_server *server = request->server;
     char error[256] = "";
     stream__open(&self->stream, request);
     uint32_t timeout_ms = request->call.timeout_ms > 0 ? request->call.timeout_ms : READY_DEFAULT_MS;
     self->timer.run = on_not_ready;
-    gateway__timer_set(gateway, &self->timer, gateway->now_ns + timeout_ms * NS_PER_MS);
+    service_timer_set(server->service, &self->timer, server->service->now_ns + timeout_ms * NS_PER_MS);
     const char *cursor = self->options.cursor;
     enum sluice_status status = cursor != NULL ? start_own(self, cursor, error) : join_hub(self, error);
     if (status == SLUICE_OK)
         return;
-    gateway__timer_clear(gateway, &self->timer);
+    service_timer_clear(server->service, &self->timer);
     reply__problem(request, status, "%s", error[0] != '\0' ? error : sluice_status_text(status));
 }
 
@@ -546,7 +547,7 @@ static void on_line(void *arg, const struct sluice_watch_event *event)
         return;
     }
     stream__push_text(&self->stream, &text);
-    self->request->gateway->metrics.stream_events++;
+    self->request->service->metrics.stream_events++;
 }
 
 void lambda__log(struct request *request)
@@ -556,17 +557,17 @@ void lambda__log(struct request *request)
         reply__problem(request, SLUICE_MEMORY, "there is no memory for a stream now; try again");
         return;
     }
-    struct gateway *gateway = request->gateway;
+    struct http_server *server = request->server;
     self->request = request;
     request->state = self;
     request->release = release_watcher;
     stream__open(&self->stream, request);
     uint32_t timeout_ms = request->call.timeout_ms > 0 ? request->call.timeout_ms : READY_DEFAULT_MS;
     self->timer.run = on_not_ready;
-    gateway__timer_set(gateway, &self->timer, gateway->now_ns + timeout_ms * NS_PER_MS);
-    enum sluice_status status = sluice_lambda_log(gateway->client, request->key, on_line, self, &self->own);
+    service_timer_set(server->service, &self->timer, server->service->now_ns + timeout_ms * NS_PER_MS);
+    enum sluice_status status = sluice_lambda_log(server->service->client, request->key, on_line, self, &self->own);
     if (status == SLUICE_OK)
         return;
-    gateway__timer_clear(gateway, &self->timer);
+    service_timer_clear(server->service, &self->timer);
     reply__problem(request, status, "%s", sluice_status_text(status));
 }

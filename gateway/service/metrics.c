@@ -99,12 +99,12 @@ static void emit_latency(const struct metrics *self, struct emit *out)
     }
 }
 
-void metrics_emit(const struct metrics *self, const struct sluice_figures *figures, uint64_t in_flight, uint64_t memory,
-                  bool ready, struct emit *out)
+void metrics_emit(const struct metrics *self, const struct sluice_figures *figures, uint64_t memory, bool ready,
+                  struct emit *out)
 {
     emit_requests(self, out);
     emit_latency(self, out);
-    emit_one(out, "sluice_http_in_flight", "gauge", "Requests under way, event streams included.", in_flight);
+    emit_one(out, "sluice_http_in_flight", "gauge", "Requests under way, event streams included.", self->in_flight);
     emit_one(out, "sluice_http_connections", "gauge", "Open connections.", self->connections);
     emit_one(out, "sluice_http_memory_bytes", "gauge", "Bodies and answers under way.", memory);
     emit_one(out, "sluice_http_received_bytes_total", "counter", "Bytes of bodies received.", self->received_bytes);

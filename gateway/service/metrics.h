@@ -68,14 +68,14 @@ struct metrics {
     struct metrics_histogram latency[METRICS_ROUTE_COUNT];
     uint64_t received_bytes, sent_bytes, refused_connections;
     uint64_t stream_events, streams_cut;
-    uint64_t triggers_missed;            /* events of trigger pools for which a client's queue had no room */
-    uint64_t streams, hubs, connections; /* at present */
+    uint64_t triggers_missed;                       /* events of trigger pools for which a client's queue had no room */
+    uint64_t in_flight, streams, hubs, connections; /* at present */
 };
 enum sluice_status metrics_init(struct metrics *self) SLUICE_MUST_CHECK;
 void metrics_deinit(struct metrics *self);
 void metrics_count(struct metrics *self, enum metrics_route route, unsigned status, uint64_t took_ns);
-void metrics_emit(const struct metrics *self, const struct sluice_figures *figures, uint64_t in_flight, uint64_t memory,
-                  bool ready, struct emit *out);
+void metrics_emit(const struct metrics *self, const struct sluice_figures *figures, uint64_t memory, bool ready,
+                  struct emit *out);
 /* What the nodes say of themselves in the answer to GET /v1/cluster. */
 void metrics_emit_nodes(const char *cluster_json, struct emit *out);
 /* How long events take through the graphs, which are the answer to GET /v1/graphs. */

@@ -1,38 +1,65 @@
-/* What the gateway offers to its protocols beside HTTP (gRPC): its loop, its client, its timers. See auth.h for who may
- * do what, and sluice_status_… for how outcomes are spelled. */
-#ifndef GATEWAY_SERVICE___H
-#define GATEWAY_SERVICE___H
+/* One thread's share of a gateway: its client of the store, its timers and its queue of jobs. The transports build on
+ * it. Only service_post may be called from another thread. */
+#ifndef GATEWAY_SERVICE_SERVICE_H
+#define GATEWAY_SERVICE_SERVICE_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
 #include "api/sluice.h"
+#include "gateway/service/auth.h"
+#include "gateway/service/config.h"
+#include "gateway/service/metrics.h"
 
-struct gateway;
-struct auth;
+#define SERVICE_VALUE_BYTES_MAX (64u << 20) /* of one write; a larger value is sent in chunks */
+
+struct service {
+    const struct gateway_options *options; /* its value_bytes_max is the limit of one write */
+    uint64_t object_bytes_max;             /* the limit of a value that is sent in chunks */
+    const struct auth *auth;
+    struct sluice_client *client;
+    struct queue *jobs;
+    struct service_timer *timers; /* sorted by due_ns */
+    uint64_t now_ns;              /* of this iteration of the loop */
+    uint64_t memory;              /* of bodies and responses in flight */
+    bool draining;
+    bool closing; /* the client is being closed, so no call may start */
+    struct metrics metrics;
+    /* Appends the metrics that the transports keep. */
+    void (*transport_metrics)(void *arg, struct emit *out);
+    void *transport_arg;
+};
+
+/* Borrows `options` and `auth`. After a failure, `error` names the cause and service_close and service_deinit are still
+ * due. */
+enum sluice_status service_init(struct service *self, const struct gateway_options *options, uint64_t object_bytes_max,
+                                const struct auth *auth, char *error, size_t error_size) SLUICE_MUST_CHECK;
+/* Runs the waiting jobs and closes the client, which answers every call that is still in flight. */
+void service_close(struct service *self);
+void service_deinit(struct service *self);
 
 /* Work for the loop's thread; the caller's storage, untouched by the gateway once `run` was called. */
-struct gateway_job {
-    void (*run)(struct gateway_job *self);
+struct service_job {
+    void (*run)(struct service_job *self);
 };
 /* Any thread. False when 65,536 jobs wait already (answer BUSY). Jobs run in the order in which they were posted, each
  * exactly once, the last ones before the client is closed. */
-bool gateway__post(struct gateway *self, struct gateway_job *job) SLUICE_MUST_CHECK;
-
-/* The loop's thread alone may touch it. */
-struct sluice_client *gateway__client(struct gateway *self);
-const struct auth *gateway__auth(const struct gateway *self);
-uint64_t gateway__value_bytes_max(const struct gateway *self);
+bool service_post(struct service *self, struct service_job *job) SLUICE_MUST_CHECK;
 
 /* A point in time at which the loop calls back. The caller's storage; zero-initialise it. The loop's thread alone. */
-struct gateway_timer {
-    void (*run)(struct gateway_timer *self);
+struct service_timer {
+    void (*run)(struct service_timer *self);
     uint64_t due_ns; /* clock_monotonic_ns */
-    struct gateway_timer *previous, *next;
+    struct service_timer *previous, *next;
     bool armed;
 };
 /* Arms, or moves. `run` is called once, at or after due_ns; it may arm again. */
-void gateway__timer_set(struct gateway *self, struct gateway_timer *timer, uint64_t due_ns);
-void gateway__timer_clear(struct gateway *self, struct gateway_timer *timer);
+void service_timer_set(struct service *self, struct service_timer *timer, uint64_t due_ns);
+void service_timer_clear(struct service *self, struct service_timer *timer);
+
+/* Begins an iteration of the loop: reads the clock, and runs the timers and jobs that are due. */
+void service_run_due(struct service *self);
+/* How long the loop may sleep for the sake of timers and the client; UINT64_MAX: without limit. */
+uint64_t service_timeout_ns(const struct service *self);
 
 #endif

@@ -1,0 +1,131 @@
+#include "gateway/service/service.h"
+
+#include <stdio.h>
+
+#include "core/base/clock.h"
+#include "core/base/queue.h"
+
+#define JOBS_MAX 65536u
+
+void service_timer_clear(struct service *self, struct service_timer *timer)
+{
+    if (!timer->armed)
+        return;
+    if (timer->previous != NULL)
+        timer->previous->next = timer->next;
+    else
+        self->timers = timer->next;
+    if (timer->next != NULL)
+        timer->next->previous = timer->previous;
+    timer->armed = false;
+}
+
+/* Few timers are armed at once: those of the whole gateway, and of watches that are not ready yet. */
+void service_timer_set(struct service *self, struct service_timer *timer, uint64_t due_ns)
+{
+    service_timer_clear(self, timer);
+    timer->due_ns = due_ns;
+    struct service_timer *previous = NULL, *next = self->timers;
+    while (next != NULL && next->due_ns <= due_ns) {
+        previous = next;
+        next = next->next;
+    }
+    timer->previous = previous;
+    timer->next = next;
+    if (previous != NULL)
+        previous->next = timer;
+    else
+        self->timers = timer;
+    if (next != NULL)
+        next->previous = timer;
+    timer->armed = true;
+}
+
+static void run_timers(struct service *self)
+{
+    struct service_timer *timer;
+    while ((timer = self->timers) != NULL && timer->due_ns <= self->now_ns) {
+        service_timer_clear(self, timer);
+        timer->run(timer);
+    }
+}
+
+bool service_post(struct service *self, struct service_job *job)
+{
+    return queue_push(self->jobs, job);
+}
+
+static void run_jobs(struct service *self)
+{
+    /* At most as many as may wait, so that a job that posts itself again holds nobody up. */
+    for (unsigned i = 0; i < JOBS_MAX; i++) {
+        struct service_job *job = queue_pop(self->jobs);
+        if (job == NULL)
+            break;
+        job->run(job);
+    }
+}
+
+void service_run_due(struct service *self)
+{
+    self->now_ns = clock_monotonic_ns();
+    run_timers(self);
+    run_jobs(self);
+}
+
+uint64_t service_timeout_ns(const struct service *self)
+{
+    uint64_t ns = sluice_timeout_ns(self->client);
+    if (self->timers == NULL)
+        return ns;
+    uint64_t now = clock_monotonic_ns(), due = self->timers->due_ns > now ? self->timers->due_ns - now : 0;
+    return due < ns ? due : ns;
+}
+
+enum sluice_status service_init(struct service *self, const struct gateway_options *options, uint64_t object_bytes_max,
+                                const struct auth *auth, char *error, size_t error_size)
+{
+    *self = (struct service){
+        .options = options, .object_bytes_max = object_bytes_max, .auth = auth, .now_ns = clock_monotonic_ns()};
+    char why[256] = "";
+    struct sluice_options client = {.size = sizeof(client),
+                                    .nodes = options->nodes,
+                                    .node_count = options->node_count,
+                                    .in_flight_max = options->connections_max + 4096,
+                                    .prefer_tcp = options->prefer_tcp,
+                                    .trust_verbs_network = options->trust_verbs_network,
+                                    .tls = {options->core_tls_ca, options->core_tls_certificate, options->core_tls_key},
+                                    .error = why,
+                                    .error_size = sizeof(why)};
+    enum sluice_status status = sluice_open(&client, &self->client);
+    if (status != SLUICE_OK) {
+        (void)snprintf(error, error_size, "cannot open the store's client: %s", why);
+        return status;
+    }
+    status = sluice_monitor(self->client);
+    if (status == SLUICE_OK)
+        status = metrics_init(&self->metrics);
+    if (status == SLUICE_OK)
+        status = queue_create(JOBS_MAX, &self->jobs);
+    if (status != SLUICE_OK)
+        (void)snprintf(error, error_size, "cannot set up the service: %s", sluice_status_text(status));
+    return status;
+}
+
+void service_close(struct service *self)
+{
+    if (self->jobs != NULL)
+        run_jobs(self);
+    self->closing = true;
+    if (self->client != NULL)
+        sluice_close(self->client);
+}
+
+void service_deinit(struct service *self)
+{
+    if (self->jobs != NULL) {
+        run_jobs(self);
+        queue_destroy(self->jobs);
+    }
+    metrics_deinit(&self->metrics);
+}
