@@ -25,7 +25,7 @@ struct sluice_watch;
 struct sluice_large;
 
 /* PEM files for TLS with the nodes over tcp: all three, or none where the cluster has no TLS. Read by sluice_open, and
- * not again. */
+ * again for a new connection once they have changed; files that cannot be used are logged and ignored. */
 struct sluice_tls {
     const char *ca;          /* whose certificates are accepted; the cluster's own */
     const char *certificate; /* ours, with its chain; for clients is enough (extended key usage) */

@@ -5,6 +5,7 @@
 
 #include "cli/http.h"
 #include "cli/up.h"
+#include "cli/up_hangup.h"
 #include "core/base/files.h"
 #include "core/base/log.h"
 
@@ -168,6 +169,7 @@ static void block_signals(void)
     sigaddset(&signals, SIGTERM);
     sigaddset(&signals, SIGCHLD);
     pthread_sigmask(SIG_BLOCK, &signals, NULL);
+    up_hangup_init();
     signal(SIGPIPE, SIG_IGN);
 }
 

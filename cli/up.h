@@ -52,7 +52,7 @@ bool up_ready(const struct up *self);
 /* What a person can do now. */
 void up_greet(const struct up *self);
 
-/* Serve until a signal or a failure. SIGINT, SIGTERM and SIGCHLD are blocked. Return an exit code. */
+/* Serve until a signal or a failure. SIGINT, SIGTERM, SIGHUP and SIGCHLD are blocked. Return an exit code. */
 int up_single(struct up *self);
 int up_cluster(struct up *self);
 

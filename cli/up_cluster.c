@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "cli/up.h"
+#include "cli/up_hangup.h"
 #include "core/base/clock.h"
 #include "core/base/panic.h"
 #include "protocol/lambda_limits.h"
@@ -105,9 +106,10 @@ static void forget_environment(void)
 /* In the child, between fork and exec. It dies with its parent; the terminal's Ctrl-C is the parent's business. */
 static void become(const struct process *self, int log_fd, pid_t parent)
 {
-    sigset_t none;
-    sigemptyset(&none);
-    (void)sigprocmask(SIG_SETMASK, &none, NULL);
+    sigset_t blocked;
+    sigemptyset(&blocked);
+    sigaddset(&blocked, SIGHUP); /* a reload must not kill a child that has just started */
+    (void)sigprocmask(SIG_SETMASK, &blocked, NULL);
     (void)signal(SIGPIPE, SIG_DFL);
     (void)setpgid(0, 0);
     int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
@@ -355,8 +357,14 @@ static bool take_signals(struct cluster *self)
 {
     struct signalfd_siginfo info;
     bool end = false;
-    while (read(self->signal_fd, &info, sizeof(info)) == (ssize_t)sizeof(info))
-        end = end || info.ssi_signo != SIGCHLD;
+    while (read(self->signal_fd, &info, sizeof(info)) == (ssize_t)sizeof(info)) {
+        if (info.ssi_signo == SIGHUP) {
+            up_hangup_note();
+            signal_all(self, 0, self->count, SIGHUP);
+        } else if (info.ssi_signo != SIGCHLD) {
+            end = true;
+        }
+    }
     reap(self);
     return end;
 }
@@ -372,6 +380,8 @@ static int sleep_ms(const struct cluster *self, uint64_t now)
         until = now + READY_POLL_NS;
     if (self->up->verbose && now + TAIL_POLL_NS < until)
         until = now + TAIL_POLL_NS;
+    if (up_hangup_is_recent() && now + UP_HANGUP_POLL_MS * NS_PER_MS < until)
+        until = now + UP_HANGUP_POLL_MS * NS_PER_MS;
     return until == UINT64_MAX ? -1 : until <= now ? 0 : (int)((until - now) / NS_PER_MS + 1);
 }
 
@@ -390,7 +400,7 @@ static void serve(struct cluster *self)
         uint64_t now = clock_monotonic_ns();
         restart_due(self, now);
         wait_for_signal(self, sleep_ms(self, now));
-        if (take_signals(self)) {
+        if (take_signals(self) || up_hangup_is_final()) {
             self->stopping = true;
         } else if (!self->greeted && !self->stopping && up_ready(self->up)) {
             greet(self);
@@ -432,6 +442,7 @@ int up_cluster(struct up *up)
     sigemptyset(&signals);
     sigaddset(&signals, SIGINT);
     sigaddset(&signals, SIGTERM);
+    sigaddset(&signals, SIGHUP);
     sigaddset(&signals, SIGCHLD);
     self.signal_fd = signalfd(-1, &signals, SFD_CLOEXEC | SFD_NONBLOCK);
     if (self.signal_fd < 0) {

@@ -8,8 +8,10 @@
 #include <unistd.h>
 
 #include "cli/up.h"
+#include "cli/up_hangup.h"
 #include "core/base/clock.h"
 #include "core/base/log.h"
+#include "core/base/reload.h"
 #include "core/node/node.h"
 #include "gateway/gateway.h"
 
@@ -22,6 +24,19 @@ static void *run_gateway(void *arg)
     return NULL;
 }
 
+/* Takes what signals there are; true if the user wants an end. */
+static bool take_signals(int fd)
+{
+    struct signalfd_siginfo info;
+    while (read(fd, &info, sizeof(info)) == (ssize_t)sizeof(info)) {
+        if (info.ssi_signo != SIGHUP)
+            return true;
+        up_hangup_note();
+        reload_request();
+    }
+    return up_hangup_is_final();
+}
+
 /* Until a signal, or until the node has to stop. */
 static int serve(const struct up *self, const struct node *node)
 {
@@ -29,7 +44,8 @@ static int serve(const struct up *self, const struct node *node)
     sigemptyset(&signals);
     sigaddset(&signals, SIGINT);
     sigaddset(&signals, SIGTERM);
-    int fd = signalfd(-1, &signals, SFD_CLOEXEC);
+    sigaddset(&signals, SIGHUP);
+    int fd = signalfd(-1, &signals, SFD_CLOEXEC | SFD_NONBLOCK);
     if (fd < 0) {
         cli_complain(&self->common, "signals cannot be waited for");
         return CLI_ERROR;
@@ -39,12 +55,12 @@ static int serve(const struct up *self, const struct node *node)
     bool greeted = false;
     int code = CLI_OK;
     for (;;) {
-        int ready = poll(watched, 2, greeted ? -1 : READY_POLL_MS);
+        int ready = poll(watched, 2, !greeted ? READY_POLL_MS : up_hangup_is_recent() ? UP_HANGUP_POLL_MS : -1);
         if (ready > 0 && watched[1].revents != 0) {
             cli_complain(&self->common, "the node had to stop: %s", node_error(node));
             code = CLI_ERROR;
         }
-        if (ready > 0)
+        if (code != CLI_OK || take_signals(fd))
             break;
         if (greeted)
             continue;

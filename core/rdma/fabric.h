@@ -54,7 +54,7 @@ struct fabric_options {
 };
 
 /* Reads PEM files: certificates that sign the peers', our own with its chain, its key. All three or none (then *out is
- * NULL and OK is returned). They are read once: new files count from the next start on. Each side must show a
+ * NULL and OK is returned). New links use changed files (see core/base/reload.h). Each side must show a
  * certificate that the CA has signed; names in it are not looked at, so the CA should be the cluster's own. Who comes
  * as a node needs a certificate for servers and for clients, a client one for clients (extended key usage, where it is
  * given). On failure `error` says what was expected and what came. */

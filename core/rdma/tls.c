@@ -12,6 +12,7 @@
 
 #include "core/base/log.h"
 #include "core/base/panic.h"
+#include "core/base/reload.h"
 #include "core/rdma/fabric.h"
 #include "core/rdma/fabric__tls.h"
 
@@ -21,7 +22,9 @@
 
 struct fabric_tls {
     atomic_uint refs;
-    SSL_CTX *context;
+    struct reload *reload;
+    pthread_mutex_t lock;
+    SSL_CTX *context; /* under `lock`; a session keeps the one that it began with */
 };
 
 struct fabric__session {
@@ -132,7 +135,8 @@ static enum sluice_status load(SSL_CTX *context, const char *ca, const char *cer
                        first_reason());
         return SLUICE_INVALID;
     }
-    if (SSL_CTX_use_PrivateKey_file(context, key, SSL_FILETYPE_PEM) != 1) {
+    /* OpenSSL keeps a key of another algorithm beside the certificate, without comparing the two. */
+    if (SSL_CTX_use_PrivateKey_file(context, key, SSL_FILETYPE_PEM) != 1 || SSL_CTX_check_private_key(context) != 1) {
         (void)snprintf(error, error_size,
                        "the TLS key %s: the PEM key of the certificate %s, without a password, was expected; came: %s",
                        key, certificate, first_reason());
@@ -157,6 +161,42 @@ static bool configure(SSL_CTX *context)
            SSL_CTX_set_max_proto_version(context, TLS1_3_VERSION) == 1;
 }
 
+enum { FILE_CA, FILE_CERTIFICATE, FILE_KEY, FILE_COUNT };
+
+static enum sluice_status context_create(const char *const *paths, SSL_CTX **out, char *error, size_t error_size)
+{
+    ERR_clear_error();
+    enum sluice_status status = SLUICE_MEMORY;
+    SSL_CTX *context = SSL_CTX_new(TLS_method());
+    if (!context || !bio_method || !configure(context))
+        (void)snprintf(error, error_size, "out of memory, or this OpenSSL has no TLS 1.3");
+    else
+        status = load(context, paths[FILE_CA], paths[FILE_CERTIFICATE], paths[FILE_KEY], error, error_size);
+    ERR_clear_error();
+    if (status == SLUICE_OK)
+        *out = context;
+    else
+        SSL_CTX_free(context);
+    return status;
+}
+
+static void load_again(void *arg, const char *const *paths)
+{
+    struct fabric_tls *self = arg;
+    SSL_CTX *context;
+    char error[1024];
+    if (context_create(paths, &context, error, sizeof(error)) != SLUICE_OK) {
+        LOG_WARN("fabric", "keeping the previous TLS certificate and CA: %s", error);
+        return;
+    }
+    pthread_mutex_lock(&self->lock);
+    SSL_CTX *previous = self->context;
+    self->context = context;
+    pthread_mutex_unlock(&self->lock);
+    SSL_CTX_free(previous);
+    LOG_INFO("fabric", "reloaded the TLS certificate %s and the CA %s", paths[FILE_CERTIFICATE], paths[FILE_CA]);
+}
+
 enum sluice_status fabric_tls_create(const char *ca, const char *certificate, const char *key, struct fabric_tls **out,
                                      char *error, size_t error_size)
 {
@@ -173,22 +213,21 @@ enum sluice_status fabric_tls_create(const char *ca, const char *certificate, co
         return SLUICE_INVALID;
     }
     (void)pthread_once(&once, make_method);
-    ERR_clear_error();
-    enum sluice_status status = SLUICE_MEMORY;
-    struct fabric_tls *self = malloc(sizeof(*self));
-    SSL_CTX *context = SSL_CTX_new(TLS_method());
-    if (!self || !context || !bio_method || !configure(context))
-        (void)snprintf(error, error_size, "out of memory, or this OpenSSL has no TLS 1.3");
-    else
-        status = load(context, ca, certificate, key, error, error_size);
-    ERR_clear_error();
-    if (status != SLUICE_OK) {
-        SSL_CTX_free(context);
+    const char *const paths[FILE_COUNT] = {ca, certificate, key};
+    struct fabric_tls *self = calloc(1, sizeof(*self));
+    if (!self || !(self->reload = reload_create(paths, FILE_COUNT))) {
+        (void)snprintf(error, error_size, "out of memory");
         free(self);
-        return status;
+        return SLUICE_MEMORY;
     }
     atomic_init(&self->refs, 1);
-    self->context = context;
+    pthread_mutex_init(&self->lock, NULL);
+    enum sluice_status status = context_create(paths, &self->context, error, error_size);
+    if (status != SLUICE_OK) {
+        fabric_tls_destroy(self);
+        return status;
+    }
+    reload_start(self->reload, load_again, self);
     *out = self;
     return SLUICE_OK;
 }
@@ -204,7 +243,9 @@ void fabric_tls_destroy(struct fabric_tls *self)
 {
     if (!self || atomic_fetch_sub_explicit(&self->refs, 1, memory_order_acq_rel) != 1)
         return;
+    reload_destroy(self->reload);
     SSL_CTX_free(self->context);
+    pthread_mutex_destroy(&self->lock);
     free(self);
 }
 
@@ -214,7 +255,10 @@ struct fabric__session *fabric__session_create(struct fabric_tls *tls, int fd, b
 {
     struct fabric__session *self = calloc(1, sizeof(*self));
     BIO *bio = BIO_new(bio_method);
+    reload_check(tls->reload);
+    pthread_mutex_lock(&tls->lock);
     SSL *ssl = SSL_new(tls->context);
+    pthread_mutex_unlock(&tls->lock);
     if (!self || !bio || !ssl) {
         SSL_free(ssl);
         BIO_free(bio);

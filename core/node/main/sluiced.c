@@ -14,6 +14,7 @@
 #include "api/sluice_version.h"
 #include "core/base/files.h"
 #include "core/base/log.h"
+#include "core/base/reload.h"
 #include "core/base/thread.h"
 #include "core/node/node.h"
 
@@ -492,7 +493,8 @@ static int serve(struct node *node)
     sigemptyset(&signals);
     sigaddset(&signals, SIGINT);
     sigaddset(&signals, SIGTERM);
-    int fd = signalfd(-1, &signals, SFD_CLOEXEC);
+    sigaddset(&signals, SIGHUP);
+    int fd = signalfd(-1, &signals, SFD_CLOEXEC | SFD_NONBLOCK);
     if (fd < 0 || node_start(node) != SLUICE_OK) {
         LOG_ERROR("sluiced", "the threads could not be started");
         return 1;
@@ -500,8 +502,18 @@ static int serve(struct node *node)
     for (unsigned i = 0; node_address(node, i) != NULL; i++)
         LOG_INFO("sluiced", "listening on %s", node_address(node, i));
     struct pollfd watched[2] = {{.fd = fd, .events = POLLIN}, {.fd = node_failed_fd(node), .events = POLLIN}};
-    while (poll(watched, 2, -1) < 0)
-        ;
+    for (;;) {
+        struct signalfd_siginfo info;
+        if (poll(watched, 2, RELOAD_POLL_MS) > 0 && watched[1].revents != 0)
+            break;
+        if (read(fd, &info, sizeof(info)) == (ssize_t)sizeof(info)) {
+            if (info.ssi_signo != SIGHUP)
+                break;
+            LOG_INFO("sluiced", "SIGHUP: reloading the TLS files, if there are any");
+            reload_request();
+        }
+        reload_poll();
+    }
     close(fd);
     if (watched[1].revents != 0)
         return 1;
@@ -534,7 +546,9 @@ static int run(struct settings *settings)
     sigemptyset(&signals);
     sigaddset(&signals, SIGINT);
     sigaddset(&signals, SIGTERM);
+    sigaddset(&signals, SIGHUP);
     pthread_sigmask(SIG_BLOCK, &signals, NULL);
+    sigdelset(&signals, SIGHUP); /* it stays pending until the node serves */
     signal(SIGPIPE, SIG_IGN);
     struct node *node = NULL;
     enum sluice_status status;
