@@ -1,73 +1,83 @@
 #include "gateway/service/auth.h"
 
-#include <errno.h>
-#include <jansson.h>
 #include <openssl/crypto.h>
 #include <openssl/sha.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
+#include "core/base/reload.h"
 #include "core/base/text.h"
+#include "gateway/service/auth__.h"
 
-#define TOKENS_FILE_BYTES_MAX (4u << 20)
-#define TOKEN_BYTES_MIN       16u
-#define INTERNAL_PREFIX       "_sluice/"
+#define INTERNAL_PREFIX "_sluice/"
+#define ONLY_METRICS    "this token may only read the metrics"
 
-struct grant {
-    enum auth_role role;
-    char *prefix; /* without a slash at its end; empty: everything */
-    size_t prefix_size;
-};
+static const char *const role_names[] = {
+    [AUTH_METRICS] = "metrics", [AUTH_READ] = "read", [AUTH_WRITE] = "write", [AUTH_ADMIN] = "admin"};
 
-struct auth_subject {
-    unsigned char digest[SHA256_DIGEST_LENGTH]; /* of the token: a copy of this memory opens nothing */
-    char *name;                                 /* NULL: the open set's */
-    struct grant *grants;
-    size_t grant_count;
-};
-
-struct auth {
-    struct auth_subject *subjects;
-    size_t count;
-    bool open;
-    struct auth_subject anybody; /* of an open set */
-};
-
-static struct grant everything = {.role = AUTH_ADMIN, .prefix = (char *)"", .prefix_size = 0};
+struct auth *auth__create(void)
+{
+    struct auth *self = calloc(1, sizeof(*self));
+    if (self == NULL)
+        return NULL;
+    pthread_mutex_init(&self->lock, NULL);
+    atomic_init(&self->clock_offset_ns, clock_realtime_ns() - clock_monotonic_ns());
+    return self;
+}
 
 struct auth *auth_create_open(void)
 {
-    struct auth *self = calloc(1, sizeof(*self));
-    if (self != NULL) {
-        self->open = true;
-        self->anybody.grants = &everything;
-        self->anybody.grant_count = 1;
-    }
-    return self;
+    struct auth *self = auth__create();
+    if (self == NULL)
+        return NULL;
+    self->anybody = auth__subject_create(self, AUTH_KIND_OPEN, NULL);
+    if (self->anybody != NULL && auth__subject_grant(self->anybody, &(struct auth_grant){AUTH_ADMIN, "", 0}))
+        return self;
+    auth_destroy(self);
+    return NULL;
+}
+
+static void subject_destroy(struct auth_subject *subject)
+{
+    for (size_t i = 0; i < subject->grant_count; i++)
+        free((char *)(uintptr_t)subject->grants[i].prefix);
+    auth_subject_release(subject->issuer);
+    free(subject->grants);
+    free(subject->label);
+    free(subject);
 }
 
 void auth_destroy(struct auth *self)
 {
     if (self == NULL)
         return;
-    for (size_t i = 0; i < self->count; i++) {
-        for (size_t j = 0; j < self->subjects[i].grant_count; j++)
-            free(self->subjects[i].grants[j].prefix);
-        free(self->subjects[i].grants);
-        free(self->subjects[i].name);
-    }
-    free(self->subjects);
+    reload_destroy(self->reload);
+    auth__stored_free(self);
+    auth__listed_free(self->listed, self->listed_count);
+    if (self->anybody != NULL)
+        subject_destroy(self->anybody);
+    OPENSSL_cleanse(self->ticket_key, sizeof(self->ticket_key));
+    pthread_mutex_destroy(&self->lock);
     free(self);
 }
 
 bool auth_is_open(const struct auth *self)
 {
-    return self->open;
+    return self->anybody != NULL;
 }
 
-/* --- Loading ------------------------------------------------------------------------------------------------------ */
+uint64_t auth__now_ns(const struct auth *self)
+{
+    return clock_monotonic_ns() + atomic_load_explicit(&self->clock_offset_ns, memory_order_relaxed);
+}
+
+/* --- Text --- */
+
+static bool has_prefix(const char *text, size_t size, const char *prefix)
+{
+    return size >= strlen(prefix) && memcmp(text, prefix, strlen(prefix)) == 0;
+}
 
 static int hex_value(char c)
 {
@@ -77,11 +87,11 @@ static int hex_value(char c)
     return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
 }
 
-static bool read_digest(const char *hex, unsigned char out[SHA256_DIGEST_LENGTH])
+bool auth__hex_read(const char *hex, uint8_t out[AUTH_DIGEST_BYTES])
 {
-    if (strlen(hex) != 2 * SHA256_DIGEST_LENGTH)
+    if (strlen(hex) != 2 * AUTH_DIGEST_BYTES)
         return false;
-    for (size_t i = 0; i < SHA256_DIGEST_LENGTH; i++) {
+    for (size_t i = 0; i < AUTH_DIGEST_BYTES; i++) {
         int high = hex_value(hex[2 * i]), low = hex_value(hex[2 * i + 1]);
         if (high < 0 || low < 0)
             return false;
@@ -90,168 +100,146 @@ static bool read_digest(const char *hex, unsigned char out[SHA256_DIGEST_LENGTH]
     return true;
 }
 
-static bool read_role(const char *text, enum auth_role *out)
+void auth__hex_write(const uint8_t *data, size_t size, char *out)
 {
-    static const char *const names[] = {[AUTH_READ] = "read", [AUTH_WRITE] = "write", [AUTH_ADMIN] = "admin"};
-    for (int role = AUTH_READ; role <= AUTH_ADMIN; role++) {
-        if (text != NULL && strcmp(names[role], text) == 0) {
-            *out = (enum auth_role)role;
-            return true;
-        }
+    static const char digits[] = "0123456789abcdef";
+    for (size_t i = 0; i < size; i++) {
+        *out++ = digits[data[i] >> 4];
+        *out++ = digits[data[i] & 15];
     }
-    return false;
+    *out = '\0';
 }
 
-struct entry {
-    unsigned char digest[SHA256_DIGEST_LENGTH];
-    const char *subject, *prefix;
-    size_t prefix_size;
-    enum auth_role role;
-};
-
-/* NULL, or what is wrong with the entry. */
-static const char *read_entry(const json_t *json, struct entry *out)
+const char *auth_role_name(enum auth_role role)
 {
-    const char *name;
-    const json_t *member;
-    json_object_foreach((json_t *)(uintptr_t)json, name, member)
-    {
-        static const char *const known[] = {"token", "sha256", "role", "prefix", "subject"};
-        bool found = false;
-        for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++)
-            found = found || strcmp(known[i], name) == 0;
-        if (!found || !json_is_string(member))
-            return "has the members token or sha256, role, prefix and subject, all of them text";
+    return role_names[role];
+}
+
+const char *auth__grant_read(const char *role, const char *prefix, struct auth_grant *out)
+{
+    *out = (struct auth_grant){.prefix = prefix != NULL ? prefix + (prefix[0] == '/') : ""};
+    for (int each = AUTH_METRICS; each <= AUTH_ADMIN; each++) {
+        if (role != NULL && strcmp(role_names[each], role) == 0)
+            out->role = (enum auth_role)each;
     }
-    const char *token = json_string_value(json_object_get(json, "token"));
-    const char *digest = json_string_value(json_object_get(json, "sha256"));
-    if ((token == NULL) == (digest == NULL))
-        return "has either a token or its sha256";
-    if (token != NULL && strlen(token) < TOKEN_BYTES_MIN)
-        return "has a token shorter than 16 characters; make one with: openssl rand -hex 32";
-    if (token != NULL)
-        SHA256((const unsigned char *)token, strlen(token), out->digest);
-    else if (!read_digest(digest, out->digest))
-        return "has a sha256 that is not 64 hex digits";
-    if (!read_role(json_string_value(json_object_get(json, "role")), &out->role))
-        return "has a role other than read, write or admin";
-    out->subject = json_string_value(json_object_get(json, "subject"));
-    const char *prefix = json_string_value(json_object_get(json, "prefix"));
-    if (prefix == NULL)
-        prefix = "";
-    prefix += prefix[0] == '/';
-    out->prefix = prefix;
-    out->prefix_size = strlen(prefix);
-    if (out->prefix_size > 0 && prefix[out->prefix_size - 1] == '/')
+    if (out->role == 0)
+        return "the role must be metrics, read, write or admin";
+    out->prefix_size = strlen(out->prefix);
+    if (out->prefix_size > 0 && out->prefix[out->prefix_size - 1] == '/')
         out->prefix_size--;
-    return out->prefix_size > 0 ? text_key_error(prefix, out->prefix_size) : NULL;
+    return out->prefix_size > 0 ? text_key_error(out->prefix, out->prefix_size) : NULL;
 }
 
-static enum sluice_status add_entry(struct auth *self, const struct entry *entry)
+/* --- Subjects --- */
+
+struct auth_subject *auth__subject_create(struct auth *auth, enum auth_kind kind, const char *label)
 {
-    struct auth_subject *subject = NULL;
-    for (size_t i = 0; i < self->count && subject == NULL; i++) {
-        if (memcmp(self->subjects[i].digest, entry->digest, sizeof(entry->digest)) == 0)
-            subject = &self->subjects[i];
+    struct auth_subject *subject = calloc(1, sizeof(*subject));
+    if (subject == NULL)
+        return NULL;
+    atomic_init(&subject->references, 1);
+    subject->auth = auth;
+    subject->kind = kind;
+    if (label != NULL && (subject->label = strdup(label)) == NULL) {
+        free(subject);
+        return NULL;
     }
-    if (subject == NULL) {
-        struct auth_subject *grown = realloc(self->subjects, (self->count + 1) * sizeof(*grown));
-        if (grown == NULL)
-            return SLUICE_MEMORY;
-        self->subjects = grown;
-        subject = &grown[self->count];
-        *subject = (struct auth_subject){0};
-        memcpy(subject->digest, entry->digest, sizeof(entry->digest));
-        /* Without a name the digest's beginning tells subjects apart. */
-        char name[2 * 8 + 1];
-        for (size_t i = 0; i < 8; i++)
-            snprintf(name + 2 * i, 3, "%02x", entry->digest[i]);
-        subject->name = strdup(entry->subject != NULL ? entry->subject : name);
-        if (subject->name == NULL)
-            return SLUICE_MEMORY;
-        self->count++;
-    }
-    struct grant *grants = realloc(subject->grants, (subject->grant_count + 1) * sizeof(*grants));
+    return subject;
+}
+
+bool auth__subject_grant(struct auth_subject *subject, const struct auth_grant *grant)
+{
+    struct auth_grant *grants = reallocarray(subject->grants, subject->grant_count + 1, sizeof(*grants));
     if (grants == NULL)
-        return SLUICE_MEMORY;
+        return false;
     subject->grants = grants;
-    char *prefix = strndup(entry->prefix, entry->prefix_size);
-    if (prefix == NULL)
-        return SLUICE_MEMORY;
-    grants[subject->grant_count++] =
-        (struct grant){.role = entry->role, .prefix = prefix, .prefix_size = entry->prefix_size};
-    return SLUICE_OK;
+    char *prefix = strndup(grant->prefix, grant->prefix_size);
+    if (prefix != NULL)
+        grants[subject->grant_count++] = (struct auth_grant){grant->role, prefix, grant->prefix_size};
+    return prefix != NULL;
 }
 
-enum sluice_status auth_create_from_json(const char *text, size_t size, struct auth **out, char *error,
-                                         size_t error_size)
+/* The subject of an open set is not counted: all threads would contend for its counter. */
+const struct auth_subject *auth_subject_ref(const struct auth_subject *subject)
 {
-    json_error_t where;
-    json_t *json = json_loadb(text, size, JSON_REJECT_DUPLICATES, &where);
-    if (json == NULL) {
-        snprintf(error, error_size, "the tokens are no JSON document: line %d: %s", where.line, where.text);
-        return SLUICE_INVALID;
-    }
-    const json_t *tokens = json_object_get(json, "tokens");
-    enum sluice_status status = SLUICE_INVALID;
-    struct auth *self = calloc(1, sizeof(*self));
-    if (self == NULL) {
-        snprintf(error, error_size, "no memory");
-        status = SLUICE_MEMORY;
-    } else if (!json_is_array(tokens) || json_array_size(tokens) == 0 || json_object_size(json) != 1) {
-        /* An empty list would open everything to everybody, which nobody can have meant. */
-        snprintf(error, error_size, "the tokens are an object {\"tokens\":[…]} with at least one entry");
-    } else {
-        status = SLUICE_OK;
-        for (size_t i = 0; i < json_array_size(tokens) && status == SLUICE_OK; i++) {
-            struct entry entry;
-            const json_t *element = json_array_get(tokens, i);
-            const char *wrong = json_is_object(element) ? read_entry(element, &entry) : "is no object";
-            status = wrong == NULL ? add_entry(self, &entry) : SLUICE_INVALID;
-            if (status != SLUICE_OK)
-                snprintf(error, error_size, "entry %zu of the tokens %s", i + 1,
-                         wrong != NULL ? wrong : "found no memory");
-        }
-    }
-    json_decref(json);
-    if (status != SLUICE_OK) {
-        auth_destroy(self);
-        return status;
-    }
-    *out = self;
-    return SLUICE_OK;
+    struct auth_subject *counted = (struct auth_subject *)(uintptr_t)subject;
+    if (subject->kind != AUTH_KIND_OPEN)
+        atomic_fetch_add_explicit(&counted->references, 1, memory_order_relaxed);
+    return subject;
 }
 
-enum sluice_status auth_create_from_file(const char *path, struct auth **out, char *error, size_t error_size)
+void auth_subject_release(const struct auth_subject *subject)
 {
-    FILE *file = fopen(path, "re");
-    if (file == NULL) {
-        snprintf(error, error_size, "cannot read the tokens file %s: %s", path, strerror(errno));
-        return SLUICE_IO;
-    }
-    char *text = malloc(TOKENS_FILE_BYTES_MAX);
-    size_t size = text != NULL ? fread(text, 1, TOKENS_FILE_BYTES_MAX, file) : 0;
-    enum sluice_status status = SLUICE_IO;
-    if (text == NULL || ferror(file) || size == TOKENS_FILE_BYTES_MAX)
-        snprintf(error, error_size, "cannot read the tokens file %s, or it is larger than 4 MiB", path);
-    else
-        status = auth_create_from_json(text, size, out, error, error_size);
-    if (text != NULL)
-        OPENSSL_cleanse(text, size);
-    free(text);
-    fclose(file);
-    return status;
+    struct auth_subject *counted = (struct auth_subject *)(uintptr_t)subject;
+    if (subject != NULL && subject->kind != AUTH_KIND_OPEN &&
+        atomic_fetch_sub_explicit(&counted->references, 1, memory_order_acq_rel) == 1)
+        subject_destroy(counted);
 }
 
-/* --- Asking ------------------------------------------------------------------------------------------------------- */
+static const struct auth_subject *token_of(const struct auth_subject *subject)
+{
+    return subject->kind == AUTH_KIND_TICKET ? subject->issuer : subject;
+}
+
+const char *auth_subject_name(const struct auth_subject *subject)
+{
+    subject = token_of(subject);
+    return subject->kind == AUTH_KIND_STORED ? subject->scope : subject->label;
+}
+
+const char *auth_subject_label(const struct auth_subject *subject)
+{
+    return token_of(subject)->label;
+}
+
+const char *auth_subject_id(const struct auth_subject *subject)
+{
+    subject = token_of(subject);
+    return subject->kind == AUTH_KIND_STORED ? subject->id : NULL;
+}
+
+bool auth_subject_is_ticket(const struct auth_subject *subject)
+{
+    return subject->kind == AUTH_KIND_TICKET;
+}
+
+const struct auth_grant *auth_subject_grants(const struct auth_subject *subject, size_t *count)
+{
+    *count = subject->kind == AUTH_KIND_TICKET ? 0 : subject->grant_count;
+    return subject->grants;
+}
+
+/* --- Logging in --- */
+
+static enum sluice_status login_token(struct auth *self, const char *token, size_t size,
+                                      const struct auth_subject **out, const char **why)
+{
+    uint8_t digest[AUTH_DIGEST_BYTES];
+    SHA256((const unsigned char *)token, size, digest);
+    pthread_mutex_lock(&self->lock);
+    const struct auth_subject *listed = auth__listed_find(self, digest);
+    *out = listed != NULL ? auth_subject_ref(listed) : NULL;
+    pthread_mutex_unlock(&self->lock);
+    if (*out != NULL)
+        return SLUICE_OK;
+    if (has_prefix(token, size, TICKET_TEXT_PREFIX))
+        return auth_login_ticket(self, token, size, out, why);
+    if (size == TOKEN_TEXT_LENGTH && has_prefix(token, size, TOKEN_TEXT_PREFIX)) {
+        char id[TOKEN_ID_LENGTH + 1] = "";
+        memcpy(id, token + strlen(TOKEN_TEXT_PREFIX), TOKEN_ID_LENGTH);
+        if (auth__is_token_id(id, TOKEN_ID_LENGTH))
+            return auth__stored_login(self, id, digest, out, why);
+    }
+    *why = "this token is not known";
+    return SLUICE_UNAUTHENTICATED;
+}
 
 enum sluice_status auth_login(const struct auth *self, const char *authorization, size_t size,
                               const struct auth_subject **out, const char **why)
 {
-    if (self->open) {
-        *out = &self->anybody;
+    *out = self->anybody;
+    if (*out != NULL)
         return SLUICE_OK;
-    }
     static const char scheme[] = "Bearer ";
     size_t scheme_size = sizeof(scheme) - 1;
     if (authorization == NULL || size <= scheme_size || strncasecmp(authorization, scheme, scheme_size) != 0) {
@@ -266,23 +254,31 @@ enum sluice_status auth_login(const struct auth *self, const char *authorization
     }
     while (token_size > 0 && token[token_size - 1] == ' ')
         token_size--;
-    unsigned char digest[SHA256_DIGEST_LENGTH];
-    SHA256((const unsigned char *)token, token_size, digest);
-    *out = NULL;
-    for (size_t i = 0; i < self->count; i++) {
-        if (CRYPTO_memcmp(self->subjects[i].digest, digest, sizeof(digest)) == 0)
-            *out = &self->subjects[i];
-    }
-    if (*out != NULL)
-        return SLUICE_OK;
-    *why = "this token is not known";
-    return SLUICE_UNAUTHENTICATED;
+    return login_token((struct auth *)(uintptr_t)self, token, token_size, out, why);
 }
 
-const char *auth_subject_name(const struct auth_subject *subject)
+enum sluice_status auth_check(const struct auth_subject *subject, const char **why)
 {
-    return subject->name;
+    if (subject->kind == AUTH_KIND_TICKET && auth__now_ns(subject->auth) >= subject->expires_ns) {
+        *why = "this ticket has expired; ask for a new one";
+        return SLUICE_UNAUTHENTICATED;
+    }
+    subject = token_of(subject);
+    if (subject->kind == AUTH_KIND_STORED)
+        return auth__stored_check(subject->auth, subject->id, why);
+    switch (atomic_load(&subject->listing)) {
+    case AUTH_CHANGED:
+        *why = "the permissions of this token have changed; send the request again";
+        return SLUICE_UNAVAILABLE;
+    case AUTH_REMOVED:
+        *why = "this token was removed from the token file";
+        return SLUICE_UNAUTHENTICATED;
+    default:
+        return SLUICE_OK;
+    }
 }
+
+/* --- Permissions --- */
 
 bool auth_internal(const char *key_or_prefix, size_t size)
 {
@@ -290,19 +286,49 @@ bool auth_internal(const char *key_or_prefix, size_t size)
     return size >= length && memcmp(key_or_prefix, INTERNAL_PREFIX, length) == 0;
 }
 
+static enum sluice_status refuse_ticket(const char **why)
+{
+    *why = "a ticket can only read the key or the prefix that it was created for";
+    return SLUICE_FORBIDDEN;
+}
+
+static bool holds_role(const struct auth_subject *subject, enum auth_role role)
+{
+    for (size_t i = 0; i < subject->grant_count; i++) {
+        if (subject->grants[i].role >= role)
+            return true;
+    }
+    return false;
+}
+
 enum sluice_status auth_everything(const struct auth_subject *subject, enum auth_role role, const char **why)
 {
+    if (subject->kind == AUTH_KIND_TICKET)
+        return refuse_ticket(why);
     for (size_t i = 0; i < subject->grant_count; i++) {
         if (subject->grants[i].prefix_size == 0 && subject->grants[i].role >= role)
             return SLUICE_OK;
     }
-    *why = role == AUTH_ADMIN ? "this needs a token with the role admin for everything"
-                              : "this needs a token for everything, not for a prefix";
+    *why = role == AUTH_ADMIN                ? "this needs a token with the role admin for everything"
+           : !holds_role(subject, AUTH_READ) ? ONLY_METRICS
+                                             : "this needs a token for everything, not for a prefix";
+    return SLUICE_FORBIDDEN;
+}
+
+enum sluice_status auth_anywhere(const struct auth_subject *subject, enum auth_role role, const char **why)
+{
+    if (subject->kind == AUTH_KIND_TICKET)
+        return refuse_ticket(why);
+    if (holds_role(subject, role))
+        return SLUICE_OK;
+    *why = role == AUTH_READ    ? ONLY_METRICS
+           : role == AUTH_WRITE ? "this needs a token with the role write"
+                                : "this needs a token with the role admin";
     return SLUICE_FORBIDDEN;
 }
 
 /* Is `name` at the grant's prefix or below? With `whole`, `name` itself ends at a segment. */
-static bool holds(const struct grant *grant, const char *name, size_t size, bool whole)
+static bool holds(const struct auth_grant *grant, const char *name, size_t size, bool whole)
 {
     if (text_prefix_holds(grant->prefix, grant->prefix_size, name, size))
         return true;
@@ -314,23 +340,36 @@ static enum sluice_status below(const struct auth_subject *subject, enum auth_ro
 {
     if (auth_internal(name, size))
         return auth_everything(subject, AUTH_ADMIN, why);
+    if (subject->kind == AUTH_KIND_TICKET) {
+        bool reads = role == AUTH_READ && !subject->one_key && holds(subject->grants, name, size, whole);
+        return reads ? SLUICE_OK : refuse_ticket(why);
+    }
     bool known = false;
     for (size_t i = 0; i < subject->grant_count; i++) {
-        const struct grant *grant = &subject->grants[i];
+        const struct auth_grant *grant = &subject->grants[i];
         bool inside = holds(grant, name, size, whole);
         if (inside && grant->role >= role)
             return SLUICE_OK;
-        known = known || inside;
+        known = known || (inside && grant->role >= AUTH_READ);
     }
-    *why = !known               ? "this token is for another prefix"
-           : role == AUTH_WRITE ? "this token may read here, not write"
-                                : "this needs a token with the role admin";
+    *why = !holds_role(subject, AUTH_READ) ? ONLY_METRICS
+           : !known                        ? "this token is for another prefix"
+           : role == AUTH_WRITE            ? "this token may read here, not write"
+                                           : "this needs a token with the role admin";
     return SLUICE_FORBIDDEN;
 }
 
 enum sluice_status auth_key(const struct auth_subject *subject, enum auth_role role, const char *key, size_t size,
                             const char **why)
 {
+    if (subject->one_key && role == AUTH_READ && size == subject->grants->prefix_size &&
+        memcmp(key, subject->grants->prefix, size) == 0)
+        return SLUICE_OK;
+    /* Otherwise an administrator could revive a revoked token, or extend its own. */
+    if (role > AUTH_READ && has_prefix(key, size, TOKEN_KEY_PREFIX)) {
+        *why = "keys below " TOKEN_KEY_PREFIX " cannot be written; use /v1/tokens";
+        return SLUICE_FORBIDDEN;
+    }
     return below(subject, role, key, size, false, why);
 }
 
@@ -347,6 +386,8 @@ enum sluice_status auth_pool(const struct auth_subject *subject, enum auth_role 
                              const char **why)
 {
     static const char internal[] = "_sluice";
+    if (subject->kind == AUTH_KIND_TICKET)
+        return refuse_ticket(why);
     if (size == sizeof(internal) - 1 && memcmp(prefix, internal, size) == 0)
         return auth_everything(subject, AUTH_ADMIN, why);
     return below(subject, role, prefix, size, true, why);

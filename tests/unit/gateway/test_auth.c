@@ -27,6 +27,7 @@ static const struct auth_subject *login(const struct auth *auth, const char *tok
     char header[128] = "Bearer ";
     strcat(header, token);
     cr_assert_eq(auth_login(auth, header, strlen(header), &subject, &why), SLUICE_OK, "%s", why);
+    auth_subject_release(subject); /* the set keeps it */
     return subject;
 }
 
@@ -117,6 +118,7 @@ Test(auth, wrong_and_missing_tokens_are_unauthenticated)
         cr_expect_eq(auth_login(auth, bad[i], strlen(bad[i]), &subject, &why), SLUICE_UNAUTHENTICATED, "%s", bad[i]);
     cr_expect_eq(auth_login(auth, NULL, 0, &subject, &why), SLUICE_UNAUTHENTICATED);
     cr_expect_eq(auth_login(auth, "bearer  " FARM " ", strlen("bearer  " FARM " "), &subject, &why), SLUICE_OK);
+    auth_subject_release(subject);
     auth_destroy(auth);
 }
 
