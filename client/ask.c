@@ -5,6 +5,7 @@
 
 #include "client/client__.h"
 #include "core/base/panic.h"
+#include "protocol/quota.h"
 
 #define DELAY_MIN_MS       5u
 #define DELAY_MAX_MS       100u
@@ -527,8 +528,8 @@ static void busy(struct ask *self, const struct reply *reply)
 /* What a node refuses before it has looked at what it applied: that says nothing about earlier attempts. */
 static bool refused_at_the_door(enum sluice_status status)
 {
-    return status == SLUICE_STORAGE_FULL || status == SLUICE_INVALID || status == SLUICE_FORBIDDEN ||
-           status == SLUICE_TOO_LARGE || status == SLUICE_VERSION;
+    return status == SLUICE_STORAGE_FULL || status == SLUICE_QUOTA_EXCEEDED || status == SLUICE_INVALID ||
+           status == SLUICE_FORBIDDEN || status == SLUICE_TOO_LARGE || status == SLUICE_VERSION;
 }
 
 static void answered(struct ask *self, struct peer *peer, const struct reply *reply)
@@ -650,6 +651,8 @@ static void take_message(struct peer *peer, const struct wire_header *header, co
     }
     if (header->type != WIRE_REPLY)
         return;
+    if (reply.status == SLUICE_STORAGE_FULL && (header->flags & WIRE_FLAG_QUOTA) != 0)
+        reply.status = SLUICE_QUOTA_EXCEEDED;
     reply.detail = sluice_status_text(reply.status);
     if (reply.status != SLUICE_OK && (header->flags & WIRE_FLAG_RECORD) == 0 && header->body_size > 0) {
         size_t size = header->body_size < sizeof(detail) - 1 ? header->body_size : sizeof(detail) - 1;

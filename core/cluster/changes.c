@@ -7,6 +7,8 @@
 
 #include "core/cluster/changes__.h"
 #include "core/cluster/cluster.h"
+#include "core/cluster/quotas__.h"
+#include "protocol/quota.h"
 
 #define MAP_TEXT_BYTES_MAX (14u << 20)
 
@@ -109,6 +111,8 @@ static enum sluice_status dispatch(struct edit *edit)
         return change__lambda_key(edit, name + 11);
     if (strncmp(name, "hold_", 5) == 0)
         return change__hold(edit, name + 5);
+    if ((strcmp(name, "quota_put") == 0 || strcmp(name, "quota_delete") == 0) && edit->next->level >= QUOTA_LEVEL)
+        return change__quota(edit, name[6] == 'p');
     if (strncmp(name, "history_", 8) == 0)
         return change__history(edit, name);
     change__refuse(edit, SLUICE_INVALID, "\"%.64s\" is no change that this release knows", name);
