@@ -687,6 +687,9 @@ paths:
 
         A client that falls behind is served from its cursor. One that reads nothing for 30 s is disconnected and can
         resume with `Last-Event-ID`.
+
+        EventSource gives up on any status but 200. A request with its two headers, `Accept: text/event-stream` and
+        `Cache-Control: no-cache`, therefore gets a transient failure as 200 with a single `error` event.
       parameters:
         - {name: key, in: query, schema: {type: string}}
         - {name: prefix, in: query, description: Keys that start with these bytes; empty for all keys., schema: {type: string}}

@@ -15,6 +15,7 @@
 #define RECEIVE_BYTES_MAX  ((int)(65u << 20)) /* a value, and some room for a clear refusal of a larger one */
 #define IDLE_MS            (5 * 60 * 1000)    /* without a call; clients reconnect by themselves */
 #define KEEPALIVE_MS       (5 * 60 * 1000)
+#define PING_GAP_MS        (5 * 1000) /* half the shortest keepalive period of gRPC's Go and Java clients */
 #define HANDSHAKE_MS       (20 * 1000)
 #define QUIET_NS           (5 * NS_PER_S)
 #define METADATA_BYTES_MAX (16 << 10)
@@ -109,6 +110,9 @@ static grpc_server *server_create(size_t memory_max)
         integer(GRPC_ARG_MAX_CONNECTION_IDLE_MS, IDLE_MS),
         integer(GRPC_ARG_KEEPALIVE_TIME_MS, KEEPALIVE_MS),
         integer(GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS, HANDSHAKE_MS),
+        /* By default a client that pings more often than every five minutes is cut off with too_many_pings. */
+        integer(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, PING_GAP_MS),
+        integer(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1),
         /* A second gateway on the same port is a mistake to report, not to share calls with. */
         integer(GRPC_ARG_ALLOW_REUSEPORT, 0),
         /* Nothing bounds what a small compressed message grows to, so none is taken. */

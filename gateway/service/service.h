@@ -20,6 +20,7 @@ struct service {
     struct sluice_client *client;
     struct queue *jobs;
     struct service_timer *timers; /* sorted by due_ns */
+    struct watch_hub *hubs;       /* see watch.c */
     uint64_t now_ns;              /* of this iteration of the loop */
     uint64_t memory;              /* of bodies and responses in flight */
     bool draining;
