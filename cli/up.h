@@ -5,31 +5,46 @@
 #include <sys/types.h>
 
 #include "cli/cli.h"
-#include "protocol/device.h"
-#include "protocol/labels.h"
+#include "core/node/options.h"
+#include "gateway/options.h"
 
 #define UP_NODES_MAX     9u
 #define UP_ADDRESS_BYTES 128
+
+/* Options as they were given, for child processes. */
+struct up_given {
+    struct up_option {
+        const struct option_row *row;
+        char *text;
+    } * items;
+    size_t count;
+};
 
 struct up {
     struct cli_common common; /* its URL is where the gateway will answer */
     const char *data;         /* as given, for people */
     char *path;               /* absolute */
     const char *http, *grpc;  /* ADDR:PORT */
-    const char *tokens, *certificate, *key;
-    const char *log_level;
-    const char *program; /* as this program was called, for examples */
-    bool insecure, large_uploads, verbose;
-    unsigned nodes; /* 0: as the directory says */
+    const char *program;      /* as this program was called, for examples */
+    bool verbose, check_only;
+    uint32_t nodes; /* 0: as the directory says */
     bool tcp, fabric_set;
     uint32_t restart_after_s;
-    uint64_t resource_bytes; /* 0: the default */
-    struct device_list devices;
-    char labels[LABELS_BYTES];
+    struct node_settings node; /* for a node and a gateway in this process */
+    struct gateway_settings gateway;
+    struct up_given node_given, gateway_given;
     int lock_fd;
     char cluster[40]; /* the cluster's name, unlike any other's */
     uint16_t ports[UP_NODES_MAX];
 };
+
+/* --- up_options.c ------------------------------------------------------------------------------------------------ */
+
+/* Initializes `self` from the command line. Returns false after a complaint; --help and most errors end the process. */
+bool up_read_options(struct up *self, int argc, char **argv);
+/* Complains if an option that describes one node is given for several. */
+bool up_options_fit_nodes(const struct up *self);
+bool up_is_given(const struct up_given *given, const char *name);
 
 /* --- up_layout.c: DATA/up.ini says what was made there; node N lives in DATA/nodeN ---------------------------------
  */

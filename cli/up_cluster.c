@@ -14,21 +14,18 @@
 #include "cli/up.h"
 #include "cli/up_hangup.h"
 #include "core/base/clock.h"
-#include "core/base/panic.h"
-#include "protocol/lambda_limits.h"
 
 #define READY_POLL_NS  (100 * NS_PER_MS)
 #define READY_WAIT_NS  (60 * NS_PER_S)
 #define TAIL_POLL_NS   (250 * NS_PER_MS)
-#define STOP_WAIT_NS   (15 * NS_PER_S)
-#define LOG_BYTES_MAX  (16 << 20) /* a longer log is put aside at the next start */
+#define STOP_WAIT_NS   (10 * NS_PER_S) /* beyond the drain timeout */
+#define LOG_BYTES_MAX  (16 << 20)      /* a longer log is put aside at the next start */
 #define LAST_WORDS     2000
-#define ARGUMENTS_MAX  64
 #define EXIT_NOT_FOUND 127 /* the program could not be executed */
 
 struct process {
-    char name[16]; /* node1, gateway */
-    char *arguments[ARGUMENTS_MAX + 1];
+    char name[16];    /* node1, gateway */
+    char **arguments; /* ends with NULL */
     size_t argument_count;
     char *log;
     pid_t pid;           /* 0: it does not run */
@@ -49,16 +46,24 @@ struct cluster {
 
 static void add_argument(struct process *self, const char *text)
 {
-    ASSERT(self->argument_count < ARGUMENTS_MAX);
+    self->arguments = cli_must(reallocarray(self->arguments, self->argument_count + 2, sizeof(char *)));
     self->arguments[self->argument_count++] = cli_must(strdup(text));
+    self->arguments[self->argument_count] = NULL;
 }
 
 static void add_option(struct process *self, const char *name, const char *value)
 {
-    if (value == NULL)
-        return;
     add_argument(self, name);
     add_argument(self, value);
+}
+
+static void add_given(struct process *self, const struct up_given *given)
+{
+    for (size_t i = 0; i < given->count; i++) {
+        char name[OPTION_NAME_BYTES];
+        snprintf(name, sizeof(name), "--%s", given->items[i].row->name);
+        add_option(self, name, given->items[i].text);
+    }
 }
 
 /* Programs lie beside this one. */
@@ -76,23 +81,27 @@ static void add_program(struct process *self, const char *name)
     free(path);
 }
 
-static bool is_kept(const char *variable)
+static bool is_kept(const struct up *up, const char *variable)
 {
-    static const char *const kept[] = {"SLUICE_LOG_LEVEL=", "SLUICE_LAMBDA_ENV=", "SLUICE_PYTHON_ENVIRONMENTS="};
+    static const struct {
+        const char *start, *option;
+    } kept[] = {{"SLUICE_LOG_LEVEL=", "log-level"},
+                {"SLUICE_LAMBDA_ENV=", "lambda-env"},
+                {"SLUICE_PYTHON_ENVIRONMENTS=", "python-environments"}};
     for (size_t i = 0; i < sizeof(kept) / sizeof(kept[0]); i++)
-        if (strncmp(variable, kept[i], strlen(kept[i])) == 0)
-            return true;
+        if (strncmp(variable, kept[i].start, strlen(kept[i].start)) == 0)
+            return !up_is_given(&up->node_given, kept[i].option);
     return false;
 }
 
 /* What the command line says must not be overruled by an environment that was meant for other programs. */
-static void forget_environment(void)
+static void forget_environment(const struct up *up)
 {
     extern char **environ;
     for (char **at = environ; *at != NULL;) {
         char name[128];
         size_t length = strcspn(*at, "=");
-        if (strncmp(*at, "SLUICE_", 7) == 0 && !is_kept(*at) && length < sizeof(name)) {
+        if (strncmp(*at, "SLUICE_", 7) == 0 && !is_kept(up, *at) && length < sizeof(name)) {
             memcpy(name, *at, length);
             name[length] = '\0';
             (void)unsetenv(name);
@@ -204,19 +213,6 @@ static bool founded(const struct up *up)
     return found;
 }
 
-static void add_resource_options(const struct up *up, struct process *process)
-{
-    struct bytes devices = {0};
-    char number[CLI_NUMBER_BYTES];
-    snprintf(number, sizeof(number), "%llu", (unsigned long long)up->resource_bytes);
-    add_option(process, "--resource-bytes", up->resource_bytes != 0 ? number : NULL);
-    for (size_t i = 0; i < up->devices.count; i++)
-        cli_must_status(bytes_printf(&devices, "%s%s=%llu", i > 0 ? "," : "", up->devices.items[i].name,
-                                     (unsigned long long)up->devices.items[i].budget_bytes));
-    add_option(process, "--device", devices.size > 0 ? cli_text(&devices) : NULL);
-    bytes_free(&devices);
-}
-
 static void prepare_node(const struct up *up, struct process *process, unsigned id)
 {
     char address[UP_ADDRESS_BYTES], peer[UP_ADDRESS_BYTES + 8], number[CLI_NUMBER_BYTES];
@@ -235,12 +231,7 @@ static void prepare_node(const struct up *up, struct process *process, unsigned 
         snprintf(peer, sizeof(peer), "%u=%s", other, address);
         add_option(process, "--peer", peer);
     }
-    add_option(process, "--allow-inprocess", "yes");
-    add_option(process, "--allow-compiler", "yes");
-    add_resource_options(up, process);
-    add_option(process, "--label", up->labels[0] != '\0' ? up->labels : NULL);
-    add_option(process, "--lambda-caps", LAMBDA_CAPS_TRUSTED);
-    add_option(process, "--log-level", up->log_level);
+    add_given(process, &up->node_given);
     free(data);
 }
 
@@ -252,20 +243,14 @@ static void prepare_gateway(const struct up *up, struct process *process)
     add_program(process, "sluice-gateway");
     add_option(process, "--listen", up->http);
     add_option(process, "--grpc", up->grpc);
-    add_option(process, "--drain-timeout", "5s"); /* as with one node, and well within STOP_WAIT_NS */
     for (unsigned id = 1; id <= up->nodes; id++) {
         up_address(up, id, address);
         cli_must_status(bytes_printf(&nodes, "%s%s", id > 1 ? "," : "", address));
     }
+    for (size_t i = 0; i < up->gateway.nodes.count; i++)
+        cli_must_status(bytes_printf(&nodes, ",%s", up->gateway.nodes.items[i]));
+    add_given(process, &up->gateway_given);
     add_option(process, "--nodes", cli_text(&nodes));
-    add_option(process, "--tokens", up->tokens);
-    add_option(process, "--tls-certificate", up->certificate);
-    add_option(process, "--tls-key", up->key);
-    add_option(process, "--log-level", up->log_level);
-    if (up->large_uploads)
-        add_argument(process, "--large-uploads");
-    if (up->insecure)
-        add_argument(process, "--insecure");
     bytes_free(&nodes);
 }
 
@@ -416,7 +401,7 @@ static void serve(struct cluster *self)
 /* Ends processes `from` … `to` - 1; those that take too long, or all at a second Ctrl-C, are killed. */
 static void stop(struct cluster *self, size_t from, size_t to)
 {
-    uint64_t deadline = clock_monotonic_ns() + STOP_WAIT_NS;
+    uint64_t deadline = clock_monotonic_ns() + self->up->gateway.options.drain_ms * NS_PER_MS + STOP_WAIT_NS;
     bool killed = false;
     signal_all(self, from, to, SIGTERM);
     for (;;) {
@@ -449,7 +434,7 @@ int up_cluster(struct up *up)
         cli_complain(&up->common, "signals cannot be waited for: %s", strerror(errno));
         return CLI_ERROR;
     }
-    forget_environment();
+    forget_environment(up);
     prepare(&self);
     for (size_t i = 0; i < self.count && !self.stopping; i++)
         if (!start(&self, &self.processes[i])) {
@@ -467,6 +452,7 @@ int up_cluster(struct up *up)
     for (size_t i = 0; i < self.count; i++) {
         for (size_t k = 0; k < self.processes[i].argument_count; k++)
             free(self.processes[i].arguments[k]);
+        free(self.processes[i].arguments);
         free(self.processes[i].log);
     }
     return self.code;

@@ -3,17 +3,13 @@
 #include <pthread.h>
 #include <signal.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/signalfd.h>
 #include <unistd.h>
 
 #include "cli/up.h"
 #include "cli/up_hangup.h"
 #include "core/base/clock.h"
-#include "core/base/log.h"
 #include "core/base/reload.h"
-#include "core/node/node.h"
-#include "gateway/gateway.h"
 
 #define READY_POLL_MS  50
 #define READY_WAIT_MAX (30 * NS_PER_S)
@@ -78,23 +74,13 @@ static int serve(const struct up *self, const struct node *node)
     return code;
 }
 
-static int with_gateway(const struct up *self, struct node *node, const char *address)
+static int with_gateway(const struct up *self, struct node *node)
 {
-    const struct gateway_options options = {.listen = self->http,
-                                            .grpc_listen = self->grpc,
-                                            .nodes = &address,
-                                            .node_count = 1,
-                                            .embedded = true,
-                                            .tokens_path = self->tokens,
-                                            .tls_certificate_path = self->certificate,
-                                            .tls_key_path = self->key,
-                                            .large_uploads = self->large_uploads,
-                                            .insecure = self->insecure};
     struct gateway *gateway = NULL;
     char error[512];
     pthread_t thread;
     int code = CLI_ERROR;
-    if (gateway_create(&options, &gateway, error, sizeof(error)) != SLUICE_OK) {
+    if (gateway_create(&self->gateway.options, &gateway, error, sizeof(error)) != SLUICE_OK) {
         cli_complain(&self->common, "%s", error);
         return CLI_ERROR;
     }
@@ -114,33 +100,33 @@ static int with_gateway(const struct up *self, struct node *node, const char *ad
     return code;
 }
 
+/* Adds what the data directory decides to the options that were given. */
+static bool complete_options(struct up *self, const char *data, char error[OPTION_ERROR_BYTES])
+{
+    char address[UP_ADDRESS_BYTES];
+    up_address(self, 1, address);
+    self->node.options.data_path = data;
+    if (self->node.options.cluster_name == NULL)
+        self->node.options.cluster_name = self->cluster;
+    self->gateway.options.listen = self->http;
+    self->gateway.options.grpc_listen = self->grpc;
+    self->gateway.options.embedded = true;
+    return option_set(option_find(node_option_table, "listen"), &self->node, address, error) &&
+           option_parse_list(&self->gateway.nodes, address, error) && node_settings_finish(&self->node, error) &&
+           gateway_settings_finish(&self->gateway, error);
+}
+
 int up_single(struct up *self)
 {
-    char address[UP_ADDRESS_BYTES], error[512];
-    const char *listen = address;
+    char error[OPTION_ERROR_BYTES];
     char *data = up_path(self, "node1");
-    up_address(self, 1, address);
-    struct node_options options = {.size = sizeof(options),
-                                   .id = 1,
-                                   .data_path = data,
-                                   .cluster_name = self->cluster,
-                                   .listen = &listen,
-                                   .listen_count = 1,
-                                   .allow_inprocess = true,
-                                   .resource_bytes = self->resource_bytes,
-                                   .devices = self->devices,
-                                   .allow_compiler = true,
-                                   .python_environments = getenv("SLUICE_PYTHON_ENVIRONMENTS"),
-                                   .lambda_environment = getenv("SLUICE_LAMBDA_ENV")};
-    memcpy(options.labels, self->labels, sizeof(options.labels));
-    (void)lambda_caps_parse(&options.lambda_caps, LAMBDA_CAPS_TRUSTED, NULL, 0);
     struct node *node = NULL;
     int code = CLI_ERROR;
-    log_set_level((enum log_level)log_level_parse(self->log_level != NULL ? self->log_level : "warn"));
-    if (node_create(&options, &node, error, sizeof(error)) != SLUICE_OK) {
+    if (!complete_options(self, data, error) ||
+        node_create(&self->node.options, &node, error, sizeof(error)) != SLUICE_OK) {
         cli_complain(&self->common, "%s", error);
     } else {
-        code = with_gateway(self, node, listen);
+        code = with_gateway(self, node);
         node_destroy(node);
     }
     free(data);

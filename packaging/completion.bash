@@ -37,7 +37,7 @@ _sluice() {
     if [[ $current == -* ]]; then
         words=$(sed -n 's/^   *\(-., \)\?\(--[a-z0-9-]*\).*/\2/p' <<<"$help")
     elif [[ $previous =~ ^--[a-z0-9-]+$ ]]; then
-        words=$(sed -n "s/^   *\(-., \)\?$previous=\([a-z+-]*|[a-z+|-]*\).*/\2/p" <<<"$help" | tr '|' ' ')
+        words=$(sed -n "s/^   *\(-., \)\?$previous\[\?=\([a-z+-]*|[a-z+|-]*\).*/\2/p" <<<"$help" | tr '|' ' ')
     else
         words=
     fi

@@ -1,7 +1,8 @@
 #include "protocol/device.h"
 
-#include <stdlib.h>
 #include <string.h>
+
+#include "protocol/size.h"
 
 #define DIGITS     "0123456789"
 #define BUDGET_MAX (UINT64_C(1) << 44)
@@ -25,12 +26,11 @@ static const char *add_one(struct device_list *self, const char *text, size_t si
     struct device device = {0};
     size_t name = name_length(text);
     if (name == 0 || text[name] != '=')
-        return "cuda:INDEX=BYTES or opencl:INDEX=BYTES, with an index from 0 to 99,";
+        return "cuda:INDEX=SIZE or opencl:INDEX=SIZE, with an index from 0 to 99,";
     memcpy(device.name, text, name);
-    if (name + 1 + strspn(text + name + 1, DIGITS) == size)
-        device.budget_bytes = strtoull(text + name + 1, NULL, 10);
-    if (device.budget_bytes == 0 || device.budget_bytes > BUDGET_MAX)
-        return "a budget in bytes, from 1 to 17592186044416,";
+    if (!size_parse(text + name + 1, size - name - 1, &device.budget_bytes) || device.budget_bytes == 0 ||
+        device.budget_bytes > BUDGET_MAX)
+        return "a budget such as 8G, from 1 byte to 16TiB,";
     for (size_t i = 0; i < self->count; i++)
         if (strcmp(self->items[i].name, device.name) == 0)
             return "one entry for each device";

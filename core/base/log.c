@@ -5,6 +5,7 @@
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 #include <unistd.h>
 
 #include "core/base/clock.h"
@@ -27,7 +28,7 @@ bool log_enabled(enum log_level level)
 int log_level_parse(const char *text)
 {
     for (int i = 0; i <= LOG_LEVEL_NONE; i++)
-        if (strcmp(text, level_names[i]) == 0)
+        if (strcasecmp(text, level_names[i]) == 0)
             return i;
     return -1;
 }

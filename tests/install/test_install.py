@@ -177,7 +177,7 @@ def test_every_setting_in_the_configuration_files_exists(prefix):
     gateway = re.findall(r"^#?SLUICE_GATEWAY_(\w+)=", (prefix / "etc/sluice/gateway.env").read_text(), re.M)
     for program, names in ("sluiced", re.findall(r"^#?([a-z-]+) = ", node, re.M)), ("sluice-gateway", gateway):
         known = run(prefix / "bin" / program, "--help")
-        assert names and [name for name in names if not re.search(rf"--{name.lower().replace('_', '-')}[= ]", known)] == []
+        assert names and [name for name in names if not re.search(rf"--{name.lower().replace('_', '-')}[=[ ]", known)] == []
     unit = (prefix / "lib/systemd/system/sluiced.service").read_text()
     assert "ExecStart=/opt/sluice/bin/sluiced --config /opt/sluice/etc/sluice/sluiced.conf\n" in unit
 

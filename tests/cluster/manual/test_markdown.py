@@ -49,13 +49,13 @@ def commands(text):
 @functools.cache
 def help_text(*command):
     done = subprocess.run([BUILD / command[0], *command[1:], "--help"], capture_output=True, text=True, timeout=30,
-                          check=False)
+                          check=False, env={**os.environ, "ARGP_HELP_FMT": "rmargin=9999"})
     assert done.returncode == 0, f"{' '.join(command)} --help: {done.stderr}"
     return done.stdout
 
 
 def options(*command):
-    return set(re.findall(rf"(?m)^ +(?:-\S, )?({OPTION})", help_text(*command)))
+    return set(re.findall(OPTION, " ".join(re.findall(r"(?m)^ +(?:-\S, )?((?:--\S+, )*--\S+)", help_text(*command)))))
 
 
 def subcommands(*command):

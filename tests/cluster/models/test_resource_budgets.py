@@ -137,7 +137,7 @@ def on(event, context):
         Lambda(cluster, "process", devices=["opencl"])
 
 
-@pytest.mark.parametrize("text", ["", "cuda", "cuda:0", "cuda:=1", "cuda:01=1", "cuda:100=1", "tpu:0=1", "cuda:0=", "cuda:0=0", "cuda:0=8G", "cuda:0=-1",
+@pytest.mark.parametrize("text", ["", "cuda", "cuda:0", "cuda:=1", "cuda:01=1", "cuda:100=1", "tpu:0=1", "cuda:0=", "cuda:0=0", "cuda:0=8X", "cuda:0=-1",
                                   "cuda:0=" + "9" * 30, "cuda:0=1,", "cuda:0=1,cuda:0=2", ",".join(f"cuda:{index}=1" for index in range(17))])
 def test_a_bad_device_is_refused(tmp_path, text):
     done = subprocess.run([BUILD / "sluiced", "--id", "1", "--data", tmp_path, "--listen", "shm:unused", "--check-config", "--device", text],

@@ -1,0 +1,114 @@
+"""sluiced, sluice-gateway and `sluice up` take the same options, from the command line and from files."""
+
+import contextlib
+import os
+import pathlib
+import re
+import subprocess
+import urllib.request
+
+import pytest
+from harness import BUILD, Cluster, free_ports
+
+NODE, GATEWAY, UP = ("sluiced",), ("sluice-gateway",), ("sluice", "up")
+BUILT_IN = {"help", "usage", "version", "config", "check-config"}
+ORIGIN = "http://localhost:5173"
+# A valid value for each kind of argument in --help, and for the options that need their own.
+SAMPLES = {"SIZE": "1G", "COUNT": "2", "DURATION": "10s", "LEVEL": "warn", "KEY=VALUE": "a=b", "NAME=SIZE": "cuda:0=1G",
+           "NAME=VALUE,...": "threads=8", "ADDR": "shm:a", "ID=ADDR": "1=shm:a", "ADDRESS,…": "shm:a", "N": "2",
+           "HOST:PORT": "127.0.0.1:1", "lambda-env": "HOME"}
+
+
+def run(command, *arguments, build=BUILD, **variables):
+    return subprocess.run([build / command[0], *command[1:], *arguments], capture_output=True, text=True, timeout=30,
+                          check=False, env={**os.environ, "ARGP_HELP_FMT": "rmargin=9999", **variables})
+
+
+def options(command, build=BUILD):
+    """Maps each name in --help to its argument."""
+    lines = re.findall(r"(?m)^ +(?:-\S, )?((?:--\S+, )*--\S+)", run(command, "--help", build=build).stdout)
+    found = (re.fullmatch(r"--([a-z-]+)\[?=?(.*?)\]?", word) for line in lines for word in line.split(", "))
+    return {match[1]: match[2] for match in found if match[1] not in BUILT_IN}
+
+
+def sample(name, argument):
+    if "-ms" in name:
+        return "2000"
+    return SAMPLES.get(name) or SAMPLES.get(argument) or argument.split("|")[0]
+
+
+@pytest.mark.parametrize(("server", "required"), [(NODE, []), (GATEWAY, ["--nodes=shm:a"])], ids=["node", "gateway"])
+def test_up_takes_every_option_of_the_servers(server, required, tmp_path):
+    known = options(server)
+    assert len(known) > 15 and set(known) <= set(options(UP))
+    config = tmp_path / "all.ini"
+    config.write_text("".join(f"{name} = {sample(name, argument)}\n" for name, argument in known.items()))
+    arguments = [f"--{name}={sample(name, argument)}" for name, argument in known.items()]
+    for command in server, UP:
+        for given in arguments, ["--config", config]:
+            done = run(command, *required, *given, "--check-config")
+            assert done.returncode == 0, done.stderr
+
+
+def test_a_name_in_both_tables_has_a_known_meaning_in_up():
+    """`sluice up` gives a shared option to both servers. If a new name means two things, cli/up_options.c must decide."""
+    same = {"log-level", "trust-verbs-network", "core-tls-ca", "core-tls-cert", "core-tls-key"}
+    decided = {"listen", "tls-cert", "tls-certificate", "tls-key"}
+    assert set(options(NODE)) & set(options(GATEWAY)) == same | decided
+
+
+def test_the_released_names_remain(released):
+    for command in NODE, GATEWAY, UP:
+        assert set(options(command, released)) <= set(options(command))
+
+
+@pytest.mark.parametrize("spelling", [[], ["yes"], ["Off"]])
+def test_a_switch_takes_a_value_or_none_in_every_program(spelling):
+    for command in NODE, (*GATEWAY, "--nodes=shm:a"), UP:
+        assert run(command, "--trust-verbs-network", *spelling, "--check-config").returncode == 0
+
+
+@pytest.mark.parametrize(("arguments", "message"), [
+    (["--nodes", "3", "--health", "127.0.0.1:1"], "--health describes one node, but this store has 3"),
+    (["--cache-bytes", "1X"], "--cache-bytes: a size such as"),
+    (["--insecure", "maybe"], "--insecure: yes or no was expected"),
+    (["--tls-cert", "chain.pem"], "belong together"),
+])
+def test_up_refuses_bad_options_before_it_starts(arguments, message):
+    done = run(UP, *arguments, "--check-config")
+    assert done.returncode == 2 and message in done.stderr
+
+
+@contextlib.contextmanager
+def up(directory, *arguments):
+    http, grpc = (f"127.0.0.1:{port}" for port in free_ports(2))
+    log = directory / "up.log"
+    with log.open("w") as output:
+        process = subprocess.Popen([BUILD / "sluice", "up", "--listen", http, "--grpc", grpc, *arguments], cwd=directory,
+                                   stdout=output, stderr=output)
+    try:
+        Cluster.wait_for(lambda: "Ctrl-C" in log.read_text() or process.poll() is not None, 60, "sluice up starts")
+        assert process.poll() is None, log.read_text()
+        yield f"http://{http}", log.read_text()
+    finally:
+        process.terminate()
+        process.wait(30)
+
+
+@pytest.mark.parametrize("nodes", [1, pytest.param(3, marks=pytest.mark.deep)])
+def test_up_applies_node_and_gateway_options(nodes, tmp_path):
+    (tmp_path / "dev.ini").write_text('\ufeffValue_Limit = 1K # small\r\nlabel = "site=barn" ; here\r\n', encoding="utf-8")
+    with up(tmp_path, "--nodes", str(nodes), "--config", "dev.ini", "--allow-origin", ORIGIN, "--segment-bytes=2M") as (url, greeting):
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+        def labelled():
+            with opener.open(urllib.request.Request(f"{url}/v1/cluster", headers={"Origin": ORIGIN}), timeout=30) as response:
+                assert response.headers["Access-Control-Allow-Origin"] == ORIGIN
+                return response.read().count(b'"barn"') >= nodes
+
+        Cluster.wait_for(labelled, 30, "every node has the label")
+        with pytest.raises(urllib.error.HTTPError, match="413"):
+            opener.open(urllib.request.Request(f"{url}/v1/objects/a", b"x" * 1025, method="PUT"), timeout=30)
+        children = re.findall(r"node\d +pid (\d+)", greeting)
+        assert len(children) == (nodes if nodes > 1 else 0)
+        assert all(b"--segment-bytes\x002M" in pathlib.Path(f"/proc/{pid}/cmdline").read_bytes() for pid in children)
