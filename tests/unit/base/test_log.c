@@ -113,7 +113,7 @@ Test(log, levels_are_read_by_name)
     cr_assert_eq(log_level_parse("warn"), LOG_LEVEL_WARN);
     cr_assert_eq(log_level_parse("error"), LOG_LEVEL_ERROR);
     cr_assert_eq(log_level_parse("none"), LOG_LEVEL_NONE);
-    cr_assert_eq(log_level_parse("INFO"), -1);
+    cr_assert_eq(log_level_parse("INFO"), LOG_LEVEL_INFO);
     cr_assert_eq(log_level_parse(""), -1);
 }
 
