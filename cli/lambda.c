@@ -7,6 +7,7 @@
 
 #include "cli/bundle.h"
 #include "cli/http.h"
+#include "protocol/bom.h"
 #include "protocol/hex.h"
 #include "protocol/lambda_name.h"
 #include "protocol/lambda_options.h"
@@ -206,8 +207,8 @@ static json_t *read_config(const struct argp_state *state, const struct lambda *
     json_error_t error;
     if (arg[0] == '@' && !cli_read_file(&self->common, arg + 1, &text))
         exit(CLI_ERROR);
-    json_t *config = arg[0] == '@' ? json_loadb((const char *)text.data, text.size, JSON_REJECT_DUPLICATES, &error)
-                                   : json_loads(arg, JSON_REJECT_DUPLICATES, &error);
+    json_t *config = arg[0] == '@' ? bom_json_load((const char *)text.data, text.size, JSON_REJECT_DUPLICATES, &error)
+                                   : bom_json_load(arg, strlen(arg), JSON_REJECT_DUPLICATES, &error);
     if (!json_is_object(config))
         argp_error(state, "--config: a JSON object was expected: %s",
                    config == NULL ? error.text : "this is another value");

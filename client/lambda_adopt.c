@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "client/lambda_job__.h"
+#include "protocol/bom.h"
 
 static void fetched(struct image *image, const struct reply *failed, struct sluice_value *file, size_t size)
 {
@@ -111,6 +112,7 @@ void sluice_lambda_configure(struct sluice_client *client, const struct sluice_c
     struct lambda_job *self = lambda_job__create(client, call, name, done, arg);
     if (self == NULL)
         return;
+    config_json += bom_size(config_json, strlen(config_json));
     json_t *config = json_loads(config_json, JSON_REJECT_DUPLICATES, &where);
     if (!json_is_object(config))
         job__refuse(&self->job, SLUICE_INVALID, "a configuration is a JSON object: line %d, column %d: %s", where.line,

@@ -12,6 +12,7 @@
 #include <strings.h>
 
 #include "client/client__.h"
+#include "protocol/bom.h"
 #include "protocol/hex.h"
 
 #define SHA256_DIGITS 64u
@@ -171,7 +172,9 @@ bool lambda_object__upload(struct sluice_client *client, const struct sluice_lam
                            void *arg)
 {
     json_t *manifest =
-        request->manifest_json == NULL ? NULL : json_loads(request->manifest_json, JSON_REJECT_DUPLICATES, NULL);
+        request->manifest_json == NULL
+            ? NULL
+            : bom_json_load(request->manifest_json, strlen(request->manifest_json), JSON_REJECT_DUPLICATES, NULL);
     json_t *object = json_object_get(manifest, "object");
     struct source *self = object == NULL ? NULL : calloc(1, sizeof(*self));
     if (self == NULL) {

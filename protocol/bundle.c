@@ -9,6 +9,8 @@
 #include <strings.h>
 #include <zip.h>
 
+#include "protocol/bom.h"
+
 #define COUNT(array)       (sizeof(array) / sizeof((array)[0]))
 #define TEXT(token)        #token
 #define NUMBER_TEXT(macro) TEXT(macro)
@@ -94,8 +96,7 @@ bool bundle_is_upload_field(const char *name)
 static json_t *parse_object(const char *file, const char *text, size_t size, char error[BUNDLE_ERROR_BYTES])
 {
     json_error_t where;
-    size_t mark = size >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
-    json_t *document = json_loadb(size == 0 ? "" : text + mark, size - mark, JSON_REJECT_DUPLICATES, &where);
+    json_t *document = bom_json_load(text, size, JSON_REJECT_DUPLICATES, &where);
     if (json_is_object(document))
         return document;
     if (size > 0 && memchr(text, '\0', size) != NULL)

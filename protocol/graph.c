@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/bom.h"
 #include "protocol/wire.h"
 
 struct reading {
@@ -328,7 +329,7 @@ enum sluice_status graph_parse(const char *name, const char *json, size_t size, 
     if (reading.graph == NULL)
         return no_memory(&reading);
     enum sluice_status status;
-    reading.graph->document = json_loadb(json, size, JSON_REJECT_DUPLICATES, &where);
+    reading.graph->document = bom_json_load(json, size, JSON_REJECT_DUPLICATES, &where);
     if (reading.graph->document != NULL)
         status = read_document(&reading, name, reading.graph->document);
     else if (json_error_code(&where) == json_error_out_of_memory)

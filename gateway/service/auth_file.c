@@ -9,10 +9,10 @@
 #include "core/base/log.h"
 #include "core/base/reload.h"
 #include "gateway/service/auth__.h"
+#include "protocol/bom.h"
 
 #define TOKENS_FILE_BYTES_MAX (4u << 20)
 #define TOKEN_BYTES_MIN       16u
-#define UTF8_BOM              "\xef\xbb\xbf"
 
 struct entry {
     uint8_t digest[AUTH_DIGEST_BYTES];
@@ -150,9 +150,8 @@ static enum sluice_status replace(struct auth *self, const json_t *tokens, char 
 enum sluice_status auth_replace_from_json(struct auth *self, const char *text, size_t size, char *error,
                                           size_t error_size)
 {
-    size_t bom = size >= strlen(UTF8_BOM) && memcmp(text, UTF8_BOM, strlen(UTF8_BOM)) == 0 ? strlen(UTF8_BOM) : 0;
     json_error_t where;
-    json_t *json = json_loadb(text + bom, size - bom, JSON_REJECT_DUPLICATES, &where);
+    json_t *json = bom_json_load(text, size, JSON_REJECT_DUPLICATES, &where);
     if (json == NULL) {
         /* Jansson quotes the text near the error, which may be a token. */
         const char *quote = strstr(where.text, " near '");
