@@ -35,7 +35,8 @@ enum cli_exit {
     "Environment: SLUICE_URL (default http://127.0.0.1:8080), SLUICE_TOKEN (a bearer token), SLUICE_CA (a file of CA " \
     "certificates to trust)."
 #define CLI_TIME_DOC                                                                                                   \
-    "TIME is RFC 3339 (2026-11-23T02:40:00.5Z), nanoseconds since 1970, \"now\", or an age: -90s, -5m, -2h, -1d.\n"
+    "TIME is a date and time with a zone (2026-11-23T02:40:00.5Z, \"2026-11-23 03:40+0100\"), Unix time with a unit "  \
+    "(1795401600s, ms, us, ns; a whole number alone is nanoseconds), \"now\", or an age: -90s, -5m, -2h, -1d.\n"
 
 /* What --clock says of itself, for those who read by the sensors' own time. */
 #define CLI_CLOCK_DOC                                                                                                  \
@@ -68,6 +69,8 @@ void cli_must_status(enum sluice_status status);
 /* A TIME argument as the server takes it, into `out`; a wrong one ends the process as a usage error. */
 #define CLI_TIME_BYTES 32
 void cli_time(const struct argp_state *state, const char *text, char out[CLI_TIME_BYTES]);
+/* The same for the time of a read. Unless the command reads by the object clock, cli_parse refuses a wrong unit. */
+void cli_read_time(const struct argp_state *state, const char *text, char out[CLI_TIME_BYTES]);
 /* The same for a commit timestamp: before cli_parse returns, "now" and ages in `out` are moved to cluster time, unless
  * the command reads by the object clock. */
 void cli_store_time(const struct argp_state *state, const char *text, char out[CLI_TIME_BYTES]);

@@ -7,6 +7,7 @@
 
 #include "cli/cli.h"
 #include "core/base/clock.h"
+#include "core/base/timestamp.h"
 
 #define DEFAULT_URL        "http://127.0.0.1:8080"
 #define DEFAULT_TIMEOUT_MS 5000u
@@ -50,6 +51,7 @@ void cli_complain(const struct cli_common *common, const char *format, ...)
 
 void (*cli_shift_times)(const struct cli_common *common);
 static bool by_object_clock;
+static char not_a_commit_time[TIMESTAMP_ERROR_BYTES]; /* an error, unless a later option selects the object clock */
 
 static void set_url(const struct argp_state *state, struct cli_common *common, const char *url)
 {
@@ -119,6 +121,10 @@ void cli_parse(const struct argp *argp, int argc, char **argv, void *input)
         cli_complain(common, "%s", strerror(failed));
         exit(CLI_ERROR);
     }
+    if (not_a_commit_time[0] != '\0' && !by_object_clock) {
+        cli_complain(common, "%s", not_a_commit_time);
+        exit(CLI_USAGE);
+    }
     if (cli_shift_times != NULL && !by_object_clock)
         cli_shift_times(common);
 }
@@ -163,17 +169,33 @@ static bool age_time(const char *text, uint64_t *out)
     return true;
 }
 
+static struct timestamp convert_time(const struct argp_state *state, const char *text, char out[CLI_TIME_BYTES])
+{
+    struct timestamp time = {.ns = clock_realtime_ns(), .form = TIMESTAMP_CALENDAR};
+    const char *why = NULL;
+    if (strcmp(text, "now") != 0 && !age_time(text, &time.ns))
+        why = timestamp_parse(text, strlen(text), &time);
+    if (why != NULL)
+        argp_error(state, "a time was expected, or \"now\", or an age like -5m (s, m, h, d); came: %s: %s", text, why);
+    /* The gateway may take a small number for a version, or for a time in the pool's unit. */
+    if (time.form == TIMESTAMP_BARE || time.ns >= TIMESTAMP_SMALL || time.ns == 0)
+        snprintf(out, CLI_TIME_BYTES, "%llu", (unsigned long long)time.ns);
+    else if (time.form == TIMESTAMP_DECIMAL)
+        snprintf(out, CLI_TIME_BYTES, "%llu.%09u", (unsigned long long)(time.ns / NS_PER_S),
+                 (unsigned)(time.ns % NS_PER_S));
+    else
+        clock_format_rfc3339(time.ns, out);
+    return time;
+}
+
+void cli_read_time(const struct argp_state *state, const char *text, char out[CLI_TIME_BYTES])
+{
+    (void)timestamp_check_commit(convert_time(state, text, out), not_a_commit_time);
+}
+
 void cli_time(const struct argp_state *state, const char *text, char out[CLI_TIME_BYTES])
 {
-    uint64_t time = 0;
-    if (strcmp(text, "now") == 0)
-        time = clock_realtime_ns();
-    else if (!age_time(text, &time) && !clock_parse(text, strlen(text), &time))
-        argp_error(state,
-                   "a time was expected: 2026-11-23T02:40:00Z, nanoseconds since 1970, \"now\", or an age like -5m "
-                   "(s, m, h, d); came: %s",
-                   text);
-    snprintf(out, CLI_TIME_BYTES, "%llu", (unsigned long long)time);
+    (void)convert_time(state, text, out);
 }
 
 uint64_t cli_number(const struct argp_state *state, const char *name, const char *text, uint64_t low, uint64_t high)

@@ -338,11 +338,23 @@ static CURLcode send_until(const struct cli_common *common, struct http_request 
     }
 }
 
+/* A command with many requests shows only the first warning. */
+static void show_warning(const struct cli_common *common, const struct http_answer *answer)
+{
+    static bool shown;
+    const char *warning = http_header(answer, "Sluice-Warning");
+    if (warning == NULL || shown)
+        return;
+    cli_complain(common, "warning: %s", warning);
+    shown = true;
+}
+
 int http_call(const struct cli_common *common, struct http_request *request, struct http_answer *answer)
 {
     if (strcmp(request->method, "GET") == 0 || strcmp(request->method, "HEAD") == 0)
         request->repeatable = true;
     CURLcode code = send_until(common, request, answer);
+    show_warning(common, answer);
     int result = CLI_OK;
     if (code == CURLE_WRITE_ERROR && answer->sunk)
         result = CLI_ERROR; /* the sink has said why */

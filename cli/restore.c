@@ -47,7 +47,7 @@ static error_t parse_restore(int key, char *arg, struct argp_state *state)
         state->child_inputs[0] = &self->common;
         return 0;
     case OPTION_AT:
-        cli_time(state, arg, self->at_text);
+        cli_read_time(state, arg, self->at_text);
         if (!clock_parse(self->at_text, strlen(self->at_text), &self->at))
             argp_error(state, "--at is a time, not \"%s\"", arg);
         return 0;

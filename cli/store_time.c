@@ -49,7 +49,7 @@ void cli_store_time(const struct argp_state *state, const char *text, char out[C
 {
     bool is_now = strcmp(text, "now") == 0;
     size_t count = 0;
-    cli_time(state, text, out);
+    cli_read_time(state, text, out);
     for (size_t i = 0; i < RELATIVE_MAX; i++)
         if (relative[i].out != NULL && relative[i].out != out) /* an option may be given twice */
             relative[count++] = relative[i];

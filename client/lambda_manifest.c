@@ -5,6 +5,8 @@
 
 #include "client/lambda_bundle__.h"
 #include "client/lambda_job__.h"
+#include "core/base/timestamp.h"
+#include "protocol/bom.h"
 #include "protocol/bundle.h"
 
 static bool take_text(struct lambda_job *self, const json_t *manifest, const char *name, const char *otherwise,
@@ -94,19 +96,20 @@ static bool take_canary(struct lambda_job *self, const json_t *manifest)
     return false;
 }
 
-bool lambda__read_from(const json_t *value, uint64_t *out)
+static bool read_from(const json_t *value, uint64_t *out, char error[TIMESTAMP_ERROR_BYTES])
 {
-    *out = (uint64_t)json_integer_value(value);
-    bool good = json_is_string(value) ? clock_parse(json_string_value(value), json_string_length(value), out)
-                                      : json_is_integer(value) && json_integer_value(value) >= 0;
-    *out += *out == 0;
-    return good;
+    struct timestamp time = {0};
+    const char *why = timestamp_from_json(value, &time);
+    if (why != NULL)
+        (void)snprintf(error, TIMESTAMP_ERROR_BYTES, "%s", why);
+    *out = time.ns + (time.ns == 0);
+    return why == NULL && timestamp_check_commit(time, error);
 }
 
-/* Read as nanoseconds, a recent time in a coarser unit lies early in 1970, and would backfill all history. */
-static bool has_wrong_unit(uint64_t from_ns)
+bool lambda__read_from(const json_t *value, uint64_t *out)
 {
-    return from_ns >= 1000000000u && from_ns < 10000000000000000u;
+    char error[TIMESTAMP_ERROR_BYTES];
+    return read_from(value, out, error);
 }
 
 /* Only what a backup writes. */
@@ -124,15 +127,15 @@ static bool take_options(struct lambda_job *self, const json_t *manifest)
     const char *why = NULL;
     if (!take_text(self, manifest, "identity", "", self->identity, sizeof(self->identity)))
         return false;
+    char time_error[TIMESTAMP_ERROR_BYTES];
+    if (from != NULL && !read_from(from, &self->from_ns, time_error)) {
+        job__refuse(&self->job, SLUICE_INVALID, "the manifest's from: %s", time_error);
+        return false;
+    }
     if (!lambda_options_read(&self->options, manifest, error, sizeof(error)))
         why = error;
     else if (identity != NULL && !is_identity(self->identity))
         why = "identity must be a 64-bit number in decimal, as a backup has it";
-    else if (from != NULL && !lambda__read_from(from, &self->from_ns))
-        why = "from must be a time: RFC 3339, or nanoseconds since 1970";
-    else if (from != NULL && has_wrong_unit(self->from_ns))
-        why = "from looks like seconds, milliseconds or microseconds; give nanoseconds since 1970 or RFC 3339, or 0 "
-              "for all history";
     else if ((from != NULL || identity != NULL) && self->share != 0)
         why = "from and identity cannot be given for a canary, which shares the events and the state of the current "
               "version";
@@ -171,7 +174,9 @@ bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_jso
     json_error_t where;
     const char *name;
     json_t *value;
-    json_t *manifest = json_loads(manifest_json == NULL ? "{}" : manifest_json, JSON_REJECT_DUPLICATES, &where);
+    json_t *manifest = manifest_json == NULL
+                           ? json_object()
+                           : bom_json_load(manifest_json, strlen(manifest_json), JSON_REJECT_DUPLICATES, &where);
     bool good = json_is_object(manifest);
     if (!good)
         job__refuse(&self->job, SLUICE_INVALID, "the manifest is a JSON object: line %d, column %d: %s", where.line,

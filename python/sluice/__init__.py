@@ -12,6 +12,7 @@ from ._errors import (
     Error,
     Forbidden,
     Gone,
+    InputWarning,
     Invalid,
     NotFound,
     OutcomeUnknown,
@@ -30,7 +31,7 @@ from ._writes import Delete, Patch, Put
 __version__ = "0.1.0"
 __all__ = [
     "Aligned", "AsyncClient", "AsyncWatch", "Busy", "Client", "ConditionFailed", "Conflict", "Delete", "Deleted", "Error",
-    "Forbidden", "Gone", "Group", "Invalid", "Listing", "NotFound", "Object", "OutcomeUnknown", "Patch", "Put", "Query",
+    "Forbidden", "Gone", "Group", "InputWarning", "Invalid", "Listing", "NotFound", "Object", "OutcomeUnknown", "Patch", "Put", "Query",
     "Row", "Snapshot", "StorageFull", "Tensor", "TooLarge", "Unauthenticated", "Unavailable", "Unprocessable", "Watch",
     "align", "decode", "encode",
 ]

@@ -16,6 +16,10 @@ class Error(Exception):
         """The version that caused the error, if one did."""
 
 
+class InputWarning(UserWarning):
+    """The gateway served a request, but may have misread it, such as an event time in seconds."""
+
+
 class Invalid(Error, ValueError):
     """The request is malformed, or not allowed for this kind of pool."""
 

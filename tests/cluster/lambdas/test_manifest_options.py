@@ -90,9 +90,10 @@ def test_options_follow_versions_and_the_identity_follows_the_name(cluster, sour
     ({"max_hops": 2**32 + 1}, 400, "max_hops must be a whole number"),
     ({"batch": 2, "cut": "origin"}, 400, "different origins"),
     ({"batch_ms": 5}, 400, "batch_ms needs a batch"),
-    ({"from": "yesterday"}, 400, "from must be a time"),
-    ({"from": 1_700_000_000}, 400, "from looks like seconds"),
-    ({"from": "1700000000000000"}, 400, "from looks like seconds"),
+    ({"from": "yesterday"}, 400, "from: not a time"),
+    ({"from": 1_700_000_000}, 400, "looks like seconds"),
+    ({"from": "1700000000000000"}, 400, "looks like microseconds"),
+    ({"from": "2026-11-23 02:40"}, 400, "zone is missing"),
     ({"from": "2200-01-01T00:00:00Z"}, 422, "in the future"),
     ({"from": 1, "placement": "all"}, 400, "durable cursor"),
     ({"from": 1, "canary": 0.5}, 400, "canary"),
@@ -121,7 +122,7 @@ def test_a_vertex_overrides_its_graph_and_the_graph_its_lambda(cluster, source):
     later_a, later_b = apply(max_hops=0)
     assert (later_a["version"], later_b["identity"]) == (a["version"], b["identity"])
     assert options(later_b) == {**DEFAULTS, "cut": "origin"}
-    for vertex, cause in ({"batch": 1.5}, "vertices[1].batch must be"), ({"order": "newest"}, "no order"), ({"from": []}, "from must be"):
+    for vertex, cause in ({"batch": 1.5}, "vertices[1].batch must be"), ({"order": "newest"}, "no order"), ({"from": []}, "from: not a time"):
         assert cause in send(cluster, "PUT", "/v1/graphs/g", graph("tool", **vertex)).json["detail"]
 
 

@@ -182,7 +182,7 @@ def test_times():
 
 
 @pytest.mark.parametrize(("time", "message"), [
-    (datetime(2026, 5, 1), "no time zone"), ("2026-05-01T12:00:00", "no time zone"), ("01/05/2026", "not a time"), (1777636800.5, "whole nanoseconds"),
+    (datetime(2026, 5, 1), "no time zone"), ("2026-05-01T12:00:00", "zone is missing"), ("01/05/2026", "not a time"), (1777636800123.5, "add the unit"),
     (1777636800, "nanoseconds since 1970"), (-1, "iloc"), (timedelta(1), "must be negative"), (numpy.datetime64("NaT"), "cannot be expressed"),
     (numpy.datetime64("3000"), "cannot be expressed"), (datetime(1960, 1, 1, tzinfo=UTC), "between 1970"), (True, "must be a datetime"),
 ])
