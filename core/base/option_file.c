@@ -15,6 +15,7 @@
 #define FILE_BYTES_MAX (1 << 20)
 #define LINE_BYTES_MAX 8192
 #define BLANKS         " \t"
+#define NO_BREAK_SPACE "\xc2\xa0"
 
 struct ini {
     const struct option_reader *reader;
@@ -36,12 +37,31 @@ static bool fail(struct ini *self, const char *why)
     return false;
 }
 
+/* These also remove no-break spaces, which come with text that was copied from a web page. */
+static const char *skip_blanks(const char *text)
+{
+    for (text += strspn(text, BLANKS); strncmp(text, NO_BREAK_SPACE, 2) == 0; text += strspn(text, BLANKS))
+        text += 2;
+    return text;
+}
+
+static size_t trimmed_length(const char *text, size_t length)
+{
+    for (;;) {
+        if (length > 0 && isspace((unsigned char)text[length - 1]))
+            length--;
+        else if (length > 1 && memcmp(text + length - 2, NO_BREAK_SPACE, 2) == 0)
+            length -= 2;
+        else
+            return length;
+    }
+}
+
 /* Accepts any letter case, `_` for `-`, and the dashes of the command line. */
 static const struct option_row *find(const struct ini *self, const char *key, size_t length)
 {
     char name[OPTION_NAME_BYTES];
-    while (length > 0 && isspace((unsigned char)key[length - 1]))
-        length--;
+    length = trimmed_length(key, length);
     if (length >= sizeof(name))
         return NULL;
     for (size_t i = 0; i < length; i++)
@@ -129,19 +149,20 @@ static bool set(struct ini *self, const struct option_row *row, const char *raw)
 {
     char literal[LINE_BYTES_MAX + 1], value[LINE_BYTES_MAX + 1];
     bool is_text = row->kind == OPTION_TEXT || row->kind == OPTION_PATH || row->kind == OPTION_LIST;
-    bool quoted = unquote(raw, value);
+    bool quoted = unquote(skip_blanks(raw), value);
     /* Only ` ;` was a comment in the first release, and `literal` is what that release reads. */
     snprintf(literal, sizeof(literal), "%s", *raw == ';' ? "" : raw);
     cut_comment(literal, ";", false);
     if (!quoted) {
-        snprintf(value, sizeof(value), "%s", strncmp(literal, "# ", 2) == 0 ? "" : literal);
+        snprintf(value, sizeof(value), "%s", strncmp(literal, "# ", 2) == 0 ? "" : skip_blanks(literal));
         cut_comment(value, "#", is_text);
+        value[trimmed_length(value, strlen(value))] = '\0';
     }
     const char *chosen = value;
     if (row->kind == OPTION_PATH && strcmp(value, literal) != 0 && access(literal, F_OK) == 0) {
         /* A node must not leave its data behind because its path is now read differently. */
-        LOG_WARN("config", "%s, line %d: %s exists, so its quotes or `#` are taken as part of the path", self->path,
-                 self->line, literal);
+        LOG_WARN("config", "%s, line %d: %s exists, so its quotes, `#` or no-break spaces are part of the path",
+                 self->path, self->line, literal);
         chosen = literal;
     } else if (!quoted && is_text && begins_with_quote(value) && access(value, F_OK) != 0) {
         static const char advice[] =

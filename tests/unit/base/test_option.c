@@ -45,6 +45,7 @@ Test(option, quotes_and_comments_are_not_part_of_a_value)
                                            {"data = /a/b # why", "/a/b"},
                                            {"data = /a/b\t#", "/a/b"},
                                            {"data = # none", ""},
+                                           {"data\u00a0=\u00a0/a/b\u00a0", "/a/b"},
                                            {"\xef\xbb\xbf[node]\r\n  DATA: /a/b \r\n", "/a/b"},
                                            {"count = 1\n\tdata = /a/b", "/a/b"}};
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
