@@ -8,6 +8,7 @@
 
 #include "cli/large.h"
 #include "core/base/clock.h"
+#include "core/base/timestamp.h"
 
 #define PAGE_RECORDS   500
 #define PAGE_BYTES_MAX (32u << 20) /* kept at once, or one version */
@@ -73,12 +74,12 @@ static error_t parse_replay(int key, char *arg, struct argp_state *state)
         state->child_inputs[0] = &self->common;
         return 0;
     case OPTION_FROM:
-        cli_time(state, arg, self->from);
+        cli_read_time(state, arg, self->from);
         return 0;
     case OPTION_UNTIL:
         self->until[0] = '\0';
         if (strcmp(arg, "now") != 0)
-            cli_time(state, arg, self->until);
+            cli_read_time(state, arg, self->until);
         return 0;
     case OPTION_SPEED:
         set_speed(state, self, arg);
@@ -185,6 +186,17 @@ static int put_large(const struct replay *self, const json_t *event, const char 
     return code;
 }
 
+/* A small number needs its unit, or the destination would read it in the unit of its pool. NULL: there is none. */
+static const char *event_time(const json_t *event, char out[CLI_TIME_BYTES])
+{
+    const char *digits = json_string_value(json_object_get(event, "object_time_ns"));
+    uint64_t ns = time_of(event, "object_time_ns");
+    if (digits == NULL || ns >= TIMESTAMP_SMALL)
+        return digits;
+    clock_format_rfc3339(ns, out);
+    return out;
+}
+
 /* The version that is replayed names the write, so that one that is repeated after a break applies once. */
 static int put(const struct replay *self, const json_t *event, bool deleted)
 {
@@ -202,6 +214,7 @@ static int put(const struct replay *self, const json_t *event, bool deleted)
         cli_complain(&self->common, "%s: the value is no base64", key);
         return CLI_ERROR;
     }
+    char time_text[CLI_TIME_BYTES];
     struct http_request request = {
         .method = deleted ? "DELETE" : "PUT", .path = cli_text(&path), .what = cli_text(&name)};
     if (!deleted) {
@@ -210,8 +223,7 @@ static int put(const struct replay *self, const json_t *event, bool deleted)
         http_add(&self->common, &request, "Content-Type", type);
         http_add(&self->common, &request, "Content-Encoding",
                  json_string_value(json_object_get(event, "content_encoding")));
-        http_add(&self->common, &request, "Sluice-Object-Time",
-                 json_string_value(json_object_get(event, "object_time_ns")));
+        http_add(&self->common, &request, "Sluice-Object-Time", event_time(event, time_text));
     }
     http_add(&self->common, &request, "traceparent", json_string_value(json_object_get(event, "traceparent")));
     snprintf(idempotency, sizeof(idempotency), "replay-%s-%llu", cli_member(event, "version", number),

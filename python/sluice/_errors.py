@@ -1,6 +1,10 @@
 """The store's errors as exceptions."""
 
 import json
+import sys
+import warnings
+
+_first_warnings: dict[tuple[str, int], str] = {}
 
 
 class Error(Exception):
@@ -18,6 +22,15 @@ class Error(Exception):
 
 class InputWarning(UserWarning):
     """The gateway served a request, but may have misread it, such as an event time in seconds."""
+
+
+def warn(message: str) -> None:
+    """Attributes the warning to the caller of the package. It is shown once for each line, although its text varies."""
+    frame, level = sys._getframe(), 1
+    while frame.f_back is not None and frame.f_globals.get("__name__", "").partition(".")[0] in ("sluice", "contextlib"):
+        frame, level = frame.f_back, level + 1
+    first = _first_warnings.setdefault((frame.f_code.co_filename, frame.f_lineno), message)
+    warnings.warn(first, InputWarning, stacklevel=level)
 
 
 class Invalid(Error, ValueError):

@@ -288,6 +288,8 @@ class Transport:
             connection.sock.settimeout(seconds + request.extra_seconds)
             cancellation.guard(connection.sock)
             response = self._send(connection, index, request, seconds)
+            if warning := response.headers.get("Sluice-Warning"):
+                _errors.warn(warning)
             if response.status >= 300:
                 error = _refusal(request, response)
                 reusable = response.status < 500 and response.status != 413
