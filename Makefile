@@ -102,10 +102,13 @@ $(out)/%.cc.o: %.cc $(out)/flags | $(proto_c)
 $(out)/gen/%.pb-c.c: %.proto
 	$(call say,PROTO,$<)mkdir -p $(out)/gen; protoc-c --c_out=$(out)/gen $<
 # What gRPC's reflection answers from (protocol/descriptors.h): all descriptors as one C array.
-$(out)/gen/api/proto/descriptors.pb-c.c: $(protos)
-	$(call say,PROTO,$@)mkdir -p $(@D); protoc-c --descriptor_set_out=$@.bin $^ && \
+$(out)/gen/api/proto/descriptors.pb-c.c: $(protos) $(out)/gen/api/proto/sluice.pb-c.c
+	$(call say,PROTO,$@)mkdir -p $(@D); protoc-c --descriptor_set_out=$@.bin $(protos) && \
 	{ printf '#include "protocol/descriptors.h"\nconst unsigned char api_descriptors[] = {\n'; od -An -v -tx1 $@.bin | sed 's/ \(..\)/0x\1,/g'; \
-	printf '};\nconst size_t api_descriptors_size = sizeof(api_descriptors);\n'; } >$@
+	printf '};\nconst size_t api_descriptors_size = sizeof(api_descriptors);\n'; \
+	printf '#include "api/proto/sluice.pb-c.h"\nconst ProtobufCServiceDescriptor *const api_services[] = {\n'; \
+	sed -En '/^service /{s/([a-z])([A-Z])/\1_\2/g; s/service (\w+).*/\&sluice__v1__\L\1__descriptor,/p}' api/proto/sluice.proto; \
+	printf 'NULL};\n'; } >$@
 $(out)/gen/%.pb-c.c.o: $(out)/gen/%.pb-c.c $(out)/flags
 	$(call say,CC,$<)$(CC) -std=gnu11 $(common) $(CFLAGS) -c -o $@ $<
 

@@ -7,5 +7,7 @@
 
 extern const unsigned char api_descriptors[];
 extern const size_t api_descriptors_size;
+/* The services of sluice.proto; ends with NULL. */
+extern const struct ProtobufCServiceDescriptor *const api_services[];
 
 #endif

@@ -4,12 +4,11 @@
 #include "core/base/text.h"
 #include "gateway/grpc/convert.h"
 #include "gateway/grpc/protowire.h"
+#include "gateway/service/rules.h"
 #include "gateway/text/media.h"
 
 #define CONTENT_TYPE_BYTES_MAX 255
 #define CURSOR_BYTES_MAX       512
-#define IDEMPOTENCY_BYTES_MAX  255
-#define LIMIT_MAX              10000
 
 /* Field numbers that are written here by hand, since a value follows them or there may be many. */
 enum {
@@ -58,11 +57,11 @@ static const char *ack_of(Sluice__V1__Ack ack, bool *delivered)
                : "ack is ACK_DEFAULT, ACK_PERSISTED or ACK_DELIVERED";
 }
 
-static const char *idempotency_of(const char *key, struct sluice_write *out)
+static const char *options_of(const char *idempotency_key, Sluice__V1__Ack ack, struct sluice_write *out)
 {
-    out->idempotency_key_size = strlen(key);
-    out->idempotency_key = out->idempotency_key_size > 0 ? key : NULL;
-    return out->idempotency_key_size > IDEMPOTENCY_BYTES_MAX ? "an idempotency key is at most 255 bytes long" : NULL;
+    out->idempotency_key_size = strlen(idempotency_key);
+    out->idempotency_key = out->idempotency_key_size > 0 ? idempotency_key : NULL;
+    return ack_of(ack, &out->ack_delivered);
 }
 
 static const char *put_of(const Sluice__V1__PutRequest *in, struct sluice_operation *out)
@@ -76,18 +75,8 @@ static const char *put_of(const Sluice__V1__PutRequest *in, struct sluice_operat
                                      .if_absent = in->if_absent,
                                      .if_present = in->if_present,
                                      .has_object_time = in->object_time_ns != 0};
-    const char *error = key_of(in->key, &out->key, &out->key_size);
-    if (error == NULL)
-        error = time_of(in->object_time_ns, &out->object_time_ns);
-    if (error == NULL && out->content_type_size > CONTENT_TYPE_BYTES_MAX)
-        error = "a content type is at most 255 bytes long";
-    if (error == NULL && !media_is_printable(out->content_type, out->content_type_size))
-        error = "a content type is printable ASCII, without line breaks or other control characters";
-    if (error == NULL && out->if_match + out->if_absent + out->if_present > 1)
-        error = "at most one of if_version, if_absent and if_present can hold";
-    if (error == NULL && in->if_epoch != 0 && !out->if_match)
-        error = "if_epoch belongs to if_version, which is missing";
-    return error;
+    out->key = name_of(in->key, &out->key_size);
+    return time_of(in->object_time_ns, &out->object_time_ns);
 }
 
 static const char *patch_of(const Sluice__V1__PatchRequest *in, struct sluice_operation *out)
@@ -98,11 +87,8 @@ static const char *patch_of(const Sluice__V1__PatchRequest *in, struct sluice_op
                                      .if_version = in->if_version,
                                      .if_epoch = in->if_epoch,
                                      .has_object_time = in->object_time_ns != 0};
-    const char *error = key_of(in->key, &out->key, &out->key_size);
-    if (error == NULL)
-        error = time_of(in->object_time_ns, &out->object_time_ns);
-    if (error == NULL && in->if_epoch != 0 && !out->if_match)
-        error = "if_epoch belongs to if_version, which is missing";
+    out->key = name_of(in->key, &out->key_size);
+    const char *error = time_of(in->object_time_ns, &out->object_time_ns);
     if (error == NULL && (in->codec < SLUICE__V1__CODEC__APPEND || in->codec > SLUICE__V1__CODEC__LAMBDA))
         error = "codec is APPEND, JSON_MERGE_PATCH, ZSTD or LAMBDA";
     return error;
@@ -112,19 +98,15 @@ static const char *delete_of(const Sluice__V1__DeleteRequest *in, struct sluice_
 {
     *out = (struct sluice_operation){
         .kind = SLUICE_DELETE, .if_match = in->if_version != 0, .if_version = in->if_version, .if_epoch = in->if_epoch};
-    const char *error = key_of(in->key, &out->key, &out->key_size);
-    if (error == NULL && in->if_epoch != 0 && !out->if_match)
-        error = "if_epoch belongs to if_version, which is missing";
-    return error;
+    out->key = name_of(in->key, &out->key_size);
+    return NULL;
 }
 
 const char *convert_put(const Sluice__V1__PutRequest *in, struct sluice_operation *operation, struct sluice_write *out)
 {
     *out = (struct sluice_write){.operations = operation, .operation_count = 1};
     const char *error = put_of(in, operation);
-    if (error == NULL)
-        error = idempotency_of(in->idempotency_key, out);
-    return error != NULL ? error : ack_of(in->ack, &out->ack_delivered);
+    return error != NULL ? error : options_of(in->idempotency_key, in->ack, out);
 }
 
 const char *convert_patch(const Sluice__V1__PatchRequest *in, struct sluice_operation *operation,
@@ -132,9 +114,7 @@ const char *convert_patch(const Sluice__V1__PatchRequest *in, struct sluice_oper
 {
     *out = (struct sluice_write){.operations = operation, .operation_count = 1};
     const char *error = patch_of(in, operation);
-    if (error == NULL)
-        error = idempotency_of(in->idempotency_key, out);
-    return error != NULL ? error : ack_of(in->ack, &out->ack_delivered);
+    return error != NULL ? error : options_of(in->idempotency_key, in->ack, out);
 }
 
 const char *convert_delete(const Sluice__V1__DeleteRequest *in, struct sluice_operation *operation,
@@ -142,9 +122,7 @@ const char *convert_delete(const Sluice__V1__DeleteRequest *in, struct sluice_op
 {
     *out = (struct sluice_write){.operations = operation, .operation_count = 1};
     const char *error = delete_of(in, operation);
-    if (error == NULL)
-        error = idempotency_of(in->idempotency_key, out);
-    return error != NULL ? error : ack_of(in->ack, &out->ack_delivered);
+    return error != NULL ? error : options_of(in->idempotency_key, in->ack, out);
 }
 
 static const char *operation_of(const Sluice__V1__Operation *in, struct sluice_operation *out)
@@ -154,6 +132,8 @@ static const char *operation_of(const Sluice__V1__Operation *in, struct sluice_o
         const Sluice__V1__PutRequest *put = in->put;
         if (put->idempotency_key[0] != '\0' || put->ack != SLUICE__V1__ACK__ACK_DEFAULT)
             return owned;
+        if (put->upload[0] != '\0' || put->offset != 0)
+            return "a batch cannot commit an upload";
         const char *error = put_of(put, out);
         out->data = put->data.data;
         out->data_size = put->data.len;
@@ -180,15 +160,12 @@ const char *convert_batch(const Sluice__V1__BatchRequest *in, struct sluice_oper
 {
     *out = (struct sluice_write){
         .operations = operations, .operation_count = in->n_operations, .into = SLUICE_INTO_STORED};
-    if (in->n_operations == 0)
-        return "a batch holds at least one operation";
     for (size_t i = 0; i < in->n_operations; i++) {
         const char *error = operation_of(in->operations[i], &operations[i]);
         if (error != NULL)
             return error;
     }
-    const char *error = idempotency_of(in->idempotency_key, out);
-    return error != NULL ? error : ack_of(in->ack, &out->ack_delivered);
+    return options_of(in->idempotency_key, in->ack, out);
 }
 
 static const char *clock_of(Sluice__V1__Clock clock, bool *by_object_time)
@@ -206,13 +183,10 @@ const char *convert_get(const Sluice__V1__GetRequest *in, struct sluice_get *out
                                .length = in->length,
                                .since = in->since,
                                .since_epoch = in->since_epoch};
-    const char *error = key_of(in->key, &out->key, &out->key_size);
-    if (error == NULL)
-        error = time_of(in->at_ns, &out->at_ns);
+    out->key = name_of(in->key, &out->key_size);
+    const char *error = time_of(in->at_ns, &out->at_ns);
     if (error == NULL)
         error = time_of(in->after_ns, &out->call.after_ns);
-    if (error == NULL && in->version != 0 && in->at_ns != 0)
-        error = "version and at_ns exclude each other";
     if (error == NULL && in->consistency != SLUICE__V1__CONSISTENCY__LINEARIZABLE && !out->stable)
         error = "consistency is LINEARIZABLE or STABLE";
     return error != NULL ? error : clock_of(in->clock, &out->by_object_time);
@@ -220,15 +194,11 @@ const char *convert_get(const Sluice__V1__GetRequest *in, struct sluice_get *out
 
 const char *convert_list(const Sluice__V1__ListRequest *in, struct sluice_list *out)
 {
-    *out = (struct sluice_list){
-        .delimiter = in->delimiter[0], .limit = in->limit, .cursor = in->cursor[0] != '\0' ? in->cursor : NULL};
-    const char *error = prefix_of(in->prefix, &out->prefix, &out->prefix_size);
+    *out = (struct sluice_list){.limit = in->limit, .cursor = in->cursor[0] != '\0' ? in->cursor : NULL};
+    out->prefix = name_of(in->prefix, &out->prefix_size);
+    const char *error = time_of(in->at_ns, &out->at_ns);
     if (error == NULL)
-        error = time_of(in->at_ns, &out->at_ns);
-    if (error == NULL && in->delimiter[0] != '\0' && (in->delimiter[1] != '\0' || (in->delimiter[0] & 0x80)))
-        error = "a delimiter is one ASCII character";
-    if (error == NULL && in->limit > LIMIT_MAX)
-        error = "limit is at most 10,000";
+        error = rules_delimiter(in->delimiter[0] != '\0' ? in->delimiter : NULL, &out->delimiter);
     return error != NULL ? error : clock_of(in->clock, &out->by_object_time);
 }
 
@@ -239,9 +209,8 @@ const char *convert_history(const Sluice__V1__HistoryRequest *in, struct sluice_
                                    .descending = in->descending,
                                    .values = in->data,
                                    .truncate = in->truncate};
-    const char *error = key_of(in->key, &out->key, &out->key_size);
-    if (error == NULL)
-        error = time_of(in->time_from_ns, &out->time_from_ns);
+    out->key = name_of(in->key, &out->key_size);
+    const char *error = time_of(in->time_from_ns, &out->time_from_ns);
     if (error == NULL)
         error = time_of(in->time_to_ns, &out->time_to_ns);
     return error != NULL ? error : clock_of(in->clock, &out->by_object_time);
@@ -251,9 +220,8 @@ const char *convert_range(const Sluice__V1__RangeRequest *in, struct sluice_rang
 {
     *out = (struct sluice_range){
         .cursor = in->cursor[0] != '\0' ? in->cursor : NULL, .values = in->data, .truncate = in->truncate};
-    const char *error = prefix_of(in->prefix, &out->prefix, &out->prefix_size);
-    if (error == NULL)
-        error = time_of(in->time_from_ns, &out->time_from_ns);
+    out->prefix = name_of(in->prefix, &out->prefix_size);
+    const char *error = time_of(in->time_from_ns, &out->time_from_ns);
     return error != NULL ? error : time_of(in->time_to_ns, &out->time_to_ns);
 }
 
@@ -266,15 +234,13 @@ const char *convert_snapshot(const Sluice__V1__SnapshotRequest *in, const char *
                                     .prefixes = prefixes,
                                     .prefix_sizes = prefix_sizes,
                                     .prefix_count = in->n_prefixes};
-    if (in->n_keys + in->n_prefixes == 0)
-        return "a snapshot names at least one key or prefix";
     const char *error = time_of(in->at_ns, &out->at_ns);
     if (error == NULL)
         error = clock_of(in->clock, &out->by_object_time);
-    for (size_t i = 0; i < in->n_keys && error == NULL; i++)
-        error = key_of(in->keys[i], &keys[i], &key_sizes[i]);
-    for (size_t i = 0; i < in->n_prefixes && error == NULL; i++)
-        error = prefix_of(in->prefixes[i], &prefixes[i], &prefix_sizes[i]);
+    for (size_t i = 0; i < in->n_keys; i++)
+        keys[i] = name_of(in->keys[i], &key_sizes[i]);
+    for (size_t i = 0; i < in->n_prefixes; i++)
+        prefixes[i] = name_of(in->prefixes[i], &prefix_sizes[i]);
     return error;
 }
 

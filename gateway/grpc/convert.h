@@ -1,4 +1,4 @@
-/* Between the messages of api/proto/sluice.proto and libsluice: requests are checked on the way in, answers become
+/* Between the messages of api/proto/sluice.proto and libsluice: requests are decoded on the way in, answers become
  * packed messages on the way out. Pure; any thread. */
 #ifndef GATEWAY_CONVERT_H
 #define GATEWAY_CONVERT_H
@@ -8,8 +8,6 @@
 #include "core/base/buf.h"
 #include "gateway/grpc/grpc__.h"
 
-#define CONVERT_OPERATIONS_MAX  1024
-#define CONVERT_NAMES_MAX       10000      /* keys and prefixes of a snapshot */
 #define CONVERT_WATCH_VALUE_MAX (1u << 20) /* larger values are left out of watch events */
 
 /* Requests. NULL, or a static sentence that says what is wrong. What `out` points to is borrowed from the request. The
@@ -19,7 +17,7 @@ const char *convert_patch(const Sluice__V1__PatchRequest *in, struct sluice_oper
                           struct sluice_write *out);
 const char *convert_delete(const Sluice__V1__DeleteRequest *in, struct sluice_operation *operation,
                            struct sluice_write *out);
-/* `operations` has room for in->n_operations, which the caller has found to be at most CONVERT_OPERATIONS_MAX. */
+/* `operations` has room for in->n_operations. */
 const char *convert_batch(const Sluice__V1__BatchRequest *in, struct sluice_operation *operations,
                           struct sluice_write *out);
 const char *convert_get(const Sluice__V1__GetRequest *in, struct sluice_get *out);

@@ -153,16 +153,10 @@ static void slots_create(struct gateway_grpc *self, const struct rpc_method *met
 
 static void methods_create(struct gateway_grpc *self)
 {
-    static const struct {
-        const struct rpc_method *methods;
-        const size_t *count;
-    } tables[] = {{rpc_store_methods, &rpc_store_method_count},  {rpc_history_methods, &rpc_history_method_count},
-                  {rpc_watch_methods, &rpc_watch_method_count},  {rpc_control_methods, &rpc_control_method_count},
-                  {rpc_holds_methods, &rpc_holds_method_count},  {rpc_backup_methods, &rpc_backup_method_count},
-                  {rpc_public_methods, &rpc_public_method_count}};
-    for (size_t i = 0; i < sizeof(tables) / sizeof(tables[0]); i++)
-        for (size_t j = 0; j < *tables[i].count; j++)
-            slots_create(self, &tables[i].methods[j]);
+    size_t count;
+    const struct rpc_method *methods = rpc__methods(&count);
+    for (size_t i = 0; i < count; i++)
+        slots_create(self, &methods[i]);
     slots_create(self, NULL);
 }
 
@@ -272,7 +266,6 @@ enum sluice_status gateway_grpc_start(struct service *service, const char *certi
         return SLUICE_MEMORY;
     }
     self->shared.service = service;
-    self->shared.auth = service->auth;
     self->shared.memory_max = how.memory_max;
     self->shared.value_bytes_max = (size_t)service->options->value_bytes_max;
     pthread_mutex_init(&self->shared.lock, NULL);

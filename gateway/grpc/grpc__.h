@@ -16,7 +16,7 @@
 #include "api/sluice.h"
 #include "core/base/buf.h"
 #include "gateway/service/auth.h"
-#include "gateway/service/service.h"
+#include "gateway/service/data.h"
 #include "gateway/text/emit.h"
 
 /* Of a request besides its value: names, types, conditions. */
@@ -46,14 +46,14 @@ struct rpc_outcome {
 
 struct rpc_method {
     const char *path;
-    bool takes_stream;   /* any number of request messages */
-    bool by_turns;       /* then: each of them is the loop's, see `start` */
-    bool endless;        /* a watch: a drain does not wait for it */
-    bool public;         /* needs no token */
-    enum auth_role role; /* for everything, asked before a message is taken; 0: by key, in start */
-    const ProtobufCMessageDescriptor *request; /* of each request message */
-    uint32_t value_field;                      /* its bytes field that goes to rpc.value, 0 none */
-    size_t request_bytes_max;                  /* without that field */
+    bool takes_stream;                 /* any number of request messages */
+    bool by_turns;                     /* then: each of them is the loop's, see `start` */
+    bool endless;                      /* a watch: a drain does not wait for it */
+    const struct operation *operation; /* set by rpc__methods; NULL: health and reflection, which need no token */
+    const ProtobufCMessageDescriptor *response; /* set by rpc__methods */
+    const ProtobufCMessageDescriptor *request;  /* of each request message */
+    uint32_t value_field;                       /* its bytes field that goes to rpc.value, 0 none */
+    size_t request_bytes_max;                   /* without that field */
     /* Completion-queue thread: one message of a stream is in rpc.request and rpc.value; it may rpc_send, and take what
      * it keeps out of both. Failing ends the call. */
     enum sluice_status (*received)(struct rpc *self, const char **why);
@@ -69,13 +69,20 @@ struct rpc_method {
     /* Any thread, last of all: frees `state` where it is not NULL. */
     void (*release)(void *state);
 };
+/* The methods whose messages are more than arguments and a document. rpc__control serves all others. */
 extern const struct rpc_method rpc_store_methods[], rpc_history_methods[], rpc_watch_methods[];
-extern const struct rpc_method rpc_control_methods[], rpc_holds_methods[], rpc_backup_methods[], rpc_public_methods[];
+extern const struct rpc_method rpc_control_methods[], rpc_backup_methods[], rpc_public_methods[];
 extern const size_t rpc_store_method_count, rpc_history_method_count, rpc_watch_method_count;
-extern const size_t rpc_control_method_count, rpc_holds_method_count, rpc_backup_method_count, rpc_public_method_count;
+extern const size_t rpc_control_method_count, rpc_backup_method_count, rpc_public_method_count;
+/* All methods: one for each operation of the table that gRPC offers, and the public ones. */
+const struct rpc_method *rpc__methods(size_t *count);
+/* Takes the fields of the request as arguments. False: the call is refused, but not finished. */
+bool rpc__arguments(struct rpc *self);
+/* `start` of an operation that has a handler in the service. */
+void rpc__control(struct rpc *self);
 
 /* How the calls of one method ended, by gRPC's code. */
-#define RPC_METHODS_MAX 32 /* unknown ones are one of them */
+#define RPC_METHODS_MAX (OPERATIONS_MAX + 8) /* unknown ones are one of them */
 #define RPC_CODES       17
 struct rpc_figures {
     const char *path;
@@ -87,7 +94,6 @@ struct rpc_shared {
     struct rpc_figures figures[RPC_METHODS_MAX];
     size_t figures_count;
     struct service *service;
-    const struct auth *auth;
     size_t value_bytes_max;
     bool stopping; /* no new calls, no watches */
     bool cutting;  /* the drain is over */
@@ -112,13 +118,12 @@ struct rpc {
     const struct rpc_method *method; /* NULL: unknown */
     struct rpc_shared *shared;
     struct rpc_figures *figures;
-    const struct auth_subject *subject;
+    struct service_call call;
     ProtobufCMessage *request;  /* the latest one, unpacked */
     struct sluice_value *value; /* its value field; NULL: empty */
     size_t value_size;
     size_t held_bytes;          /* of shared->held_bytes */
     uint64_t deadline_ns;       /* clock_monotonic_ns; UINT64_MAX: none */
-    uint64_t after_ns;          /* metadata `sluice-after`; 0 none */
     struct slice authorization; /* valid while the call begins */
     unsigned trace_count;       /* of metadata `traceparent` */
     bool traced;                /* one came, and it is valid */
@@ -157,15 +162,12 @@ void rpc_finish(struct rpc *self, const struct rpc_outcome *outcome, struct rpc_
 void rpc_succeed(struct rpc *self, struct rpc_message *message);
 void rpc_fail(struct rpc *self, enum sluice_status status, const char *detail);
 void rpc_fail_answer(struct rpc *self, const struct sluice_answer *answer);
-/* For control calls, whose answers are JSON as REST spells it: packs it with `convert` (NULL: an empty message),
- * or passes a failure on. */
-void rpc_reply_json(struct rpc *self, const struct sluice_answer *answer,
-                    enum sluice_status (*convert)(const char *json, struct bytes *out));
-/* Members of such an object: a text, "" where there is none; a number, which is a string where it may pass 2^53. */
-char *rpc_json_text(const json_t *object, const char *name);
-uint64_t rpc_json_number(const json_t *object, const char *name);
-/* What the store is given: the time left and the rest of the call's metadata. */
-struct sluice_call rpc_call(const struct rpc *self);
+/* Finishes with the answer's failure, or with its JSON document as the method's response. `arg` is the rpc. */
+void rpc_done(void *arg, const struct sluice_answer *answer);
+/* Takes the result of a step of the service. False: the call is finished with the refusal. */
+bool rpc_passed(struct rpc *self, bool passed);
+/* The call for the service, with the time that is left as its timeout. */
+struct service_call *rpc_call(struct rpc *self);
 
 /* --- Between transport and loop ---*/
 

@@ -105,14 +105,15 @@ static void backup_start(struct rpc *rpc)
     const struct archive_wanted wanted = {.at_ns = (uint64_t)request->at_ns,
                                           .history = request->history,
                                           .since = given(request->since),
-                                          .cursor = given(request->cursor)};
-    const struct sluice_call call = rpc_call(rpc);
-    const char *error =
-        request->at_ns < 0 ? "times are nanoseconds since 1970 and not negative" : archive_wanted_error(&wanted);
-    if (error != NULL) {
-        rpc_fail(rpc, SLUICE_INVALID, error);
+                                          .cursor = given(request->cursor),
+                                          .lambdas = request->lambdas};
+    if (request->at_ns < 0) {
+        rpc_fail(rpc, SLUICE_INVALID, "times are nanoseconds since 1970 and not negative");
         return;
     }
+    if (!rpc_passed(rpc, service_allow_backup(&rpc->call, &wanted)))
+        return;
+    const struct sluice_call call = rpc_call(rpc)->store;
     struct backup *self = calloc(1, sizeof(*self));
     rpc->state = self;
     if (self != NULL)
@@ -220,8 +221,7 @@ static int take_block(struct rpc *rpc)
     if (self->block.kind == BACKUP_MARK || self->block.kind == BACKUP_LAMBDAS)
         return 1;
     struct sluice_client *client = rpc->shared->service->client;
-    struct sluice_call call = rpc_call(rpc);
-    call.admin = true;
+    const struct sluice_call call = rpc_call(rpc)->store;
     self->waiting = true;
     if (self->block.kind == BACKUP_END) {
         self->gate.step = RESTORE_END;
@@ -296,7 +296,6 @@ static void restore_gone(struct rpc *rpc)
 
 const struct rpc_method rpc_backup_methods[] = {
     {.path = "/sluice.v1.Store/Backup",
-     .role = AUTH_READ,
      .request = &sluice__v1__backup_request__descriptor,
      .request_bytes_max = RPC_SMALL_BYTES_MAX,
      .start = backup_start,
@@ -306,7 +305,6 @@ const struct rpc_method rpc_backup_methods[] = {
     {.path = "/sluice.v1.Store/Restore",
      .takes_stream = true,
      .by_turns = true,
-     .role = AUTH_ADMIN,
      .request = &sluice__v1__backup_part__descriptor,
      .value_field = PART_DATA,
      .request_bytes_max = RPC_SMALL_BYTES_MAX,

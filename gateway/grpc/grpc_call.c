@@ -272,6 +272,7 @@ void rpc_finish(struct rpc *rpc, const struct rpc_outcome *outcome, struct rpc_m
     struct call *self = call_of(rpc);
     /* Before the caller learns of it, who may ask for the figures next. */
     atomic_fetch_add_explicit(&rpc->figures->ended[sluice_status_grpc(outcome->status)], 1, memory_order_relaxed);
+    rpc->call.status = outcome->status;
     pthread_mutex_lock(&self->lock);
     ASSERT(!self->rpc.over);
     if (message != NULL)

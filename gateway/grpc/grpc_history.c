@@ -4,6 +4,7 @@
 
 #include "gateway/grpc/convert.h"
 #include "gateway/grpc/grpc__.h"
+#include "gateway/service/sample.h"
 
 /* Versions of one page: with values as many as make up about this many bytes, as far as the last page tells. */
 #define PAGE_BYTES   ((uint64_t)512 << 10)
@@ -13,6 +14,7 @@
 struct history {
     struct sluice_history request;
     struct sluice_range range; /* instead, where `many` */
+    struct sample sample;
     bool many, values;
     char *cursor;
     uint64_t left; /* UINT64_MAX: all */
@@ -57,7 +59,7 @@ static void history_page(void *arg, const struct sluice_answer *answer)
         return;
     }
     bool room = true;
-    for (size_t i = 0; i < answer->object_count && self->left > 0; i++) {
+    for (size_t i = 0; !self->sample.seeking && i < answer->object_count && self->left > 0; i++) {
         struct rpc_message message = {0};
         char cursor[SLUICE_RANGE_POSITION_BYTES];
         if (self->many)
@@ -74,12 +76,13 @@ static void history_page(void *arg, const struct sluice_answer *answer)
     }
     free(self->cursor);
     self->cursor = NULL;
-    if (answer->cursor == NULL || self->left == 0) {
+    bool paged = answer->cursor != NULL && self->sample.step_ns == 0;
+    if (self->left == 0 || (!paged && !sample_advance(&self->sample, answer))) {
         rpc_succeed(rpc, NULL);
         return;
     }
-    self->cursor = strdup(answer->cursor);
-    if (self->cursor == NULL) {
+    self->cursor = paged ? strdup(answer->cursor) : NULL;
+    if (paged && self->cursor == NULL) {
         rpc_fail(rpc, SLUICE_MEMORY, NULL);
         return;
     }
@@ -92,23 +95,20 @@ static void history_page(void *arg, const struct sluice_answer *answer)
 static void history_ask(struct rpc *rpc)
 {
     struct history *self = rpc->state;
-    struct sluice_history *request = &self->request;
+    struct sluice_history request = self->request;
     struct sluice_range *range = &self->range;
     const uint32_t limit = self->left < self->page ? (uint32_t)self->left : self->page;
     self->asking = true;
     if (self->many) {
-        range->call = rpc_call(rpc);
-        range->call.admin = auth_internal(range->prefix, range->prefix_size);
         range->cursor = self->cursor;
         range->limit = limit;
-        sluice_range(rpc->shared->service->client, range, history_page, rpc);
+        service_range(rpc_call(rpc), range, history_page, rpc);
         return;
     }
-    request->call = rpc_call(rpc);
-    request->call.admin = auth_internal(request->key, request->key_size);
-    request->cursor = self->cursor;
-    request->limit = limit;
-    sluice_history(rpc->shared->service->client, request, history_page, rpc);
+    request.cursor = self->cursor;
+    request.limit = limit;
+    sample_narrow(&self->sample, &request);
+    service_history(rpc_call(rpc), &request, history_page, rpc);
 }
 
 /* May come late, when the next page is on its way already. */
@@ -138,12 +138,16 @@ static void history_start(struct rpc *rpc)
 {
     const Sluice__V1__HistoryRequest *message = (const Sluice__V1__HistoryRequest *)rpc->request;
     struct history from = {.values = message->data};
-    const char *error = convert_history(message, &from.request), *why = NULL;
-    enum sluice_status status = SLUICE_INVALID;
+    const char *error = convert_history(message, &from.request);
+    if (error == NULL && message->step_ns > INT64_MAX)
+        error = "step_ns is a number from 1 to 9223372036854775807";
+    /* A step that starts in 1970 cannot be told from one without a start. */
     if (error == NULL)
-        status = auth_key(rpc->subject, AUTH_READ, from.request.key, from.request.key_size, &why);
-    if (status != SLUICE_OK)
-        rpc_fail(rpc, status, error != NULL ? error : why);
+        error = sample_init(&from.sample, &from.request,
+                            message->step_ns != 0 || message->time_from_ns != 0 || message->version_from != 0,
+                            message->step_ns, message->versions[0] != '\0' ? message->versions : NULL);
+    if (error != NULL)
+        rpc_fail(rpc, SLUICE_INVALID, error);
     else
         begin(rpc, &from, message->limit);
 }
@@ -152,14 +156,11 @@ static void range_start(struct rpc *rpc)
 {
     const Sluice__V1__RangeRequest *message = (const Sluice__V1__RangeRequest *)rpc->request;
     struct history from = {.many = true, .values = message->data};
-    const char *error = convert_range(message, &from.range), *why = NULL;
-    enum sluice_status status = SLUICE_INVALID;
-    if (error == NULL)
-        status = auth_prefix(rpc->subject, AUTH_READ, from.range.prefix, from.range.prefix_size, &why);
-    if (status == SLUICE_OK && from.range.cursor != NULL && (from.cursor = strdup(from.range.cursor)) == NULL)
-        status = SLUICE_MEMORY;
-    if (status != SLUICE_OK)
-        rpc_fail(rpc, status, error != NULL ? error : why);
+    const char *error = convert_range(message, &from.range);
+    if (error != NULL)
+        rpc_fail(rpc, SLUICE_INVALID, error);
+    else if (from.range.cursor != NULL && (from.cursor = strdup(from.range.cursor)) == NULL)
+        rpc_fail(rpc, SLUICE_MEMORY, NULL);
     else
         begin(rpc, &from, message->limit);
 }

@@ -148,13 +148,21 @@ void rpc_fail_answer(struct rpc *self, const struct sluice_answer *answer)
     rpc_finish(self, &outcome, NULL);
 }
 
-struct sluice_call rpc_call(const struct rpc *self)
+bool rpc_passed(struct rpc *self, bool passed)
 {
-    struct sluice_call out = {.after_ns = self->after_ns};
+    if (!passed)
+        rpc_fail(self, self->call.status, self->call.why);
+    return passed;
+}
+
+struct service_call *rpc_call(struct rpc *self)
+{
     if (self->deadline_ns != UINT64_MAX) {
         uint64_t now = clock_monotonic_ns();
         uint64_t left_ms = self->deadline_ns > now ? (self->deadline_ns - now) / NS_PER_MS : 0;
-        out.timeout_ms = left_ms < 1 ? 1 : left_ms > CALL_TIMEOUT_MS_MAX ? CALL_TIMEOUT_MS_MAX : (uint32_t)left_ms;
+        self->call.store.timeout_ms = left_ms < 1                     ? 1
+                                      : left_ms > CALL_TIMEOUT_MS_MAX ? CALL_TIMEOUT_MS_MAX
+                                                                      : (uint32_t)left_ms;
     }
-    return out;
+    return &self->call;
 }

@@ -7,6 +7,7 @@
 #include "gateway/grpc/grpc__.h"
 #include "gateway/grpc/protowire.h"
 #include "gateway/grpc/reflection.h"
+#include "protocol/descriptors.h"
 
 #define HEALTH_PERIOD_NS NS_PER_S
 
@@ -24,13 +25,11 @@ struct health_watch {
 /* What a service is worth: those that need the store serve as long as it is ready, as for /readyz. */
 static serving health_of(const struct rpc *rpc)
 {
-    static const char *const with_store[] = {"", "sluice.v1.Store", "sluice.v1.Holds", "sluice.v1.Lambdas",
-                                             "sluice.v1.Cluster"};
     static const char *const without[] = {"grpc.health.v1.Health", "grpc.reflection.v1.ServerReflection",
                                           "grpc.reflection.v1alpha.ServerReflection"};
     const char *service = ((const Grpc__Health__V1__HealthCheckRequest *)rpc->request)->service;
-    for (size_t i = 0; i < sizeof(with_store) / sizeof(with_store[0]); i++)
-        if (strcmp(service, with_store[i]) == 0)
+    for (size_t i = 0; api_services[i] != NULL; i++)
+        if (service[0] == '\0' || strcmp(service, api_services[i]->name) == 0)
             return sluice_ready(rpc->shared->service->client) ? SERVING : NOT_SERVING;
     for (size_t i = 0; i < sizeof(without) / sizeof(without[0]); i++)
         if (strcmp(service, without[i]) == 0)
@@ -130,19 +129,17 @@ static enum sluice_status reflection_received(struct rpc *self, const char **why
 
 #define REFLECTION(package)                                                                                            \
     {                                                                                                                  \
-        .path = "/" package ".ServerReflection/ServerReflectionInfo", .takes_stream = true, .public = true,            \
+        .path = "/" package ".ServerReflection/ServerReflectionInfo", .takes_stream = true,                            \
         .request = &grpc__reflection__v1alpha__server_reflection_request__descriptor,                                  \
         .request_bytes_max = RPC_SMALL_BYTES_MAX, .received = reflection_received                                      \
     }
 
 const struct rpc_method rpc_public_methods[] = {
     {.path = "/grpc.health.v1.Health/Check",
-     .public = true,
      .request = &grpc__health__v1__health_check_request__descriptor,
      .request_bytes_max = RPC_SMALL_BYTES_MAX,
      .start = health_check_start},
     {.path = "/grpc.health.v1.Health/Watch",
-     .public = true,
      .request = &grpc__health__v1__health_check_request__descriptor,
      .request_bytes_max = RPC_SMALL_BYTES_MAX,
      .endless = true,

@@ -20,7 +20,7 @@ void rpc__metadata(struct rpc *self, struct slice name, struct slice value)
     if (equals(name, "authorization")) {
         self->authorization = value;
     } else if (equals(name, "sluice-after")) {
-        if (!clock_parse(value.data, value.size, &self->after_ns))
+        if (!clock_parse(value.data, value.size, &self->call.store.after_ns))
             self->metadata_error = "the metadata `sluice-after` is a time: RFC 3339 or nanoseconds since 1970";
     } else if (equals(name, "traceparent")) {
         /* One that came twice says nothing. */
@@ -30,13 +30,12 @@ void rpc__metadata(struct rpc *self, struct slice name, struct slice value)
 
 enum sluice_status rpc__admit(struct rpc *self, const char **why)
 {
-    const struct rpc_method *method = self->method;
-    enum sluice_status status = SLUICE_OK;
-    if (!method->public)
-        status =
-            auth_login(self->shared->auth, self->authorization.data, self->authorization.size, &self->subject, why);
-    if (status == SLUICE_OK && method->role != 0)
-        status = auth_everything(self->subject, method->role, why);
+    struct service_call *call = &self->call;
+    call->service = self->shared->service;
+    call->operation = self->method->operation;
+    bool admitted = call->operation == NULL || service_admit(call, self->authorization.data, self->authorization.size);
+    enum sluice_status status = admitted ? SLUICE_OK : call->status;
+    *why = call->why;
     if (status == SLUICE_OK && self->metadata_error != NULL) {
         *why = self->metadata_error;
         status = SLUICE_INVALID;
@@ -64,6 +63,7 @@ void rpc__keep(struct rpc *self, size_t kept)
 
 void rpc__request_free(struct rpc *self)
 {
+    service_end(&self->call);
     rpc__keep(self, 0);
 }
 

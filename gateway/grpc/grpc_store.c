@@ -7,28 +7,11 @@
 #include "gateway/text/media.h"
 
 /* Ends a call that must not go on. */
-static bool refused(struct rpc *self, enum sluice_status status, const char *why)
-{
-    if (status != SLUICE_OK)
-        rpc_fail(self, status, why);
-    return status != SLUICE_OK;
-}
-
 static bool malformed(struct rpc *self, const char *error)
 {
-    return refused(self, error != NULL ? SLUICE_INVALID : SLUICE_OK, error);
-}
-
-static bool key_refused(struct rpc *self, enum auth_role role, const char *key, size_t size)
-{
-    const char *why = NULL;
-    return refused(self, auth_key(self->subject, role, key, size, &why), why);
-}
-
-static bool prefix_refused(struct rpc *self, const char *prefix, size_t size)
-{
-    const char *why = NULL;
-    return refused(self, auth_prefix(self->subject, AUTH_READ, prefix, size, &why), why);
+    if (error != NULL)
+        rpc_fail(self, SLUICE_INVALID, error);
+    return error != NULL;
 }
 
 /* Packs an answer with `convert`, or passes its failure on. */
@@ -74,30 +57,38 @@ static void delete_done(void *arg, const struct sluice_answer *answer)
     reply(arg, answer, delete_pack);
 }
 
-static void write_one(struct rpc *self, struct sluice_write *write, const struct sluice_operation *operation,
-                      sluice_done done)
+static void send_write(struct rpc *self, struct sluice_write *write, const char *upload, sluice_done done)
 {
-    if (key_refused(self, AUTH_WRITE, operation->key, operation->key_size))
-        return;
-    write->call = rpc_call(self);
-    write->call.admin = auth_internal(operation->key, operation->key_size);
-    write->subject = auth_subject_name(self->subject);
     write->trace = self->traced ? &self->trace : NULL;
-    sluice_write(self->shared->service->client, write, done, self);
+    service_write(rpc_call(self), write, upload, done, self);
 }
 
-static void put_start(struct rpc *self)
+static void put_into(struct rpc *self, enum sluice_write_into into)
 {
     struct sluice_write write;
     struct sluice_operation operation;
     char media[MEDIA_BYTES_MAX + 1];
     const Sluice__V1__PutRequest *request = (const Sluice__V1__PutRequest *)self->request;
-    if (malformed(self, convert_put(request, &operation, &write)) ||
+    const char *upload = request->upload[0] != '\0' ? request->upload : NULL;
+    bool mixed = upload != NULL ? self->value_size > 0 || into == SLUICE_INTO_TRIGGER : request->offset != 0;
+    if (malformed(self, mixed ? "a value is either data, or upload and offset in a Put" : NULL) ||
+        malformed(self, convert_put(request, &operation, &write)) ||
         malformed(self, media_add_encoding(&operation, request->content_encoding, media)))
         return;
     operation.value = self->value;
-    operation.data_size = self->value_size;
-    write_one(self, &write, &operation, put_done);
+    operation.data_size = upload != NULL ? request->offset : self->value_size;
+    write.into = into;
+    send_write(self, &write, upload, put_done);
+}
+
+static void put_start(struct rpc *self)
+{
+    put_into(self, SLUICE_INTO_ANY);
+}
+
+static void trigger_start(struct rpc *self)
+{
+    put_into(self, SLUICE_INTO_TRIGGER);
 }
 
 static void patch_start(struct rpc *self)
@@ -108,7 +99,7 @@ static void patch_start(struct rpc *self)
         return;
     operation.value = self->value;
     operation.data_size = self->value_size;
-    write_one(self, &write, &operation, delete_done);
+    send_write(self, &write, NULL, delete_done);
 }
 
 static void delete_start(struct rpc *self)
@@ -117,7 +108,7 @@ static void delete_start(struct rpc *self)
     struct sluice_operation operation;
     if (malformed(self, convert_delete((const Sluice__V1__DeleteRequest *)self->request, &operation, &write)))
         return;
-    write_one(self, &write, &operation, delete_done);
+    send_write(self, &write, NULL, delete_done);
 }
 
 static enum sluice_status batch_pack(const struct rpc *self, const struct sluice_answer *answer,
@@ -134,7 +125,7 @@ static void batch_done(void *arg, const struct sluice_answer *answer)
 static void batch_start(struct rpc *self)
 {
     const Sluice__V1__BatchRequest *request = (const Sluice__V1__BatchRequest *)self->request;
-    if (request->n_operations > CONVERT_OPERATIONS_MAX) {
+    if (request->n_operations > LIMIT_BATCH_OPERATIONS) {
         rpc_fail(self, SLUICE_TOO_LARGE, "a batch holds at most 1,024 operations");
         return;
     }
@@ -148,23 +139,12 @@ static void batch_start(struct rpc *self)
     struct sluice_write write;
     if (malformed(self, convert_batch(request, operations, &write)))
         goto done;
-    write.call = rpc_call(self);
-    for (size_t i = 0; i < write.operation_count; i++) {
-        if (key_refused(self, AUTH_WRITE, operations[i].key, operations[i].key_size))
-            goto done;
+    for (size_t i = 0; i < write.operation_count; i++)
         if (operations[i].kind == SLUICE_PUT &&
             malformed(self,
                       media_add_encoding(&operations[i], request->operations[i]->put->content_encoding, media[i])))
             goto done;
-        if (operations[i].data_size > self->shared->value_bytes_max) {
-            rpc_fail(self, SLUICE_TOO_LARGE, "a value of the batch is larger than the limit");
-            goto done;
-        }
-        write.call.admin |= auth_internal(operations[i].key, operations[i].key_size);
-    }
-    write.subject = auth_subject_name(self->subject);
-    write.trace = self->traced ? &self->trace : NULL;
-    sluice_write(self->shared->service->client, &write, batch_done, self);
+    send_write(self, &write, NULL, batch_done);
 done:
     free(operations);
 }
@@ -185,15 +165,11 @@ static void get_done(void *arg, const struct sluice_answer *answer)
 static void get_start(struct rpc *self)
 {
     struct sluice_get get;
-    if (malformed(self, convert_get((const Sluice__V1__GetRequest *)self->request, &get)) ||
-        key_refused(self, AUTH_READ, get.key, get.key_size))
+    if (malformed(self, convert_get((const Sluice__V1__GetRequest *)self->request, &get)))
         return;
-    uint64_t after_ns = get.call.after_ns;
-    get.call = rpc_call(self);
-    if (after_ns > get.call.after_ns)
-        get.call.after_ns = after_ns;
-    get.call.admin = auth_internal(get.key, get.key_size);
-    sluice_get(self->shared->service->client, &get, get_done, self);
+    if (get.call.after_ns > self->call.store.after_ns)
+        self->call.store.after_ns = get.call.after_ns;
+    service_get(rpc_call(self), &get, get_done, self);
 }
 
 static enum sluice_status list_pack(const struct rpc *self, const struct sluice_answer *answer, struct rpc_message *out)
@@ -210,12 +186,8 @@ static void list_done(void *arg, const struct sluice_answer *answer)
 static void list_start(struct rpc *self)
 {
     struct sluice_list list;
-    if (malformed(self, convert_list((const Sluice__V1__ListRequest *)self->request, &list)) ||
-        prefix_refused(self, list.prefix, list.prefix_size))
-        return;
-    list.call = rpc_call(self);
-    list.call.admin = auth_internal(list.prefix, list.prefix_size);
-    sluice_list(self->shared->service->client, &list, list_done, self);
+    if (!malformed(self, convert_list((const Sluice__V1__ListRequest *)self->request, &list)))
+        service_list(rpc_call(self), &list, list_done, self);
 }
 
 static enum sluice_status snapshot_pack(const struct rpc *self, const struct sluice_answer *answer,
@@ -230,29 +202,10 @@ static void snapshot_done(void *arg, const struct sluice_answer *answer)
     reply(arg, answer, snapshot_pack);
 }
 
-static bool snapshot_refused(struct rpc *self, struct sluice_snapshot *snapshot)
-{
-    for (size_t i = 0; i < snapshot->key_count; i++) {
-        if (key_refused(self, AUTH_READ, snapshot->keys[i], snapshot->key_sizes[i]))
-            return true;
-        snapshot->call.admin |= auth_internal(snapshot->keys[i], snapshot->key_sizes[i]);
-    }
-    for (size_t i = 0; i < snapshot->prefix_count; i++) {
-        if (prefix_refused(self, snapshot->prefixes[i], snapshot->prefix_sizes[i]))
-            return true;
-        snapshot->call.admin |= auth_internal(snapshot->prefixes[i], snapshot->prefix_sizes[i]);
-    }
-    return false;
-}
-
 static void snapshot_start(struct rpc *self)
 {
     const Sluice__V1__SnapshotRequest *request = (const Sluice__V1__SnapshotRequest *)self->request;
     size_t keys = request->n_keys, count = keys + request->n_prefixes;
-    if (count > CONVERT_NAMES_MAX) {
-        rpc_fail(self, SLUICE_TOO_LARGE, "a snapshot names at most 10,000 keys and prefixes");
-        return;
-    }
     const char **names = malloc((count + 1) * sizeof(*names));
     size_t *sizes = malloc((count + 1) * sizeof(*sizes));
     struct sluice_snapshot snapshot;
@@ -262,9 +215,7 @@ static void snapshot_start(struct rpc *self)
     }
     if (malformed(self, convert_snapshot(request, names, sizes, names + keys, sizes + keys, &snapshot)))
         goto done;
-    snapshot.call = rpc_call(self);
-    if (!snapshot_refused(self, &snapshot))
-        sluice_snapshot(self->shared->service->client, &snapshot, snapshot_done, self);
+    service_snapshot(rpc_call(self), &snapshot, snapshot_done, self);
 done:
     free(names);
     free(sizes);
@@ -276,6 +227,11 @@ const struct rpc_method rpc_store_methods[] = {
      .value_field = 2, /* data */
      .request_bytes_max = RPC_SMALL_BYTES_MAX,
      .start = put_start},
+    {.path = "/sluice.v1.Store/Trigger",
+     .request = &sluice__v1__put_request__descriptor,
+     .value_field = 2, /* data */
+     .request_bytes_max = RPC_SMALL_BYTES_MAX,
+     .start = trigger_start},
     {.path = "/sluice.v1.Store/Patch",
      .request = &sluice__v1__patch_request__descriptor,
      .value_field = 2, /* data */
@@ -295,7 +251,7 @@ const struct rpc_method rpc_store_methods[] = {
      .start = list_start},
     {.path = "/sluice.v1.Store/Snapshot",
      .request = &sluice__v1__snapshot_request__descriptor,
-     .request_bytes_max = (size_t)CONVERT_NAMES_MAX * 1100,
+     .request_bytes_max = (size_t)LIMIT_SNAPSHOT_NAMES * 1100,
      .start = snapshot_start},
     {.path = "/sluice.v1.Store/Batch",
      .request = &sluice__v1__batch_request__descriptor,

@@ -1,8 +1,9 @@
-/* sluice.v1.Store.Watch. */
+/* sluice.v1.Store.Watch and sluice.v1.Lambdas.FollowLog. */
 #include <stdlib.h>
 
 #include "gateway/grpc/convert.h"
 #include "gateway/grpc/grpc__.h"
+#include "gateway/grpc/protowire.h"
 #include "gateway/service/watch.h"
 
 struct watch {
@@ -78,6 +79,32 @@ static const struct watch_sink sink = {.open = sink_open,
                                        .missed = sink_missed,
                                        .end = sink_end};
 
+static void log_open(struct watcher *watcher, const char *cursor, uint64_t closed_ns)
+{
+    (void)cursor;
+    sink_open(watcher, NULL, closed_ns);
+}
+
+static void *log_encode(const struct sluice_watch_event *event, bool values)
+{
+    enum { LOG_LINE = 1 };
+    (void)values;
+    struct rpc_message *message = calloc(1, sizeof(*message));
+    if (message == NULL ||
+        protowire_append_field(&message->head, LOG_LINE, event->object->data, event->object->data_size) == SLUICE_OK)
+        return message;
+    sink_free_encoded(message);
+    return NULL;
+}
+
+static const struct watch_sink log_sink = {.open = log_open,
+                                           .encode = log_encode,
+                                           .free_encoded = sink_free_encoded,
+                                           .send = sink_send,
+                                           .has_room = sink_has_room,
+                                           .missed = sink_missed,
+                                           .end = sink_end};
+
 /* --- The call ----------------------------------------------------------------------------------------------------*/
 
 static void watch_ready(struct rpc *rpc)
@@ -91,24 +118,36 @@ static void watch_gone(struct rpc *rpc)
     rpc_fail(rpc, SLUICE_UNAVAILABLE, "this gateway ends its streams: resume from the last cursor, here or at another");
 }
 
-static void watch_begin(struct rpc *rpc)
+/* NULL: the call is finished. */
+static struct watcher *watcher_create(struct rpc *rpc, const struct watch_sink *to)
 {
-    struct sluice_watch_options options;
-    char error[WATCH_ERROR_BYTES];
-    const char *wrong = convert_watch((const Sluice__V1__WatchRequest *)rpc->request, &options);
-    enum sluice_status status = wrong != NULL ? SLUICE_INVALID : watch_check(rpc->subject, &options, error);
-    if (status != SLUICE_OK) {
-        rpc_fail(rpc, status, wrong != NULL ? wrong : error);
-        return;
-    }
     struct watch *self = malloc(sizeof(*self));
     if (self == NULL) {
         rpc_fail(rpc, SLUICE_MEMORY, NULL);
-        return;
+        return NULL;
     }
-    *self = (struct watch){.watcher = {.service = rpc->shared->service, .sink = &sink, .options = options}, .rpc = rpc};
+    *self = (struct watch){.watcher = {.service = rpc->call.service, .sink = to}, .rpc = rpc};
     rpc->state = self;
-    watch_start(&self->watcher, 0);
+    return &self->watcher;
+}
+
+static void watch_begin(struct rpc *rpc)
+{
+    struct watcher *watcher = watcher_create(rpc, &sink);
+    if (watcher == NULL)
+        return;
+    const char *wrong = convert_watch((const Sluice__V1__WatchRequest *)rpc->request, &watcher->options);
+    if (wrong != NULL)
+        rpc_fail(rpc, SLUICE_INVALID, wrong);
+    else if (rpc_passed(rpc, watch_check(&rpc->call, &watcher->options)))
+        watch_start(watcher, 0);
+}
+
+static void log_begin(struct rpc *rpc)
+{
+    struct watcher *watcher = watcher_create(rpc, &log_sink);
+    if (watcher != NULL && rpc_passed(rpc, rpc__arguments(rpc) && service_check(&rpc->call)))
+        watch_start_log(watcher, service_text(&rpc->call, "name"), 0);
 }
 
 const struct rpc_method rpc_watch_methods[] = {
@@ -117,6 +156,14 @@ const struct rpc_method rpc_watch_methods[] = {
      .request_bytes_max = RPC_SMALL_BYTES_MAX,
      .endless = true,
      .start = watch_begin,
+     .ready = watch_ready,
+     .gone = watch_gone,
+     .release = free},
+    {.path = "/sluice.v1.Lambdas/FollowLog",
+     .request = &sluice__v1__name_request__descriptor,
+     .request_bytes_max = RPC_SMALL_BYTES_MAX,
+     .endless = true,
+     .start = log_begin,
      .ready = watch_ready,
      .gone = watch_gone,
      .release = free},

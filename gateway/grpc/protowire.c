@@ -289,3 +289,18 @@ enum sluice_status protowire_append_field(struct bytes *out, uint32_t number, co
     enum sluice_status status = protowire_append_head(out, number, size);
     return status == SLUICE_OK && size > 0 ? bytes_append(out, data, size) : status;
 }
+
+enum sluice_status protowire_append_varint(struct bytes *out, uint32_t number, uint64_t value)
+{
+    uint8_t field[2 * VARINT_BYTES_MAX];
+    size_t at = varint_write((uint64_t)number << 3 | PROTOWIRE_VARINT, field);
+    return bytes_append(out, field, at + varint_write(value, field + at));
+}
+
+enum sluice_status protowire_append_double(struct bytes *out, uint32_t number, double value)
+{
+    uint8_t field[VARINT_BYTES_MAX + sizeof(value)];
+    size_t at = varint_write((uint64_t)number << 3 | PROTOWIRE_FIXED64, field);
+    memcpy(field + at, &value, sizeof(value));
+    return bytes_append(out, field, at + sizeof(value));
+}

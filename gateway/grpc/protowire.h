@@ -46,7 +46,9 @@ enum sluice_status protowire_append(struct bytes *out, const ProtobufCMessage *m
 /* Appends a bytes, string or message field. */
 enum sluice_status protowire_append_field(struct bytes *out, uint32_t number, const void *data,
                                           size_t size) SLUICE_MUST_CHECK;
-/* Appends the tag and length of such a field; its `size` bytes follow by other means. */
+enum sluice_status protowire_append_varint(struct bytes *out, uint32_t number, uint64_t value) SLUICE_MUST_CHECK;
+enum sluice_status protowire_append_double(struct bytes *out, uint32_t number, double value) SLUICE_MUST_CHECK;
+/* Appends the tag and length of a bytes, string or message field; its `size` bytes follow by other means. */
 enum sluice_status protowire_append_head(struct bytes *out, uint32_t number, size_t size) SLUICE_MUST_CHECK;
 /* What protowire_append_head appends. */
 size_t protowire_head_size(uint32_t number, size_t size);

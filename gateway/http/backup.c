@@ -16,32 +16,13 @@ struct backup_state {
 
 static bool read_backup(struct request *request, struct archive_wanted *out)
 {
-    size_t size;
-    const char *at = request__parameter(request, "at", &size);
-    *out = (struct archive_wanted){.since = request__parameter(request, "since", NULL),
-                                   .cursor = request__parameter(request, "cursor", NULL)};
-    if ((at != NULL && !request__time(request, "at", at, size, &out->at_ns)) ||
-        !request__flag(request, "history", &out->history) || !request__flag(request, "lambdas", &out->lambdas))
-        return false;
-    const char *error = archive_wanted_error(out);
-    if (error != NULL)
-        reply__problem(request, SLUICE_INVALID, "%s", error);
-    return error == NULL;
-}
-
-bool backup__check(struct request *request)
-{
-    const char *why;
-    struct archive_wanted wanted;
-    enum sluice_status status = auth_everything(request->subject, AUTH_READ, &why);
-    if (status != SLUICE_OK)
-        reply__problem(request, status, "%s", why);
-    if (status != SLUICE_OK || !read_backup(request, &wanted))
-        return false;
-    status = wanted.lambdas ? auth_everything(request->subject, AUTH_ADMIN, &why) : SLUICE_OK;
-    if (status != SLUICE_OK)
-        reply__problem(request, status, "a backup with lambdas needs the admin role: %s", why);
-    return status == SLUICE_OK;
+    struct service_call *call = &request->call;
+    *out = (struct archive_wanted){.at_ns = service_number(call, "at"),
+                                   .history = service_flag(call, "history"),
+                                   .since = service_text(call, "since"),
+                                   .cursor = service_text(call, "cursor"),
+                                   .lambdas = service_flag(call, "lambdas")};
+    return request__passed(request, service_allow_backup(call, out));
 }
 
 static void ask_part(struct backup_state *self)
@@ -108,7 +89,8 @@ void backup__run(struct request *request)
         return;
     struct backup_state *self = calloc(1, sizeof(*self));
     if (self != NULL)
-        self->writer = archive_writer_create(request->service->client, &request->call, &wanted, on_part, self);
+        self->writer =
+            archive_writer_create(request->call.service->client, &request->call.store, &wanted, on_part, self);
     if (self == NULL || self->writer == NULL) {
         free(self);
         reply__problem(request, SLUICE_MEMORY, "there is no memory for a stream now; try again");
@@ -144,8 +126,7 @@ static bool read_id(struct request *request, const char *name, bool required, ch
 
 static bool read_gate(struct request *request, struct restore_gate *out)
 {
-    size_t size;
-    const char *step = request__parameter(request, "step", NULL), *until = request__parameter(request, "until", &size);
+    const char *step = service_text(&request->call, "step");
     *out = (struct restore_gate){0};
     if (!read_id(request, "backup", step != NULL, out->backup))
         return false;
@@ -153,27 +134,22 @@ static bool read_gate(struct request *request, struct restore_gate *out)
         out->step = out->backup[0] != '\0' ? RESTORE_BLOCK : RESTORE_LONE_BLOCK;
         return true;
     }
-    if ((strcmp(step, "begin") != 0 && strcmp(step, "end") != 0) || until == NULL) {
+    out->until_ns = service_number(&request->call, "until");
+    if (out->until_ns == 0) {
         reply__problem(request, SLUICE_INVALID, "step must be begin or end, and needs until=TIME");
         return false;
     }
     out->step = strcmp(step, "begin") == 0 ? RESTORE_BEGIN : RESTORE_END;
-    return request__time(request, "until", until, size, &out->until_ns) &&
-           request__flag(request, "final", &out->final) &&
-           (out->step == RESTORE_BEGIN ? read_id(request, "since", false, out->since)
-                                       : read_id(request, "last", false, out->last));
+    out->final = service_flag(&request->call, "final");
+    return out->step == RESTORE_BEGIN ? read_id(request, "since", false, out->since)
+                                      : read_id(request, "last", false, out->last);
 }
 
 bool restore__check(struct request *request)
 {
-    const char *why;
     uint64_t cut;
     struct restore_gate gate;
-    enum sluice_status status = auth_everything(request->subject, AUTH_ADMIN, &why);
-    request->call.admin = true;
-    if (status != SLUICE_OK)
-        reply__problem(request, status, "%s", why);
-    return status == SLUICE_OK && read_cut(request, &cut) && read_gate(request, &gate);
+    return read_cut(request, &cut) && read_gate(request, &gate);
 }
 
 static void on_restored(void *arg, const struct sluice_answer *answer)
@@ -212,7 +188,8 @@ static void on_admitted(void *arg, const struct sluice_answer *answer)
     if (answer->status != SLUICE_OK)
         on_restored(request, answer);
     else
-        archive_restore(request->service->client, &request->call, &self->block, self->versions, on_restored, request);
+        archive_restore(request->call.service->client, &request->call.store, &self->block, self->versions, on_restored,
+                        request);
 }
 
 /* One block of versions, checked. NULL: it has replied. */
@@ -264,7 +241,7 @@ static void restore_block(struct request *request, struct restore_gate *gate)
     if (gate->step == RESTORE_LONE_BLOCK)
         backup_id_text(block.id, gate->backup);
     gate->cut = cut != 0;
-    restore_gate_pass(request->service->client, &request->call, gate, on_admitted, request);
+    restore_gate_pass(request->call.service->client, &request->call.store, gate, on_admitted, request);
 }
 
 void restore__run(struct request *request)
@@ -277,5 +254,5 @@ void restore__run(struct request *request)
     else if (request->body.size > 0)
         reply__problem(request, SLUICE_INVALID, "a request with step has no body; send blocks without step");
     else
-        restore_gate_pass(request->service->client, &request->call, &gate, on_restored, request);
+        restore_gate_pass(request->call.service->client, &request->call.store, &gate, on_restored, request);
 }

@@ -1,83 +1,35 @@
-/* Pools and lambdas. Their JSON is the store's own; here it is checked for being JSON, and files are taken in. */
-#include <jansson.h>
+/* Administrative operations: their bodies become arguments for the service. */
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/base/text.h"
 #include "gateway/http/http__.h"
-#include "protocol/bundle.h"
-#include "protocol/lambda_name.h"
-#include "protocol/map.h"
 
-/* --- Pools ----------------------------------------------------------------------------------------------------------
- */
-
-static bool check_pool(struct request *request, enum auth_role role)
+static bool take_text(struct request *request, const char *name, const char *text, size_t size)
 {
-    const char *why;
-    enum sluice_status status = request->key != NULL
-                                    ? auth_pool(request->subject, role, request->key, request->key_size, &why)
-                                    : auth_everything(request->subject, role, &why);
-    request->call.admin = request->key != NULL && auth_internal(request->key, request->key_size);
-    if (status != SLUICE_OK)
-        reply__problem(request, status, "%s", why);
-    return status == SLUICE_OK;
+    const struct parameter *parameter = operation_parameter(request->call.operation, name);
+    return request__passed(request, service_argument_text(&request->call, parameter, text, size));
 }
 
-bool pool__check_read(struct request *request)
+static bool read_body(struct request *request)
 {
-    return check_pool(request, AUTH_READ);
+    if (request->body.size == 0)
+        return true;
+    const struct parameter *parameter = request->call.operation->parameters;
+    while (parameter->name != NULL && parameter->place != IN_BODY)
+        parameter++;
+    if (parameter->name == NULL)
+        return request__members(request);
+    return request__takes_json(request, "the body") &&
+           take_text(request, parameter->name, collect__data(&request->body), request->body.size);
 }
 
-bool pool__check_write(struct request *request)
+void control__run(struct request *request)
 {
-    bool force;
-    return check_pool(request, AUTH_ADMIN) && request__flag(request, "force", &force);
+    if (read_body(request))
+        service_run(&request->call, reply__done, request);
 }
 
-void pool__get(struct request *request)
-{
-    sluice_pool_get(request->service->client, &request->call, request->key, reply__done, request);
-}
-
-/* The document of the body, as text that ends with a zero byte; free it. NULL: it has replied. */
-static char *read_policy(struct request *request)
-{
-    json_error_t where;
-    if (!request__takes_json(request, "the policy"))
-        return NULL;
-    json_t *json = json_loadb(collect__data(&request->body), request->body.size, JSON_REJECT_DUPLICATES, &where);
-    if (json == NULL || !json_is_object(json)) {
-        reply__problem(request, SLUICE_INVALID, "the policy is no JSON object: line %d, column %d: %s", where.line,
-                       where.column, json == NULL ? where.text : "another type");
-        json_decref(json);
-        return NULL;
-    }
-    char *text = json_dumps(json, JSON_COMPACT);
-    json_decref(json);
-    if (text == NULL)
-        reply__problem(request, SLUICE_MEMORY, "there is no memory for this request now; try again");
-    return text;
-}
-
-void pool__put(struct request *request)
-{
-    char *policy = read_policy(request);
-    if (policy == NULL)
-        return;
-    sluice_pool_put(request->service->client, &request->call, request->key, policy, reply__done, request);
-    free(policy);
-}
-
-void pool__delete(struct request *request)
-{
-    bool force = false;
-    if (request__flag(request, "force", &force))
-        sluice_pool_delete(request->service->client, &request->call, request->key, force, reply__done, request);
-}
-
-/* --- Lambdas --------------------------------------------------------------------------------------------------------
- */
+/* --- The upload of a lambda --- */
 
 #define MANIFEST_BYTES_MAX (256u << 10)
 
@@ -86,9 +38,7 @@ struct upload {
     struct request *request;
     struct collect file, manifest;
     bool has_file, has_manifest;
-    char *name;
-    char *implied_name; /* from the file's name or the object's key; NULL: there is neither */
-    bool from_object;
+    char *filename; /* NULL: none */
 };
 
 static void release_upload(struct request *request)
@@ -98,19 +48,8 @@ static void release_upload(struct request *request)
         MHD_destroy_post_processor(self->parts);
     collect__free(&self->file);
     collect__free(&self->manifest);
-    free(self->name);
-    free(self->implied_name);
+    free(self->filename);
     free(self);
-}
-
-bool lambda__check(struct request *request)
-{
-    const char *why;
-    enum sluice_status status = auth_everything(request->subject, AUTH_ADMIN, &why);
-    request->call.admin = true;
-    if (status != SLUICE_OK)
-        reply__problem(request, status, "%s", why);
-    return status == SLUICE_OK;
 }
 
 /* A part of the form, or a piece of one. Returning MHD_NO stops the reader. */
@@ -125,7 +64,7 @@ static enum MHD_Result on_part(void *arg, enum MHD_ValueKind kind, const char *k
     bool is_manifest = key != NULL && strcmp(key, "manifest") == 0;
     bool *seen = is_file ? &self->has_file : &self->has_manifest;
     struct collect *into = is_file ? &self->file : &self->manifest;
-    uint64_t limit = is_file ? self->request->service->options->value_bytes_max : MANIFEST_BYTES_MAX;
+    uint64_t limit = is_file ? self->request->call.service->options->value_bytes_max : MANIFEST_BYTES_MAX;
     if (!is_file && !is_manifest) {
         reply__problem(self->request, SLUICE_INVALID, "the form has the parts file and manifest, and no other");
         return MHD_NO;
@@ -142,7 +81,7 @@ static enum MHD_Result on_part(void *arg, enum MHD_ValueKind kind, const char *k
     }
     /* curl calls its standard input "-". */
     if (is_file && !*seen && filename != NULL && strcmp(filename, "-") != 0)
-        self->implied_name = lambda_name_from_path(filename);
+        self->filename = strdup(filename);
     *seen = true;
     if (size > 0 && !collect__append(into, data, size, limit)) {
         if (into->size + size > limit)
@@ -153,20 +92,14 @@ static enum MHD_Result on_part(void *arg, enum MHD_ValueKind kind, const char *k
     return MHD_YES;
 }
 
-bool lambda__check_upload(struct request *request)
+bool control__check_upload(struct request *request)
 {
     const char *name = request__parameter(request, "name", NULL), *type = request->headers.content_type;
     bool form = parse_media_type_is(type, "multipart/form-data");
-    if (!lambda__check(request))
-        return false;
     if (!form && name == NULL && !parse_media_type_is(type, "application/json")) {
         reply__problem(request, SLUICE_UNSUPPORTED_MEDIA,
                        "send multipart/form-data with the parts file and manifest, the file alone with ?name=NAME, or "
                        "a manifest with an \"object\" as application/json");
-        return false;
-    }
-    if (name != NULL && map_lambda_name_error(name) != NULL) {
-        reply__problem(request, SLUICE_INVALID, "%s", map_lambda_name_error(name));
         return false;
     }
     struct upload *self = calloc(1, sizeof(*self));
@@ -185,11 +118,11 @@ bool lambda__check_upload(struct request *request)
     return self->parts != NULL;
 }
 
-bool lambda__upload_data(struct request *request, const char *data, size_t size)
+bool control__upload_data(struct request *request, const char *data, size_t size)
 {
     struct upload *self = request->state;
     if (self->parts == NULL)
-        return collect__append(&self->file, data, size, request->service->options->value_bytes_max);
+        return collect__append(&self->file, data, size, request->call.service->options->value_bytes_max);
     if (MHD_post_process(self->parts, data, size) == MHD_YES)
         return true;
     if (!request->replied)
@@ -214,68 +147,9 @@ static void body_as_manifest(const struct request *request, struct upload *self)
     self->has_manifest = true;
 }
 
-static void note_object(struct upload *self, const json_t *object)
-{
-    const char *key = json_string_value(json_is_object(object) ? json_object_get(object, "key") : object);
-    self->from_object = object != NULL;
-    if (key != NULL && self->implied_name == NULL)
-        self->implied_name = lambda_name_from_path(key);
-}
-
-/* The name is the query's or the manifest's; where both are given they agree. Without either, it is implied. */
-static bool read_manifest(struct request *request, struct upload *self, char **out)
-{
-    json_error_t where;
-    const char *name = request__parameter(request, "name", NULL);
-    *out = NULL;
-    if (self->has_manifest) {
-        json_t *json = json_loadb(collect__data(&self->manifest), self->manifest.size, JSON_REJECT_DUPLICATES, &where);
-        if (json == NULL || !json_is_object(json)) {
-            reply__problem(request, SLUICE_INVALID, "the manifest is no JSON object: line %d, column %d: %s",
-                           where.line, where.column, json == NULL ? where.text : "another type");
-            json_decref(json);
-            return false;
-        }
-        const char *given = json_string_value(json_object_get(json, "name"));
-        if (given != NULL && (name == NULL || strcmp(name, given) == 0))
-            self->name = strdup(given);
-        else if (given != NULL)
-            reply__problem(request, SLUICE_INVALID, "the manifest's name and ?name= differ");
-        else if (json_object_get(json, "name") != NULL && name == NULL)
-            reply__problem(request, SLUICE_INVALID, "the manifest's name is a string");
-        note_object(self, json_object_get(json, "object"));
-        *out = json_dumps(json, JSON_COMPACT);
-        json_decref(json);
-    }
-    if (request->replied)
-        return false;
-    if (self->file.size == 0 && !self->from_object) {
-        reply__problem(request, SLUICE_INVALID,
-                       "the part file is missing or empty, and the manifest names no \"object\" instead");
-        return false;
-    }
-    if (self->name == NULL && name == NULL)
-        self->name = bundle_name(collect__data(&self->file), self->file.size);
-    bool implied = self->name == NULL && name == NULL;
-    if (implied)
-        name = self->implied_name;
-    if (self->name == NULL && name != NULL)
-        self->name = strdup(name);
-    const char *why = map_lambda_name_error(self->name);
-    if (why != NULL)
-        reply__problem(request, SLUICE_INVALID, "%s%s",
-                       !implied ? ""
-                       : name == NULL
-                           ? "the upload has no name: give ?name= or \"name\" in the manifest; "
-                           : "the file's name cannot be the lambda's: give ?name= or \"name\" in the manifest; ",
-                       why);
-    return why == NULL;
-}
-
-void lambda__upload(struct request *request)
+void control__upload(struct request *request)
 {
     struct upload *self = request->state;
-    char *manifest = NULL;
     if (self->parts != NULL) {
         enum MHD_Result ended = MHD_destroy_post_processor(self->parts);
         self->parts = NULL;
@@ -286,82 +160,10 @@ void lambda__upload(struct request *request)
     } else {
         body_as_manifest(request, self);
     }
-    if (read_manifest(request, self, &manifest)) {
-        struct sluice_lambda_upload upload = {.call = request->call,
-                                              .name = self->name,
-                                              .manifest_json = manifest,
-                                              .file = self->file.value,
-                                              .file_size = self->file.size};
-        sluice_lambda_upload(request->service->client, &upload, reply__created, request);
-    }
-    free(manifest);
-}
-
-void lambda__get(struct request *request)
-{
-    sluice_lambda_get(request->service->client, &request->call, request->key, reply__done, request);
-}
-
-void lambda__delete(struct request *request)
-{
-    bool force = false;
-    if (request__flag(request, "force", &force))
-        sluice_lambda_delete(request->service->client, &request->call, request->key, force, reply__done, request);
-}
-
-void lambda__enable(struct request *request)
-{
-    sluice_lambda_action(request->service->client, &request->call, request->key, "enable", reply__done, request);
-}
-
-void lambda__rollback(struct request *request)
-{
-    sluice_lambda_action(request->service->client, &request->call, request->key, "rollback", reply__done, request);
-}
-
-/* As in paths, one slash before it is ignored. NULL: all keys. */
-static const char *parked_key(const struct request *request, size_t *size)
-{
-    const char *key = request__parameter(request, "key", size);
-    bool slash = key != NULL && *size > 0 && key[0] == '/';
-    *size -= slash;
-    return slash ? key + 1 : key;
-}
-
-bool lambda__check_parked(struct request *request)
-{
-    size_t size;
-    uint64_t version = 0;
-    const char *key = parked_key(request, &size);
-    if (!lambda__check(request) || !request__number(request, "version", 1, INT64_MAX, &version))
-        return false;
-    const char *why = key == NULL ? NULL : text_key_error(key, size);
-    if (why != NULL)
-        reply__problem(request, SLUICE_INVALID, "key: %s", why);
-    else if (version != 0 && key == NULL)
-        reply__problem(request, SLUICE_INVALID, "a version is one of a key: give key too");
-    return !request->replied;
-}
-
-static void change_parked(struct request *request, bool skip)
-{
-    struct sluice_lambda_parked parked = {.call = request->call, .name = request->key, .skip = skip};
-    parked.key = parked_key(request, &parked.key_size);
-    if (request__number(request, "version", 1, INT64_MAX, &parked.version))
-        sluice_lambda_parked(request->service->client, &parked, reply__done, request);
-}
-
-void lambda__replay(struct request *request)
-{
-    change_parked(request, false);
-}
-
-void lambda__skip(struct request *request)
-{
-    change_parked(request, true);
-}
-
-void lambda__disable(struct request *request)
-{
-    sluice_lambda_action(request->service->client, &request->call, request->key, "disable", reply__done, request);
+    if ((self->has_manifest && !take_text(request, "manifest", collect__data(&self->manifest), self->manifest.size)) ||
+        (self->filename != NULL && !take_text(request, "filename", self->filename, strlen(self->filename))))
+        return;
+    request->call.value = self->file.value;
+    request->call.value_size = self->file.size;
+    service_run(&request->call, reply__done, request);
 }

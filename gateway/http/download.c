@@ -39,13 +39,13 @@ static void on_chunk(void *arg, const struct sluice_answer *answer);
 
 static void read_chunk(struct download *self, const struct sluice_object *object)
 {
-    struct sluice_call call = self->request->call;
+    struct sluice_call call = self->request->call.store;
     uint64_t room = SLUICE_CHUNK_BYTES - self->offset % SLUICE_CHUNK_BYTES, left = self->end - self->offset;
     if (self->request->replied && call.timeout_ms < CHUNK_TIMEOUT_MS)
         call.timeout_ms = CHUNK_TIMEOUT_MS;
     self->busy = true;
-    sluice_large_read(self->request->service->client, &call, object, self->offset, left < room ? left : room, on_chunk,
-                      self);
+    sluice_large_read(self->request->call.service->client, &call, object, self->offset, left < room ? left : room,
+                      on_chunk, self);
 }
 
 static ssize_t on_read(void *arg, uint64_t position, char *out, size_t size)
@@ -59,7 +59,7 @@ static ssize_t on_read(void *arg, uint64_t position, char *out, size_t size)
         self->sending = self->next;
         self->next = (struct piece){0};
     }
-    self->failed = self->failed || request->service->closing;
+    self->failed = self->failed || request->call.service->closing;
     if (!self->failed && !self->busy && self->next.value == NULL && self->offset < self->end)
         read_chunk(self, &self->object);
     if (self->failed) {
@@ -75,7 +75,7 @@ static ssize_t on_read(void *arg, uint64_t position, char *out, size_t size)
     memcpy(out, self->sending.data, size);
     self->sending.data += size;
     self->sending.size -= size;
-    request->service->metrics.sent_bytes += size;
+    request->call.service->metrics.sent_bytes += size;
     return (ssize_t)size;
 }
 

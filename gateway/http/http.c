@@ -26,6 +26,7 @@ enum sluice_status http_start(struct service *service, int epoll_fd, struct http
         return SLUICE_MEMORY;
     }
     *self = (struct http_server){.service = service, .epoll_fd = epoll_fd, .listen_fd = -1};
+    route__init();
     enum sluice_status status = server__start(self, error, error_size);
     if (status != SLUICE_OK)
         return status;

@@ -11,8 +11,8 @@
 #include "core/base/clock.h"
 #include "gateway/http/http.h"
 #include "gateway/service/auth.h"
+#include "gateway/service/data.h"
 #include "gateway/service/metrics.h"
-#include "gateway/service/service.h"
 #include "gateway/text/emit.h"
 #include "gateway/text/parse.h"
 
@@ -45,27 +45,37 @@ struct stream;
 
 enum body_kind { BODY_NONE, BODY_VALUE, BODY_JSON, BODY_BATCH, BODY_LAMBDA, BODY_BACKUP, BODY_CHUNKS };
 
-/* One method of a route. */
-struct operation {
-    enum method method;
+/* How REST serves one operation of the table. */
+struct endpoint {
+    const char *name; /* the operation's */
     enum body_kind body;
-    const char *const *parameters; /* of the query; ends with NULL */
-    bool no_head;                  /* a GET whose answer has no end */
-    /* Before the body is read: conditions, rights. It replies with a problem and returns false, or returns true. */
+    bool no_head; /* a GET whose answer has no end */
+    /* Before the body is read: what only HTTP has, such as conditions. It replies with a problem and returns false, or
+     * returns true. NULL: nothing. */
     bool (*check)(struct request *request);
     /* Once the body is there: replies, now or from a callback. */
     void (*run)(struct request *request);
+
+    const struct operation *operation;
+    enum method method;
+    const char *query[PARSE_PARAMETERS_MAX + 1]; /* the names of its parameters; ends with NULL */
 };
 
-enum tail_kind { TAIL_NONE, TAIL_KEY, TAIL_POOL, TAIL_LAMBDA, TAIL_NODE };
-#define ROUTE_OPERATIONS_MAX 5
+/* The operations that share a path. */
+#define ROUTE_ENDPOINTS_MAX 5
 struct route {
-    enum metrics_route id;
-    const char *path; /* with TAIL_…, what comes before the tail */
-    enum tail_kind tail;
-    const char *suffix; /* after a name or a number; NULL: none */
-    struct operation operations[ROUTE_OPERATIONS_MAX];
+    size_t id; /* the index of its first operation */
+    const char *path;
+    size_t path_size;             /* before the parameter */
+    const struct parameter *tail; /* NULL: the path has no parameter */
+    const char *suffix;           /* after the parameter */
+    size_t suffix_size;
+    struct endpoint endpoints[ROUTE_ENDPOINTS_MAX];
+    size_t endpoint_count;
 };
+extern const char *const route__methods[METHOD_OTHER];
+/* Builds the routes from the table of operations, once. */
+void route__init(void);
 /* Finds the route of an encoded path; `tail` is what the route leaves to read, still encoded. NULL: there is none. */
 const struct route *route__match(const char *path, size_t size, const char **tail, size_t *tail_size);
 
@@ -91,12 +101,12 @@ struct headers {
 enum stage { STAGE_NEW, STAGE_BODY, STAGE_RUNNING };
 
 struct request {
-    struct service *service;
+    struct service_call call;
     struct http_server *server;
     struct MHD_Connection *connection;
     struct peer *peer;
-    const struct route *route;         /* NULL: none */
-    const struct operation *operation; /* NULL: the method is not offered */
+    const struct route *route;       /* NULL: none */
+    const struct endpoint *endpoint; /* NULL: the method is not offered */
     enum method method;
     enum stage stage;
     bool suspended; /* until it has replied */
@@ -112,8 +122,6 @@ struct request {
     struct parse_target target; /* points into `storage` */
     struct parse_query query;
     struct headers headers;
-    const struct auth_subject *subject;
-    struct sluice_call call;
     bool object_clock;  /* the times asked for are of the object clock */
     const char *closed; /* then: the answer's header Sluice-Closed; NULL: not known yet */
     const char *key;    /* or pool prefix, or lambda's name; decoded, ends with a zero byte */
@@ -186,16 +194,14 @@ const char *request__parameter(const struct request *request, const char *name, 
 bool request__time(struct request *request, const char *name, const char *text, size_t size, uint64_t *out);
 /* The trace context that came with it, read into `out`; NULL: none, or no valid one. */
 const struct sluice_trace *request__trace(const struct request *request, struct sluice_trace *out);
-/* Reads `clock` into request->object_clock. False: it has replied. */
-bool request__clock(struct request *request, const char *text);
-/* "true" or "false". False: it has replied. */
-bool request__flag(struct request *request, const char *name, bool *out);
 /* Does the body say that it is JSON, or nothing of its type? False: it has replied. `what` it is, such as "a hold". */
 bool request__takes_json(struct request *request, const char *what);
-/* Can it stand in a path as a name? */
-bool request__is_name(const char *text, size_t size);
-/* A decimal number from `low` to `high`; untouched where it was not given. False: it has replied. */
-bool request__number(struct request *request, const char *name, uint64_t low, uint64_t high, uint64_t *out);
+/* Takes the result of a step of the service. False: it has replied with the refusal. */
+bool request__passed(struct request *request, bool passed);
+/* The body as a JSON object. NULL: it has replied. */
+json_t *request__json(struct request *request);
+/* Takes the members of the JSON body as arguments. False: it has replied. */
+bool request__members(struct request *request);
 /* Room for at least `extra` more bytes; false: no memory. */
 bool collect__reserve(struct collect *self, uint64_t extra, uint64_t limit);
 bool collect__append(struct collect *self, const void *data, size_t size, uint64_t limit);
@@ -234,7 +240,6 @@ void reply__problem_as(struct request *request, enum sluice_status status, unsig
 void reply__answer_problem(struct request *request, const struct sluice_answer *answer);
 /* For calls whose `arg` is the request: the answer's own document with 200 or 201, or what went wrong. */
 void reply__done(void *arg, const struct sluice_answer *answer);
-void reply__created(void *arg, const struct sluice_answer *answer);
 /* A problem document into `out`: for streams that have begun. `extra`: further members, NULL none. */
 void reply__problem_emit(struct emit *out, enum sluice_status status, unsigned http, const char *detail,
                          const char *extra);
@@ -255,74 +260,26 @@ bool object__check_delete(struct request *request);
 void object__put(struct request *request);
 void object__get(struct request *request);
 void object__delete(struct request *request);
-bool list__check(struct request *request);
 void list__run(struct request *request);
 bool history__check(struct request *request);
 void history__run(struct request *request);
-bool range__check(struct request *request);
 void range__run(struct request *request);
-bool backup__check(struct request *request);
 void backup__run(struct request *request);
 bool restore__check(struct request *request);
 void restore__run(struct request *request);
-bool many__check(struct request *request);
 void snapshot__run(struct request *request);
 void batch__run(struct request *request);
 bool watch__check(struct request *request);
 void watch__run(struct request *request);
-bool pool__check_read(struct request *request);
-bool pool__check_write(struct request *request);
-void pool__get(struct request *request);
-/* keys.c: who may sign lambdas */
-void key__get(struct request *request);
-void key__put(struct request *request);
-void key__delete(struct request *request);
-
-/* holds.c */
-bool hold__check_read(struct request *request);
-void hold__get(struct request *request);
-void hold__put(struct request *request);
-void hold__post(struct request *request);
-void hold__delete(struct request *request);
-/* A time in a JSON document; false: it has replied. Absent: `out` stays. */
-bool request__json_time(struct request *request, const char *name, const void *json, uint64_t *out);
-void pool__put(struct request *request);
-void pool__delete(struct request *request);
-bool lambda__check(struct request *request);
-bool lambda__check_upload(struct request *request);
-void lambda__get(struct request *request);
-void lambda__upload(struct request *request);
-void lambda__delete(struct request *request);
-void lambda__enable(struct request *request);
-void lambda__disable(struct request *request);
-void lambda__rollback(struct request *request);
-bool lambda__check_parked(struct request *request);
-void lambda__replay(struct request *request);
-void lambda__skip(struct request *request);
 void lambda__log(struct request *request);
-/* canary.c */
-void canary__share(struct request *request);
-void canary__promote(struct request *request);
-void canary__drop(struct request *request);
-/* graphs.c */
-void lambda__configure(struct request *request);
-void graph__get(struct request *request);
-void graph__put(struct request *request);
-void graph__delete(struct request *request);
-bool nodes__check(struct request *request);
-void nodes__add(struct request *request);
-void nodes__remove(struct request *request);
-void nodes__replace(struct request *request);
-void nodes__recover(struct request *request);
-void nodes__transfer(struct request *request);
-bool status__check(struct request *request);
-void status__cluster(struct request *request);
-void status__health(struct request *request);
-void status__ready(struct request *request);
-void status__metrics(struct request *request);
-void status__openapi(struct request *request);
+/* Any operation that has a handler in the service: its arguments come from the body, and its document goes back. */
+void control__run(struct request *request);
+bool control__check_upload(struct request *request);
 /* Takes a piece of a lambda's upload. */
-bool lambda__upload_data(struct request *request, const char *data, size_t size);
+bool control__upload_data(struct request *request, const char *data, size_t size);
+void control__upload(struct request *request);
+void status__run_metrics(struct request *request);
+void status__openapi(struct request *request);
 
 extern const char openapi__text[];
 extern const size_t openapi__size;

@@ -24,10 +24,7 @@ void upload__close(struct request *request);
 bool upload__check_parameters(struct request *request, bool required);
 uint64_t upload__offset(const struct request *request);
 bool upload__check(struct request *request);
-void upload__begin(struct request *request);
-void upload__status(struct request *request);
 void upload__append(struct request *request);
-void upload__abort(struct request *request);
 
 /* Replies with `length` bytes of a large version. `reply` gets the response once the first chunk has been read, adds
  * the headers and sends it. */

@@ -4,13 +4,13 @@
 #include <string.h>
 
 #include "core/base/random.h"
-#include "gateway/http/sample.h"
 #include "gateway/http/stream.h"
+#include "gateway/service/rules.h"
+#include "gateway/service/sample.h"
 #include "gateway/text/media.h"
 
-#define PAGE_RECORDS_MAX 10000u
-#define STREAM_PAGE      64u   /* versions asked for at once while streaming */
-#define RANGE_PAGE       1000u /* the same over many keys, where each page asks all shards */
+#define STREAM_PAGE 64u   /* versions asked for at once while streaming */
+#define RANGE_PAGE  1000u /* the same over many keys, where each page asks all shards */
 
 static void emit_cursor(struct emit *out, const char *name, const char *cursor)
 {
@@ -25,56 +25,17 @@ static void emit_cursor(struct emit *out, const char *name, const char *cursor)
 /* --- List -----------------------------------------------------------------------------------------------------------
  */
 
-/* One leading slash is dropped, as from keys. */
-static const char *list_prefix(const struct request *request, size_t *size)
+static const char *list_prefix(const struct request *request)
 {
-    const char *prefix = request__parameter(request, "prefix", size);
-    if (prefix == NULL)
-        return "";
-    if (*size > 0 && prefix[0] == '/') {
-        (*size)--;
-        return prefix + 1;
-    }
-    return prefix;
+    const char *prefix = service_text(&request->call, "prefix");
+    return prefix != NULL ? prefix : "";
 }
 
-static bool read_list(struct request *request, struct sluice_list *out)
+static bool valid(struct request *request, const char *error)
 {
-    size_t size;
-    uint64_t limit = 0;
-    const char *prefix = list_prefix(request, &size);
-    *out = (struct sluice_list){.call = request->call, .prefix = prefix, .prefix_size = size};
-    if (size > 1024) {
-        reply__problem(request, SLUICE_INVALID, "a prefix is at most 1,024 bytes long, like a key");
-        return false;
-    }
-    const char *delimiter = request__parameter(request, "delimiter", &size);
-    if (delimiter != NULL && (size != 1 || delimiter[0] <= ' ' || delimiter[0] >= 0x7f)) {
-        reply__problem(request, SLUICE_INVALID, "delimiter is one printable ASCII character, most often /");
-        return false;
-    }
-    out->delimiter = delimiter != NULL ? delimiter[0] : '\0';
-    out->cursor = request__parameter(request, "cursor", NULL);
-    const char *at = request__parameter(request, "at", &size);
-    if (!request__clock(request, request__parameter(request, "clock", NULL)) ||
-        !request__number(request, "limit", 1, PAGE_RECORDS_MAX, &limit) ||
-        (at != NULL && !request__time(request, "at", at, size, &out->at_ns)))
-        return false;
-    out->by_object_time = request->object_clock;
-    out->limit = (uint32_t)limit;
-    return true;
-}
-
-bool list__check(struct request *request)
-{
-    size_t size;
-    const char *why, *prefix = list_prefix(request, &size);
-    struct sluice_list list;
-    enum sluice_status status = auth_prefix(request->subject, AUTH_READ, prefix, size, &why);
-    request->call.admin = auth_internal(prefix, size);
-    if (status != SLUICE_OK)
-        reply__problem(request, status, "%s", why);
-    return status == SLUICE_OK && read_list(request, &list);
+    if (error != NULL)
+        reply__problem(request, SLUICE_INVALID, "%s", error);
+    return error == NULL;
 }
 
 static void on_list(void *arg, const struct sluice_answer *answer)
@@ -109,9 +70,15 @@ static void on_list(void *arg, const struct sluice_answer *answer)
 
 void list__run(struct request *request)
 {
-    struct sluice_list list;
-    if (read_list(request, &list))
-        sluice_list(request->service->client, &list, on_list, request);
+    struct service_call *call = &request->call;
+    struct sluice_list list = {.prefix = list_prefix(request),
+                               .prefix_size = strlen(list_prefix(request)),
+                               .limit = (uint32_t)service_number(call, "limit"),
+                               .cursor = service_text(call, "cursor"),
+                               .at_ns = service_number(call, "at"),
+                               .by_object_time = request->object_clock};
+    if (valid(request, rules_delimiter(service_text(call, "delimiter"), &list.delimiter)))
+        service_list(call, &list, on_list, request);
 }
 
 /* --- History --------------------------------------------------------------------------------------------------------
@@ -154,54 +121,31 @@ static bool read_bound(struct request *request, const char *name, uint64_t *vers
     return false;
 }
 
-static bool read_history(struct request *request, struct sluice_history *out, bool *values)
+static bool read_history(struct request *request, struct sluice_history *out)
 {
-    uint64_t limit = 0;
-    *values = false;
-    *out = (struct sluice_history){.call = request->call, .key = request->key, .key_size = request->key_size};
-    const char *order = request__parameter(request, "order", NULL);
-    if (!request__clock(request, request__parameter(request, "clock", NULL)))
-        return false;
-    if (order != NULL && strcmp(order, "asc") != 0 && strcmp(order, "desc") != 0) {
-        reply__problem(request, SLUICE_INVALID, "order is asc or desc");
-        return false;
-    }
-    out->by_object_time = request->object_clock;
-    out->descending = order != NULL && strcmp(order, "desc") == 0;
-    out->cursor = request__parameter(request, "cursor", NULL);
-    if (!read_bound(request, "from", &out->version_from, &out->time_from_ns) ||
-        !read_bound(request, "to", &out->version_to, &out->time_to_ns) ||
-        !request__number(request, "limit", 1, PAGE_RECORDS_MAX, &limit) || !request__flag(request, "data", values) ||
-        !request__flag(request, "truncate", &out->truncate))
-        return false;
-    out->limit = (uint32_t)limit;
-    return true;
+    const struct service_call *call = &request->call;
+    *out = (struct sluice_history){.key = request->key,
+                                   .key_size = request->key_size,
+                                   .limit = (uint32_t)service_number(call, "limit"),
+                                   .cursor = service_text(call, "cursor"),
+                                   .descending = service_chose(call, "order", "desc"),
+                                   .by_object_time = request->object_clock,
+                                   .truncate = service_flag(call, "truncate")};
+    return read_bound(request, "from", &out->version_from, &out->time_from_ns) &&
+           read_bound(request, "to", &out->version_to, &out->time_to_ns);
 }
 
 /* The same of all keys under a prefix. */
-static bool read_range(struct request *request, struct sluice_range *out, bool *values)
+static struct sluice_range read_range(const struct request *request)
 {
-    size_t size;
-    uint64_t limit = 0;
-    const char *prefix = list_prefix(request, &size), *from, *to;
-    *values = false;
-    *out = (struct sluice_range){.call = request->call, .prefix = prefix, .prefix_size = size};
-    if (size > 1024) {
-        reply__problem(request, SLUICE_INVALID, "a prefix is at most 1,024 bytes long, like a key");
-        return false;
-    }
-    out->cursor = request__parameter(request, "cursor", NULL);
-    from = request__parameter(request, "from", &size);
-    if (from != NULL && !request__time(request, "from", from, size, &out->time_from_ns))
-        return false;
-    to = request__parameter(request, "to", &size);
-    if (to != NULL && !request__time(request, "to", to, size, &out->time_to_ns))
-        return false;
-    if (!request__number(request, "limit", 1, PAGE_RECORDS_MAX, &limit) || !request__flag(request, "data", values) ||
-        !request__flag(request, "truncate", &out->truncate))
-        return false;
-    out->limit = (uint32_t)limit;
-    return true;
+    const struct service_call *call = &request->call;
+    return (struct sluice_range){.prefix = list_prefix(request),
+                                 .prefix_size = strlen(list_prefix(request)),
+                                 .time_from_ns = service_number(call, "from"),
+                                 .time_to_ns = service_number(call, "to"),
+                                 .limit = (uint32_t)service_number(call, "limit"),
+                                 .cursor = service_text(call, "cursor"),
+                                 .truncate = service_flag(call, "truncate")};
 }
 
 static enum format wanted_format(const struct request *request)
@@ -211,43 +155,14 @@ static enum format wanted_format(const struct request *request)
     return parse_accepts(request->headers.accept, "application/x-ndjson") ? FORMAT_NDJSON : FORMAT_JSON;
 }
 
-static bool check_data(struct request *request, bool values)
+bool history__check(struct request *request)
 {
-    if (!values || wanted_format(request) != FORMAT_JSON)
+    if (!service_flag(&request->call, "data") || wanted_format(request) != FORMAT_JSON)
         return true;
     reply__problem(request, SLUICE_INVALID,
                    "data=true needs \"Accept: multipart/mixed\" or \"Accept: application/x-ndjson\", since values are "
                    "streamed");
     return false;
-}
-
-bool range__check(struct request *request)
-{
-    size_t size;
-    bool values;
-    struct sluice_range range;
-    const char *why, *prefix = list_prefix(request, &size);
-    enum sluice_status status = auth_prefix(request->subject, AUTH_READ, prefix, size, &why);
-    request->call.admin = auth_internal(prefix, size);
-    if (status != SLUICE_OK)
-        reply__problem(request, status, "%s", why);
-    return status == SLUICE_OK && read_range(request, &range, &values) && check_data(request, values);
-}
-
-bool history__check(struct request *request)
-{
-    const char *why;
-    bool values;
-    struct sluice_history history;
-    enum sluice_status status = auth_key(request->subject, AUTH_READ, request->key, request->key_size, &why);
-    request->call.admin = auth_internal(request->key, request->key_size);
-    if (status != SLUICE_OK) {
-        reply__problem(request, status, "%s", why);
-        return false;
-    }
-    struct sample sample;
-    return read_history(request, &history, &values) && check_data(request, values) &&
-           sample__init(&sample, request, &history, wanted_format(request) != FORMAT_JSON);
 }
 
 static void on_history(void *arg, const struct sluice_answer *answer)
@@ -339,7 +254,7 @@ static void emit_version(struct emit *out, const struct sluice_object *object, c
 {
     char cursor[SLUICE_RANGE_POSITION_BYTES];
     if (self->many)
-        sluice_range_position(self->request->service->client, object, to_ns, cursor);
+        sluice_range_position(self->request->call.service->client, object, to_ns, cursor);
     if (self->format == FORMAT_MULTIPART) {
         emit_part(out, object, self->boundary, self->many ? cursor : NULL);
         return;
@@ -400,7 +315,7 @@ static void on_page(void *arg, const struct sluice_answer *answer)
     reply__closed(self->request, answer);
     size_t count = self->sample.seeking ? 0 : answer->object_count;
     /* A sample's response begins with its first version, so that an error before that has its own status. */
-    if (!self->opened && (count > 0 || !sample__active(&self->sample)))
+    if (!self->opened && (count > 0 || !sample_active(&self->sample)))
         open_history(self);
     for (size_t i = 0; i < count && self->left > 0; i++) {
         struct emit text = {0};
@@ -415,8 +330,8 @@ static void on_page(void *arg, const struct sluice_answer *answer)
         stream__push(&self->stream, NULL);
         return;
     }
-    if (self->left > 0 && (paged || sample__advance(&self->sample, answer))) {
-        if (count == 0 || (sample__active(&self->sample) && stream__has_room(&self->stream)))
+    if (self->left > 0 && (paged || sample_advance(&self->sample, answer))) {
+        if (count == 0 || (sample_active(&self->sample) && stream__has_room(&self->stream)))
             ask_page(self);
         return;
     }
@@ -435,35 +350,31 @@ static void on_page(void *arg, const struct sluice_answer *answer)
 
 static void ask_range(struct history_state *self)
 {
-    struct sluice_range range;
-    bool values;
-    if (!read_range(self->request, &range, &values))
-        return;
+    struct sluice_range range = read_range(self->request);
     range.values = self->values;
     if (self->cursor != NULL)
         range.cursor = self->cursor;
     range.limit = (uint32_t)(self->left < RANGE_PAGE ? self->left : RANGE_PAGE);
     self->asking = true;
-    sluice_range(self->request->service->client, &range, on_page, self);
+    service_range(&self->request->call, &range, on_page, self);
 }
 
 static void ask_page(struct history_state *self)
 {
     struct sluice_history history;
-    bool values;
     if (self->many) {
         ask_range(self);
         return;
     }
-    if (!read_history(self->request, &history, &values))
+    if (!read_history(self->request, &history))
         return;
     history.values = self->values;
     if (self->cursor != NULL)
         history.cursor = self->cursor;
     history.limit = (uint32_t)(self->left < STREAM_PAGE ? self->left : STREAM_PAGE);
-    sample__narrow(&self->sample, &history);
+    sample_narrow(&self->sample, &history);
     self->asking = true;
-    sluice_history(self->request->service->client, &history, on_page, self);
+    service_history(&self->request->call, &history, on_page, self);
 }
 
 static void release_history(struct request *request)
@@ -477,8 +388,7 @@ static void release_history(struct request *request)
 }
 
 /* `sample` is NULL for the history of a prefix. */
-static void stream_history(struct request *request, enum format format, const struct sample *sample, bool values,
-                           uint32_t limit)
+static void stream_history(struct request *request, enum format format, const struct sample *sample, uint32_t limit)
 {
     struct history_state *self = calloc(1, sizeof(*self));
     if (self == NULL) {
@@ -492,7 +402,7 @@ static void stream_history(struct request *request, enum format format, const st
         self->sample = *sample;
     snprintf(self->boundary, sizeof(self->boundary), "sluice-%016llx%016llx", (unsigned long long)random_os(),
              (unsigned long long)random_os());
-    self->values = values || format == FORMAT_MULTIPART;
+    self->values = service_flag(&request->call, "data") || format == FORMAT_MULTIPART;
     self->left = limit > 0 ? limit : UINT64_MAX;
     request->state = self;
     request->release = release_history;
@@ -501,26 +411,27 @@ static void stream_history(struct request *request, enum format format, const st
 
 void history__run(struct request *request)
 {
+    struct service_call *call = &request->call;
     struct sluice_history history;
     struct sample sample;
-    bool values;
-    if (!read_history(request, &history, &values) ||
-        !sample__init(&sample, request, &history, wanted_format(request) != FORMAT_JSON))
+    if (!read_history(request, &history) ||
+        !valid(request, sample_init(&sample, &history, service_text(call, "from") != NULL, service_number(call, "step"),
+                                    service_text(call, "versions"))))
         return;
-    if (wanted_format(request) == FORMAT_JSON)
-        sluice_history(request->service->client, &history, on_history, request);
+    if (wanted_format(request) != FORMAT_JSON)
+        stream_history(request, wanted_format(request), &sample, history.limit);
+    else if (sample_active(&sample))
+        reply__problem(request, SLUICE_INVALID,
+                       "step and versions need \"Accept: multipart/mixed\" or \"Accept: application/x-ndjson\"");
     else
-        stream_history(request, wanted_format(request), &sample, values, history.limit);
+        service_history(call, &history, on_history, request);
 }
 
 void range__run(struct request *request)
 {
-    struct sluice_range range;
-    bool values;
-    if (!read_range(request, &range, &values))
-        return;
+    struct sluice_range range = read_range(request);
     if (wanted_format(request) == FORMAT_JSON)
-        sluice_range(request->service->client, &range, on_history, request);
+        service_range(&request->call, &range, on_history, request);
     else
-        stream_history(request, wanted_format(request), NULL, values, range.limit);
+        stream_history(request, wanted_format(request), NULL, range.limit);
 }

@@ -4,30 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/base/text.h"
 #include "gateway/http/http__.h"
 #include "gateway/text/media.h"
-
-#define NAMES_MAX      10000u
-#define OPERATIONS_MAX 1024u
-
-static json_t *read_document(struct request *request)
-{
-    json_error_t where;
-    if (!request__takes_json(request, "the body"))
-        return NULL;
-    json_t *json = json_loadb(collect__data(&request->body), request->body.size, JSON_REJECT_DUPLICATES, &where);
-    if (json == NULL)
-        reply__problem(request, SLUICE_INVALID, "the body is no JSON document: line %d, column %d: %s", where.line,
-                       where.column, where.text);
-    else if (!json_is_object(json))
-        reply__problem(request, SLUICE_INVALID, "the body is a JSON object");
-    if (json != NULL && !json_is_object(json)) {
-        json_decref(json);
-        return NULL;
-    }
-    return json;
-}
 
 /* False: it has replied, naming the member. */
 static bool check_members(struct request *request, const json_t *object, const char *const *known)
@@ -59,32 +37,6 @@ static const char *json_key(const json_t *json, size_t *size)
     return text;
 }
 
-bool request__json_time(struct request *request, const char *name, const void *value, uint64_t *out)
-{
-    const json_t *json = value;
-    if (json == NULL || json_is_null(json))
-        return true;
-    const char *text = json_string_value(json);
-    if (json_is_integer(json) && json_integer_value(json) > 0) {
-        *out = (uint64_t)json_integer_value(json);
-        return true;
-    }
-    return request__time(request, name, text != NULL ? text : "", text != NULL ? json_string_length(json) : 0, out);
-}
-
-static bool json_clock(struct request *request, const json_t *json)
-{
-    const char *text = json_string_value(json);
-    return request__clock(request, json != NULL && text == NULL ? "" : text);
-}
-
-/* What the body names decides, so rights are checked once it is there. */
-bool many__check(struct request *request)
-{
-    (void)request;
-    return true;
-}
-
 /* --- Snapshot -------------------------------------------------------------------------------------------------------
  */
 
@@ -100,41 +52,16 @@ static void names_free(struct names *self)
     free(self->sizes);
 }
 
-static bool read_names(struct request *request, const char *member, const json_t *list, bool keys, struct names *out)
+static bool read_names(struct request *request, const char *member, struct names *out)
 {
-    if (list == NULL)
-        return true;
-    size_t count = json_is_array(list) ? json_array_size(list) : NAMES_MAX + 1;
-    if (count > NAMES_MAX) {
-        reply__problem(request, SLUICE_INVALID, "%s is a list of at most %u texts", member, NAMES_MAX);
-        return false;
-    }
-    out->texts = calloc(count + 1, sizeof(*out->texts));
-    out->sizes = calloc(count + 1, sizeof(*out->sizes));
-    if (out->texts == NULL || out->sizes == NULL) {
-        reply__problem(request, SLUICE_MEMORY, "there is no memory for this request now; try again");
-        return false;
-    }
-    for (; out->count < count; out->count++) {
-        size_t i = out->count, size;
-        const char *why, *text = json_key(json_array_get(list, i), &size);
-        const char *error = text == NULL ? "it is no text" : keys ? text_key_error(text, size) : NULL;
-        if (error == NULL && !keys && size > KEY_BYTES_MAX)
-            error = "a prefix is at most 1,024 bytes long";
-        if (error != NULL) {
-            reply__problem(request, SLUICE_INVALID, "%s[%zu]: %s", member, i, error);
-            return false;
-        }
-        enum sluice_status status = keys ? auth_key(request->subject, AUTH_READ, text, size, &why)
-                                         : auth_prefix(request->subject, AUTH_READ, text, size, &why);
-        if (status != SLUICE_OK) {
-            reply__problem(request, status, "%s[%zu]: %s", member, i, why);
-            return false;
-        }
-        request->call.admin = request->call.admin || auth_internal(text, size);
-        out->texts[i] = text;
-        out->sizes[i] = size;
-    }
+    const json_t *list = json_object_get(request->call.arguments, member);
+    out->count = json_array_size(list);
+    out->texts = calloc(out->count + 1, sizeof(*out->texts));
+    out->sizes = calloc(out->count + 1, sizeof(*out->sizes));
+    if (out->texts == NULL || out->sizes == NULL)
+        return request__passed(request, service_no_memory(&request->call));
+    for (size_t i = 0; i < out->count; i++)
+        out->texts[i] = json_key(json_array_get(list, i), &out->sizes[i]);
     return true;
 }
 
@@ -188,35 +115,21 @@ static void on_snapshot(void *arg, const struct sluice_answer *answer)
 
 void snapshot__run(struct request *request)
 {
-    static const char *const known[] = {"keys", "prefixes", "at", "clock", NULL};
     struct names keys = {0}, prefixes = {0};
-    struct sluice_snapshot snapshot = {0};
-    json_t *json = read_document(request);
-    if (json == NULL)
-        return;
-    bool good = check_members(request, json, known) &&
-                read_names(request, "keys", json_object_get(json, "keys"), true, &keys) &&
-                read_names(request, "prefixes", json_object_get(json, "prefixes"), false, &prefixes) &&
-                request__json_time(request, "at", json_object_get(json, "at"), &snapshot.at_ns) &&
-                json_clock(request, json_object_get(json, "clock"));
-    if (good && keys.count + prefixes.count == 0) {
-        reply__problem(request, SLUICE_INVALID, "name at least one of keys or prefixes");
-        good = false;
-    }
-    if (good) {
-        snapshot.call = request->call;
-        snapshot.by_object_time = request->object_clock;
-        snapshot.keys = keys.texts;
-        snapshot.key_sizes = keys.sizes;
-        snapshot.key_count = keys.count;
-        snapshot.prefixes = prefixes.texts;
-        snapshot.prefix_sizes = prefixes.sizes;
-        snapshot.prefix_count = prefixes.count;
-        sluice_snapshot(request->service->client, &snapshot, on_snapshot, request);
+    if (request__members(request) && read_names(request, "keys", &keys) && read_names(request, "prefixes", &prefixes)) {
+        request->object_clock = service_chose(&request->call, "clock", "object");
+        struct sluice_snapshot snapshot = {.keys = keys.texts,
+                                           .key_sizes = keys.sizes,
+                                           .key_count = keys.count,
+                                           .prefixes = prefixes.texts,
+                                           .prefix_sizes = prefixes.sizes,
+                                           .prefix_count = prefixes.count,
+                                           .at_ns = service_number(&request->call, "at"),
+                                           .by_object_time = request->object_clock};
+        service_snapshot(&request->call, &snapshot, on_snapshot, request);
     }
     names_free(&keys);
     names_free(&prefixes);
-    json_decref(json);
 }
 
 /* --- Batch ----------------------------------------------------------------------------------------------------------
@@ -256,9 +169,9 @@ static void on_batch(void *arg, const struct sluice_answer *answer)
 }
 
 struct batch {
-    struct sluice_operation operations[OPERATIONS_MAX];
-    struct sluice_value *values[OPERATIONS_MAX];
-    char *media[OPERATIONS_MAX]; /* content types that have an encoding added */
+    struct sluice_operation operations[LIMIT_BATCH_OPERATIONS];
+    struct sluice_value *values[LIMIT_BATCH_OPERATIONS];
+    char *media[LIMIT_BATCH_OPERATIONS]; /* content types that have an encoding added */
     size_t count;
 };
 
@@ -277,7 +190,6 @@ static bool read_condition(struct request *request, size_t i, const json_t *json
         return true;
     struct parse_etags etags;
     text = json_string_value(match);
-    out->if_epoch = 1;
     if (json_is_integer(match) && json_integer_value(match) > 0) {
         out->if_version = (uint64_t)json_integer_value(match);
         out->if_epoch = 0;
@@ -340,11 +252,6 @@ static bool read_data(struct request *request, size_t i, const json_t *json, str
         reply__problem(request, SLUICE_INVALID, "operations[%zu]: data is base64 with its padding", i);
         return false;
     }
-    if (operation->data_size > request->service->options->value_bytes_max) {
-        reply__problem(request, SLUICE_TOO_LARGE, "operations[%zu]: the value is larger than the limit of %llu bytes",
-                       i, (unsigned long long)request->service->options->value_bytes_max);
-        return false;
-    }
     operation->data = NULL;
     operation->value = value;
     return true;
@@ -386,23 +293,17 @@ static bool read_operation(struct request *request, size_t i, const json_t *json
         return false;
     }
     operation->kind = op[0] == 'd' ? SLUICE_DELETE : op[1] == 'u' ? SLUICE_PUT : SLUICE_PATCH;
-    const char *why;
     operation->key = json_key(json_object_get(json, "key"), &operation->key_size);
-    const char *error = operation->key != NULL ? text_key_error(operation->key, operation->key_size) : "it is missing";
-    if (error != NULL) {
-        reply__problem(request, SLUICE_INVALID, "operations[%zu]: the key is malformed: %s", i, error);
+    if (operation->key == NULL) {
+        reply__problem(request, SLUICE_INVALID, "operations[%zu]: the key is malformed: it is missing", i);
         return false;
     }
-    enum sluice_status status = auth_key(request->subject, AUTH_WRITE, operation->key, operation->key_size, &why);
-    if (status != SLUICE_OK) {
-        reply__problem(request, status, "operations[%zu]: %s", i, why);
-        return false;
-    }
-    request->call.admin = request->call.admin || auth_internal(operation->key, operation->key_size);
     const json_t *time = json_object_get(json, "object_time");
     operation->has_object_time = time != NULL && !json_is_null(time);
-    return request__json_time(request, "object_time", time, &operation->object_time_ns) &&
-           read_condition(request, i, json, operation) && read_data(request, i, json, out) &&
+    if (operation->has_object_time &&
+        !request__passed(request, service_time(&request->call, "object_time", time, &operation->object_time_ns)))
+        return false;
+    return read_condition(request, i, json, operation) && read_data(request, i, json, out) &&
            read_encoding(request, i, json, out);
 }
 
@@ -413,8 +314,8 @@ static bool read_batch(struct request *request, const json_t *json, struct batch
     if (!check_members(request, json, known))
         return false;
     size_t count = json_is_array(list) ? json_array_size(list) : 0;
-    if (count < 1 || count > OPERATIONS_MAX) {
-        reply__problem(request, SLUICE_INVALID, "operations is a list of 1 to %u operations", OPERATIONS_MAX);
+    if (count < 1 || count > LIMIT_BATCH_OPERATIONS) {
+        reply__problem(request, SLUICE_INVALID, "operations is a list of 1 to %u operations", LIMIT_BATCH_OPERATIONS);
         return false;
     }
     for (out->count = 0; out->count < count;) {
@@ -428,19 +329,9 @@ static bool read_batch(struct request *request, const json_t *json, struct batch
 static bool check_batch_headers(struct request *request)
 {
     const struct headers *headers = &request->headers;
-    const char *ack = request__parameter(request, "ack", NULL);
-    if (ack != NULL && strcmp(ack, "persisted") != 0 && strcmp(ack, "delivered") != 0) {
-        reply__problem(request, SLUICE_INVALID, "ack is persisted or delivered");
-        return false;
-    }
     if (headers->if_match != NULL || headers->if_none_match != NULL) {
         reply__problem(request, SLUICE_INVALID,
                        "a batch's conditions stand with its operations: if_match, if_none_match");
-        return false;
-    }
-    size_t size = headers->idempotency_key != NULL ? strlen(headers->idempotency_key) : 1;
-    if (size < 1 || size > 255) {
-        reply__problem(request, SLUICE_INVALID, "an Idempotency-Key is 1 to 255 bytes long");
         return false;
     }
     return true;
@@ -451,27 +342,24 @@ void batch__run(struct request *request)
     const struct headers *headers = &request->headers;
     if (!check_batch_headers(request))
         return;
-    json_t *json = read_document(request);
+    json_t *json = request__json(request);
     if (json == NULL)
         return;
     struct batch *batch = calloc(1, sizeof(*batch));
     if (batch == NULL) {
         reply__problem(request, SLUICE_MEMORY, "there is no memory for this request now; try again");
     } else if (read_batch(request, json, batch)) {
-        const char *ack = request__parameter(request, "ack", NULL);
         struct sluice_trace trace;
         struct sluice_write write = {
-            .call = request->call,
             .operations = batch->operations,
             .operation_count = batch->count,
             .idempotency_key = headers->idempotency_key,
             .idempotency_key_size = headers->idempotency_key != NULL ? strlen(headers->idempotency_key) : 0,
-            .subject = auth_subject_name(request->subject),
-            .ack_delivered = ack != NULL && strcmp(ack, "delivered") == 0,
+            .ack_delivered = service_chose(&request->call, "ack", "delivered"),
             .into = SLUICE_INTO_STORED,
             .trace = request__trace(request, &trace),
         };
-        sluice_write(request->service->client, &write, on_batch, request);
+        service_write(&request->call, &write, NULL, on_batch, request);
     }
     for (size_t i = 0; batch != NULL && i < batch->count; i++) {
         if (batch->values[i] != NULL)

@@ -8,18 +8,7 @@
 #include "gateway/http/large.h"
 #include "gateway/text/media.h"
 
-#define IDEMPOTENCY_KEY_BYTES_MAX 255u
-#define CONDITION_ATTEMPTS_MAX    4
-
-static bool check_key(struct request *request, enum auth_role role)
-{
-    const char *why;
-    enum sluice_status status = auth_key(request->subject, role, request->key, request->key_size, &why);
-    request->call.admin = auth_internal(request->key, request->key_size);
-    if (status != SLUICE_OK)
-        reply__problem(request, status, "%s", why);
-    return status == SLUICE_OK;
-}
+#define CONDITION_ATTEMPTS_MAX 4
 
 static bool check_etags(struct request *request, const char *name, const char *text)
 {
@@ -65,9 +54,8 @@ static enum plan make_plan(const struct request *request, uint64_t *version, uin
 static bool check_write(struct request *request)
 {
     const struct headers *headers = &request->headers;
-    const char *ack = request__parameter(request, "ack", NULL);
     uint64_t version, epoch, time;
-    if (!check_key(request, AUTH_WRITE) || !check_etags(request, "If-Match", headers->if_match) ||
+    if (!check_etags(request, "If-Match", headers->if_match) ||
         !check_etags(request, "If-None-Match", headers->if_none_match))
         return false;
     if (headers->if_unmodified_since != NULL || headers->if_modified_since != NULL) {
@@ -75,21 +63,10 @@ static bool check_write(struct request *request)
                        "dates are too coarse for a condition on a write; use If-Match with the ETag");
         return false;
     }
-    if (ack != NULL && strcmp(ack, "persisted") != 0 && strcmp(ack, "delivered") != 0) {
-        reply__problem(request, SLUICE_INVALID, "ack is persisted or delivered");
-        return false;
-    }
     if (headers->object_time != NULL &&
         !request__time(request, "Sluice-Object-Time", headers->object_time, strlen(headers->object_time), &time))
         return false;
-    if (headers->idempotency_key == NULL)
-        return true;
-    size_t size = strlen(headers->idempotency_key);
-    if (size == 0 || size > IDEMPOTENCY_KEY_BYTES_MAX) {
-        reply__problem(request, SLUICE_INVALID, "an Idempotency-Key is 1 to %u bytes long", IDEMPOTENCY_KEY_BYTES_MAX);
-        return false;
-    }
-    if (make_plan(request, &version, &epoch) == PLAN_RESOLVE) {
+    if (headers->idempotency_key != NULL && make_plan(request, &version, &epoch) == PLAN_RESOLVE) {
         reply__problem(request, SLUICE_INVALID, "with an Idempotency-Key, a condition is one entity tag or *");
         return false;
     }
@@ -197,7 +174,6 @@ static void resolve(struct request *request);
 static void send_write(struct request *request, enum plan plan, uint64_t version, uint64_t epoch)
 {
     const struct headers *headers = &request->headers;
-    const char *ack = request__parameter(request, "ack", NULL);
     bool post = request->method == METHOD_POST, put = request->method == METHOD_PUT || post;
     bool patch = request->method == METHOD_PATCH;
     struct sluice_operation operation = {
@@ -227,20 +203,18 @@ static void send_write(struct request *request, enum plan plan, uint64_t version
             clock_parse(headers->object_time, strlen(headers->object_time), &operation.object_time_ns);
     struct sluice_trace trace;
     struct sluice_write write = {
-        .call = request->call,
         .operations = &operation,
         .operation_count = 1,
         .idempotency_key = headers->idempotency_key,
         .idempotency_key_size = headers->idempotency_key != NULL ? strlen(headers->idempotency_key) : 0,
-        .subject = auth_subject_name(request->subject),
-        .ack_delivered = ack != NULL && strcmp(ack, "delivered") == 0,
+        .ack_delivered = service_chose(&request->call, "ack", "delivered"),
         .into = post ? SLUICE_INTO_TRIGGER : SLUICE_INTO_ANY,
         .trace = request__trace(request, &trace),
     };
     if (request->upload != NULL)
         upload__commit(request, &write, on_written);
     else
-        sluice_write(request->service->client, &write, on_written, request);
+        service_write(&request->call, &write, NULL, on_written, request);
 }
 
 static void on_written(void *arg, const struct sluice_answer *answer)
@@ -300,8 +274,8 @@ static void on_present(void *arg, const struct sluice_answer *answer)
 
 static void resolve(struct request *request)
 {
-    struct sluice_get get = {.call = request->call, .key = request->key, .key_size = request->key_size, .head = true};
-    sluice_get(request->service->client, &get, on_present, request);
+    struct sluice_get get = {.key = request->key, .key_size = request->key_size, .head = true};
+    service_get(&request->call, &get, on_present, request);
 }
 
 static void release_state(struct request *request)
@@ -384,9 +358,7 @@ static bool check_get_header_fields(struct request *request)
 bool object__check_get(struct request *request)
 {
     size_t size;
-    uint64_t number = 0;
-    if (!check_key(request, AUTH_READ) || !request__number(request, "version", 1, UINT64_MAX, &number) ||
-        !check_get_header_fields(request))
+    if (!check_get_header_fields(request))
         return false;
     uint64_t since, epoch;
     const char *tag = request__parameter(request, "since", &size);
@@ -395,46 +367,27 @@ bool object__check_get(struct request *request)
                        "since is the version that you have, as its ETag says it: 7, or 2.7 where it has an epoch");
         return false;
     }
-    const char *at = request__parameter(request, "at", &size);
-    if (at != NULL && number != 0) {
-        reply__problem(request, SLUICE_INVALID, "ask by version or by at, not by both");
-        return false;
-    }
-    if (at != NULL && !request__time(request, "at", at, size, &number))
-        return false;
-    if (!request__clock(request, request__parameter(request, "clock", NULL)))
-        return false;
     /* A version is the same by any clock, and Accept-Datetime speaks of the store's. */
     bool platform = request__parameter(request, "version", NULL) != NULL || request->headers.accept_datetime != NULL;
-    request->object_clock = request->object_clock && (at != NULL || !platform);
-    const char *consistency = request__parameter(request, "consistency", NULL);
-    if (consistency != NULL && strcmp(consistency, "linearizable") != 0 && strcmp(consistency, "stable") != 0) {
-        reply__problem(request, SLUICE_INVALID, "consistency is linearizable or stable");
-        return false;
-    }
+    request->object_clock = request->object_clock && (service_number(&request->call, "at") != 0 || !platform);
     return true;
 }
 
 static void fill_get(const struct request *request, struct sluice_get *out)
 {
     size_t size;
-    *out = (struct sluice_get){.call = request->call, .key = request->key, .key_size = request->key_size};
+    *out = (struct sluice_get){.key = request->key, .key_size = request->key_size};
     if (request->query.count == 0 && request->headers.accept_datetime == NULL)
         return;
-    const char *text = request__parameter(request, "version", &size);
-    if (text != NULL && !parse_u64(text, size, &out->version))
-        out->version = 0;
-    text = request__parameter(request, "at", &size);
-    if (text != NULL && !clock_parse(text, size, &out->at_ns))
-        out->at_ns = 0;
+    out->version = service_number(&request->call, "version");
+    out->at_ns = service_number(&request->call, "at");
     out->by_object_time = request->object_clock;
-    if (memento_time(request, &out->at_ns) && out->at_ns >= sluice_now_ns(request->service->client))
+    if (memento_time(request, &out->at_ns) && out->at_ns >= sluice_now_ns(request->call.service->client))
         out->at_ns = 0;
-    text = request__parameter(request, "since", &size);
+    const char *text = request__parameter(request, "since", &size);
     if (text != NULL && !parse_tag(text, size, &out->since_epoch, &out->since))
         out->since = 0;
-    text = request__parameter(request, "consistency", NULL);
-    out->stable = text != NULL && strcmp(text, "stable") == 0;
+    out->stable = service_chose(&request->call, "consistency", "stable");
 }
 
 static ssize_t no_body(void *arg, uint64_t position, char *out, size_t size)
@@ -539,7 +492,7 @@ static void reply_value(struct request *request, const struct sluice_object *obj
         reply__problem(request, SLUICE_BUSY, "too many answers are under way at once; try again");
         return;
     }
-    request->service->metrics.sent_bytes += object->data_size;
+    request->call.service->metrics.sent_bytes += object->data_size;
     if (object->value != NULL && object->data_size > 0)
         response = MHD_create_response_from_buffer_with_free_callback_cls(
             object->data_size, (void *)(uintptr_t)object->data, unref_value, sluice_value_ref(object->value));
@@ -649,7 +602,7 @@ static void on_part(void *arg, const struct sluice_answer *answer)
         struct sluice_get get;
         fill_get(request, &get);
         get.head = true;
-        sluice_get(request->service->client, &get, on_size_of_range_error, request);
+        service_get(&request->call, &get, on_size_of_range_error, request);
     }
 }
 
@@ -721,7 +674,7 @@ static void on_facts(void *arg, const struct sluice_answer *answer)
     if (request->headers.range != NULL && range_stands(request, object) && !parse_range(request->headers.range, &range))
         range.kind = PARSE_RANGE_NONE;
     if (range.kind == PARSE_RANGE_NONE) {
-        sluice_get(request->service->client, &get, on_value, request);
+        service_get(&request->call, &get, on_value, request);
         return;
     }
     uint64_t last = range.last;
@@ -736,7 +689,7 @@ static void on_facts(void *arg, const struct sluice_answer *answer)
         get.offset = range.first;
         get.length = last == UINT64_MAX ? 0 : last - range.first + 1;
     }
-    sluice_get(request->service->client, &get, on_part, request);
+    service_get(&request->call, &get, on_part, request);
 }
 
 void object__get(struct request *request)
@@ -756,9 +709,9 @@ void object__get(struct request *request)
         get.offset = range.first;
         get.length = range.last == UINT64_MAX ? 0 : range.last - range.first + 1;
     }
-    sluice_get(request->service->client, &get,
-               facts_first                      ? on_facts
-               : range.kind == PARSE_RANGE_FROM ? on_part
-                                                : on_value,
-               request);
+    service_get(&request->call, &get,
+                facts_first                      ? on_facts
+                : range.kind == PARSE_RANGE_FROM ? on_part
+                                                 : on_value,
+                request);
 }

@@ -53,11 +53,11 @@ void reply__response(struct request *request, unsigned status, struct MHD_Respon
     request->status = status;
     if (response == NULL)
         request->broken = true;
-    else if (request->service->options->origin_count > 0)
+    else if (request->call.service->options->origin_count > 0)
         add_origin_headers(request, response);
     if (response != NULL && request->closed != NULL)
         reply__header(response, "Sluice-Closed", request->closed);
-    if (response != NULL && (request->unframed || request->service->draining))
+    if (response != NULL && (request->unframed || request->call.service->draining))
         reply__header(response, "Connection", "close");
     if (request->stage != STAGE_RUNNING) {
         request->held = response;
@@ -173,6 +173,7 @@ static void reply_problem(struct request *request, enum sluice_status status, un
 {
     char detail[512];
     vsnprintf(detail, sizeof(detail), format, arguments);
+    request->call.status = status;
     reply__response(request, http, problem_response(status, http, detail, NULL, 0));
 }
 
@@ -211,6 +212,7 @@ void reply__answer_problem(struct request *request, const struct sluice_answer *
 {
     if (answer->status == SLUICE_NOT_FOUND || answer->status == SLUICE_DELETED)
         reply__closed(request, answer);
+    request->call.status = answer->status;
     unsigned http = (unsigned)sluice_status_http(answer->status);
     struct emit extra = {0};
     answer_extra(answer, &extra);
@@ -250,23 +252,14 @@ void reply__object_headers(struct MHD_Response *response, const struct sluice_ob
     reply__time(response, object->time_ns);
 }
 
-static void answer(struct request *request, const struct sluice_answer *answer, unsigned status)
+void reply__done(void *arg, const struct sluice_answer *answer)
 {
+    struct request *request = arg;
     if (answer->status != SLUICE_OK) {
         reply__answer_problem(request, answer);
         return;
     }
     struct emit text = {0};
     emit_text(&text, answer->json != NULL ? answer->json : "{}");
-    reply__json(request, status, &text);
-}
-
-void reply__done(void *arg, const struct sluice_answer *answered)
-{
-    answer(arg, answered, 200);
-}
-
-void reply__created(void *arg, const struct sluice_answer *answered)
-{
-    answer(arg, answered, 201);
+    reply__json(request, request->call.operation->creates ? 201 : 200, &text);
 }

@@ -18,7 +18,7 @@ struct request *request__create(struct http_server *server, struct MHD_Connectio
     if (request == NULL)
         return NULL;
     memset(request, 0, sizeof(*request));
-    request->service = server->service;
+    request->call.service = server->service;
     request->server = server;
     request->connection = connection;
     request->started_ns = clock_monotonic_ns();
@@ -39,6 +39,7 @@ void request__destroy(struct request *request)
         request->release(request);
     upload__close(request);
     download__close(request);
+    service_end(&request->call);
     if (request->held != NULL)
         MHD_destroy_response(request->held);
     collect__free(&request->body);
@@ -175,29 +176,24 @@ static bool read_timing(struct request *request)
 {
     const struct headers *headers = &request->headers;
     const char *timeout = headers->processing_timeout != NULL ? headers->processing_timeout : headers->timeout;
-    if (timeout != NULL && !parse_timeout(timeout, &request->call.timeout_ms)) {
+    if (timeout != NULL && !parse_timeout(timeout, &request->call.store.timeout_ms)) {
         reply__problem(request, SLUICE_INVALID,
                        "%s is a duration from 1ms to 60s, for example 250ms or 2s, not \"%.40s\"",
                        timeout == headers->timeout ? "Sluice-Timeout" : "Sluice-Processing-Timeout", timeout);
         return false;
     }
     /* The nodes refuse a time in the future; this machine's clock may be wrong. */
-    return headers->after == NULL ||
-           request__time(request, "Sluice-After", headers->after, strlen(headers->after), &request->call.after_ns);
+    return headers->after == NULL || request__time(request, "Sluice-After", headers->after, strlen(headers->after),
+                                                   &request->call.store.after_ns);
 }
 
 /* --- Paths -------------------------------------------------------------------------------------------------------- */
 
-bool request__is_name(const char *text, size_t size)
-{
-    return size <= 255 && memchr(text, '/', size) == NULL && text_key_error(text, size) == NULL;
-}
-
 /* What follows the route's path, decoded once. A key may begin with one slash, which is dropped. */
 static bool read_tail(struct request *request, const char *tail, size_t size)
 {
-    enum tail_kind kind = request->route->tail;
-    if (kind == TAIL_NONE)
+    const struct parameter *parameter = request->route->tail;
+    if (parameter == NULL)
         return true;
     char *decoded = request->storage + request->storage_size + 1;
     size_t length;
@@ -207,32 +203,33 @@ static bool read_tail(struct request *request, const char *tail, size_t size)
         return false;
     }
     decoded[length] = '\0';
-    request->key = decoded;
-    request->key_size = length;
-    if (kind == TAIL_LAMBDA) {
-        if (request__is_name(decoded, length))
-            return true;
-        reply__problem(request, SLUICE_INVALID, "the name is 1 to 255 bytes of UTF-8 without a slash");
+    bool slash = parameter->type == PARAMETER_KEY && decoded[0] == '/';
+    request->key = decoded + slash;
+    request->key_size = length - slash;
+    /* The key of a data operation stays where it is, so that a plain put or get allocates no arguments. */
+    if (parameter->type == PARAMETER_KEY && request->call.operation->run == NULL)
+        return request__passed(request, service_allow_key(&request->call, request->key, request->key_size));
+    return request__passed(request, service_argument_text(&request->call, parameter, decoded, length) &&
+                                        service_authorize_target(&request->call));
+}
+
+static bool read_query(struct request *request, char *storage)
+{
+    struct service_call *call = &request->call;
+    char error[160];
+    if (parse_query(request->target.query, request->target.query_size, request->endpoint->query, storage,
+                    &request->query, error, sizeof(error)) != SLUICE_OK) {
+        reply__problem(request, SLUICE_INVALID, "%s", error);
         return false;
     }
-    if (kind == TAIL_NODE) {
-        uint64_t id = 0;
-        if (parse_u64(decoded, length, &id) && id >= 1 && id <= 63)
-            return true;
-        reply__problem(request, SLUICE_INVALID, "a node's number lies between 1 and 63");
-        return false;
+    for (size_t i = 0; i < request->query.count; i++) {
+        const struct parse_parameter *given = &request->query.parameters[i];
+        const struct parameter *parameter = operation_parameter(call->operation, given->name);
+        if (!request__passed(request, service_argument_text(call, parameter, given->value, given->value_size)))
+            return false;
     }
-    if (length > 0 && decoded[0] == '/') {
-        request->key++;
-        request->key_size--;
-    }
-    if (kind == TAIL_POOL && request->key_size == 0 && length == 1)
-        return true; /* the root */
-    const char *error = text_key_error(request->key, request->key_size);
-    if (error != NULL)
-        reply__problem(request, SLUICE_INVALID, "%s: %s",
-                       kind == TAIL_POOL ? "a pool's prefix is spelled like a key" : "the key is malformed", error);
-    return error == NULL;
+    request->object_clock = service_chose(call, "clock", "object");
+    return true;
 }
 
 static void reply_method(struct request *request)
@@ -240,14 +237,11 @@ static void reply_method(struct request *request)
     /* The name of the method is the client's bytes, so it is not quoted. */
     reply__problem(request, SLUICE_METHOD_NOT_ALLOWED, "this method is not offered here; see the header Allow");
     char allow[64] = "";
-    for (size_t i = 0; i < ROUTE_OPERATIONS_MAX; i++) {
-        static const char *const names[] = {"GET", "HEAD", "PUT", "POST", "DELETE", "OPTIONS", "PATCH"};
-        const struct operation *operation = &request->route->operations[i];
-        if (operation->run == NULL)
-            break;
+    for (size_t i = 0; i < request->route->endpoint_count; i++) {
+        const struct endpoint *endpoint = &request->route->endpoints[i];
         size_t used = strlen(allow);
-        snprintf(allow + used, sizeof(allow) - used, "%s%s%s", used > 0 ? ", " : "", names[operation->method],
-                 operation->method == METHOD_GET && !operation->no_head ? ", HEAD" : "");
+        snprintf(allow + used, sizeof(allow) - used, "%s%s%s", used > 0 ? ", " : "", route__methods[endpoint->method],
+                 endpoint->method == METHOD_GET && !endpoint->no_head ? ", HEAD" : "");
     }
     if (request->held != NULL)
         reply__header(request->held, "Allow", allow);
@@ -262,12 +256,12 @@ static bool find_operation(struct request *request, const char **tail, size_t *t
                        "there is nothing at this path; GET /openapi.yaml describes what is there");
         return false;
     }
-    for (size_t i = 0; i < ROUTE_OPERATIONS_MAX; i++) {
-        const struct operation *operation = &request->route->operations[i];
-        if (operation->run != NULL &&
-            (operation->method == request->method ||
-             (request->method == METHOD_HEAD && operation->method == METHOD_GET && !operation->no_head))) {
-            request->operation = operation;
+    for (size_t i = 0; i < request->route->endpoint_count; i++) {
+        const struct endpoint *endpoint = &request->route->endpoints[i];
+        if (endpoint->method == request->method ||
+            (request->method == METHOD_HEAD && endpoint->method == METHOD_GET && !endpoint->no_head)) {
+            request->endpoint = endpoint;
+            request->call.operation = endpoint->operation;
             return true;
         }
     }
@@ -299,17 +293,17 @@ static bool reply_preflight(struct request *request)
 
 static bool may_upload(const struct request *request)
 {
-    enum body_kind body = request->operation->body;
+    enum body_kind body = request->endpoint->body;
     return body == BODY_CHUNKS || (body == BODY_VALUE && request->method == METHOD_PUT);
 }
 
 static uint64_t body_limit(const struct request *request)
 {
-    uint64_t values = request->service->options->value_bytes_max;
-    switch (request->operation->body) {
+    uint64_t values = request->call.service->options->value_bytes_max;
+    switch (request->endpoint->body) {
     case BODY_VALUE:
     case BODY_CHUNKS:
-        return may_upload(request) ? request->service->object_bytes_max - upload__offset(request) : values;
+        return may_upload(request) ? request->call.service->object_bytes_max - upload__offset(request) : values;
     case BODY_LAMBDA:
         return values + HTTP_JSON_BYTES_MAX;
     case BODY_BATCH: /* values in base64 */
@@ -350,7 +344,7 @@ static bool check_length(struct request *request)
         return true;
     if (size > request->body_limit && request__parameter(request, "upload", NULL) != NULL) {
         reply__problem(request, SLUICE_TOO_LARGE, HTTP_UPLOAD_LIMIT_FORMAT,
-                       (unsigned long long)request->service->object_bytes_max);
+                       (unsigned long long)request->call.service->object_bytes_max);
         return false;
     }
     if (size > request->body_limit) {
@@ -364,8 +358,8 @@ static bool check_length(struct request *request)
             reply__problem(request, SLUICE_BUSY, "there is no memory for an upload now; try again");
         return request->upload != NULL;
     }
-    bool gathered = request->operation->body != BODY_NONE && request->operation->body != BODY_LAMBDA;
-    if (request->operation->body == BODY_VALUE)
+    bool gathered = request->endpoint->body != BODY_NONE && request->endpoint->body != BODY_LAMBDA;
+    if (request->endpoint->body == BODY_VALUE)
         collect_shared(request, size);
     if (gathered && size > 0 && !collect__reserve(&request->body, size, size)) {
         reply__problem(request, SLUICE_BUSY, "there is no memory for a body of this size now; try again");
@@ -377,7 +371,7 @@ static bool check_length(struct request *request)
 /* A body that is a part of something, or encoded, must not be taken for the plain whole. */
 static bool check_representation(struct request *request)
 {
-    enum body_kind body = request->operation->body;
+    enum body_kind body = request->endpoint->body;
     if (body == BODY_NONE)
         return true;
     if (request->headers.content_range != NULL) {
@@ -396,15 +390,11 @@ static bool check_representation(struct request *request)
     return false;
 }
 
-static bool log_in(struct request *request)
+static bool admit(struct request *request)
 {
-    const char *why;
     const char *authorization = request->headers.authorization;
-    enum sluice_status status = auth_login(request->service->auth, authorization,
-                                           authorization != NULL ? strlen(authorization) : 0, &request->subject, &why);
-    if (status != SLUICE_OK)
-        reply__problem(request, status, "%s", why);
-    return status == SLUICE_OK;
+    return request__passed(
+        request, service_admit(&request->call, authorization, authorization != NULL ? strlen(authorization) : 0));
 }
 
 bool request__open(struct request *request)
@@ -432,19 +422,17 @@ bool request__open(struct request *request)
         return reply_preflight(request);
     if (!find_operation(request, &tail, &tail_size))
         return false;
-    bool open = request->route->id == METRICS_HEALTH || request->route->id == METRICS_READY ||
-                request->route->id == METRICS_OPENAPI;
-    if (!open && !log_in(request))
-        return false;
-    char error[160];
-    char *storage = request->storage + request->storage_size + 1 + tail_size + 1;
-    if (parse_query(request->target.query, request->target.query_size, request->operation->parameters, storage,
-                    &request->query, error, sizeof(error)) != SLUICE_OK) {
-        reply__problem(request, SLUICE_INVALID, "%s", error);
-        return false;
-    }
-    return read_tail(request, tail, tail_size) && read_timing(request) && check_representation(request) &&
-           (request->operation->check == NULL || request->operation->check(request)) && check_length(request);
+    return admit(request) && read_tail(request, tail, tail_size) &&
+           read_query(request, request->storage + request->storage_size + 1 + tail_size + 1) && read_timing(request) &&
+           check_representation(request) && (request->endpoint->check == NULL || request->endpoint->check(request)) &&
+           check_length(request);
+}
+
+bool request__passed(struct request *request, bool passed)
+{
+    if (!passed)
+        service_fail(&request->call, reply__done, request);
+    return passed;
 }
 
 /* --- Values from queries and headers ----------------------------------------------------------------------------- */
@@ -459,26 +447,13 @@ const char *request__parameter(const struct request *request, const char *name, 
 
 bool request__time(struct request *request, const char *name, const char *text, size_t size, uint64_t *out)
 {
-    if (clock_parse(text, size, out) && *out > 0)
-        return true;
-    reply__problem(request, SLUICE_INVALID,
-                   "%s is a time: RFC 3339 with a zone (2026-11-23T02:40:00.5Z) or nanoseconds since 1970", name);
-    return false;
+    return request__passed(request, service_time_text(&request->call, name, text, size, out));
 }
 
 const struct sluice_trace *request__trace(const struct request *request, struct sluice_trace *out)
 {
     const char *text = request->headers.traceparent;
     return text != NULL && sluice_trace_read(text, strlen(text), out) ? out : NULL;
-}
-
-bool request__clock(struct request *request, const char *text)
-{
-    request->object_clock = text != NULL && strcmp(text, "object") == 0;
-    if (text == NULL || request->object_clock || strcmp(text, "platform") == 0)
-        return true;
-    reply__problem(request, SLUICE_INVALID, "clock is platform or object");
-    return false;
 }
 
 bool request__takes_json(struct request *request, const char *what)
@@ -490,32 +465,32 @@ bool request__takes_json(struct request *request, const char *what)
     return false;
 }
 
-bool request__flag(struct request *request, const char *name, bool *out)
+json_t *request__json(struct request *request)
 {
-    const char *text = request__parameter(request, name, NULL);
-    if (text == NULL)
-        return true;
-    *out = strcmp(text, "true") == 0;
-    if (*out || strcmp(text, "false") == 0)
-        return true;
-    reply__problem(request, SLUICE_INVALID, "%s is true or false", name);
-    return false;
+    if (!request__takes_json(request, "the body"))
+        return NULL;
+    json_t *json = service_object(&request->call, "the body", collect__data(&request->body), request->body.size);
+    return request__passed(request, json != NULL) ? json : NULL;
 }
 
-bool request__number(struct request *request, const char *name, uint64_t low, uint64_t high, uint64_t *out)
+static bool take_member(struct service_call *call, const char *name, json_t *value)
 {
-    size_t size;
-    uint64_t value;
-    const char *text = request__parameter(request, name, &size);
-    if (text == NULL)
-        return true;
-    if (parse_u64(text, size, &value) && value >= low && value <= high) {
-        *out = value;
-        return true;
-    }
-    reply__problem(request, SLUICE_INVALID, "%s is a number from %llu to %llu", name, (unsigned long long)low,
-                   (unsigned long long)high);
-    return false;
+    const struct parameter *parameter = operation_parameter(call->operation, name);
+    if (parameter != NULL && parameter->place == IN_MEMBER)
+        return service_argument(call, parameter, json_incref(value));
+    return call->operation->ignores_members ||
+           service_refuse(call, SLUICE_INVALID, "the member \"%.60s\" is not known here", name);
+}
+
+bool request__members(struct request *request)
+{
+    json_t *json = request__json(request), *value;
+    const char *name;
+    bool good = json != NULL;
+    json_object_foreach(json, name, value) good =
+        good && request__passed(request, take_member(&request->call, name, value));
+    json_decref(json);
+    return good;
 }
 
 /* --- Bodies ------------------------------------------------------------------------------------------------------- */

@@ -1,246 +1,107 @@
-/* What is offered where. openapi.yaml says the same at length. */
+/* The routes, built from the table of operations. */
+#include <pthread.h>
 #include <string.h>
 
+#include "core/base/panic.h"
 #include "gateway/http/large.h"
 
-static const char *const none[] = {NULL};
-static const char *const put_parameters[] = {"ack", NULL};
-static const char *const commit_parameters[] = {"ack", "upload", "offset", NULL};
-static const char *const chunk_parameters[] = {"upload", "offset", NULL};
-static const char *const id_parameters[] = {"upload", NULL};
-static const char *const get_parameters[] = {"version", "at", "clock", "consistency", "since", NULL};
-static const char *const list_parameters[] = {"prefix", "delimiter", "limit", "cursor", "at", "clock", NULL};
-static const char *const history_parameters[] = {"from", "to",       "clock", "limit",    "order", "cursor",
-                                                 "data", "truncate", "step",  "versions", NULL};
-static const char *const range_parameters[] = {"prefix", "from", "to", "limit", "cursor", "data", "truncate", NULL};
-static const char *const backup_parameters[] = {"at", "history", "since", "cursor", "lambdas", NULL};
-static const char *const restore_parameters[] = {"cut", "step", "backup", "since", "last", "until", "final", NULL};
-static const char *const batch_parameters[] = {"ack", NULL};
-static const char *const watch_parameters[] = {"key",    "prefix",   "glob",     "regex",        "from", "data",
-                                               "events", "min_size", "max_size", "content_type", NULL};
-static const char *const delete_pool_parameters[] = {"force", NULL};
-static const char *const delete_lambda_parameters[] = {"force", NULL};
-static const char *const remove_node_parameters[] = {"force", NULL};
-static const char *const parked_parameters[] = {"key", "version", NULL};
-static const char *const ready_parameters[] = {"require", NULL};
-static const char *const upload_parameters[] = {"name", NULL};
+const char *const route__methods[METHOD_OTHER] = {"GET", "HEAD", "PUT", "POST", "DELETE", "OPTIONS", "PATCH"};
 
-/* The longer path first where one begins with another. */
-static const struct route routes[] = {
-    {METRICS_OBJECT,
-     "/v1/objects/",
-     TAIL_KEY,
-     NULL,
-     {{METHOD_GET, BODY_NONE, get_parameters, false, object__check_get, object__get},
-      {METHOD_PUT, BODY_VALUE, commit_parameters, false, object__check_put, object__put},
-      {METHOD_POST, BODY_VALUE, put_parameters, false, object__check_put, object__put},
-      {METHOD_PATCH, BODY_VALUE, put_parameters, false, object__check_patch, object__put},
-      {METHOD_DELETE, BODY_NONE, put_parameters, false, object__check_delete, object__delete}}},
-    {METRICS_UPLOAD,
-     "/v1/uploads/",
-     TAIL_KEY,
-     NULL,
-     {{METHOD_GET, BODY_NONE, id_parameters, false, upload__check, upload__status},
-      {METHOD_POST, BODY_NONE, none, false, upload__check, upload__begin},
-      {METHOD_PATCH, BODY_CHUNKS, chunk_parameters, false, upload__check, upload__append},
-      {METHOD_DELETE, BODY_NONE, id_parameters, false, upload__check, upload__abort}}},
-    {METRICS_LIST,
-     "/v1/objects",
-     TAIL_NONE,
-     NULL,
-     {{METHOD_GET, BODY_NONE, list_parameters, false, list__check, list__run}}},
-    {METRICS_HISTORY,
-     "/v1/history/",
-     TAIL_KEY,
-     NULL,
-     {{METHOD_GET, BODY_NONE, history_parameters, true, history__check, history__run}}},
-    {METRICS_RANGE,
-     "/v1/history",
-     TAIL_NONE,
-     NULL,
-     {{METHOD_GET, BODY_NONE, range_parameters, true, range__check, range__run}}},
-    {METRICS_BACKUP,
-     "/v1/backup",
-     TAIL_NONE,
-     NULL,
-     {{METHOD_GET, BODY_NONE, backup_parameters, true, backup__check, backup__run}}},
-    {METRICS_RESTORE,
-     "/v1/restore",
-     TAIL_NONE,
-     NULL,
-     {{METHOD_POST, BODY_BACKUP, restore_parameters, false, restore__check, restore__run}}},
-    {METRICS_SNAPSHOT,
-     "/v1/snapshot",
-     TAIL_NONE,
-     NULL,
-     {{METHOD_POST, BODY_JSON, none, false, many__check, snapshot__run}}},
-    {METRICS_BATCH,
-     "/v1/batch",
-     TAIL_NONE,
-     NULL,
-     {{METHOD_POST, BODY_BATCH, batch_parameters, false, many__check, batch__run}}},
-    {METRICS_WATCH,
-     "/v1/watch",
-     TAIL_NONE,
-     NULL,
-     {{METHOD_GET, BODY_NONE, watch_parameters, true, watch__check, watch__run}}},
-    {METRICS_POOL,
-     "/v1/pools/",
-     TAIL_POOL,
-     NULL,
-     {{METHOD_GET, BODY_NONE, none, false, pool__check_read, pool__get},
-      {METHOD_PUT, BODY_JSON, none, false, pool__check_write, pool__put},
-      {METHOD_DELETE, BODY_NONE, delete_pool_parameters, false, pool__check_write, pool__delete}}},
-    {METRICS_POOLS, "/v1/pools", TAIL_NONE, NULL, {{METHOD_GET, BODY_NONE, none, false, pool__check_read, pool__get}}},
-    {METRICS_HOLD,
-     "/v1/holds/",
-     TAIL_LAMBDA,
-     NULL,
-     {{METHOD_GET, BODY_NONE, none, false, hold__check_read, hold__get},
-      {METHOD_PUT, BODY_JSON, none, false, lambda__check, hold__put},
-      {METHOD_DELETE, BODY_NONE, none, false, lambda__check, hold__delete}}},
-    {METRICS_HOLDS,
-     "/v1/holds",
-     TAIL_NONE,
-     NULL,
-     {{METHOD_GET, BODY_NONE, none, false, hold__check_read, hold__get},
-      {METHOD_POST, BODY_JSON, none, false, lambda__check, hold__post}}},
-    {METRICS_LAMBDA_ENABLE,
-     "/v1/lambdas/",
-     TAIL_LAMBDA,
-     "/enable",
-     {{METHOD_POST, BODY_NONE, none, false, lambda__check, lambda__enable}}},
-    {METRICS_LAMBDA_DISABLE,
-     "/v1/lambdas/",
-     TAIL_LAMBDA,
-     "/disable",
-     {{METHOD_POST, BODY_NONE, none, false, lambda__check, lambda__disable}}},
-    {METRICS_LAMBDA_ROLLBACK,
-     "/v1/lambdas/",
-     TAIL_LAMBDA,
-     "/rollback",
-     {{METHOD_POST, BODY_NONE, none, false, lambda__check, lambda__rollback}}},
-    {METRICS_LAMBDA_CANARY,
-     "/v1/lambdas/",
-     TAIL_LAMBDA,
-     "/canary",
-     {{METHOD_POST, BODY_JSON, none, false, lambda__check, canary__share},
-      {METHOD_DELETE, BODY_NONE, none, false, lambda__check, canary__drop}}},
-    {METRICS_LAMBDA_PROMOTE,
-     "/v1/lambdas/",
-     TAIL_LAMBDA,
-     "/promote",
-     {{METHOD_POST, BODY_NONE, none, false, lambda__check, canary__promote}}},
-    {METRICS_LAMBDA_REPLAY,
-     "/v1/lambdas/",
-     TAIL_LAMBDA,
-     "/replay",
-     {{METHOD_POST, BODY_NONE, parked_parameters, false, lambda__check_parked, lambda__replay}}},
-    {METRICS_LAMBDA_SKIP,
-     "/v1/lambdas/",
-     TAIL_LAMBDA,
-     "/skip",
-     {{METHOD_POST, BODY_NONE, parked_parameters, false, lambda__check_parked, lambda__skip}}},
-    {METRICS_LAMBDA_CONFIG,
-     "/v1/lambdas/",
-     TAIL_LAMBDA,
-     "/config",
-     {{METHOD_PUT, BODY_JSON, none, false, lambda__check, lambda__configure}}},
-    {METRICS_LAMBDA_LOG,
-     "/v1/lambdas/",
-     TAIL_LAMBDA,
-     "/log",
-     {{METHOD_GET, BODY_NONE, none, true, lambda__check, lambda__log}}},
-    {METRICS_LAMBDA,
-     "/v1/lambdas/",
-     TAIL_LAMBDA,
-     NULL,
-     {{METHOD_GET, BODY_NONE, none, false, lambda__check, lambda__get},
-      {METHOD_DELETE, BODY_NONE, delete_lambda_parameters, false, lambda__check, lambda__delete}}},
-    {METRICS_LAMBDAS,
-     "/v1/lambdas",
-     TAIL_NONE,
-     NULL,
-     {{METHOD_GET, BODY_NONE, none, false, lambda__check, lambda__get},
-      {METHOD_POST, BODY_LAMBDA, upload_parameters, false, lambda__check_upload, lambda__upload}}},
-    {METRICS_LAMBDA_KEY,
-     "/v1/lambda-keys/",
-     TAIL_LAMBDA,
-     NULL,
-     {{METHOD_GET, BODY_NONE, none, false, lambda__check, key__get},
-      {METHOD_PUT, BODY_JSON, none, false, lambda__check, key__put},
-      {METHOD_DELETE, BODY_NONE, none, false, lambda__check, key__delete}}},
-    {METRICS_LAMBDA_KEYS,
-     "/v1/lambda-keys",
-     TAIL_NONE,
-     NULL,
-     {{METHOD_GET, BODY_NONE, none, false, lambda__check, key__get}}},
-    {METRICS_GRAPH,
-     "/v1/graphs/",
-     TAIL_LAMBDA,
-     NULL,
-     {{METHOD_GET, BODY_NONE, none, false, lambda__check, graph__get},
-      {METHOD_PUT, BODY_JSON, none, false, lambda__check, graph__put},
-      {METHOD_DELETE, BODY_NONE, none, false, lambda__check, graph__delete}}},
-    {METRICS_GRAPHS, "/v1/graphs", TAIL_NONE, NULL, {{METHOD_GET, BODY_NONE, none, false, lambda__check, graph__get}}},
-    {METRICS_NODE_REPLACE,
-     "/v1/cluster/nodes/",
-     TAIL_NODE,
-     "/replace",
-     {{METHOD_POST, BODY_JSON, none, false, nodes__check, nodes__replace}}},
-    {METRICS_NODE,
-     "/v1/cluster/nodes/",
-     TAIL_NODE,
-     NULL,
-     {{METHOD_DELETE, BODY_NONE, remove_node_parameters, false, nodes__check, nodes__remove}}},
-    {METRICS_NODES,
-     "/v1/cluster/nodes",
-     TAIL_NONE,
-     NULL,
-     {{METHOD_POST, BODY_JSON, none, false, nodes__check, nodes__add}}},
-    {METRICS_RECOVER,
-     "/v1/cluster/recover",
-     TAIL_NONE,
-     NULL,
-     {{METHOD_POST, BODY_JSON, none, false, nodes__check, nodes__recover}}},
-    {METRICS_TRANSFER,
-     "/v1/cluster/transfer",
-     TAIL_NONE,
-     NULL,
-     {{METHOD_POST, BODY_JSON, none, false, nodes__check, nodes__transfer}}},
-    {METRICS_CLUSTER,
-     "/v1/cluster",
-     TAIL_NONE,
-     NULL,
-     {{METHOD_GET, BODY_NONE, none, false, status__check, status__cluster}}},
-    {METRICS_HEALTH, "/healthz", TAIL_NONE, NULL, {{METHOD_GET, BODY_NONE, none, false, NULL, status__health}}},
-    {METRICS_READY,
-     "/readyz",
-     TAIL_NONE,
-     NULL,
-     {{METHOD_GET, BODY_NONE, ready_parameters, false, NULL, status__ready}}},
-    {METRICS_METRICS,
-     "/metrics",
-     TAIL_NONE,
-     NULL,
-     {{METHOD_GET, BODY_NONE, none, false, status__check, status__metrics}}},
-    {METRICS_OPENAPI, "/openapi.yaml", TAIL_NONE, NULL, {{METHOD_GET, BODY_NONE, none, false, NULL, status__openapi}}},
+/* The operations whose requests or responses are more than JSON. control__run serves all others. */
+static const struct endpoint special[] = {
+    {.name = "getObject", .check = object__check_get, .run = object__get},
+    {.name = "putObject", .body = BODY_VALUE, .check = object__check_put, .run = object__put},
+    {.name = "triggerEvent", .body = BODY_VALUE, .check = object__check_put, .run = object__put},
+    {.name = "patchObject", .body = BODY_VALUE, .check = object__check_patch, .run = object__put},
+    {.name = "deleteObject", .check = object__check_delete, .run = object__delete},
+    {.name = "listObjects", .run = list__run},
+    {.name = "getHistory", .no_head = true, .check = history__check, .run = history__run},
+    {.name = "getRange", .no_head = true, .check = history__check, .run = range__run},
+    {.name = "snapshot", .body = BODY_JSON, .run = snapshot__run},
+    {.name = "batch", .body = BODY_BATCH, .run = batch__run},
+    {.name = "watch", .no_head = true, .check = watch__check, .run = watch__run},
+    {.name = "appendToUpload", .body = BODY_CHUNKS, .check = upload__check, .run = upload__append},
+    {.name = "backup", .no_head = true, .run = backup__run},
+    {.name = "restore", .body = BODY_BACKUP, .check = restore__check, .run = restore__run},
+    {.name = "followLambdaLog", .no_head = true, .run = lambda__log},
+    {.name = "uploadLambda", .body = BODY_LAMBDA, .check = control__check_upload, .run = control__upload},
+    {.name = "getMetrics", .run = status__run_metrics},
+    {.name = "getInterface", .run = status__openapi},
 };
+
+static struct route routes[OPERATIONS_MAX];
+static size_t route_count;
+
+static struct endpoint endpoint_of(const struct operation *operation)
+{
+    struct endpoint out = {.name = operation->name, .run = control__run};
+    for (size_t i = 0; i < sizeof(special) / sizeof(special[0]); i++)
+        if (strcmp(special[i].name, operation->name) == 0)
+            out = special[i];
+    ASSERT(out.run != control__run || operation->run != NULL);
+    out.operation = operation;
+    while (strcmp(route__methods[out.method], operation->method) != 0)
+        out.method++;
+    size_t count = 0;
+    for (const struct parameter *each = operation->parameters; each != NULL && each->name != NULL; each++) {
+        if (each->place == IN_QUERY)
+            out.query[count++] = each->name;
+        else if (each->place != IN_PATH && out.run == control__run)
+            out.body = BODY_JSON;
+        ASSERT(count <= PARSE_PARAMETERS_MAX);
+    }
+    return out;
+}
+
+static struct route *route_of(size_t index)
+{
+    const struct operation *operation = &operation_table[index];
+    for (size_t i = 0; i < route_count; i++)
+        if (strcmp(routes[i].path, operation->path) == 0)
+            return &routes[i];
+    const char *end = strchr(operation->path, '}');
+    struct route *route = &routes[route_count++];
+    *route =
+        (struct route){.id = index, .path = operation->path, .path_size = strcspn(operation->path, "{"), .suffix = ""};
+    if (end != NULL) {
+        route->tail = &operation->parameters[0];
+        route->suffix = end + 1;
+        route->suffix_size = strlen(end + 1);
+    }
+    return route;
+}
+
+static void build_routes(void)
+{
+    for (size_t i = 0; i < operation_count; i++) {
+        struct route *route = route_of(i);
+        ASSERT(route->endpoint_count < ROUTE_ENDPOINTS_MAX);
+        route->endpoints[route->endpoint_count++] = endpoint_of(&operation_table[i]);
+    }
+}
+
+void route__init(void)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, build_routes);
+}
 
 const struct route *route__match(const char *path, size_t size, const char **tail, size_t *tail_size)
 {
-    for (size_t i = 0; i < sizeof(routes) / sizeof(routes[0]); i++) {
+    for (size_t i = 0; i < route_count; i++) {
         const struct route *route = &routes[i];
-        size_t length = strlen(route->path), suffix = route->suffix != NULL ? strlen(route->suffix) : 0;
+        size_t length = route->path_size, suffix = route->suffix_size;
         if (size < length + suffix || memcmp(route->path, path, length) != 0)
             continue;
-        if (route->tail == TAIL_NONE && size != length)
+        if (route->tail == NULL && size != length)
             continue;
         if (suffix > 0 && (size == length + suffix || memcmp(path + size - suffix, route->suffix, suffix) != 0))
             continue;
         *tail = path + length;
         *tail_size = size - length - suffix;
-        if ((route->tail == TAIL_LAMBDA || route->tail == TAIL_NODE) && memchr(*tail, '/', *tail_size) != NULL)
+        bool segment =
+            route->tail != NULL && (route->tail->type == PARAMETER_NAME || route->tail->type == PARAMETER_NUMBER);
+        if (segment && memchr(*tail, '/', *tail_size) != NULL)
             continue;
         return route;
     }

@@ -184,7 +184,7 @@ static const char *too_large(const struct request *request, char text[TOO_LARGE_
 {
     if (request__parameter(request, "upload", NULL) != NULL)
         snprintf(text, TOO_LARGE_BYTES, HTTP_UPLOAD_LIMIT_FORMAT,
-                 (unsigned long long)request->service->object_bytes_max);
+                 (unsigned long long)request->call.service->object_bytes_max);
     else
         snprintf(text, TOO_LARGE_BYTES, "the body is larger than the limit of %llu bytes",
                  (unsigned long long)request->body_limit);
@@ -273,24 +273,24 @@ static bool take_chunks(struct request *request, const char *data, size_t size)
 static bool take_body(struct request *request, const char *data, size_t size)
 {
     request->body_bytes += size;
-    request->service->metrics.received_bytes += size;
+    request->call.service->metrics.received_bytes += size;
     if (request->body_refused)
         return drain_body(request);
     if (request->body_bytes > request->body_limit) {
         refuse_body(request, SLUICE_TOO_LARGE, NULL);
         return true;
     }
-    if (request->operation->body == BODY_NONE)
+    if (request->endpoint->body == BODY_NONE)
         return true; /* means nothing for this method */
     if (request->upload != NULL ||
-        (request->operation->body == BODY_VALUE && request->body_bytes > SERVICE_VALUE_BYTES_MAX))
+        (request->endpoint->body == BODY_VALUE && request->body_bytes > SERVICE_VALUE_BYTES_MAX))
         return take_chunks(request, data, size);
     uint64_t limit =
-        request->operation->body == BODY_VALUE ? request->service->options->value_bytes_max : request->body_limit;
+        request->endpoint->body == BODY_VALUE ? request->call.service->options->value_bytes_max : request->body_limit;
     bool taken = request__charge(request, size);
     if (taken)
-        taken = request->operation->body == BODY_LAMBDA ? lambda__upload_data(request, data, size)
-                                                        : collect__append(&request->body, data, size, limit);
+        taken = request->endpoint->body == BODY_LAMBDA ? control__upload_data(request, data, size)
+                                                       : collect__append(&request->body, data, size, limit);
     if (!taken && !request->replied)
         refuse_body(request, SLUICE_BUSY, BUSY_TEXT);
     else if (!taken)
@@ -324,13 +324,11 @@ static bool worth_draining(const struct request *request)
            parse_u64(headers->content_length, strlen(headers->content_length), &size) && size <= HTTP_DRAIN_BYTES_MAX;
 }
 
-static const char *const method_names[METHOD_OTHER] = {"GET", "HEAD", "PUT", "POST", "DELETE", "OPTIONS", "PATCH"};
-
 static enum MHD_Result on_headers(struct request *request, const char *method, const char *version)
 {
     request->method = METHOD_OTHER;
     for (size_t i = 0; i < METHOD_OTHER; i++) {
-        if (strcmp(method_names[i], method) == 0)
+        if (strcmp(route__methods[i], method) == 0)
             request->method = (enum method)i;
     }
     request->stage = STAGE_BODY;
@@ -359,17 +357,17 @@ static enum MHD_Result on_headers(struct request *request, const char *method, c
 static bool in_time(struct request *request)
 {
     uint64_t waited_ms = (clock_monotonic_ns() - request->started_ns) / NS_PER_MS;
-    if (request->call.timeout_ms == 0 || request->headers.processing_timeout != NULL)
+    if (request->call.store.timeout_ms == 0 || request->headers.processing_timeout != NULL)
         return true;
-    if (waited_ms >= request->call.timeout_ms) {
+    if (waited_ms >= request->call.store.timeout_ms) {
         reply__problem(
             request, SLUICE_DEADLINE,
             "Sluice-Timeout, %u ms, had passed before the whole request was here, after %llu ms; nothing was "
             "applied",
-            request->call.timeout_ms, (unsigned long long)waited_ms);
+            request->call.store.timeout_ms, (unsigned long long)waited_ms);
         return false;
     }
-    request->call.timeout_ms -= (uint32_t)waited_ms;
+    request->call.store.timeout_ms -= (uint32_t)waited_ms;
     return true;
 }
 
@@ -385,7 +383,7 @@ static enum MHD_Result on_complete(struct request *request)
         queue_held(request);
     } else {
         if (in_time(request))
-            request->operation->run(request);
+            request->endpoint->run(request);
         if (!request->replied) {
             MHD_suspend_connection(request->connection);
             request->suspended = true;
@@ -403,7 +401,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     struct request *request = *context;
     if (request == NULL || request->broken)
         return MHD_NO;
-    if (request->stage != STAGE_RUNNING && request->service->closing)
+    if (request->stage != STAGE_RUNNING && request->call.service->closing)
         return MHD_NO; /* libsluice has been closed */
     if (request->stage == STAGE_NEW)
         return on_headers(request, method, version);
@@ -429,7 +427,7 @@ static void on_completed(void *arg, struct MHD_Connection *connection, void **co
     if (request == NULL)
         return;
     if (request->replied)
-        metrics_count(&self->service->metrics, request->route != NULL ? request->route->id : METRICS_NONE,
+        metrics_count(&self->service->metrics, request->route != NULL ? request->route->id : METRICS_OTHER,
                       request->status, clock_monotonic_ns() - request->started_ns);
     struct peer *peer = request->peer;
     request__destroy(request);
@@ -607,7 +605,7 @@ void http_log_cut(const struct http_server *self)
         emit_string(&target, request->storage, strnlen(request->storage, 200));
         LOG_WARN("gateway", "shutdown cuts off %s %.*s after %llu ms, %s; %llu bytes were received",
                  request->stage == STAGE_NEW || request->method == METHOD_OTHER ? "a request for"
-                                                                                : method_names[request->method],
+                                                                                : route__methods[request->method],
                  (int)target.out.size, target.failed ? "" : (const char *)target.out.data,
                  (unsigned long long)((clock_monotonic_ns() - request->started_ns) / NS_PER_MS),
                  request->stage != STAGE_RUNNING ? "while receiving it"

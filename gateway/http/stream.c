@@ -88,7 +88,7 @@ static ssize_t on_read(void *arg, uint64_t position, char *out, size_t size)
     (void)position;
     struct stream *self = arg;
     size_t filled = 0;
-    self->read_ns = self->request->service->now_ns;
+    self->read_ns = self->request->call.service->now_ns;
     if (self->failed) {
         /* libmicrohttpd would close the socket only at its next event, which on an idle gateway is a minute later. */
         shutdown(self->request->peer->fd, SHUT_RDWR);
@@ -211,7 +211,7 @@ void stream__push(struct stream *self, struct chunk *chunk)
     chunk->references++;
     self->chunks[(self->first + self->count++) % self->capacity] = chunk;
     self->queued += chunk->size;
-    self->written_ns = self->request->service->now_ns;
+    self->written_ns = self->request->call.service->now_ns;
     wake(self);
 }
 

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/large.h"
+#include "gateway/service/rules.h"
 
 struct part {
     struct part *next;
@@ -32,7 +32,8 @@ struct upload {
 
 static struct sluice_upload named(const struct request *request, const char *id)
 {
-    struct sluice_upload upload = {.call = request->call, .key = request->key, .key_size = request->key_size, .id = id};
+    struct sluice_upload upload = {
+        .call = request->call.store, .key = request->key, .key_size = request->key_size, .id = id};
     if (upload.call.timeout_ms < CHUNK_TIMEOUT_MS && request->upload != NULL)
         upload.call.timeout_ms = CHUNK_TIMEOUT_MS;
     return upload;
@@ -148,7 +149,7 @@ bool upload__open(struct request *request)
         .server = request->server, .request = request, .hidden = id == NULL, .offset = upload__offset(request)};
     (void)snprintf(self->id, sizeof(self->id), "%s", id != NULL ? id : "");
     request->upload = self;
-    request->service->memory -= request->memory;
+    request->call.service->memory -= request->memory;
     request->memory = 0;
     queue(self, collect__data(&request->body), request->body.size);
     collect__free(&request->body);
@@ -177,7 +178,7 @@ void upload__commit(struct request *request, const struct sluice_write *write, s
     put.data_size = request->upload->offset;
     commit.operations = &put;
     request->upload->hidden = false;
-    sluice_upload_commit(request->service->client, request->upload->id, &commit, done, request);
+    service_write(&request->call, &commit, request->upload->id, done, request);
 }
 
 static void ignore(void *arg, const struct sluice_answer *answer)
@@ -205,27 +206,21 @@ void upload__close(struct request *request)
 
 uint64_t upload__offset(const struct request *request)
 {
-    size_t size;
-    uint64_t offset = 0;
-    const char *text = request__parameter(request, "offset", &size);
-    return text != NULL && parse_u64(text, size, &offset) ? offset : 0;
+    return service_number(&request->call, "offset");
 }
 
 bool upload__check_parameters(struct request *request, bool required)
 {
-    size_t size;
-    uint64_t offset = 0;
-    const char *id = request__parameter(request, "upload", &size), *length = request->headers.content_length;
-    if (id == NULL ? required || request__parameter(request, "offset", NULL) != NULL : !large_id_valid(id, size)) {
-        reply__problem(request, SLUICE_INVALID, "upload must be the ID that POST /v1/uploads/KEY returned");
+    const uint64_t offset = upload__offset(request);
+    const char *id = request__parameter(request, "upload", NULL), *length = request->headers.content_length;
+    if ((id != NULL || required || request__parameter(request, "offset", NULL) != NULL) && rules_upload(id) != NULL) {
+        reply__problem(request, SLUICE_INVALID, "%s", rules_upload(id));
         return false;
     }
-    if (!request__number(request, "offset", 0, SLUICE_LARGE_BYTES_MAX, &offset))
-        return false;
     bool has_body = request->headers.transfer_encoding != NULL || (length != NULL && strcmp(length, "0") != 0);
-    if (offset > request->service->object_bytes_max)
+    if (offset > request->call.service->object_bytes_max)
         reply__problem(request, SLUICE_TOO_LARGE, "offset is beyond the limit of %llu bytes for a value",
-                       (unsigned long long)request->service->object_bytes_max);
+                       (unsigned long long)request->call.service->object_bytes_max);
     else if (has_body && offset % SLUICE_CHUNK_BYTES != 0)
         reply__problem(request, SLUICE_INVALID, "the offset of a body must be a multiple of %llu",
                        (unsigned long long)SLUICE_CHUNK_BYTES);
@@ -234,32 +229,16 @@ bool upload__check_parameters(struct request *request, bool required)
 
 bool upload__check(struct request *request)
 {
-    const char *why;
-    enum sluice_status status = auth_key(request->subject, AUTH_WRITE, request->key, request->key_size, &why);
-    if (status != SLUICE_OK)
-        reply__problem(request, status, "%s", why);
-    return status == SLUICE_OK && upload__check_parameters(request, request->method != METHOD_POST);
+    return upload__check_parameters(request, true);
 }
 
-void upload__begin(struct request *request)
+static void reply_status(struct request *request)
 {
-    const struct sluice_upload upload = named(request, NULL);
-    sluice_upload_begin(request->service->client, &upload, reply__created, request);
-}
-
-void upload__status(struct request *request)
-{
-    const struct sluice_upload upload = named(request, request__parameter(request, "upload", NULL));
-    sluice_upload_status(request->service->client, &upload, reply__done, request);
+    const struct sluice_upload upload = named(request, request->upload->id);
+    sluice_upload_status(request->call.service->client, &upload, reply__done, request);
 }
 
 void upload__append(struct request *request)
 {
-    upload__flush(request, upload__status);
-}
-
-void upload__abort(struct request *request)
-{
-    const struct sluice_upload upload = named(request, request__parameter(request, "upload", NULL));
-    sluice_upload_abort(request->service->client, &upload, reply__done, request);
+    upload__flush(request, reply_status);
 }

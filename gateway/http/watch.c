@@ -205,7 +205,7 @@ static struct event_stream *event_stream_create(struct request *request, const s
         reply__problem(request, SLUICE_MEMORY, "there is no memory for a stream now; try again");
         return NULL;
     }
-    *self = (struct event_stream){.watcher = {.service = request->service, .sink = sink}, .request = request};
+    *self = (struct event_stream){.watcher = {.service = request->call.service, .sink = sink}, .request = request};
     request->state = self;
     request->release = release_stream;
     return self;
@@ -238,22 +238,14 @@ static bool read_pattern(struct request *request, struct sluice_watch_options *o
 }
 
 /* What a watch leaves out. */
-static bool read_filter(struct request *request, struct sluice_filter *out)
+static void read_filter(const struct request *request, struct sluice_filter *out)
 {
-    const char *events = request__parameter(request, "events", NULL);
-    uint64_t size_max = UINT64_MAX;
-    out->no_deletes = events != NULL && strcmp(events, "put") == 0;
-    out->no_puts = events != NULL && strcmp(events, "delete") == 0;
-    if (events != NULL && !out->no_deletes && !out->no_puts) {
-        reply__problem(request, SLUICE_INVALID, "events is put or delete; without it both come");
-        return false;
-    }
+    const struct service_call *call = &request->call;
+    out->no_deletes = service_chose(call, "events", "put");
+    out->no_puts = service_chose(call, "events", "delete");
     out->content_type = request__parameter(request, "content_type", &out->content_type_size);
-    if (!request__number(request, "min_size", 0, SLUICE_LARGE_BYTES_MAX, &out->size_min) ||
-        !request__number(request, "max_size", 0, SLUICE_LARGE_BYTES_MAX, &size_max))
-        return false;
-    out->size_end = size_max == UINT64_MAX ? 0 : size_max + 1;
-    return true;
+    out->size_min = service_number(call, "min_size");
+    out->size_end = request__parameter(request, "max_size", NULL) != NULL ? service_number(call, "max_size") + 1 : 0;
 }
 
 bool watch__check(struct request *request)
@@ -265,21 +257,20 @@ bool watch__check(struct request *request)
     /* The header is what a browser sends when it connects again, so it is the later one. */
     const char *last = request->headers.last_event_id;
     options->cursor = last != NULL && last[0] != '\0' ? last : request__parameter(request, "from", NULL);
-    if (!request__flag(request, "data", &options->values) || !read_pattern(request, options) ||
-        !read_filter(request, &options->filter))
+    options->values = service_flag(&request->call, "data");
+    read_filter(request, &options->filter);
+    if (!read_pattern(request, options))
         return false;
-    char error[WATCH_ERROR_BYTES];
-    enum sluice_status status = watch_check(request->subject, options, error);
-    if (status != SLUICE_OK)
-        sink_end(&self->watcher, status, error);
-    return status == SLUICE_OK;
+    if (!watch_check(&request->call, options))
+        sink_end(&self->watcher, request->call.status, request->call.why);
+    return !request->replied;
 }
 
 void watch__run(struct request *request)
 {
     struct event_stream *self = request->state;
     stream__open(&self->stream, request);
-    watch_start(&self->watcher, request->call.timeout_ms);
+    watch_start(&self->watcher, request->call.store.timeout_ms);
 }
 
 void lambda__log(struct request *request)
@@ -288,5 +279,5 @@ void lambda__log(struct request *request)
     if (self == NULL)
         return;
     stream__open(&self->stream, request);
-    watch_start_log(&self->watcher, request->key, request->call.timeout_ms);
+    watch_start_log(&self->watcher, request->key, request->call.store.timeout_ms);
 }

@@ -8,11 +8,10 @@
 
 #include "protocol/graph_time.h"
 
-static const char *const route_names[METRICS_ROUTE_COUNT] = {
-#define METRICS_ROUTE_NAME(name, text) [METRICS_##name] = text,
-    METRICS_ROUTES(METRICS_ROUTE_NAME)
-#undef METRICS_ROUTE_NAME
-};
+static const char *route_name(size_t route)
+{
+    return route < operation_count ? operation_table[route].path : "other";
+}
 
 /* Upper bounds in microseconds. */
 static const uint32_t bounds_us[METRICS_BUCKET_COUNT] = {50,    100,   250,    500,    1000,    2500,    5000,
@@ -31,11 +30,11 @@ void metrics_deinit(struct metrics *self)
     *self = (struct metrics){0};
 }
 
-void metrics_count(struct metrics *self, enum metrics_route route, unsigned status, uint64_t took_ns)
+void metrics_count(struct metrics *self, size_t route, unsigned status, uint64_t took_ns)
 {
     if (status >= METRICS_STATUS_MAX)
         status = 0;
-    self->requests[(size_t)route * METRICS_STATUS_MAX + status]++;
+    self->requests[route * METRICS_STATUS_MAX + status]++;
     struct metrics_histogram *latency = &self->latency[route];
     size_t bucket = 0;
     while (bucket < METRICS_BUCKET_COUNT && took_ns > bounds_us[bucket] * UINT64_C(1000))
@@ -70,7 +69,7 @@ static void emit_requests(const struct metrics *self, struct emit *out)
         for (size_t status = 0; status < METRICS_STATUS_MAX; status++) {
             uint64_t count = self->requests[route * METRICS_STATUS_MAX + status];
             if (count > 0)
-                emit_format(out, "sluice_http_requests_total{route=\"%s\",status=\"%zu\"} %llu\n", route_names[route],
+                emit_format(out, "sluice_http_requests_total{route=\"%s\",status=\"%zu\"} %llu\n", route_name(route),
                             status, (unsigned long long)count);
         }
     }
@@ -87,14 +86,14 @@ static void emit_latency(const struct metrics *self, struct emit *out)
         uint64_t below = 0;
         for (size_t i = 0; i < METRICS_BUCKET_COUNT; i++) {
             below += latency->buckets[i];
-            emit_format(out, "sluice_http_request_seconds_bucket{route=\"%s\",le=\"%g\"} %llu\n", route_names[route],
+            emit_format(out, "sluice_http_request_seconds_bucket{route=\"%s\",le=\"%g\"} %llu\n", route_name(route),
                         bounds_us[i] / 1e6, (unsigned long long)below);
         }
-        emit_format(out, "sluice_http_request_seconds_bucket{route=\"%s\",le=\"+Inf\"} %llu\n", route_names[route],
+        emit_format(out, "sluice_http_request_seconds_bucket{route=\"%s\",le=\"+Inf\"} %llu\n", route_name(route),
                     (unsigned long long)latency->count);
-        emit_format(out, "sluice_http_request_seconds_sum{route=\"%s\"} %.9f\n", route_names[route],
+        emit_format(out, "sluice_http_request_seconds_sum{route=\"%s\"} %.9f\n", route_name(route),
                     (double)latency->sum_ns / 1e9);
-        emit_format(out, "sluice_http_request_seconds_count{route=\"%s\"} %llu\n", route_names[route],
+        emit_format(out, "sluice_http_request_seconds_count{route=\"%s\"} %llu\n", route_name(route),
                     (unsigned long long)latency->count);
     }
 }

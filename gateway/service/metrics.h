@@ -5,57 +5,12 @@
 #include <stdint.h>
 
 #include "api/sluice.h"
+#include "gateway/service/operations.h"
 #include "gateway/text/emit.h"
 
-/* X(NAME, route as shown) */
-#define METRICS_ROUTES(X)                                                                                              \
-    X(OBJECT, "/v1/objects/{key}")                                                                                     \
-    X(UPLOAD, "/v1/uploads/{key}")                                                                                     \
-    X(LIST, "/v1/objects")                                                                                             \
-    X(HISTORY, "/v1/history/{key}")                                                                                    \
-    X(RANGE, "/v1/history")                                                                                            \
-    X(BACKUP, "/v1/backup")                                                                                            \
-    X(RESTORE, "/v1/restore")                                                                                          \
-    X(SNAPSHOT, "/v1/snapshot")                                                                                        \
-    X(BATCH, "/v1/batch")                                                                                              \
-    X(WATCH, "/v1/watch")                                                                                              \
-    X(POOLS, "/v1/pools")                                                                                              \
-    X(HOLD, "/v1/holds/{name}")                                                                                        \
-    X(HOLDS, "/v1/holds")                                                                                              \
-    X(POOL, "/v1/pools/{prefix}")                                                                                      \
-    X(LAMBDAS, "/v1/lambdas")                                                                                          \
-    X(LAMBDA, "/v1/lambdas/{name}")                                                                                    \
-    X(LAMBDA_ENABLE, "/v1/lambdas/{name}/enable")                                                                      \
-    X(LAMBDA_DISABLE, "/v1/lambdas/{name}/disable")                                                                    \
-    X(LAMBDA_ROLLBACK, "/v1/lambdas/{name}/rollback")                                                                  \
-    X(LAMBDA_CANARY, "/v1/lambdas/{name}/canary")                                                                      \
-    X(LAMBDA_PROMOTE, "/v1/lambdas/{name}/promote")                                                                    \
-    X(LAMBDA_REPLAY, "/v1/lambdas/{name}/replay")                                                                      \
-    X(LAMBDA_SKIP, "/v1/lambdas/{name}/skip")                                                                          \
-    X(LAMBDA_CONFIG, "/v1/lambdas/{name}/config")                                                                      \
-    X(LAMBDA_LOG, "/v1/lambdas/{name}/log")                                                                            \
-    X(LAMBDA_KEYS, "/v1/lambda-keys")                                                                                  \
-    X(LAMBDA_KEY, "/v1/lambda-keys/{name}")                                                                            \
-    X(GRAPHS, "/v1/graphs")                                                                                            \
-    X(GRAPH, "/v1/graphs/{name}")                                                                                      \
-    X(NODES, "/v1/cluster/nodes")                                                                                      \
-    X(NODE, "/v1/cluster/nodes/{id}")                                                                                  \
-    X(NODE_REPLACE, "/v1/cluster/nodes/{id}/replace")                                                                  \
-    X(RECOVER, "/v1/cluster/recover")                                                                                  \
-    X(TRANSFER, "/v1/cluster/transfer")                                                                                \
-    X(CLUSTER, "/v1/cluster")                                                                                          \
-    X(HEALTH, "/healthz")                                                                                              \
-    X(READY, "/readyz")                                                                                                \
-    X(METRICS, "/metrics")                                                                                             \
-    X(OPENAPI, "/openapi.yaml")                                                                                        \
-    X(NONE, "other")
-
-enum metrics_route {
-#define METRICS_ROUTE_ENUM(name, text) METRICS_##name,
-    METRICS_ROUTES(METRICS_ROUTE_ENUM)
-#undef METRICS_ROUTE_ENUM
-        METRICS_ROUTE_COUNT
-};
+/* A route is counted under the index of the first operation with its path. */
+#define METRICS_ROUTE_COUNT OPERATIONS_MAX
+#define METRICS_OTHER       (METRICS_ROUTE_COUNT - 1)
 
 #define METRICS_STATUS_MAX   600
 #define METRICS_BUCKET_COUNT 14
@@ -73,7 +28,7 @@ struct metrics {
 };
 enum sluice_status metrics_init(struct metrics *self) SLUICE_MUST_CHECK;
 void metrics_deinit(struct metrics *self);
-void metrics_count(struct metrics *self, enum metrics_route route, unsigned status, uint64_t took_ns);
+void metrics_count(struct metrics *self, size_t route, unsigned status, uint64_t took_ns);
 void metrics_emit(const struct metrics *self, const struct sluice_figures *figures, uint64_t memory, bool ready,
                   struct emit *out);
 /* What the nodes say of themselves in the answer to GET /v1/cluster. */

@@ -42,28 +42,24 @@ static const char *form_error(const struct sluice_watch_options *options)
     return why != NULL ? why : sluice_filter_error(&options->filter);
 }
 
-enum sluice_status watch_check(const struct auth_subject *subject, struct sluice_watch_options *options,
-                               char error[WATCH_ERROR_BYTES])
+bool watch_check(struct service_call *call, struct sluice_watch_options *options)
 {
     const char *why = form_error(options);
-    (void)snprintf(error, WATCH_ERROR_BYTES, "%s", why != NULL ? why : "there is no memory for this pattern now");
     if (why != NULL)
-        return SLUICE_INVALID;
+        return service_refuse(call, SLUICE_INVALID, "%s", why);
+    char error[WATCH_ERROR_BYTES] = "there is no memory for this pattern now";
     struct pattern *pattern;
     enum sluice_status status =
-        pattern_compile(options->kind, options->pattern, options->pattern_size, &pattern, error, WATCH_ERROR_BYTES);
+        pattern_compile(options->kind, options->pattern, options->pattern_size, &pattern, error, sizeof(error));
     if (status != SLUICE_OK)
-        return status;
+        return service_refuse(call, status, "%s", error);
     /* What every match begins with has to lie where the token may read. */
     size_t size;
     const char *prefix = pattern_prefix(pattern, &size);
-    status = options->kind == KIND_KEY ? auth_key(subject, AUTH_READ, prefix, size, &why)
-                                       : auth_prefix(subject, AUTH_READ, prefix, size, &why);
-    options->admin = auth_internal(prefix, size);
+    bool allowed = service_authorize(call, options->kind == KIND_KEY ? PARAMETER_KEY : PARAMETER_PREFIX, prefix, size);
+    options->admin = call->store.admin;
     pattern_destroy(pattern);
-    if (status != SLUICE_OK)
-        (void)snprintf(error, WATCH_ERROR_BYTES, "%s", why);
-    return status;
+    return allowed;
 }
 
 /* --- One client --------------------------------------------------------------------------------------------------- */

@@ -3,7 +3,7 @@
 #ifndef GATEWAY_SERVICE_WATCH_H
 #define GATEWAY_SERVICE_WATCH_H
 
-#include "gateway/service/service.h"
+#include "gateway/service/call.h"
 
 #define WATCH_CURSOR_BYTES_MAX 512u
 #define WATCH_ERROR_BYTES      256u
@@ -43,9 +43,8 @@ struct watcher {
     struct service_timer timer;      /* until it is opened */
 };
 
-/* Validates and authorizes a request, and sets `admin`. On failure `error` names the cause. */
-enum sluice_status watch_check(const struct auth_subject *subject, struct sluice_watch_options *options,
-                               char error[WATCH_ERROR_BYTES]) SLUICE_MUST_CHECK;
+/* Validates and authorizes a request, and sets `admin`. False: the call is refused. */
+bool watch_check(struct service_call *call, struct sluice_watch_options *options);
 /* After watch_check. It ends with UNAVAILABLE unless it reaches all shards within `timeout_ms` (0: 5 s). The sink may
  * be called before this returns. */
 void watch_start(struct watcher *self, uint32_t timeout_ms);

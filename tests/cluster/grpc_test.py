@@ -762,7 +762,7 @@ def check_generic(messages, make_stub):
     each = client()
     generic = Generic(each.channel, messages, make_stub(each.channel))
     assert generic.services() == ["grpc.health.v1.Health", "grpc.reflection.v1.ServerReflection", "grpc.reflection.v1alpha.ServerReflection",
-                                  "sluice.v1.Cluster", "sluice.v1.Holds", "sluice.v1.Lambdas", "sluice.v1.Store"]
+                                  *sorted(service.full_name for service in pb.DESCRIPTOR.services_by_name.values())]
     before = generic.call("sluice.v1.Store", "List", {"prefix": "generic/"}).get("objects", [])
     written = generic.call("sluice.v1.Store", "Put", {"key": f"generic/{len(before)}", "data": "bW9v", "contentType": "text/plain"})
     assert written["version"] == "1" and written["created"]

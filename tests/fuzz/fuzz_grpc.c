@@ -1,19 +1,23 @@
-/* Any bytes as a request of any method, in two pieces: no crash, no leak, and what passes the checks is what the store
- * may be given. */
+/* Any bytes as a request of any method, in two pieces: no crash, no leak, and what is decoded can be given to the
+ * rules. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "core/base/panic.h"
 #include "core/base/text.h"
 #include "gateway/grpc/convert.h"
+#include "gateway/grpc/document.h"
 #include "gateway/grpc/protowire.h"
 #include "gateway/grpc/reflection.h"
+#include "gateway/service/rules.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void check_operation(const struct sluice_operation *operation)
 {
-    ASSERT(text_key_error(operation->key, operation->key_size) == NULL);
+    ASSERT(text_utf8_valid(operation->key, operation->key_size));
+    if (rules_operation(operation) != NULL)
+        return;
     ASSERT(operation->content_type_size <= 255);
     ASSERT(operation->if_match + operation->if_absent + operation->if_present <= 1);
 }
@@ -36,12 +40,12 @@ static void try_delete(const ProtobufCMessage *message)
 
 static void try_batch(const ProtobufCMessage *message)
 {
-    static struct sluice_operation operations[CONVERT_OPERATIONS_MAX];
+    static struct sluice_operation operations[LIMIT_BATCH_OPERATIONS];
     const Sluice__V1__BatchRequest *batch = (const Sluice__V1__BatchRequest *)message;
     struct sluice_write write;
-    if (batch->n_operations > CONVERT_OPERATIONS_MAX || convert_batch(batch, operations, &write) != NULL)
+    if (batch->n_operations > LIMIT_BATCH_OPERATIONS || convert_batch(batch, operations, &write) != NULL)
         return;
-    ASSERT(write.operation_count > 0);
+    ASSERT(write.operation_count > 0 || rules_write(&write) != NULL);
     for (size_t i = 0; i < write.operation_count; i++)
         check_operation(&operations[i]);
 }
@@ -49,8 +53,8 @@ static void try_batch(const ProtobufCMessage *message)
 static void try_get(const ProtobufCMessage *message)
 {
     struct sluice_get get;
-    if (convert_get((const Sluice__V1__GetRequest *)message, &get) == NULL)
-        ASSERT(text_key_error(get.key, get.key_size) == NULL && (get.version == 0 || get.at_ns == 0));
+    if (convert_get((const Sluice__V1__GetRequest *)message, &get) == NULL && rules_get(&get) == NULL)
+        ASSERT(text_utf8_valid(get.key, get.key_size) && (get.version == 0 || get.at_ns == 0));
 }
 
 static void try_list(const ProtobufCMessage *message)
@@ -64,21 +68,21 @@ static void try_history(const ProtobufCMessage *message)
 {
     struct sluice_history history;
     if (convert_history((const Sluice__V1__HistoryRequest *)message, &history) == NULL)
-        ASSERT(text_key_error(history.key, history.key_size) == NULL);
+        ASSERT(text_utf8_valid(history.key, history.key_size));
 }
 
 static void try_snapshot(const ProtobufCMessage *message)
 {
-    static const char *names[CONVERT_NAMES_MAX];
-    static size_t sizes[CONVERT_NAMES_MAX];
+    static const char *names[LIMIT_SNAPSHOT_NAMES];
+    static size_t sizes[LIMIT_SNAPSHOT_NAMES];
     const Sluice__V1__SnapshotRequest *request = (const Sluice__V1__SnapshotRequest *)message;
     size_t keys = request->n_keys;
     struct sluice_snapshot snapshot;
-    if (keys + request->n_prefixes > CONVERT_NAMES_MAX ||
+    if (keys + request->n_prefixes > LIMIT_SNAPSHOT_NAMES ||
         convert_snapshot(request, names, sizes, names + keys, sizes + keys, &snapshot) != NULL)
         return;
     for (size_t i = 0; i < snapshot.key_count; i++)
-        ASSERT(text_key_error(snapshot.keys[i], snapshot.key_sizes[i]) == NULL);
+        ASSERT(text_utf8_valid(snapshot.keys[i], snapshot.key_sizes[i]));
 }
 
 static void try_watch(const ProtobufCMessage *message)
@@ -99,6 +103,16 @@ static void try_reflection(const ProtobufCMessage *message)
     bytes_free(&out);
 }
 
+static void try_arguments(const ProtobufCMessage *message)
+{
+    for (unsigned i = 0; i < message->descriptor->n_fields; i++) {
+        const ProtobufCFieldDescriptor *field = &message->descriptor->fields[i];
+        json_t *value = document_has(message, field) ? document_field(message, field) : json_null();
+        ASSERT(value != NULL);
+        json_decref(value);
+    }
+}
+
 static const struct {
     const ProtobufCMessageDescriptor *descriptor;
     void (*try)(const ProtobufCMessage *message);
@@ -113,6 +127,9 @@ static const struct {
     {&sluice__v1__snapshot_request__descriptor, try_snapshot, 0},
     {&sluice__v1__watch_request__descriptor, try_watch, 0},
     {&grpc__reflection__v1alpha__server_reflection_request__descriptor, try_reflection, 0},
+    {&sluice__v1__recover_request__descriptor, try_arguments, 0},
+    {&sluice__v1__replace_node_request__descriptor, try_arguments, 0},
+    {&sluice__v1__share_request__descriptor, try_arguments, 0},
 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

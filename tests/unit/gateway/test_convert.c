@@ -1,7 +1,9 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
+#include "core/base/text.h"
 #include "gateway/grpc/convert.h"
+#include "gateway/service/rules.h"
 
 #define TEXT(text) ((char *)(uintptr_t)(text))
 
@@ -41,7 +43,10 @@ static const char *put_error(void (*spoil)(Sluice__V1__PutRequest *))
     struct sluice_write write;
     put.key = TEXT("k");
     spoil(&put);
-    return convert_put(&put, &operation, &write);
+    const char *error = convert_put(&put, &operation, &write);
+    error = error != NULL ? error : text_key_error(operation.key, operation.key_size);
+    error = error != NULL ? error : rules_operation(&operation);
+    return error != NULL ? error : rules_write(&write);
 }
 
 static void nothing(Sluice__V1__PutRequest *put)
@@ -135,7 +140,8 @@ Test(convert, a_batch_takes_operations_in_their_order)
     second.kind_case = SLUICE__V1__OPERATION__KIND__NOT_SET;
     cr_assert_not_null(convert_batch(&batch, out, &write));
     batch.n_operations = 0;
-    cr_assert_not_null(convert_batch(&batch, out, &write));
+    cr_assert_null(convert_batch(&batch, out, &write));
+    cr_assert_not_null(rules_write(&write));
 }
 
 Test(convert, a_get_is_by_version_or_by_time)
@@ -153,7 +159,8 @@ Test(convert, a_get_is_by_version_or_by_time)
     cr_assert(out.at_ns == 99 && !out.by_object_time && out.stable && out.head);
     cr_assert(out.offset == 10 && out.length == 20 && out.call.after_ns == 5 && out.version == 0);
     get.version = 3;
-    cr_assert_not_null(convert_get(&get, &out));
+    cr_assert_null(convert_get(&get, &out));
+    cr_assert_not_null(rules_get(&out));
     get.at_ns = 0;
     cr_assert_null(convert_get(&get, &out));
     get.clock = SLUICE__V1__CLOCK__OBJECT;
@@ -184,7 +191,8 @@ Test(convert, a_list_has_a_delimiter_of_one_character_and_a_bounded_limit)
     cr_assert_not_null(convert_list(&list, &out));
     list.delimiter = TEXT("");
     list.limit = 10001;
-    cr_assert_not_null(convert_list(&list, &out));
+    cr_assert_null(convert_list(&list, &out));
+    cr_assert_not_null(rules_list(&out));
 }
 
 Test(convert, a_snapshot_names_keys_and_prefixes)
@@ -203,10 +211,9 @@ Test(convert, a_snapshot_names_keys_and_prefixes)
     cr_assert(out.key_count == 2 && out.prefix_count == 1 && out.at_ns == 7);
     cr_assert_str_eq(out.keys[1], "b/c");
     cr_assert(out.key_sizes[1] == 3 && out.prefix_sizes[0] == 0);
-    keys[0] = TEXT("a//b");
-    cr_assert_not_null(convert_snapshot(&snapshot, names, sizes, names + 2, sizes + 2, &out));
     snapshot.n_keys = snapshot.n_prefixes = 0;
-    cr_assert_not_null(convert_snapshot(&snapshot, names, sizes, names, sizes, &out));
+    cr_assert_null(convert_snapshot(&snapshot, names, sizes, names, sizes, &out));
+    cr_assert_not_null(rules_snapshot(&out));
 }
 
 Test(convert, a_watch_has_exactly_one_pattern)

@@ -66,15 +66,15 @@ Test(grpc_request, a_large_document_is_left_out_of_the_trailers)
 
 Test(grpc_request, a_deadline_becomes_a_timeout_of_at_most_a_minute)
 {
-    struct rpc rpc = {.deadline_ns = UINT64_MAX, .after_ns = 7};
-    cr_assert_eq(rpc_call(&rpc).timeout_ms, 0);
-    cr_assert_eq(rpc_call(&rpc).after_ns, 7);
+    struct rpc rpc = {.deadline_ns = UINT64_MAX, .call.store.after_ns = 7};
+    cr_assert_eq(rpc_call(&rpc)->store.timeout_ms, 0);
+    cr_assert_eq(rpc_call(&rpc)->store.after_ns, 7);
     rpc.deadline_ns = clock_monotonic_ns() + 3 * NS_PER_S;
-    cr_assert(rpc_call(&rpc).timeout_ms > 2000 && rpc_call(&rpc).timeout_ms <= 3000);
+    cr_assert(rpc_call(&rpc)->store.timeout_ms > 2000 && rpc_call(&rpc)->store.timeout_ms <= 3000);
     rpc.deadline_ns = clock_monotonic_ns() + 3600 * NS_PER_S;
-    cr_assert_eq(rpc_call(&rpc).timeout_ms, 60000);
+    cr_assert_eq(rpc_call(&rpc)->store.timeout_ms, 60000);
     rpc.deadline_ns = 1;
-    cr_assert_eq(rpc_call(&rpc).timeout_ms, 1, "nothing left is not the default");
+    cr_assert_eq(rpc_call(&rpc)->store.timeout_ms, 1, "nothing left is not the default");
 }
 
 static struct slice slice(const char *text)
@@ -85,14 +85,14 @@ static struct slice slice(const char *text)
 Test(grpc_request, metadata_is_read_and_what_is_wrong_refuses_the_call)
 {
     static const struct rpc_method method = {.path = "/x"};
-    struct rpc_shared shared = {.auth = auth_create_open()};
+    struct rpc_shared shared = {0};
     const char *why = NULL;
     char text[32];
     struct rpc rpc = {.method = &method, .shared = &shared};
     rpc__metadata(&rpc, slice("sluice-after"), slice("2026-01-01T00:00:00Z"));
     rpc__metadata(&rpc, slice("user-agent"), slice("sluice-after"));
     cr_assert_eq(rpc__admit(&rpc, &why), SLUICE_OK);
-    cr_assert_eq(rpc.after_ns, UINT64_C(1767225600000000000));
+    cr_assert_eq(rpc.call.store.after_ns, UINT64_C(1767225600000000000));
 
     rpc = (struct rpc){.method = &method, .shared = &shared};
     rpc__metadata(&rpc, slice("sluice-after"), slice("soon"));
@@ -101,7 +101,6 @@ Test(grpc_request, metadata_is_read_and_what_is_wrong_refuses_the_call)
     snprintf(text, sizeof(text), "%llu", (unsigned long long)(clock_realtime_ns() + 10 * NS_PER_S));
     rpc__metadata(&rpc, slice("sluice-after"), slice(text));
     cr_assert_eq(rpc__admit(&rpc, &why), SLUICE_OK, "the nodes judge a future time: the gateway's clock may be wrong");
-    auth_destroy((struct auth *)(uintptr_t)shared.auth);
 }
 
 Test(grpc_request, a_trace_context_that_is_malformed_or_came_twice_is_none)

@@ -54,8 +54,6 @@ Test(http_control, a_form_that_is_wrong_says_how)
     expect_upload(400, "name", "/v1/lambdas", FORM, PART("file", "\177ELF") END);
     expect_upload(400, "no JSON object", "/v1/lambdas", FORM, PART("file", "\177ELF") PART("manifest", "{") END);
     expect_upload(400, "no JSON object", "/v1/lambdas", FORM, PART("file", "\177ELF") PART("manifest", "[]") END);
-    expect_upload(400, "differ", "/v1/lambdas?name=b", FORM,
-                  PART("file", "\177ELF") PART("manifest", "{\"name\":\"a\"}") END);
     expect_upload(400, "no other", "/v1/lambdas?name=b", FORM, PART("file", "\177ELF") PART("extra", "x") END);
     expect_upload(400, "twice", "/v1/lambdas?name=b", FORM, PART("file", "\177ELF") PART("file", "\177ELF") END);
     expect_upload(400, "malformed", "/v1/lambdas?name=b", FORM, PART("file", "\177ELF"));

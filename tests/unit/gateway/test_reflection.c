@@ -3,6 +3,7 @@
 
 #include "gateway/grpc/protowire.h"
 #include "gateway/grpc/reflection.h"
+#include "protocol/descriptors.h"
 
 typedef Grpc__Reflection__V1alpha__ServerReflectionRequest request_type;
 typedef Grpc__Reflection__V1alpha__ServerReflectionResponse response_type;
@@ -60,10 +61,13 @@ Test(reflection, lists_all_services)
     size_t count = sizeof(wanted) / sizeof(wanted[0]);
     response_type *response = ask(REQUEST(LIST_SERVICES), "*");
     cr_assert_eq(response->message_response_case, RESPONSE(LIST_SERVICES_RESPONSE));
-    cr_assert_eq(response->list_services_response->n_service, count);
+    size_t listed = response->list_services_response->n_service, own = 0;
+    while (api_services[own] != NULL)
+        own++;
+    cr_assert_eq(listed, own + 3);
     for (size_t i = 0; i < count; i++) {
         bool found = false;
-        for (size_t j = 0; j < count; j++)
+        for (size_t j = 0; j < listed; j++)
             found |= strcmp(response->list_services_response->service[j]->name, wanted[i]) == 0;
         cr_assert(found, "%s", wanted[i]);
     }

@@ -3,7 +3,7 @@
 #ifndef GATEWAY_SAMPLE_H
 #define GATEWAY_SAMPLE_H
 
-#include "gateway/http/http__.h"
+#include "api/sluice.h"
 
 struct sample {
     /* The current range of `versions` and those after it; borrowed from the request. */
@@ -15,12 +15,14 @@ struct sample {
     bool seeking; /* the query looks for the first change after instant_ns, which is not sent */
 };
 
-/* Reads the parameters; `history` holds the other ones. False: it has replied. */
-bool sample__init(struct sample *self, struct request *request, const struct sluice_history *history, bool streamed);
-bool sample__active(const struct sample *self);
+/* `history` holds the other parameters; `versions` is borrowed, and NULL if there are none. `has_from`: a start was
+ * given, if only 1970. Returns NULL, or a static error message. */
+const char *sample_init(struct sample *self, const struct sluice_history *history, bool has_from, uint64_t step_ns,
+                        const char *versions);
+bool sample_active(const struct sample *self);
 /* Turns the request's query into the next one of the series. */
-void sample__narrow(const struct sample *self, struct sluice_history *query);
+void sample_narrow(const struct sample *self, struct sluice_history *query);
 /* Takes the last page of that query; a query for a step has only one. False: the series is complete. */
-bool sample__advance(struct sample *self, const struct sluice_answer *answer);
+bool sample_advance(struct sample *self, const struct sluice_answer *answer);
 
 #endif

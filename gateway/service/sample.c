@@ -1,6 +1,8 @@
-#include "gateway/http/sample.h"
+#include "gateway/service/sample.h"
 
 #include <string.h>
+
+#include "gateway/text/parse.h"
 
 /* Reads "7" or "7-9". Returns the comma or the end that follows it, or NULL if it is malformed. */
 static const char *read_range(const char *text, const char *end, uint64_t *first, uint64_t *last)
@@ -14,10 +16,9 @@ static const char *read_range(const char *text, const char *end, uint64_t *first
     return numbers && *first >= 1 && *first <= *last ? stop : NULL;
 }
 
-static const char *check_versions(const struct sample *self, const struct request *request)
+static const char *check_versions(const struct sample *self, const struct sluice_history *history, bool has_from)
 {
-    if (self->step_ns != 0 || request->object_clock || request__parameter(request, "from", NULL) != NULL ||
-        request__parameter(request, "to", NULL) != NULL)
+    if (self->step_ns != 0 || self->event_time || has_from || history->version_to != 0 || self->to_ns != 0)
         return "versions cannot be combined with from, to, step or clock=object";
     uint64_t first, last;
     for (const char *text = self->versions;; text++) {
@@ -29,47 +30,39 @@ static const char *check_versions(const struct sample *self, const struct reques
     }
 }
 
-static const char *check_step(const struct sample *self, const struct request *request,
-                              const struct sluice_history *history)
+static const char *check_step(const struct sample *self, const struct sluice_history *history, bool has_from)
 {
-    if (request__parameter(request, "from", NULL) == NULL || history->version_from != 0 || self->to_ns == 0)
+    if (!has_from || history->version_from != 0 || self->to_ns == 0)
         return "step needs from and to, both as times";
     return self->instant_ns > self->to_ns ? "from must not be later than to" : NULL;
 }
 
-bool sample__init(struct sample *self, struct request *request, const struct sluice_history *history, bool streamed)
+const char *sample_init(struct sample *self, const struct sluice_history *history, bool has_from, uint64_t step_ns,
+                        const char *versions)
 {
-    size_t size;
     *self = (struct sample){
-        .versions = request__parameter(request, "versions", &size),
+        .versions = versions,
+        .versions_end = versions != NULL ? versions + strlen(versions) : NULL,
+        .step_ns = step_ns,
         .to_ns = history->time_to_ns,
         .instant_ns = history->time_from_ns,
         .event_time = history->by_object_time,
+        /* No version has the time 0, which to a query means that there is no bound. */
+        .seeking = step_ns != 0 && history->time_from_ns == 0,
     };
-    if (self->versions != NULL)
-        self->versions_end = self->versions + size;
-    if (!request__number(request, "step", 1, INT64_MAX, &self->step_ns))
-        return false;
-    if (!sample__active(self))
-        return true;
-    const char *why = self->versions != NULL ? check_versions(self, request) : check_step(self, request, history);
+    if (!sample_active(self))
+        return NULL;
     if (history->descending || history->cursor != NULL)
-        why = "step and versions cannot be combined with order=desc or cursor";
-    if (!streamed)
-        why = "step and versions need \"Accept: multipart/mixed\" or \"Accept: application/x-ndjson\"";
-    if (why != NULL)
-        reply__problem(request, SLUICE_INVALID, "%s", why);
-    /* No version has the time 0, which to a query means that there is no bound. */
-    self->seeking = self->step_ns != 0 && self->instant_ns == 0;
-    return why == NULL;
+        return "step and versions cannot be combined with order=desc or cursor";
+    return versions != NULL ? check_versions(self, history, has_from) : check_step(self, history, has_from);
 }
 
-bool sample__active(const struct sample *self)
+bool sample_active(const struct sample *self)
 {
     return self->versions != NULL || self->step_ns != 0;
 }
 
-void sample__narrow(const struct sample *self, struct sluice_history *query)
+void sample_narrow(const struct sample *self, struct sluice_history *query)
 {
     if (self->versions != NULL) {
         (void)read_range(self->versions, self->versions_end, &query->version_from, &query->version_to);
@@ -104,7 +97,7 @@ static bool advance_grid(struct sample *self, const struct sluice_answer *answer
     return true;
 }
 
-bool sample__advance(struct sample *self, const struct sluice_answer *answer)
+bool sample_advance(struct sample *self, const struct sluice_answer *answer)
 {
     if (self->step_ns != 0)
         return advance_grid(self, answer);

@@ -1,0 +1,189 @@
+/* Checks arguments against the parameters in the table of operations, and hands them to handlers. */
+#include <string.h>
+
+#include "core/base/clock.h"
+#include "core/base/text.h"
+#include "gateway/service/call.h"
+#include "gateway/text/parse.h"
+
+#define NAME_BYTES_MAX 255u
+
+static bool expected(struct service_call *self, const struct parameter *parameter, const char *what)
+{
+    const char *hint = parameter->hint;
+    return service_refuse(self, SLUICE_INVALID, "%s is %s%s%s", parameter->name, what, hint != NULL ? ": " : "",
+                          hint != NULL ? hint : "");
+}
+
+static bool in_range(const struct parameter *parameter, const json_t *value)
+{
+    uint64_t number = (uint64_t)json_integer_value(value);
+    return json_is_integer(value) && number >= parameter->low && number <= parameter->high;
+}
+
+static bool out_of_range(struct service_call *self, const struct parameter *parameter, const char *what)
+{
+    char text[96];
+    (void)snprintf(text, sizeof(text), "%s from %llu to %llu", what, (unsigned long long)parameter->low,
+                   (unsigned long long)parameter->high);
+    return expected(self, parameter, text);
+}
+
+static bool check_list(struct service_call *self, const struct parameter *parameter, const json_t *list)
+{
+    bool texts = parameter->type == PARAMETER_TEXTS;
+    if (!json_is_array(list))
+        return expected(self, parameter, texts ? "a list of texts" : "a list of numbers");
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        if (texts && !json_is_string(json_array_get(list, i)))
+            return service_refuse(self, SLUICE_INVALID, "%s[%zu]: it is no text", parameter->name, i);
+        if (!texts && !in_range(parameter, json_array_get(list, i)))
+            return out_of_range(self, parameter, "a list of numbers");
+    }
+    return true;
+}
+
+static bool check_choice(struct service_call *self, const struct parameter *parameter, const char *text)
+{
+    for (size_t i = 0; text != NULL && parameter->choices[i] != NULL; i++)
+        if (strcmp(text, parameter->choices[i]) == 0)
+            return true;
+    return service_refuse(self, SLUICE_INVALID, "%s is %s or %s", parameter->name, parameter->choices[0],
+                          parameter->choices[1]);
+}
+
+/* Drops the leading slash of a key, a prefix or a pool. */
+static bool check_path(struct service_call *self, const struct parameter *parameter, json_t *value)
+{
+    const char *text = json_string_value(value);
+    size_t size = json_string_length(value);
+    bool slash = size > 0 && text[0] == '/';
+    const char *error = text_key_error(text + slash, size - slash);
+    if (parameter->type == PARAMETER_PREFIX && size - slash > KEY_BYTES_MAX)
+        return service_refuse(self, SLUICE_INVALID, "a prefix is at most 1,024 bytes long, like a key");
+    if (parameter->type == PARAMETER_POOL && error != NULL && !(slash && size == 1))
+        return service_refuse(self, SLUICE_INVALID, "a pool's prefix is spelled like a key: %s", error);
+    if (parameter->type == PARAMETER_KEY && error != NULL)
+        return service_refuse(self, SLUICE_INVALID, "the key is malformed: %s", error);
+    return !slash || json_string_setn_nocheck(value, text + 1, size - 1) == 0 || service_no_memory(self);
+}
+
+static bool check(struct service_call *self, const struct parameter *parameter, json_t *value)
+{
+    const char *text = json_string_value(value);
+    size_t size = json_string_length(value);
+    switch (parameter->type) {
+    case PARAMETER_TEXT:
+        return text != NULL || expected(self, parameter, "a text");
+    case PARAMETER_NAME:
+        return (text != NULL && size <= NAME_BYTES_MAX && memchr(text, '/', size) == NULL &&
+                text_key_error(text, size) == NULL) ||
+               expected(self, parameter, "1 to 255 bytes of UTF-8 without a slash");
+    case PARAMETER_KEY:
+    case PARAMETER_PREFIX:
+    case PARAMETER_POOL:
+        return text != NULL ? check_path(self, parameter, value) : expected(self, parameter, "a text");
+    case PARAMETER_FLAG:
+        return json_is_boolean(value) || expected(self, parameter, "true or false");
+    case PARAMETER_NUMBER:
+        return in_range(parameter, value) || out_of_range(self, parameter, "a number");
+    case PARAMETER_FRACTION:
+        return (json_number_value(value) > 0 && json_number_value(value) < 1) ||
+               expected(self, parameter, "more than 0 and less than 1");
+    case PARAMETER_CHOICE:
+        return check_choice(self, parameter, text);
+    case PARAMETER_TEXTS:
+    case PARAMETER_NUMBERS:
+        return check_list(self, parameter, value);
+    case PARAMETER_DOCUMENT:
+        return (text != NULL && strlen(text) == size) ||
+               expected(self, parameter, "a JSON object, without a zero byte");
+    case PARAMETER_TIME:
+    case PARAMETER_BYTES:
+        break;
+    }
+    return true;
+}
+
+bool service_time_text(struct service_call *self, const char *name, const char *text, size_t size, uint64_t *out)
+{
+    if (clock_parse(text, size, out) && *out > 0)
+        return true;
+    return service_refuse(self, SLUICE_INVALID,
+                          "%s is a time: RFC 3339 with a zone (2026-11-23T02:40:00.5Z) or nanoseconds since 1970",
+                          name);
+}
+
+bool service_time(struct service_call *self, const char *name, const json_t *value, uint64_t *out)
+{
+    char digits[EMIT_U64_BYTES] = "";
+    if (json_is_string(value))
+        return service_time_text(self, name, json_string_value(value), json_string_length(value), out);
+    if (json_integer_value(value) > 0)
+        emit_u64_text((uint64_t)json_integer_value(value), digits);
+    return service_time_text(self, name, digits, strlen(digits), out);
+}
+
+bool service_argument(struct service_call *self, const struct parameter *parameter, json_t *value)
+{
+    if (parameter->type == PARAMETER_TIME && json_is_null(value))
+        return true;
+    if (parameter->type == PARAMETER_TIME && value != NULL) {
+        uint64_t time_ns = 0;
+        bool good = service_time(self, parameter->name, value, &time_ns);
+        json_decref(value);
+        if (!good)
+            return false;
+        value = json_integer((json_int_t)time_ns);
+    }
+    if (value != NULL && !check(self, parameter, value)) {
+        json_decref(value);
+        return false;
+    }
+    if (self->arguments == NULL)
+        self->arguments = json_object();
+    return json_object_set_new_nocheck(self->arguments, parameter->name, value) == 0 || service_no_memory(self);
+}
+
+bool service_argument_text(struct service_call *self, const struct parameter *parameter, const char *text, size_t size)
+{
+    uint64_t number;
+    if (parameter->type == PARAMETER_NUMBER && parse_u64(text, size, &number))
+        return service_argument(self, parameter, json_integer((json_int_t)number));
+    if (parameter->type == PARAMETER_FLAG && (strcmp(text, "true") == 0 || strcmp(text, "false") == 0))
+        return service_argument(self, parameter, json_boolean(text[0] == 't'));
+    return service_argument(self, parameter, json_stringn_nocheck(text, size));
+}
+
+const char *service_text(const struct service_call *self, const char *name)
+{
+    return json_string_value(json_object_get(self->arguments, name));
+}
+
+uint64_t service_number(const struct service_call *self, const char *name)
+{
+    return (uint64_t)json_integer_value(json_object_get(self->arguments, name));
+}
+
+bool service_flag(const struct service_call *self, const char *name)
+{
+    return json_is_true(json_object_get(self->arguments, name));
+}
+
+bool service_chose(const struct service_call *self, const char *name, const char *choice)
+{
+    const char *text = service_text(self, name);
+    return text != NULL && strcmp(text, choice) == 0;
+}
+
+json_t *service_object(struct service_call *self, const char *what, const char *text, size_t size)
+{
+    json_error_t where;
+    json_t *json = json_loadb(text, size, JSON_REJECT_DUPLICATES, &where);
+    if (json_is_object(json))
+        return json;
+    (void)service_refuse(self, SLUICE_INVALID, "%s is no JSON object: line %d, column %d: %s", what, where.line,
+                         where.column, json == NULL ? where.text : "another type");
+    json_decref(json);
+    return NULL;
+}

@@ -1,0 +1,109 @@
+#include "gateway/service/call.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+bool service_refuse(struct service_call *self, enum sluice_status status, const char *format, ...)
+{
+    char why[SERVICE_WHY_BYTES]; /* an argument may be self->why */
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(why, sizeof(why), format, arguments);
+    va_end(arguments);
+    memcpy(self->why, why, strlen(why) + 1);
+    self->status = status;
+    return false;
+}
+
+bool service_no_memory(struct service_call *self)
+{
+    return service_refuse(self, SLUICE_MEMORY, "there is no memory for this request now; try again");
+}
+
+void service_fail(struct service_call *self, sluice_done done, void *arg)
+{
+    char why[SERVICE_WHY_BYTES]; /* `done` may free the call */
+    memcpy(why, self->why, sizeof(why));
+    done(arg, &(struct sluice_answer){.status = self->status, .detail = why});
+}
+
+void service_succeed(struct service_call *self, const char *json)
+{
+    self->done(self->arg, &(struct sluice_answer){.status = SLUICE_OK, .detail = "", .json = json});
+}
+
+bool service_admit(struct service_call *self, const char *authorization, size_t size)
+{
+    const struct operation *operation = self->operation;
+    const char *why = NULL;
+    if (operation->scope == SCOPE_PUBLIC)
+        return true;
+    enum sluice_status status = auth_login(self->service->auth, authorization, size, &self->subject, &why);
+    if (status == SLUICE_OK && operation->scope == SCOPE_EVERYTHING) {
+        status = auth_everything(self->subject, operation->role, &why);
+        self->store.admin = operation->role == AUTH_ADMIN;
+    }
+    if (status == SLUICE_OK && operation->scope == SCOPE_ANYWHERE)
+        status = auth_anywhere(self->subject, operation->role, &why);
+    return status == SLUICE_OK || service_refuse(self, status, "%s", why);
+}
+
+bool service_authorize(struct service_call *self, enum parameter_type type, const char *name, size_t size)
+{
+    const enum auth_role role = self->operation->role;
+    const char *why = NULL;
+    enum sluice_status status = type == PARAMETER_KEY    ? auth_key(self->subject, role, name, size, &why)
+                                : type == PARAMETER_POOL ? auth_pool(self->subject, role, name, size, &why)
+                                                         : auth_prefix(self->subject, role, name, size, &why);
+    if (status != SLUICE_OK)
+        return service_refuse(self, status, "%s", why);
+    self->store.admin |= auth_internal(name, size);
+    return true;
+}
+
+bool service_authorize_target(struct service_call *self)
+{
+    if (self->operation->scope != SCOPE_TARGET)
+        return true;
+    const struct parameter *target = &self->operation->parameters[0];
+    const char *name = service_text(self, target->name);
+    name = name != NULL ? name : "";
+    return service_authorize(self, target->type, name, strlen(name));
+}
+
+static bool has_required(struct service_call *self)
+{
+    const struct parameter *parameter = self->operation->parameters;
+    for (; parameter != NULL && parameter->name != NULL; parameter++) {
+        if (!parameter->required || json_object_get(self->arguments, parameter->name) != NULL)
+            continue;
+        const char *hint = parameter->type == PARAMETER_POOL ? "the root pool is /" : parameter->hint;
+        return service_refuse(self, SLUICE_INVALID, "%s is missing%s%s", parameter->name, hint != NULL ? ": " : "",
+                              hint != NULL ? hint : "");
+    }
+    return true;
+}
+
+bool service_check(struct service_call *self)
+{
+    return has_required(self) && service_authorize_target(self);
+}
+
+void service_run(struct service_call *self, sluice_done done, void *arg)
+{
+    self->done = done;
+    self->arg = arg;
+    if (service_check(self))
+        self->operation->run(self);
+    else
+        service_fail(self, done, arg);
+}
+
+void service_end(struct service_call *self)
+{
+    json_decref(self->arguments);
+    auth_subject_release(self->subject);
+    self->arguments = NULL;
+    self->subject = NULL;
+}

@@ -1,0 +1,127 @@
+#include "gateway/service/data.h"
+
+#include "api/sluice_large.h"
+#include "core/base/text.h"
+#include "gateway/service/archive.h"
+#include "gateway/service/rules.h"
+
+static bool valid(struct service_call *call, const char *error)
+{
+    return error == NULL || service_refuse(call, SLUICE_INVALID, "%s", error);
+}
+
+bool service_allow_key(struct service_call *call, const char *key, size_t size)
+{
+    const char *error = text_key_error(key, size);
+    if (error != NULL)
+        return service_refuse(call, SLUICE_INVALID, "the key is malformed: %s", error);
+    return service_authorize(call, PARAMETER_KEY, key, size);
+}
+
+static bool allow_prefix(struct service_call *call, const char *prefix, size_t size)
+{
+    return valid(call, rules_prefix(size)) && service_authorize(call, PARAMETER_PREFIX, prefix, size);
+}
+
+/* Says in which element of a list the refusal lies. */
+static bool refused_in(struct service_call *call, const char *list, size_t index)
+{
+    return service_refuse(call, call->status, "%s[%zu]: %s", list, index, call->why);
+}
+
+/* Completes the request's `call`, or answers with the refusal. */
+static bool proceed(struct service_call *call, bool allowed, struct sluice_call *out, sluice_done done, void *arg)
+{
+    if (allowed)
+        *out = call->store;
+    else
+        service_fail(call, done, arg);
+    return allowed;
+}
+
+static bool allow_operation(struct service_call *call, const struct sluice_operation *operation, uint64_t bytes_max)
+{
+    if (!service_allow_key(call, operation->key, operation->key_size) || !valid(call, rules_operation(operation)))
+        return false;
+    return operation->data_size <= bytes_max ||
+           service_refuse(call, SLUICE_TOO_LARGE, "the value is larger than the limit of %llu bytes",
+                          (unsigned long long)bytes_max);
+}
+
+static bool allow_write(struct service_call *call, const struct sluice_write *write, const char *upload)
+{
+    const struct service *service = call->service;
+    uint64_t bytes_max = upload != NULL ? service->object_bytes_max : service->options->value_bytes_max;
+    if (!valid(call, rules_write(write)) || (upload != NULL && !valid(call, rules_upload(upload))))
+        return false;
+    for (size_t i = 0; i < write->operation_count; i++)
+        if (!allow_operation(call, &write->operations[i], bytes_max))
+            return call->operation->scope == SCOPE_EACH && refused_in(call, "operations", i);
+    return true;
+}
+
+void service_write(struct service_call *call, struct sluice_write *write, const char *upload, sluice_done done,
+                   void *arg)
+{
+    if (!proceed(call, allow_write(call, write, upload), &write->call, done, arg))
+        return;
+    write->subject = auth_subject_name(call->subject);
+    if (upload != NULL)
+        sluice_upload_commit(call->service->client, upload, write, done, arg);
+    else
+        sluice_write(call->service->client, write, done, arg);
+}
+
+void service_get(struct service_call *call, struct sluice_get *get, sluice_done done, void *arg)
+{
+    bool allowed = service_allow_key(call, get->key, get->key_size) && valid(call, rules_get(get));
+    if (proceed(call, allowed, &get->call, done, arg))
+        sluice_get(call->service->client, get, done, arg);
+}
+
+void service_list(struct service_call *call, struct sluice_list *list, sluice_done done, void *arg)
+{
+    bool allowed = allow_prefix(call, list->prefix, list->prefix_size) && valid(call, rules_list(list));
+    if (proceed(call, allowed, &list->call, done, arg))
+        sluice_list(call->service->client, list, done, arg);
+}
+
+void service_history(struct service_call *call, struct sluice_history *history, sluice_done done, void *arg)
+{
+    if (proceed(call, service_allow_key(call, history->key, history->key_size), &history->call, done, arg))
+        sluice_history(call->service->client, history, done, arg);
+}
+
+void service_range(struct service_call *call, struct sluice_range *range, sluice_done done, void *arg)
+{
+    if (proceed(call, allow_prefix(call, range->prefix, range->prefix_size), &range->call, done, arg))
+        sluice_range(call->service->client, range, done, arg);
+}
+
+static bool allow_snapshot(struct service_call *call, const struct sluice_snapshot *snapshot)
+{
+    if (!valid(call, rules_snapshot(snapshot)))
+        return false;
+    for (size_t i = 0; i < snapshot->key_count; i++)
+        if (!service_allow_key(call, snapshot->keys[i], snapshot->key_sizes[i]))
+            return refused_in(call, "keys", i);
+    for (size_t i = 0; i < snapshot->prefix_count; i++)
+        if (!allow_prefix(call, snapshot->prefixes[i], snapshot->prefix_sizes[i]))
+            return refused_in(call, "prefixes", i);
+    return true;
+}
+
+void service_snapshot(struct service_call *call, struct sluice_snapshot *snapshot, sluice_done done, void *arg)
+{
+    if (proceed(call, allow_snapshot(call, snapshot), &snapshot->call, done, arg))
+        sluice_snapshot(call->service->client, snapshot, done, arg);
+}
+
+bool service_allow_backup(struct service_call *call, const struct archive_wanted *wanted)
+{
+    const char *why = NULL;
+    if (!valid(call, archive_wanted_error(wanted)))
+        return false;
+    enum sluice_status status = wanted->lambdas ? auth_everything(call->subject, AUTH_ADMIN, &why) : SLUICE_OK;
+    return status == SLUICE_OK || service_refuse(call, status, "a backup with lambdas needs the admin role: %s", why);
+}

@@ -1,0 +1,24 @@
+/* The data operations. A transport decodes a request into libsluice's struct, without its `call`, and hands it to one
+ * of these functions, which validates it, checks the caller's role for every name in it, and sends it. `done` is called
+ * once, perhaps before the function returns. The loop's thread alone. */
+#ifndef GATEWAY_SERVICE_DATA_H
+#define GATEWAY_SERVICE_DATA_H
+
+#include "gateway/service/call.h"
+
+struct archive_wanted;
+
+/* `upload` (NULL: none) names the resumable upload that holds the value of a single put. */
+void service_write(struct service_call *call, struct sluice_write *write, const char *upload, sluice_done done,
+                   void *arg);
+void service_get(struct service_call *call, struct sluice_get *get, sluice_done done, void *arg);
+void service_list(struct service_call *call, struct sluice_list *list, sluice_done done, void *arg);
+void service_history(struct service_call *call, struct sluice_history *history, sluice_done done, void *arg);
+void service_range(struct service_call *call, struct sluice_range *range, sluice_done done, void *arg);
+void service_snapshot(struct service_call *call, struct sluice_snapshot *snapshot, sluice_done done, void *arg);
+/* Is the key valid, and may the caller use it? For refusing a request before its body is read. */
+bool service_allow_key(struct service_call *call, const char *key, size_t size);
+/* May the caller have this backup? */
+bool service_allow_backup(struct service_call *call, const struct archive_wanted *wanted);
+
+#endif

@@ -1,0 +1,59 @@
+/* The handlers that the table of operations names. Each one is called with checked arguments by a caller that may call
+ * it, and answers exactly once through call->done. */
+#ifndef GATEWAY_SERVICE_HANDLERS___H
+#define GATEWAY_SERVICE_HANDLERS___H
+
+#include "gateway/service/call.h"
+
+/* The first and the last arguments of a libsluice call whose answer is that of the operation. */
+#define HANDLER_CLIENT(call) (call)->service->client, &(call)->store
+#define HANDLER_DONE(call)   (call)->done, (call)->arg
+
+void upload__create(struct service_call *call);
+void upload__get(struct service_call *call);
+void upload__add_chunk(struct service_call *call);
+void upload__delete(struct service_call *call);
+
+void pool__get(struct service_call *call);
+void pool__put(struct service_call *call);
+void pool__delete(struct service_call *call);
+
+void hold__get(struct service_call *call);
+void hold__put(struct service_call *call);
+void hold__delete(struct service_call *call);
+
+void lambda__get(struct service_call *call);
+void lambda__upload(struct service_call *call);
+void lambda__configure(struct service_call *call);
+void lambda__delete(struct service_call *call);
+void lambda__enable(struct service_call *call);
+void lambda__disable(struct service_call *call);
+void lambda__rollback(struct service_call *call);
+void lambda__replay(struct service_call *call);
+void lambda__skip(struct service_call *call);
+
+void canary__share(struct service_call *call);
+void canary__promote(struct service_call *call);
+void canary__drop(struct service_call *call);
+
+void key__get(struct service_call *call);
+void key__put(struct service_call *call);
+void key__delete(struct service_call *call);
+
+void graph__get(struct service_call *call);
+void graph__put(struct service_call *call);
+void graph__delete(struct service_call *call);
+
+void nodes__add(struct service_call *call);
+void nodes__remove(struct service_call *call);
+void nodes__replace(struct service_call *call);
+void nodes__recover(struct service_call *call);
+void nodes__transfer(struct service_call *call);
+
+void status__cluster(struct service_call *call);
+void status__health(struct service_call *call);
+void status__ready(struct service_call *call);
+/* Its document is Prometheus text. */
+void status__metrics(struct service_call *call);
+
+#endif

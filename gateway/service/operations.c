@@ -1,0 +1,237 @@
+#include "gateway/service/operations.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "api/sluice_large.h"
+#include "gateway/service/handlers__.h"
+
+#define NODE_MAX 63u
+
+/* clang-format off */
+#define TAKES(...)    (const struct parameter[]){__VA_ARGS__, {0}}
+#define QUERY(n, t)   .name = (n), .place = IN_QUERY, .type = PARAMETER_##t
+#define PATH(n, t)    .name = (n), .place = IN_PATH, .type = PARAMETER_##t, .required = true
+#define MEMBER(n, t)  .name = (n), .place = IN_MEMBER, .type = PARAMETER_##t
+#define BODY(n, t)    .name = (n), .place = IN_BODY, .type = PARAMETER_##t
+#define RANGE(l, h)   .low = (l), .high = (h)
+
+#define KEY        {PATH("key", KEY)}
+#define NAME       {PATH("name", NAME)}
+#define POOL       {PATH("prefix", POOL)}
+#define NODE       {PATH("id", NUMBER), RANGE(1, NODE_MAX), .hint = "a node's number"}
+#define PREFIX     {QUERY("prefix", PREFIX)}
+#define AT         {QUERY("at", TIME)}
+#define CURSOR     {QUERY("cursor", TEXT)}
+#define FORCE      {QUERY("force", FLAG)}
+#define LIMIT      {QUERY("limit", NUMBER), RANGE(1, LIMIT_PAGE_RECORDS)}
+#define ACK        {QUERY("ack", CHOICE), .choices = {"persisted", "delivered"}}
+#define CLOCK      {QUERY("clock", CHOICE), .choices = {"platform", "object"}}
+#define VALUE      {BODY("data", BYTES)}
+#define VALUES     {QUERY("data", FLAG)}, {QUERY("truncate", FLAG)}
+#define UPLOAD     {QUERY("upload", TEXT), .required = true, .hint = "the ID that POST /v1/uploads/KEY returned"}
+#define OFFSET     {QUERY("offset", NUMBER), RANGE(0, SLUICE_LARGE_BYTES_MAX)}
+#define PARKED     NAME, {QUERY("key", KEY)}, {QUERY("version", NUMBER), RANGE(1, INT64_MAX)}
+#define ADDRESSES  {MEMBER("addresses", TEXTS)}
+
+/* REST tries the paths in this order, so one with a suffix comes before the same one without. */
+const struct operation operation_table[] = {
+    /* Objects */
+    {"getObject", "GET", "/v1/objects/{key}", "/sluice.v1.Store/Get",
+     .role = AUTH_READ, .scope = SCOPE_TARGET,
+     .parameters = TAKES(KEY, {QUERY("version", NUMBER), RANGE(1, UINT64_MAX)}, AT, CLOCK,
+                         {QUERY("consistency", CHOICE), .choices = {"linearizable", "stable"}}, {QUERY("since", TEXT)})},
+    {"putObject", "PUT", "/v1/objects/{key}", "/sluice.v1.Store/Put",
+     .role = AUTH_WRITE, .scope = SCOPE_TARGET,
+     .parameters = TAKES(KEY, ACK, {QUERY("upload", TEXT)}, OFFSET, VALUE)},
+    {"triggerEvent", "POST", "/v1/objects/{key}", "/sluice.v1.Store/Trigger",
+     .role = AUTH_WRITE, .scope = SCOPE_TARGET, .parameters = TAKES(KEY, ACK, VALUE)},
+    {"patchObject", "PATCH", "/v1/objects/{key}", "/sluice.v1.Store/Patch",
+     .role = AUTH_WRITE, .scope = SCOPE_TARGET, .parameters = TAKES(KEY, ACK, VALUE)},
+    {"deleteObject", "DELETE", "/v1/objects/{key}", "/sluice.v1.Store/Delete",
+     .role = AUTH_WRITE, .scope = SCOPE_TARGET, .parameters = TAKES(KEY, ACK)},
+    {"listObjects", "GET", "/v1/objects", "/sluice.v1.Store/List",
+     .role = AUTH_READ, .scope = SCOPE_TARGET,
+     .parameters = TAKES(PREFIX, {QUERY("delimiter", TEXT)}, LIMIT, CURSOR, AT, CLOCK)},
+    {"getHistory", "GET", "/v1/history/{key}", "/sluice.v1.Store/History",
+     .role = AUTH_READ, .scope = SCOPE_TARGET,
+     .parameters = TAKES(KEY, {QUERY("from", TEXT), .field = "time_from_ns"},
+                         {QUERY("to", TEXT), .field = "time_to_ns"}, CLOCK, LIMIT,
+                         {QUERY("order", CHOICE), .choices = {"asc", "desc"}, .field = "descending"},
+                         {QUERY("cursor", TEXT), .field = ""}, VALUES,
+                         {QUERY("step", NUMBER), RANGE(1, INT64_MAX), .field = "step_ns"}, {QUERY("versions", TEXT)})},
+    {"getRange", "GET", "/v1/history", "/sluice.v1.Store/Range",
+     .role = AUTH_READ, .scope = SCOPE_TARGET,
+     .parameters = TAKES(PREFIX, {QUERY("from", TIME), .field = "time_from_ns"},
+                         {QUERY("to", TIME), .field = "time_to_ns"}, LIMIT, CURSOR, VALUES)},
+    {"snapshot", "POST", "/v1/snapshot", "/sluice.v1.Store/Snapshot",
+     .role = AUTH_READ, .scope = SCOPE_EACH,
+     .parameters = TAKES({MEMBER("keys", TEXTS)}, {MEMBER("prefixes", TEXTS)}, {MEMBER("at", TIME)},
+                         {MEMBER("clock", CHOICE), .choices = {"platform", "object"}})},
+    {"batch", "POST", "/v1/batch", "/sluice.v1.Store/Batch",
+     .role = AUTH_WRITE, .scope = SCOPE_EACH,
+     .parameters = TAKES(ACK, {BODY("operations", DOCUMENT), .field = "operations"})},
+    {"watch", "GET", "/v1/watch", "/sluice.v1.Store/Watch",
+     .role = AUTH_READ, .scope = SCOPE_EACH,
+     .parameters = TAKES({QUERY("key", TEXT)}, {QUERY("prefix", TEXT)}, {QUERY("glob", TEXT)},
+                         {QUERY("regex", TEXT)}, {QUERY("from", TEXT)}, {QUERY("data", FLAG)},
+                         {QUERY("events", CHOICE), .choices = {"put", "delete"}},
+                         {QUERY("min_size", NUMBER), RANGE(0, SLUICE_LARGE_BYTES_MAX)},
+                         {QUERY("max_size", NUMBER), RANGE(0, SLUICE_LARGE_BYTES_MAX)}, {QUERY("content_type", TEXT)})},
+
+    /* Resumable uploads */
+    {"getUpload", "GET", "/v1/uploads/{key}", "/sluice.v1.Uploads/Get",
+     .role = AUTH_WRITE, .scope = SCOPE_TARGET, .run = upload__get, .parameters = TAKES(KEY, UPLOAD)},
+    {"createUpload", "POST", "/v1/uploads/{key}", "/sluice.v1.Uploads/Create",
+     .role = AUTH_WRITE, .scope = SCOPE_TARGET, .run = upload__create, .creates = true, .parameters = TAKES(KEY)},
+    {"appendToUpload", "PATCH", "/v1/uploads/{key}", "/sluice.v1.Uploads/Append",
+     .role = AUTH_WRITE, .scope = SCOPE_TARGET, .run = upload__add_chunk,
+     .parameters = TAKES(KEY, UPLOAD, OFFSET, VALUE)},
+    {"abortUpload", "DELETE", "/v1/uploads/{key}", "/sluice.v1.Uploads/Abort",
+     .role = AUTH_WRITE, .scope = SCOPE_TARGET, .run = upload__delete, .parameters = TAKES(KEY, UPLOAD)},
+
+    /* Backups. REST restores one block per request, and gRPC takes the whole stream. */
+    {"backup", "GET", "/v1/backup", "/sluice.v1.Store/Backup",
+     .role = AUTH_READ, .scope = SCOPE_EVERYTHING,
+     .parameters = TAKES(AT, {QUERY("history", FLAG)}, {QUERY("since", TEXT)}, CURSOR, {QUERY("lambdas", FLAG)})},
+    {"restore", "POST", "/v1/restore", "/sluice.v1.Store/Restore",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING,
+     .parameters = TAKES({QUERY("cut", TEXT), .field = ""},
+                         {QUERY("step", CHOICE), .choices = {"begin", "end"}, .field = ""},
+                         {QUERY("backup", TEXT), .field = ""}, {QUERY("since", TEXT), .field = ""},
+                         {QUERY("last", TEXT), .field = ""}, {QUERY("until", TIME), .field = ""},
+                         {QUERY("final", FLAG), .field = ""}, VALUE)},
+
+    /* Pools and holds */
+    {"getPool", "GET", "/v1/pools/{prefix}", "/sluice.v1.Pools/Get",
+     .role = AUTH_READ, .scope = SCOPE_TARGET, .run = pool__get, .parameters = TAKES(POOL)},
+    {"putPool", "PUT", "/v1/pools/{prefix}", "/sluice.v1.Pools/Put",
+     .role = AUTH_ADMIN, .scope = SCOPE_TARGET, .run = pool__put,
+     .parameters = TAKES(POOL, {BODY("policy", DOCUMENT), .required = true, .hint = "{} for the defaults"})},
+    {"deletePool", "DELETE", "/v1/pools/{prefix}", "/sluice.v1.Pools/Delete",
+     .role = AUTH_ADMIN, .scope = SCOPE_TARGET, .run = pool__delete, .parameters = TAKES(POOL, FORCE)},
+    {"listPools", "GET", "/v1/pools", "/sluice.v1.Pools/List",
+     .role = AUTH_READ, .scope = SCOPE_EVERYTHING, .run = pool__get},
+    {"getHold", "GET", "/v1/holds/{name}", "/sluice.v1.Holds/Get",
+     .role = AUTH_READ, .scope = SCOPE_EVERYTHING, .run = hold__get, .parameters = TAKES(NAME)},
+    {"putHold", "PUT", "/v1/holds/{name}", "/sluice.v1.Holds/Put",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = hold__put, .ignores_members = true,
+     .parameters = TAKES(NAME, {MEMBER("at", TIME)})},
+    {"deleteHold", "DELETE", "/v1/holds/{name}", "/sluice.v1.Holds/Delete",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = hold__delete, .parameters = TAKES(NAME)},
+    {"listHolds", "GET", "/v1/holds", "/sluice.v1.Holds/List",
+     .role = AUTH_READ, .scope = SCOPE_EVERYTHING, .run = hold__get},
+    {"createHold", "POST", "/v1/holds", "/sluice.v1.Holds/Create",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = hold__put, .creates = true, .ignores_members = true,
+     .parameters = TAKES({MEMBER("name", NAME), .required = true}, {MEMBER("at", TIME)})},
+
+    /* Lambdas, signing keys and graphs */
+    {"enableLambda", "POST", "/v1/lambdas/{name}/enable", "/sluice.v1.Lambdas/Enable",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = lambda__enable, .parameters = TAKES(NAME)},
+    {"disableLambda", "POST", "/v1/lambdas/{name}/disable", "/sluice.v1.Lambdas/Disable",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = lambda__disable, .parameters = TAKES(NAME)},
+    {"rollbackLambda", "POST", "/v1/lambdas/{name}/rollback", "/sluice.v1.Lambdas/Rollback",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = lambda__rollback, .parameters = TAKES(NAME)},
+    {"shareWithCanary", "POST", "/v1/lambdas/{name}/canary", "/sluice.v1.Lambdas/ShareWithCanary",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = canary__share,
+     .parameters = TAKES(NAME, {MEMBER("share", FRACTION), .required = true,
+                                .hint = "the canary's part of the keys; promote it to give it all, or delete it"})},
+    {"dropCanary", "DELETE", "/v1/lambdas/{name}/canary", "/sluice.v1.Lambdas/DropCanary",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = canary__drop, .parameters = TAKES(NAME)},
+    {"promoteCanary", "POST", "/v1/lambdas/{name}/promote", "/sluice.v1.Lambdas/PromoteCanary",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = canary__promote, .parameters = TAKES(NAME)},
+    {"replayLambda", "POST", "/v1/lambdas/{name}/replay", "/sluice.v1.Lambdas/Replay",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = lambda__replay, .parameters = TAKES(PARKED)},
+    {"skipLambda", "POST", "/v1/lambdas/{name}/skip", "/sluice.v1.Lambdas/Skip",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = lambda__skip, .parameters = TAKES(PARKED)},
+    {"configureLambda", "PUT", "/v1/lambdas/{name}/config", "/sluice.v1.Lambdas/Configure",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = lambda__configure,
+     .parameters = TAKES(NAME, {BODY("config", DOCUMENT), .required = true})},
+    {"followLambdaLog", "GET", "/v1/lambdas/{name}/log", "/sluice.v1.Lambdas/FollowLog",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .parameters = TAKES(NAME)},
+    {"getLambda", "GET", "/v1/lambdas/{name}", "/sluice.v1.Lambdas/Get",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = lambda__get, .parameters = TAKES(NAME)},
+    {"deleteLambda", "DELETE", "/v1/lambdas/{name}", "/sluice.v1.Lambdas/Delete",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = lambda__delete, .parameters = TAKES(NAME, FORCE)},
+    {"listLambdas", "GET", "/v1/lambdas", "/sluice.v1.Lambdas/List",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = lambda__get},
+    {"uploadLambda", "POST", "/v1/lambdas", "/sluice.v1.Lambdas/Upload",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = lambda__upload, .creates = true,
+     .parameters = TAKES({QUERY("name", TEXT)}, {BODY("manifest", DOCUMENT)}, {BODY("file", BYTES)},
+                         {BODY("filename", TEXT), .field = ""})},
+    {"getLambdaKey", "GET", "/v1/lambda-keys/{name}", "/sluice.v1.LambdaKeys/Get",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = key__get, .parameters = TAKES(NAME)},
+    {"putLambdaKey", "PUT", "/v1/lambda-keys/{name}", "/sluice.v1.LambdaKeys/Put",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = key__put, .ignores_members = true,
+     .parameters = TAKES(NAME, {MEMBER("public_key", TEXT), .required = true,
+                                .hint = "what openssl pkey -in KEYFILE -pubout writes"})},
+    {"deleteLambdaKey", "DELETE", "/v1/lambda-keys/{name}", "/sluice.v1.LambdaKeys/Delete",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = key__delete, .parameters = TAKES(NAME)},
+    {"listLambdaKeys", "GET", "/v1/lambda-keys", "/sluice.v1.LambdaKeys/List",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = key__get},
+    {"getGraph", "GET", "/v1/graphs/{name}", "/sluice.v1.Graphs/Get",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = graph__get, .parameters = TAKES(NAME)},
+    {"putGraph", "PUT", "/v1/graphs/{name}", "/sluice.v1.Graphs/Put",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = graph__put,
+     .parameters = TAKES(NAME, {BODY("graph", DOCUMENT), .required = true})},
+    {"deleteGraph", "DELETE", "/v1/graphs/{name}", "/sluice.v1.Graphs/Delete",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = graph__delete, .parameters = TAKES(NAME)},
+    {"listGraphs", "GET", "/v1/graphs", "/sluice.v1.Graphs/List",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = graph__get},
+
+    /* The cluster */
+    {"replaceNode", "POST", "/v1/cluster/nodes/{id}/replace", "/sluice.v1.Cluster/ReplaceNode",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = nodes__replace,
+     .parameters = TAKES(NODE, {MEMBER("with", NUMBER), RANGE(1, NODE_MAX), .field = "with_id"}, ADDRESSES)},
+    {"removeNode", "DELETE", "/v1/cluster/nodes/{id}", "/sluice.v1.Cluster/RemoveNode",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = nodes__remove, .parameters = TAKES(NODE, FORCE)},
+    {"addNode", "POST", "/v1/cluster/nodes", "/sluice.v1.Cluster/AddNode",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = nodes__add, .creates = true,
+     .parameters = TAKES({MEMBER("id", NUMBER), RANGE(1, NODE_MAX)}, ADDRESSES)},
+    {"recoverCluster", "POST", "/v1/cluster/recover", "/sluice.v1.Cluster/Recover",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = nodes__recover,
+     .parameters = TAKES({MEMBER("keep", NUMBERS), RANGE(1, NODE_MAX), .required = true},
+                         {MEMBER("generation", NUMBER), RANGE(0, INT64_MAX), .required = true,
+                          .hint = "the generation that the cluster's status shows"})},
+    {"transferLead", "POST", "/v1/cluster/transfer", "/sluice.v1.Cluster/TransferLead",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = nodes__transfer,
+     .parameters = TAKES({MEMBER("shard", NUMBER), RANGE(0, UINT32_MAX)},
+                         {MEMBER("from", NUMBER), RANGE(1, NODE_MAX), .field = "from_node"},
+                         {MEMBER("to", NUMBER), RANGE(1, NODE_MAX), .field = "to_node"})},
+    {"getCluster", "GET", "/v1/cluster", "/sluice.v1.Cluster/Status",
+     .role = AUTH_READ, .scope = SCOPE_ANYWHERE, .run = status__cluster},
+
+    /* The gateway itself. gRPC has its standard health and reflection services instead. */
+    {"getHealth", "GET", "/healthz", NULL,
+     .scope = SCOPE_PUBLIC, .run = status__health},
+    {"getReadiness", "GET", "/readyz", NULL,
+     .scope = SCOPE_PUBLIC, .run = status__ready,
+     .parameters = TAKES({QUERY("require", CHOICE), .choices = {"quorum", "node"}})},
+    {"getMetrics", "GET", "/metrics", NULL,
+     .role = AUTH_METRICS, .scope = SCOPE_ANYWHERE, .run = status__metrics},
+    {"getInterface", "GET", "/openapi.yaml", NULL,
+     .scope = SCOPE_PUBLIC},
+};
+/* clang-format on */
+
+const size_t operation_count = sizeof(operation_table) / sizeof(operation_table[0]);
+_Static_assert(sizeof(operation_table) / sizeof(operation_table[0]) < OPERATIONS_MAX,
+               "the last index counts unknown requests");
+
+const struct parameter *operation_parameter(const struct operation *self, const char *name)
+{
+    for (const struct parameter *parameter = self->parameters; parameter != NULL && parameter->name != NULL;
+         parameter++)
+        if (strcmp(parameter->name, name) == 0)
+            return parameter;
+    return NULL;
+}
+
+const char *parameter_field(const struct parameter *self, char storage[PARAMETER_FIELD_BYTES])
+{
+    if (self->field != NULL)
+        return self->field;
+    const char *suffix = self->type == PARAMETER_TIME ? "_ns" : self->type == PARAMETER_DOCUMENT ? "_json" : "";
+    (void)snprintf(storage, PARAMETER_FIELD_BYTES, "%s%s", self->name, suffix);
+    return storage;
+}

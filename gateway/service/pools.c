@@ -1,0 +1,27 @@
+/* Pools. libsluice checks the members of a policy. */
+#include <string.h>
+
+#include "gateway/service/handlers__.h"
+
+void pool__get(struct service_call *call)
+{
+    sluice_pool_get(HANDLER_CLIENT(call), service_text(call, "prefix"), HANDLER_DONE(call));
+}
+
+void pool__put(struct service_call *call)
+{
+    const char *policy = service_text(call, "policy");
+    json_t *checked = service_object(call, "the policy", policy, strlen(policy));
+    if (checked == NULL) {
+        service_fail(call, HANDLER_DONE(call));
+        return;
+    }
+    json_decref(checked);
+    sluice_pool_put(HANDLER_CLIENT(call), service_text(call, "prefix"), policy, HANDLER_DONE(call));
+}
+
+void pool__delete(struct service_call *call)
+{
+    sluice_pool_delete(HANDLER_CLIENT(call), service_text(call, "prefix"), service_flag(call, "force"),
+                       HANDLER_DONE(call));
+}

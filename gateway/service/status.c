@@ -1,0 +1,99 @@
+/* The state of the gateway and the cluster. */
+#include <stdlib.h>
+
+#include "gateway/service/handlers__.h"
+
+void status__cluster(struct service_call *call)
+{
+    sluice_cluster(HANDLER_CLIENT(call), HANDLER_DONE(call));
+}
+
+void status__health(struct service_call *call)
+{
+    service_succeed(call, "{\"status\":\"ok\"}");
+}
+
+static const char *why_not_ready(const struct service *service, bool one_node)
+{
+    if (service->closing || service->draining)
+        return "this gateway is shutting down";
+    if (one_node ? sluice_reachable(service->client) : sluice_ready(service->client))
+        return NULL;
+    return sluice_reachable(service->client)
+               ? "no majority of the nodes responds, or they have no quorum; look at the nodes' logs"
+               : "no node responds; look at the nodes' logs and at --nodes";
+}
+
+void status__ready(struct service_call *call)
+{
+    const char *why = why_not_ready(call->service, service_chose(call, "require", "node"));
+    if (why == NULL) {
+        service_succeed(call, "{\"status\":\"ready\"}");
+        return;
+    }
+    (void)service_refuse(call, SLUICE_UNAVAILABLE, "%s", why);
+    service_fail(call, HANDLER_DONE(call));
+}
+
+/* Gathers the metrics of the nodes, the lambdas and the graphs, one request after another. */
+struct scrape {
+    struct service_call *call;
+    struct emit cluster;
+};
+
+static void answer_metrics(struct service_call *call, const struct emit *cluster)
+{
+    struct service *service = call->service;
+    struct emit text = {0};
+    struct sluice_figures figures = {0};
+    sluice_figures(service->client, &figures);
+    metrics_emit(&service->metrics, &figures, service->memory, sluice_ready(service->client), &text);
+    service->transport_metrics(service->transport_arg, &text);
+    if (cluster != NULL)
+        emit_bytes(&text, cluster->out.data, cluster->out.size);
+    emit_char(&text, '\0');
+    if (text.failed) {
+        (void)service_no_memory(call);
+        service_fail(call, HANDLER_DONE(call));
+    } else {
+        service_succeed(call, (const char *)text.out.data);
+    }
+    emit_free(&text);
+}
+
+static void on_graphs(void *arg, const struct sluice_answer *answer)
+{
+    struct scrape *self = arg;
+    if (answer->status == SLUICE_OK)
+        metrics_emit_graphs(answer->json, &self->cluster);
+    answer_metrics(self->call, &self->cluster);
+    emit_free(&self->cluster);
+    free(self);
+}
+
+static void on_lambdas(void *arg, const struct sluice_answer *answer)
+{
+    struct scrape *self = arg;
+    if (answer->status == SLUICE_OK)
+        metrics_emit_lambdas(answer->json, &self->cluster);
+    sluice_graph_get(HANDLER_CLIENT(self->call), NULL, on_graphs, self);
+}
+
+static void on_nodes(void *arg, const struct sluice_answer *answer)
+{
+    struct scrape *self = arg;
+    if (answer->status == SLUICE_OK)
+        metrics_emit_nodes(answer->json, &self->cluster);
+    sluice_lambda_get(HANDLER_CLIENT(self->call), NULL, on_lambdas, self);
+}
+
+void status__metrics(struct service_call *call)
+{
+    struct scrape *self = sluice_ready(call->service->client) ? calloc(1, sizeof(*self)) : NULL;
+    if (self == NULL) {
+        answer_metrics(call, NULL);
+        return;
+    }
+    self->call = call;
+    sluice_cluster(HANDLER_CLIENT(call), on_nodes, self);
+}
