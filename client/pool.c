@@ -70,6 +70,10 @@ static json_t *pool_json(const struct map *map, const struct map_pool *pool)
         json_object_set_new(retention, "age", number_text(pool->retention_age_ns));
     if (pool->retention_bytes > 0)
         json_object_set_new(retention, "bytes", number_text(pool->retention_bytes));
+    if (pool->ttl_ns > 0)
+        json_object_set_new(retention, "ttl", number_text(pool->ttl_ns));
+    if (pool->max_bytes > 0)
+        json_object_set_new(retention, "max_bytes", number_text(pool->max_bytes));
     json_t *document =
         json_pack("{s:s, s:s, s:s, s:I, s:I, s:s?, s:o, s:o, s:o*}", "prefix", pool->prefix, "kind",
                   map_pool_kind_name(pool->kind), "state", map_pool_state_name(pool->state), "shards",

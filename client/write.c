@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/sluice_removal.h"
 #include "client/client.h"
 #include "client/client__.h"
 #include "client/large/large__.h"
@@ -29,6 +30,7 @@ struct write_job {
     uint32_t shard;    /* that it must go to; 0: that of its keys */
     bool keyed;        /* an Idempotency-Key was given */
     bool patches;      /* there is one among its operations */
+    bool purges;       /* its one operation is a purge */
     bool traced;       /* with a trace context, which not all nodes may understand */
     uint64_t until_ns; /* not 0: it writes a descriptor, and its deadline is never later */
     enum sluice_write_into into;
@@ -464,6 +466,10 @@ static void go(struct job *job)
 {
     struct write_job *self = (struct write_job *)job;
     const struct sluice_client *client = job->client;
+    if (self->purges && client->map->level < MAP_LEVEL_EXPIRY) {
+        job__fail(job, SLUICE_INVALID, "a purge needs cluster level 4; upgrade all nodes first");
+        return;
+    }
     if (!follow_pools(self) || !pool_takes(self))
         return;
     if (!one_shard(self)) {
@@ -631,7 +637,7 @@ static void write_start(struct write_job *self, const struct sluice_write *reque
         self->ask.payload_size = (uint32_t)wire_pad(view.operation->value_size);
     }
     /* A single plain write finds its way itself, map or not. */
-    if (self->count == 1 && !self->epochs && !self->patches && self->into == SLUICE_INTO_ANY)
+    if (self->count == 1 && !self->epochs && !self->patches && !self->purges && self->into == SLUICE_INTO_ANY)
         ask__start(&self->ask);
     else
         job__later(&self->job, go);
@@ -670,6 +676,19 @@ struct job *write__start(struct sluice_client *client, const struct sluice_write
     self->job.arg = arg;
     write_own(self, request);
     return &self->job;
+}
+
+void sluice_purge(struct sluice_client *client, const struct sluice_call *call, const char *key, size_t key_size,
+                  sluice_done done, void *arg)
+{
+    const struct sluice_operation operation = {.kind = SLUICE_DELETE, .key = key, .key_size = key_size};
+    const struct sluice_write request = {.call = *call, .operations = &operation, .operation_count = 1};
+    struct write_job *self = write_create(client, &request, NULL, 0, done, arg);
+    if (self == NULL)
+        return;
+    ((struct wire_operation *)(void *)(self->command + 1))->flags |= WIRE_PURGE;
+    self->purges = true;
+    write_own(self, &request);
 }
 
 void write__as(struct sluice_client *client, const struct sluice_write *request, const struct write__identity *as,

@@ -41,6 +41,8 @@ struct map_quota; /* see quota.h */
 #define MAP_LEVEL_OPTIONS MAP_LEVEL_IDENTITY
 /* From this level on nodes have labels and a role, and pools and lambdas may have selectors. */
 #define MAP_LEVEL_LABELS MAP_LEVEL_IDENTITY
+/* From this level on pools may expire objects, and keys may be purged. */
+#define MAP_LEVEL_EXPIRY MAP_LEVEL_IDENTITY
 /* Below this level a lambda that crashed a node is disabled without a word why. */
 #define MAP_LEVEL_CRASHED 3u
 
@@ -92,6 +94,7 @@ struct map_pool {
     uint32_t *shards;  /* shard numbers */
     size_t shard_count;
     uint64_t retention_count, retention_age_ns, retention_bytes; /* 0: no limit */
+    uint64_t ttl_ns, max_bytes; /* limits that also delete objects, from MAP_LEVEL_EXPIRY on; 0: none */
     uint64_t lateness_ns;
     /* What patches may be written in: 0: in any; else 1, and 1 << codec for each of those that are named. */
     uint32_t delta_codecs;

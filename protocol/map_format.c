@@ -78,6 +78,18 @@ json_t *map_deltas_json(const struct map_pool *pool)
     return deltas;
 }
 
+/* Unused limits of later levels are left out, so that every release writes the same document. */
+static json_t *format_retention(const struct map_pool *pool)
+{
+    json_t *object = json_pack("{s:o, s:o, s:o}", "count", number_text(pool->retention_count), "age",
+                               number_text(pool->retention_age_ns), "bytes", number_text(pool->retention_bytes));
+    if ((pool->ttl_ns == 0 || json_object_set_new(object, "ttl", number_text(pool->ttl_ns)) == 0) &&
+        (pool->max_bytes == 0 || json_object_set_new(object, "max_bytes", number_text(pool->max_bytes)) == 0))
+        return object;
+    json_decref(object);
+    return NULL;
+}
+
 static json_t *format_pools(const struct map *self)
 {
     json_t *array = json_array();
@@ -89,14 +101,12 @@ static json_t *format_pools(const struct map *self)
         for (size_t k = 0; good && k < pool->shard_count; k++)
             good = add(shards, json_integer(pool->shards[k]));
         if (good)
-            good = add(array, json_pack("{s:s, s:s, s:s, s:i, s:s?, s:O, s:{s:o, s:o, s:o}, s:o, s:o*, s:s*}", "prefix",
-                                        pool->prefix, "kind", map_pool_kind_name(pool->kind), "state",
+            good = add(array, json_pack("{s:s, s:s, s:s, s:i, s:s?, s:O, s:o, s:o, s:o*, s:s*}", "prefix", pool->prefix,
+                                        "kind", map_pool_kind_name(pool->kind), "state",
                                         map_pool_state_name(pool->state), "replicas", (int)pool->replicas, "affinity",
-                                        pool->affinity, "shards", shards, "retention", "count",
-                                        number_text(pool->retention_count), "age", number_text(pool->retention_age_ns),
-                                        "bytes", number_text(pool->retention_bytes), "lateness",
-                                        number_text(pool->lateness_ns), "deltas", map_deltas_json(pool), "selector",
-                                        pool->selector[0] == '\0' ? NULL : pool->selector));
+                                        pool->affinity, "shards", shards, "retention", format_retention(pool),
+                                        "lateness", number_text(pool->lateness_ns), "deltas", map_deltas_json(pool),
+                                        "selector", pool->selector[0] == '\0' ? NULL : pool->selector));
         json_decref(shards);
     }
     if (good)

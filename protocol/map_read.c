@@ -293,6 +293,10 @@ static enum sluice_status read_policy(const struct map__reading *reading, const 
     if (status == SLUICE_OK)
         status = optional_number(reading, retention, "retention", "bytes", &pool->retention_bytes);
     if (status == SLUICE_OK)
+        status = optional_number(reading, retention, "retention", "ttl", &pool->ttl_ns);
+    if (status == SLUICE_OK)
+        status = optional_number(reading, retention, "retention", "max_bytes", &pool->max_bytes);
+    if (status == SLUICE_OK)
         status = optional_number(reading, item, "a pool", "lateness", &pool->lateness_ns);
     if (status == SLUICE_OK)
         status = read_deltas(reading, json_object_get(item, "deltas"), pool);

@@ -15,7 +15,7 @@ _Static_assert(WIRE_OPERATIONS_MAX <= UINT16_MAX, "operation_count is 16 bits");
 #define QUERY_FLAGS                                                                                                    \
     (WIRE_QUERY_VERSION | WIRE_QUERY_AT | WIRE_QUERY_VALUES | WIRE_QUERY_DESCENDING | WIRE_QUERY_TOMBSTONES |          \
      WIRE_QUERY_NO_VALUE | WIRE_QUERY_FROM_TIME | WIRE_QUERY_OBJECT_CLOCK | WIRE_QUERY_RANGE | WIRE_QUERY_RESTORED |   \
-     WIRE_QUERY_CUT)
+     WIRE_QUERY_CUT | WIRE_QUERY_SKIP_PURGED)
 
 static enum sluice_status refuse(enum sluice_status status, const char *sentence, const char **why)
 {
@@ -94,7 +94,8 @@ static enum sluice_status check_operation(const struct wire_operation *operation
         return refuse(SLUICE_INVALID, "the command ends within an operation", why);
     if (operation->kind < WIRE_PUT || operation->kind > WIRE_PATCH)
         return refuse(SLUICE_INVALID, "an operation is a put, a delete or a patch", why);
-    if ((operation->flags & ~OPERATION_FLAGS) != 0 || operation->reserved != 0)
+    uint32_t known = OPERATION_FLAGS | (operation->kind == WIRE_DELETE ? WIRE_EXPIRED | WIRE_PURGE : 0);
+    if ((operation->flags & ~known) != 0 || operation->reserved != 0)
         return refuse(SLUICE_INVALID, "an operation has a flag that is not known here", why);
     if (operation->key_size == 0 || operation->key_size > WIRE_KEY_BYTES_MAX)
         return refuse(SLUICE_INVALID, "a key has 1 to 1,024 bytes", why);
@@ -172,6 +173,8 @@ enum sluice_status wire_command_read(const void *data, size_t size, const struct
         enum sluice_status status = check_operation(operation, size - offset, head, why);
         if (status != SLUICE_OK)
             return status;
+        if ((operation->flags & WIRE_PURGE) != 0 && command->operation_count != 1)
+            return refuse(SLUICE_INVALID, "a purge cannot be part of a batch", why);
         offset += operation->size;
     }
     if (offset != size)

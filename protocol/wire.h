@@ -241,6 +241,10 @@ enum wire_operation_kind {
 #define WIRE_IF_ABSENT   2u /* nothing is there, or a tombstone */
 #define WIRE_IF_PRESENT  4u /* something is there (If-Match: *) */
 #define WIRE_OBJECT_TIME 8u /* object_time was given */
+/* Flags of deletes, from cluster level 4. EXPIRED is the leader's own: where the condition fails, this operation alone
+ * is skipped. PURGE also removes all earlier versions of the key, even a deleted one's; it is alone in its command. */
+#define WIRE_EXPIRED 16u
+#define WIRE_PURGE   32u
 
 struct wire_operation {
     uint8_t kind;  /* enum wire_operation_kind */
@@ -324,6 +328,8 @@ enum wire_pattern_kind { WIRE_PATTERN_KEY = 1, WIRE_PATTERN_PREFIX = 2, WIRE_PAT
 #define WIRE_QUERY_RESTORED                                                                                            \
     512u                     /* with RANGE: those that a restore brought; without it, those that were written here */
 #define WIRE_QUERY_CUT 1024u /* history, with AT, from cluster level 4: see wire_query */
+/* List and range, from cluster level 4: versions that were purged are left out, instead of making the result GONE. */
+#define WIRE_QUERY_SKIP_PURGED 2048u
 
 /* Of a watch: bounds of the time between two progress events. Whoever reads wants a sign of life each second. */
 #define WIRE_PROGRESS_MS_MIN 10u

@@ -32,7 +32,7 @@ enum sluice_status change__add_shards(struct map *map, struct map_pool *pool, si
 
 /* retention.c: what a pool keeps, as its policy says it; false: it was refused. And holds. */
 struct change_retention {
-    uint64_t count, age_ns, bytes; /* 0: no limit */
+    uint64_t count, age_ns, bytes, ttl_ns, max_bytes; /* 0: no limit */
 };
 bool change__retention(struct edit *edit, const json_t *policy, struct change_retention *out);
 enum sluice_status change__hold(struct edit *edit, const char *what) SLUICE_MUST_CHECK;

@@ -78,7 +78,8 @@ enum sluice_status change__history(struct edit *edit, const char *name)
 
 static bool has_retention(const struct map_pool *pool)
 {
-    return pool->retention_count != 0 || pool->retention_age_ns != 0 || pool->retention_bytes != 0;
+    return pool->retention_count != 0 || pool->retention_age_ns != 0 || pool->retention_bytes != 0 ||
+           pool->ttl_ns != 0 || pool->max_bytes != 0;
 }
 
 void change__history_pool_policy(struct edit *edit, struct map_pool *pool)

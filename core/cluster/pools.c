@@ -197,8 +197,9 @@ static bool policy_fits(struct edit *edit, const struct policy *policy, enum map
 {
     const struct change_retention *retention = &policy->retention;
     if (kind != MAP_POOL_TRIGGER ||
-        (retention->count == 0 && retention->age_ns == 0 && retention->bytes == 0 && policy->lateness_ns == 0 &&
-         policy->delta_codecs == 0 && policy->delta_chain == 0 && policy->delta_lambda == NULL))
+        (retention->count == 0 && retention->age_ns == 0 && retention->bytes == 0 && retention->ttl_ns == 0 &&
+         retention->max_bytes == 0 && policy->lateness_ns == 0 && policy->delta_codecs == 0 &&
+         policy->delta_chain == 0 && policy->delta_lambda == NULL))
         return true;
     change__refuse(edit, SLUICE_INVALID,
                    "a trigger pool stores nothing: leave out \"retention\", \"lateness\" and \"deltas\"");
@@ -210,6 +211,8 @@ static void set_retention(struct map_pool *pool, const struct change_retention *
     pool->retention_count = retention->count;
     pool->retention_age_ns = retention->age_ns;
     pool->retention_bytes = retention->bytes;
+    pool->ttl_ns = retention->ttl_ns;
+    pool->max_bytes = retention->max_bytes;
 }
 
 static enum sluice_status set_lambda(struct map_pool *pool, const char *name)
@@ -236,8 +239,9 @@ static bool keeps_internal_policy(const struct map_pool *pool, const struct poli
     const struct change_retention *retention = &policy->retention;
     return (retention->count == 0 || retention->count == pool->retention_count) &&
            (retention->age_ns == 0 || retention->age_ns == pool->retention_age_ns) &&
-           (retention->bytes == 0 || retention->bytes == pool->retention_bytes) && policy->lateness_ns == 0 &&
-           policy->delta_codecs == 0 && policy->delta_chain == 0 && policy->delta_lambda == NULL;
+           (retention->bytes == 0 || retention->bytes == pool->retention_bytes) && retention->ttl_ns == 0 &&
+           retention->max_bytes == 0 && policy->lateness_ns == 0 && policy->delta_codecs == 0 &&
+           policy->delta_chain == 0 && policy->delta_lambda == NULL;
 }
 
 static enum sluice_status set_policy(struct edit *edit, struct map_pool *pool, const struct policy *policy)

@@ -208,13 +208,15 @@ static void want_retention(struct participant *self, const struct map *map, cons
 {
     const struct map_pool *pool = &map->pools[shard->pool];
     uint64_t holds[MAP_HOLDS_MAX];
-    struct host_retention wanted = {.count = pool->retention_count,
-                                    .age_ns = pool->retention_age_ns,
-                                    .bytes =
-                                        pool->retention_bytes == 0 ? 0 : pool->retention_bytes / pool->shard_count + 1,
-                                    .map_epoch = map->epoch,
-                                    .holds = holds,
-                                    .lambdas = lambdas_awaited(map, pool)};
+    struct host_retention wanted = {
+        .count = pool->retention_count,
+        .age_ns = pool->retention_age_ns,
+        .bytes = pool->retention_bytes == 0 ? 0 : pool->retention_bytes / pool->shard_count + 1,
+        .ttl_ns = pool->ttl_ns,
+        .max_bytes = pool->max_bytes == 0 ? 0 : (pool->max_bytes - 1) / pool->shard_count + 1,
+        .map_epoch = map->epoch,
+        .holds = holds,
+        .lambdas = lambdas_awaited(map, pool)};
     for (size_t i = 0; i < map->hold_count; i++)
         if (wanted.hold_count == 0 || holds[wanted.hold_count - 1] != map->holds[i].time)
             holds[wanted.hold_count++] = map->holds[i].time;

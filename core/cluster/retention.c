@@ -4,8 +4,11 @@
 
 #include "core/base/clock.h"
 #include "core/cluster/changes__.h"
+#include "protocol/size.h"
 
 #define HOLD_NAME_BYTES_MAX 64u
+#define TTL_NS_MIN          (100 * NS_PER_MS)
+#define MAX_BYTES_MIN       1000u
 
 /* Nanoseconds, or a number with a unit. */
 static bool read_duration(const json_t *value, uint64_t *out)
@@ -30,6 +33,46 @@ static bool read_duration(const json_t *value, uint64_t *out)
     return false;
 }
 
+/* Bytes, or a number with a unit. */
+static bool read_size(const json_t *value, uint64_t *out)
+{
+    return json_is_string(value) ? size_parse(json_string_value(value), json_string_length(value), out)
+                                 : change__number(value, out);
+}
+
+static bool is_expiry_limit(const char *name)
+{
+    return strcmp(name, "ttl") == 0 || strcmp(name, "max_bytes") == 0;
+}
+
+/* A number without a unit is easily meant as seconds or mebibytes, and would then delete everything. */
+static bool read_expiry_limit(struct edit *edit, const char *name, const json_t *value, struct change_retention *out)
+{
+    if (edit->next->level < MAP_LEVEL_EXPIRY) {
+        change__refuse(edit, SLUICE_INVALID,
+                       "\"%s\" needs cluster level %u, and the cluster is at level %u; upgrade all nodes first", name,
+                       MAP_LEVEL_EXPIRY, edit->next->level);
+        return false;
+    }
+    if (strcmp(name, "ttl") == 0) {
+        if (read_duration(value, &out->ttl_ns) && (out->ttl_ns == 0 || out->ttl_ns >= TTL_NS_MIN))
+            return true;
+        change__refuse(
+            edit, SLUICE_INVALID,
+            "\"ttl\" is a whole number with the unit ms, s, m, h or d, such as \"90s\", and at least 100 ms; "
+            "without a unit it is nanoseconds, and 0 is no limit");
+        return false;
+    }
+    if (read_size(value, &out->max_bytes) && (out->max_bytes == 0 || out->max_bytes >= MAX_BYTES_MIN))
+        return true;
+    change__refuse(
+        edit, SLUICE_INVALID,
+        "\"max_bytes\" is a size such as \"500MB\" or \"20GiB\", and at least %u bytes; without a unit it is "
+        "bytes, and 0 is no limit",
+        MAX_BYTES_MIN);
+    return false;
+}
+
 bool change__retention(struct edit *edit, const json_t *policy, struct change_retention *out)
 {
     const json_t *retention = json_object_get(policy, "retention");
@@ -47,14 +90,16 @@ bool change__retention(struct edit *edit, const json_t *policy, struct change_re
             good = good && change__number(value, &out->bytes);
         else if (strcmp(name, "age") == 0)
             good = good && read_duration(value, &out->age_ns);
-        else
+        else if (!is_expiry_limit(name))
             good = false;
+        else if (!read_expiry_limit(edit, name, value, out))
+            return false;
     }
     if (!good)
         change__refuse(
             edit, SLUICE_INVALID,
             "\"retention\" is an object with any of \"count\" (versions of each object), \"age\" (nanoseconds, "
-            "or a text such as \"36h\" or \"30d\") and \"bytes\"; 0 is no limit");
+            "or a text such as \"36h\" or \"30d\"), \"bytes\", \"ttl\" and \"max_bytes\"; 0 is no limit");
     return good;
 }
 

@@ -212,6 +212,7 @@ void host_group_lateness(struct host *self, uint32_t group, uint64_t lateness_ns
 /* What its pool keeps of history, and the holds of the map of `map_epoch`, by rising time. */
 struct host_retention {
     uint64_t count, age_ns, bytes; /* 0: no limit; bytes: of this one shard */
+    uint64_t ttl_ns, max_bytes;    /* the same for objects, which the leader then deletes */
     uint64_t map_epoch;
     const uint64_t *holds; /* borrowed */
     uint32_t hold_count;

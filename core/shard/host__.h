@@ -82,6 +82,7 @@ struct host__reader {
     uint64_t progress_ns; /* monotonic: when the next progress is due */
     uint64_t progress_every_ns;
     uint64_t closed_sent;
+    uint64_t purges_checked; /* purges up to this revision have removed none of its events */
     /* A feed. */
     bool is_feed;
     uint64_t behind_upto; /* retention has passed it up to there, and it was said; 0: never */
@@ -581,6 +582,9 @@ void retain__turn(struct replica *self, uint64_t now);
 uint64_t retain__next_ns(const struct replica *self);
 void retain__applied(struct replica *self, const struct entry *entry);
 uint64_t retain__compact_upto(const struct replica *self);
+/* Before a purge is queued: queues the removal of holds that this cluster map no longer has. False: the leader has yet
+ * to learn that map. */
+bool retain__holds_follow(struct replica *self, uint64_t map_epoch);
 /* Memory is short: retention looks at once. Returns the bytes of history that it could still drop. */
 uint64_t retain__pressed(struct replica *self);
 /* The state machine is another one, which has counted nothing yet. */

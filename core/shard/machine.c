@@ -55,7 +55,7 @@ static bool condition_holds(const struct wire_operation *operation, const struct
         why = "If-Match: * asks for an object that is there; it is not";
     else if ((operation->flags & WIRE_IF_ABSENT) && live)
         why = "If-None-Match: * asks that nothing is there; an object is";
-    else if (operation->kind != WIRE_PUT && !live) {
+    else if (operation->kind != WIRE_PUT && !live && (latest->version == 0 || !(operation->flags & WIRE_PURGE))) {
         status = latest->version != 0 ? SLUICE_DELETED : SLUICE_NOT_FOUND;
         why = latest->version != 0 ? "the object is deleted already" : "there is no such object";
     }
@@ -93,13 +93,14 @@ struct version machine_version(const struct wire_operation_view *view, const str
 
 /* Evaluates all operations against the state before the entry; fills `made` where every one of them may happen. */
 static enum sluice_status write_prepare(struct machine *self, const struct entry *entry,
-                                        const struct wire_command *command, struct version *made,
-                                        struct machine_outcome *outcome)
+                                        const struct wire_command *command, struct version *made, uint32_t *made_count,
+                                        struct facts *facts, struct machine_outcome *outcome)
 {
     struct wire_operation_view view;
     size_t offset = 0;
-    uint32_t number = 0;
-    while (wire_operation_next(command, &offset, &view)) {
+    uint32_t count = 0;
+    int64_t live_change = 0;
+    for (uint32_t number = 0; wire_operation_next(command, &offset, &view); number++) {
         const struct wire_operation *operation = view.operation;
         if (machine_prefix_closed(self, view.key, operation->key_size)) {
             outcome->status = SLUICE_STALE_MAP;
@@ -113,19 +114,26 @@ static enum sluice_status write_prepare(struct machine *self, const struct entry
             return status;
         if (status == SLUICE_NOT_FOUND)
             latest = (struct version){0};
-        bool holds = condition_holds(operation, &latest, number, outcome) &&
+        struct machine_outcome unheard, *verdict = (operation->flags & WIRE_EXPIRED) ? &unheard : outcome;
+        bool holds = condition_holds(operation, &latest, number, verdict) &&
                      (operation->kind != WIRE_PATCH || machine__patch_holds(&view, &latest, number, outcome));
-        made[number] = machine_version(&view, entry, number,
-                                       latest.version == 0 ? machine__first_number(self) : latest.version + 1);
-        made[number].flags |= machine__object_time_flags(self, &latest, entry, operation);
-        made[number].flags |= machine__ahead_flags(self, &latest, &made[number]);
-        if (holds)
+        made[count] = machine_version(&view, entry, number,
+                                      latest.version == 0 ? machine__first_number(self) : latest.version + 1);
+        made[count].flags |= machine__object_time_flags(self, &latest, entry, operation);
+        made[count].flags |= machine__ahead_flags(self, &latest, &made[count]);
+        status = holds && (operation->flags & WIRE_PURGE)
+                     ? machine__purge_key(self, &latest, &made[count], facts, outcome)
+                     : SLUICE_OK;
+        if (holds) {
             machine__superseded(self, &latest);
+            live_change += machine__live_change(self, &latest, &made[count++]);
+        }
         version_release(&latest);
-        if (!holds)
-            return SLUICE_OK;
-        number++;
+        if (status != SLUICE_OK || outcome->status != SLUICE_OK)
+            return status;
     }
+    *made_count = count;
+    machine__live_add(self, live_change);
     return SLUICE_OK;
 }
 
@@ -247,11 +255,10 @@ static enum sluice_status apply_write(struct machine *self, const struct entry *
         *made = calloc(command->operation_count, sizeof(**made));
         if (*made == NULL)
             return SLUICE_MEMORY;
-        enum sluice_status status = write_prepare(self, entry, command, *made, outcome);
+        enum sluice_status status = write_prepare(self, entry, command, *made, made_count, facts, outcome);
         if (status != SLUICE_OK)
             return status;
         if (outcome->status == SLUICE_OK) {
-            *made_count = command->operation_count;
             outcome->version = *made_count == 1 ? (*made)[0].version : 0;
             machine__note_made(self, *made, *made_count, facts);
         }

@@ -97,6 +97,7 @@ bool machine_crowded(const struct machine *self, const struct wire_command *comm
 uint64_t machine_cursor(const struct machine *self, const char *lambda, size_t size);
 /* What retention has decided, and the latest map whose holds it knows. */
 struct versions_retention machine_retention(const struct machine *self, uint64_t *map_epoch);
+uint64_t machine_retention_epoch(const struct machine *self);
 /* Bytes of versions that others took the place of, and how it came to so many: samples, the oldest first, few enough to
  * be kept with the shard. */
 uint64_t machine_superseded(const struct machine *self);
@@ -105,6 +106,13 @@ struct machine_sample {
 };
 #define MACHINE_SAMPLES_MAX 32u
 uint32_t machine_samples(const struct machine *self, const struct machine_sample **out);
+#define MACHINE_VERSION_COST 128u /* what a version takes beside its value, roughly */
+/* What a latest version adds to the size of the shard's objects: nothing if it is a tombstone, or the store's own. */
+uint64_t machine_live_cost(const struct version *version);
+/* Counts that size, at most `keys_max` keys with each call. True: call again soon. */
+bool machine_count_live(struct machine *self, uint32_t keys_max);
+/* False: the count is not complete. */
+bool machine_live_bytes(const struct machine *self, uint64_t *out);
 /* Are there tombstones that can go some time? */
 bool machine_purges(const struct machine *self);
 bool machine_prefix_closed(const struct machine *self, const char *key, size_t size);

@@ -102,6 +102,7 @@ struct machine {
     uint64_t tombstone;  /* the highest number that one has had */
     uint64_t superseded; /* bytes */
     struct samples_fact samples;
+    struct machine_live *live; /* NULL: nobody has asked for the size of the objects */
     struct answer *answers;
     struct session *sessions;
     struct cursor *cursors;
@@ -204,6 +205,21 @@ void machine__note_made(struct machine *self, const struct version *made, uint32
 void machine__purge(struct machine *self, uint64_t time, struct facts *facts);
 /* Is it one of retention's facts? */
 bool machine__load_retention(struct machine *self, struct slice name, struct slice value, enum sluice_status *status);
+
+/* machine_live.c */
+/* By how much the counted size changes if `made` follows `latest` (number 0: there is none). */
+int64_t machine__live_change(const struct machine *self, const struct version *latest, const struct version *made);
+void machine__live_add(struct machine *self, int64_t change);
+
+/* machine_purge.c */
+/* Removes all versions before the tombstone that is about to follow `latest`, unless the outcome says why not. */
+enum sluice_status machine__purge_key(struct machine *self, const struct version *latest,
+                                      const struct version *tombstone, struct facts *facts,
+                                      struct machine_outcome *outcome);
+/* May a purge have removed a version that was its key's latest at that time? */
+bool machine__purged_at(const struct machine *self, uint64_t time);
+/* False: the fact is another one. */
+bool machine__purge_load(struct machine *self, struct slice name, struct slice value, enum sluice_status *status);
 
 /* machine.c */
 enum sluice_status machine__cursor_set(struct machine *self, const char *name, size_t size, uint64_t revision);

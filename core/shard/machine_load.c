@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/shard/machine__.h"
+#include "core/versions/floors.h"
 
 /* Answers come back from the store in the order of their names; log order is restored by revision. */
 struct loading {
@@ -79,6 +80,7 @@ static void load_fact(void *arg, struct slice name, struct slice value)
         return;
     if (machine__load_retention(loading->self, name, value, &loading->status) ||
         machine__clock_load(loading->self, name, value, &loading->status) ||
+        machine__purge_load(loading->self, name, value, &loading->status) ||
         runs__load(&loading->self->runs, name, value, &loading->status))
         return;
     if ((bytes[0] == 'c' || bytes[0] == 'i') && name.size == 17) {
@@ -134,7 +136,9 @@ enum sluice_status machine_create(struct versions *versions, struct machine **ou
         return SLUICE_MEMORY;
     self->versions = versions;
     struct loading loading = {.self = self, .status = SLUICE_OK};
+    floors_clear(versions);
     enum sluice_status status = versions_facts(versions, load_fact, &loading);
+    floors_sort(versions);
     if (status == SLUICE_OK)
         status = loading.status;
     if (status == SLUICE_OK)
@@ -189,6 +193,7 @@ static bool release(void *arg, int64_t *steps)
     for (size_t i = 0; i < self->closed_count; i++)
         free(self->closed[i]);
     free(self->closed);
+    free(self->live);
     runs__deinit(&self->runs);
     free(self);
     return true;

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/shard/machine__.h"
+#include "core/versions/floors.h"
 
 struct version machine_version_restored(const struct wire_operation_view *view, const struct entry *entry,
                                         uint32_t operation)
@@ -133,7 +134,8 @@ static const char *refusal(const struct machine *self, const struct entry *entry
 {
     if (version->time >= entry->time)
         return "the backup is of a time that this cluster's clocks have not reached; set them";
-    if (latest->version >= version->version)
+    const struct floor *floor = floors_find(self->versions, (struct slice){version->key, version->key_size});
+    if (latest->version >= version->version || (floor != NULL && floor->mark.number >= version->version))
         return "the key holds another version of that number; restore into an empty cluster";
     if (latest->version != 0 && (latest->flags & VERSION_RESTORED) == 0)
         return "the key was written since it was restored; restore into an empty cluster";
@@ -154,7 +156,7 @@ static bool came_again(const struct version *latest, const struct version *versi
 }
 
 static enum sluice_status take(struct machine *self, const struct entry *entry, struct version *version, uint64_t cut,
-                               struct facts *facts, bool *there, const char **why)
+                               struct facts *facts, bool *there, const char **why, int64_t *live_change)
 {
     struct version latest = {0};
     const struct slice key = {version->key, version->key_size};
@@ -176,6 +178,7 @@ static enum sluice_status take(struct machine *self, const struct entry *entry, 
     version->flags |= machine__ahead_flags(self, &latest, version);
     if (*why == NULL)
         machine__superseded(self, &latest);
+    *live_change += machine__live_change(self, &latest, version);
     version_release(&latest);
     return SLUICE_OK;
 }
@@ -194,6 +197,7 @@ enum sluice_status restore__apply(struct machine *self, const struct entry *entr
     struct wire_operation_view view;
     size_t offset = 0;
     uint32_t count = 0;
+    int64_t live_change = 0;
     if (wire_restore_read(command, &outcome->detail) != SLUICE_OK) {
         outcome->status = SLUICE_INVALID;
         return SLUICE_OK;
@@ -208,7 +212,7 @@ enum sluice_status restore__apply(struct machine *self, const struct entry *entr
             outcome->detail = "the key belongs to another pool by now; fetch the cluster map";
             return SLUICE_OK;
         }
-        enum sluice_status status = take(self, entry, &version, cut, facts, &there, &why);
+        enum sluice_status status = take(self, entry, &version, cut, facts, &there, &why, &live_change);
         if (status != SLUICE_OK)
             return status;
         if (why != NULL || (!there && cut == 0 && version.time < restored.time)) {
@@ -229,6 +233,7 @@ enum sluice_status restore__apply(struct machine *self, const struct entry *entr
         }
     }
     *made_count = count;
+    machine__live_add(self, live_change);
     machine__note_made(self, made, count, facts);
     if (count > 0)
         note(self, &restored, facts);

@@ -8,13 +8,17 @@
 #define RETENTION_FACT "R"
 #define TOMBSTONE_FACT "r"
 #define SAMPLES_FACT   "S"
-#define VERSION_COST   128u /* what a version takes beside its value, roughly */
 #define STEP_NS        UINT64_C(1000000000)
 
 struct versions_retention machine_retention(const struct machine *self, uint64_t *map_epoch)
 {
     *map_epoch = self->retention.map_epoch;
     return self->retention.state;
+}
+
+uint64_t machine_retention_epoch(const struct machine *self)
+{
+    return self->retention.map_epoch;
 }
 
 uint64_t machine_superseded(const struct machine *self)
@@ -35,8 +39,8 @@ uint64_t machine__first_number(const struct machine *self)
 void machine__superseded(struct machine *self, const struct version *latest)
 {
     if (latest->version != 0)
-        self->superseded +=
-            large_value_size(latest->content_type, latest->content_type_size, latest->value_size) + VERSION_COST;
+        self->superseded += large_value_size(latest->content_type, latest->content_type_size, latest->value_size) +
+                            MACHINE_VERSION_COST;
 }
 
 uint32_t machine_samples(const struct machine *self, const struct machine_sample **out)
@@ -121,8 +125,9 @@ static void hold_remove(struct retention_fact *fact, uint32_t at)
 }
 
 /* GONE: something of that time has gone; CONFLICT: there are as many as there may be. */
-static enum sluice_status hold_add(struct retention_fact *fact, uint64_t time, uint64_t since)
+static enum sluice_status hold_add(struct machine *self, uint64_t time, uint64_t since)
 {
+    struct retention_fact *fact = &self->retention;
     struct versions_retention *state = &fact->state;
     uint32_t at = 0;
     while (at < state->hold_count && state->holds[at] < time)
@@ -131,7 +136,7 @@ static enum sluice_status hold_add(struct retention_fact *fact, uint64_t time, u
         fact->since[at] = since > fact->since[at] ? since : fact->since[at];
         return SLUICE_OK;
     }
-    if (state->rule_count > 0 && time < state->rules[state->rule_count - 1].time)
+    if ((state->rule_count > 0 && time < state->rules[state->rule_count - 1].time) || machine__purged_at(self, time))
         return SLUICE_GONE;
     if (state->hold_count == VERSIONS_HOLDS_MAX)
         return SLUICE_CONFLICT;
@@ -152,8 +157,9 @@ static bool names(const uint64_t *holds, uint32_t count, uint64_t time)
 }
 
 /* The leader's map may be older than what another one knew, or than a hold that came by itself: such a hold stays. */
-static void take_holds(struct retention_fact *fact, const struct wire_retain *retain, const uint64_t *holds)
+static void take_holds(struct machine *self, const struct wire_retain *retain, const uint64_t *holds)
 {
+    struct retention_fact *fact = &self->retention;
     if (retain->map_epoch < fact->map_epoch)
         return;
     fact->map_epoch = retain->map_epoch;
@@ -161,7 +167,7 @@ static void take_holds(struct retention_fact *fact, const struct wire_retain *re
         if (!names(holds, retain->hold_count, fact->state.holds[i]) && fact->since[i] <= retain->map_epoch)
             hold_remove(fact, i);
     for (uint32_t i = 0; i < retain->hold_count; i++)
-        if (hold_add(fact, holds[i], retain->map_epoch) != SLUICE_OK)
+        if (hold_add(self, holds[i], retain->map_epoch) != SLUICE_OK)
             continue; /* whoever made it was told so */
 }
 
@@ -199,15 +205,15 @@ enum sluice_status machine__apply_retain(struct machine *self, const struct entr
     outcome->detail = "success";
     struct retention_fact *fact = &self->retention;
     if (retain.kind == WIRE_RETAIN_HOLD) {
-        outcome->status = hold_add(fact, holds[0], retain.map_epoch);
+        outcome->status = hold_add(self, holds[0], retain.map_epoch);
         if (outcome->status != SLUICE_OK) {
             outcome->detail = outcome->status == SLUICE_GONE
-                                  ? "something of that time has gone already: retention has passed it"
+                                  ? "something of that time has gone already: retention or a purge has removed it"
                                   : "the shard holds as many times as it may (64); give one up";
             return SLUICE_OK;
         }
     } else {
-        take_holds(fact, &retain, holds);
+        take_holds(self, &retain, holds);
         for (uint32_t i = 0; i < retain.rule_count; i++)
             if (rules[i].time < entry->time)
                 versions_retention_rule(&fact->state, rules[i].time, rules[i].keep);

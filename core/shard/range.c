@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "core/shard/host__.h"
+#include "core/shard/purged.h"
 #include "core/shard/read_cut.h"
 
 #define RANGE_ENTRIES_MAX 256u
@@ -241,6 +242,13 @@ uint64_t range__serve(struct replica *self, void *link, const struct wire_header
         static const char text[] =
             "the history before that time is not kept here: retention has dropped it, or a restored cut had none";
         reply(&range, link, header, SLUICE_GONE, whole, text, sizeof(text) - 1);
+        return 0;
+    }
+    uint64_t purged = purged__from_range(self, query);
+    if (purged != 0) {
+        static const char text[] = "a purge has removed versions from this part of the history; begin after the purge, "
+                                   "or choose a prefix without that key";
+        reply(&range, link, header, SLUICE_GONE, purged, text, sizeof(text) - 1);
         return 0;
     }
     enum sluice_status status = begin(&range, &last);

@@ -393,6 +393,7 @@ static void serve_list(struct replica *self, void *link, const struct wire_heade
         .values = page.with_values,
         .by_object_time = (query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0,
         .known = query->to,
+        .skip_purged = (query->flags & WIRE_QUERY_SKIP_PURGED) != 0,
         .skipped = page_skipped,
         .provisional = object_time__reply_flags(self, header, query) == 0,
     };

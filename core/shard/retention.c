@@ -3,9 +3,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/shard/expiry.h"
 #include "core/shard/host__.h"
 #include "core/shard/idempotency.h"
 #include "core/shard/missed.h"
+#include "core/versions/floors.h"
 
 #define SAMPLES_MAX      (2 * MACHINE_SAMPLES_MAX)
 #define SWEEP_MEMORY_NS  (500 * NS_PER_US)
@@ -31,6 +33,13 @@ struct sample {
 
 struct host__retain {
     uint64_t count, age_ns, bytes; /* the pool's, as one shard has them; 0: no limit */
+    struct expiry expiry;
+    /* The map that last changed its limits. The log names it, so that a leader which has restarted with an older map
+     * does not delete objects by limits that were lifted. */
+    uint64_t expiry_epoch;
+    /* The revisions of the latest purge, as of the last look and the one before. The log is compacted up to the
+     * earlier one, by when the followers have usually got it. */
+    uint64_t purge_seen, purge_upto;
     uint64_t map_epoch;
     uint64_t holds[VERSIONS_HOLDS_MAX];
     uint32_t hold_count, lambdas;
@@ -56,6 +65,8 @@ void retain__count_anew(struct replica *self)
 {
     struct host__retain *retain = self->retain;
     const struct machine_sample *kept;
+    if (retain == NULL && floors_newest(self->versions) != NULL)
+        retain = self->retain = calloc(1, sizeof(*retain));
     if (retain == NULL)
         return;
     retain->step = every_ns(self) / 4 + 1;
@@ -81,9 +92,19 @@ static struct host__retain *state_of(struct replica *self)
     return self->retain;
 }
 
+/* Is there work for retention even in a pool without limits? */
+static bool needs_state(const struct replica *self)
+{
+    uint64_t map_epoch;
+    return self->memory_only || floors_newest(self->versions) != NULL ||
+           machine_retention(self->machine, &map_epoch).hold_count > 0;
+}
+
 void retain__deinit(struct replica *self)
 {
     missed__deinit(self);
+    if (self->retain != NULL)
+        expiry__deinit(&self->retain->expiry);
     free(self->retain);
     self->retain = NULL;
 }
@@ -91,15 +112,20 @@ void retain__deinit(struct replica *self)
 void host_group_retain(struct host *self, uint32_t group, const struct host_retention *wanted)
 {
     struct replica *replica = host__replica(self, group);
-    bool nothing = wanted->count == 0 && wanted->age_ns == 0 && wanted->bytes == 0 && wanted->hold_count == 0;
-    if (replica == NULL || replica->machine == NULL || (nothing && replica->retain == NULL && !replica->memory_only))
+    bool nothing = wanted->count == 0 && wanted->age_ns == 0 && wanted->bytes == 0 && wanted->hold_count == 0 &&
+                   wanted->ttl_ns == 0 && wanted->max_bytes == 0;
+    if (replica == NULL || replica->machine == NULL || (nothing && replica->retain == NULL && !needs_state(replica)))
         return;
     struct host__retain *retain = state_of(replica);
     if (retain == NULL)
         return; /* with the next map */
     retain->count = wanted->count;
-    retain->age_ns = wanted->age_ns;
+    retain->age_ns = wanted->age_ns != 0 ? wanted->age_ns : wanted->ttl_ns;
     retain->bytes = wanted->bytes;
+    if ((retain->expiry.ttl_ns != 0 && retain->expiry.ttl_ns != wanted->ttl_ns) ||
+        (retain->expiry.max_bytes != 0 && retain->expiry.max_bytes != wanted->max_bytes))
+        retain->expiry_epoch = wanted->map_epoch;
+    expiry__set(&retain->expiry, wanted->ttl_ns, wanted->max_bytes);
     retain->map_epoch = wanted->map_epoch;
     retain->lambdas = wanted->lambdas;
     retain->hold_count = wanted->hold_count < VERSIONS_HOLDS_MAX ? wanted->hold_count : VERSIONS_HOLDS_MAX;
@@ -134,7 +160,7 @@ static uint64_t step_bytes(const struct host__retain *retain)
 
 static bool has_limit(const struct host__retain *retain)
 {
-    return retain->count != 0 || retain->age_ns != 0 || retain->bytes != 0;
+    return retain->count != 0 || retain->age_ns != 0 || retain->bytes != 0 || retain->expiry.max_bytes != 0;
 }
 
 /* History is gone before that, as far as the leader has said. */
@@ -194,8 +220,11 @@ static void measure_tail(struct tail_bytes *self, const struct entry *entry, uin
 
 void retain__applied(struct replica *self, const struct entry *entry)
 {
-    if (self->machine == NULL || (self->retain == NULL && (!self->memory_only || state_of(self) == NULL)))
+    if (self->machine == NULL ||
+        (self->retain == NULL &&
+         ((!self->memory_only && floors_newest(self->versions) == NULL) || state_of(self) == NULL)))
         return;
+    expiry__applied(&self->retain->expiry, self, entry);
     take_sample(self, entry->time);
     measure_tail(&self->retain->tail_bytes, entry, self->host->options.retain_tail_bytes);
     self->retain->unseen_bytes += entry->body == NULL ? 0 : entry->body->size;
@@ -220,6 +249,15 @@ static uint64_t time_of_bytes(const struct replica *self, uint64_t most)
         if (now - retain->samples[i].bytes <= most)
             return i == 0 ? 0 : retain->samples[i].time;
     return retain->sample_count == 0 ? 0 : retain->samples[retain->sample_count - 1].time;
+}
+
+/* How much history the pool's limits allow; UINT64_MAX: any. It gets what the objects leave of the size limit. */
+static uint64_t bytes_allowed(const struct replica *self)
+{
+    uint64_t most = self->retain->bytes == 0 ? UINT64_MAX : self->retain->bytes, size = self->retain->expiry.max_bytes;
+    uint64_t live = 0;
+    (void)machine_live_bytes(self->machine, &live);
+    return size == 0 ? most : lower(most, size - lower(size, live));
 }
 
 /* Superseded, and not said to go yet, as far as that is known. */
@@ -319,7 +357,7 @@ static uint32_t choose_rules(struct replica *self, const struct versions_retenti
     const struct host__retain *retain = self->retain;
     uint64_t now = host_time(self->host), kept = self->host->options.retain_kept_ns;
     uint64_t age = retain->age_ns == 0 || clock__skewed(self->host) ? 0 : clock__before(self->host, retain->age_ns);
-    uint64_t bytes = retain->bytes == 0 ? 0 : time_of_bytes(self, retain->bytes);
+    uint64_t bytes = time_of_bytes(self, bytes_allowed(self));
     uint64_t limit = time_of_minimum(self), memory = time_of_memory(self);
     if (memory != 0)
         memory = lower(memory, time_of_readers(self, kept / VOLATILE_SHARE));
@@ -362,7 +400,7 @@ static void decide(struct replica *self)
     }
     /* A hold whose time had gone before it came here is not taken, however often it is named. */
     bool holds = !same_holds(retain, &state) && map_epoch < retain->map_epoch;
-    if ((count == 0 && !holds) || !replica__takes_writes(self))
+    if ((count == 0 && !holds && map_epoch >= retain->expiry_epoch) || !replica__takes_writes(self))
         return;
     const struct wire_retain head = {.version = 1,
                                      .kind = WIRE_RETAIN_RULES,
@@ -374,6 +412,18 @@ static void decide(struct replica *self)
         (void)replica__queue_own(self, command, command->size, ENTRY_COMMAND); /* else it is said the next time */
     free(command);
     self->host->next_tick_ns = 0; /* it goes with the next round */
+}
+
+bool retain__holds_follow(struct replica *self, uint64_t map_epoch)
+{
+    uint64_t known = 0;
+    if (self->retain == NULL || machine_retention(self->machine, &known).hold_count == 0)
+        return true;
+    if (self->retain->map_epoch < map_epoch || !self->leading)
+        return false;
+    if (self->retain->due_ns == 0)
+        decide(self);
+    return true;
 }
 
 /* ---- Carrying it out ---- */
@@ -406,9 +456,10 @@ uint64_t retain__compact_upto(const struct replica *self)
     uint64_t many = self->paxos.stable > tail ? lower(whole - 1, self->paxos.stable - tail) : 0;
     bool by_bytes = self->retain != NULL && !self->memory_only;
     uint64_t large = by_bytes ? lower(whole - 1, self->retain->tail_bytes.end) : 0;
+    uint64_t purged = self->retain == NULL ? 0 : self->retain->purge_upto;
     if (whole <= 1)
-        return 0;
-    return higher(large, many > self->compacted + tail / 4 ? many : 0);
+        return purged;
+    return higher(higher(large, purged), many > self->compacted + tail / 4 ? many : 0);
 }
 
 uint64_t retain__pressed(struct replica *self)
@@ -454,6 +505,17 @@ static void look_at_budget(struct replica *self)
         host__busy(self);
 }
 
+/* Purged versions can go only with their entries, so the log keeps no tail before a purge. */
+static void look_at_purges(struct replica *self)
+{
+    struct host__retain *retain = self->retain;
+    const struct floor *newest = floors_newest(self->versions);
+    retain->purge_upto = retain->purge_seen;
+    retain->purge_seen = newest == NULL ? 0 : newest->mark.revision;
+    if (retain->purge_upto > self->compacted)
+        host__busy(self);
+}
+
 void retain__turn(struct replica *self, uint64_t now)
 {
     struct host__retain *retain = self->retain;
@@ -463,11 +525,13 @@ void retain__turn(struct replica *self, uint64_t now)
         retain->due_ns = now + every_ns(self) / (self->memory_only ? 8 : 1);
         if (self->memory_only)
             look_at_budget(self);
+        look_at_purges(self);
         retain->sweep_ns = lower(retain->sweep_ns, now);
         if (self->leading)
             decide(self);
         idempotency__lead(self);
     }
+    expiry__turn(&retain->expiry, self, retain->map_epoch >= machine_retention_epoch(self->machine), now);
     if (now >= retain->sweep_ns)
         sweep(self, now);
     /* Also where nothing else happens: a node alone hears no beats. */

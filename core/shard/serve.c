@@ -295,6 +295,8 @@ static const char *write_error(struct host *self, const struct wire_header *head
             return "keys below _sluice/ are the store's own";
         if ((view.operation->flags & WIRE_OBJECT_TIME) && view.operation->object_time == 0)
             return "an object time lies after 1970";
+        if (view.operation->flags & WIRE_EXPIRED)
+            return "only a shard's leader expires objects";
     }
     (void)self;
     return NULL;
@@ -353,11 +355,22 @@ static void serve_patch(struct replica *self, struct buf *copy, const struct wir
     serve__text(self->host, who->link, header, status, error);
 }
 
+static bool is_purge(const struct wire_command *command)
+{
+    struct wire_operation_view view;
+    size_t offset = 0;
+    return wire_operation_next(command, &offset, &view) && (view.operation->flags & WIRE_PURGE) != 0;
+}
+
 /* Why the leader does not take this write now; NULL: it does. */
 static const char *refusal(struct replica *self, const struct wire_header *header, const struct wire_command *command,
                            enum sluice_status *status)
 {
     struct host *host = self->host;
+    *status = SLUICE_AGAIN;
+    if (is_purge(command) && (host->level < MAP_LEVEL_EXPIRY || !retain__holds_follow(self, header->map_epoch)))
+        return "the leader has not learnt the client's cluster map yet, or the cluster is below level 4; nothing was "
+               "purged";
     *status = SLUICE_STORAGE_FULL;
     if (machine_makes_versions(command) && host->env.storage_full(host->env.arg))
         return "the leader's disk is nearly full, so that it takes no writes; free space or drop history";

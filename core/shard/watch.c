@@ -6,6 +6,7 @@
 
 #include "core/shard/host__.h"
 #include "core/shard/missed.h"
+#include "core/shard/purged.h"
 #include "core/shard/unfinished.h"
 #include "protocol/large.h"
 
@@ -243,6 +244,9 @@ static void reader_end(struct host__reader *reader, enum sluice_status status, c
 static const char gone_text[] =
     "the pool's retention has dropped versions that come after this cursor; list again and watch from there";
 
+static const char purged_text[] =
+    "a purge has removed versions that come after this cursor; list again and watch from there";
+
 /* Retention has passed a feed: it gets what is left. Said again where that goes on while the feed stands still. */
 static void feed_behind(struct host__reader *reader, uint64_t upto)
 {
@@ -287,6 +291,10 @@ static void pump_reader(struct host__reader *reader, uint64_t now)
     uint64_t whole_from = versions_whole_from(replica->versions);
     if (reader->next_revision < whole_from && !reader->is_feed) {
         reader_end(reader, SLUICE_GONE, gone_text);
+        return;
+    }
+    if (!reader->is_feed && purged__from_watch(reader)) {
+        reader_end(reader, SLUICE_GONE, purged_text);
         return;
     }
     if (reader->next_revision < whole_from)
@@ -516,6 +524,12 @@ void watch__start(struct replica *self, void *link, const struct wire_header *he
         }
         /* The time may be one that is not closed yet: what was on its way then has an earlier one. */
         reader->after_time = query->from;
+        reader->replica = self;
+        if (purged__after_time(reader)) {
+            status = SLUICE_GONE;
+            snprintf(error, sizeof(error), "%s", purged_text);
+            goto fail;
+        }
     } else {
         reader->next_revision = query->from == 0 ? applied + 1 : query->from;
         reader->next_operation = query->operation;

@@ -186,6 +186,9 @@ struct hot_place {
 enum sluice_status hot_sweep(struct hot *self, const struct versions_retention *retention, uint64_t upto,
                              struct hot_place *place, bool *more) SLUICE_MUST_CHECK;
 
+/* Drops a bounded number of the key's versions below `floor`. True: there are more. */
+bool hot_sweep_floor(struct hot *self, struct slice key, uint64_t floor);
+
 /* The first object whose key is >= `key` (or > with `strictly`); NULL at the end. */
 struct hot_object *hot_seek(const struct hot *self, struct slice key, bool strictly);
 static inline struct hot_object *hot_next(const struct hot_object *object)

@@ -160,6 +160,17 @@ static uint32_t sweep_aside(struct hot *self, struct hot_object *object, const s
     return dropped;
 }
 
+static void drop_oldest(struct hot *self, struct hot_object *object)
+{
+    struct hot_version *oldest = &object->versions[object->start];
+    if (version_is_clocked(oldest->flags))
+        hot__clock_remove(object, object->first);
+    hot__version_drop(self, oldest);
+    object->start++;
+    object->count--;
+    object->first++;
+}
+
 static enum sluice_status sweep_object(struct hot *self, struct hot_object *object,
                                        const struct versions_retention *retention, uint64_t upto, uint32_t most,
                                        uint32_t *dropped)
@@ -188,12 +199,7 @@ static enum sluice_status sweep_object(struct hot *self, struct hot_object *obje
             ++*dropped;
             return SLUICE_OK;
         }
-        if (version_is_clocked(oldest->flags))
-            hot__clock_remove(object, object->first);
-        hot__version_drop(self, oldest);
-        object->start++;
-        object->count--;
-        object->first++;
+        drop_oldest(self, object);
         ++*dropped;
     }
     return SLUICE_OK;
@@ -222,4 +228,31 @@ enum sluice_status hot_sweep(struct hot *self, const struct versions_retention *
         place->size = object->key_size;
     }
     return status;
+}
+
+bool hot_sweep_floor(struct hot *self, struct slice key, uint64_t floor)
+{
+    struct hot_object *object = hot_find(self, key);
+    uint32_t dropped = 0;
+    if (object == NULL)
+        return false;
+    for (; dropped < object->aside_count && object->aside[dropped].number < floor; dropped++) {
+        hot__slot_forget(self, object->aside[dropped].version.revision, object);
+        hot__version_drop(self, &object->aside[dropped].version);
+    }
+    object->aside_count -= dropped;
+    if (object->aside_count == 0)
+        hot__aside_deinit(self, object);
+    else
+        memmove(object->aside, object->aside + dropped, object->aside_count * sizeof(*object->aside));
+    for (; object->first < floor && dropped < HOT_SWEEP_VERSIONS; dropped++) {
+        hot__slot_forget(self, object->versions[object->start].revision, object);
+        /* A snapshot leaves out the tombstone if retention has dropped it. */
+        if (object->count == 1) {
+            hot__object_destroy(self, object);
+            return false;
+        }
+        drop_oldest(self, object);
+    }
+    return object->first < floor;
 }

@@ -339,8 +339,11 @@ enum sluice_status versions_list(struct versions *self, const struct versions_ra
         struct version version;
         bool owned = true, visited = false;
         const struct slice key = in_hot ? object_key(merge.hot) : merge.cold_key;
-        if (range->except.size > 0 && has_prefix(key, range->except))
+        const struct floor *floor = range->by_object_time ? NULL : versions__floor_after(self, key, range->at);
+        if ((range->except.size > 0 && has_prefix(key, range->except)) || (floor != NULL && range->skip_purged))
             status = SLUICE_NOT_FOUND;
+        else if (floor != NULL)
+            status = versions__below_floor(self, floor, range->at);
         else if (old) /* whole already */
             status = versions_by_time(self, key, range->at, range->values, &version);
         else

@@ -18,7 +18,7 @@ void versions_retain(struct versions *self, const struct versions_retention *ret
         self->whole_from = self->applied + 1;
     self->retention = *retention;
     self->retained++;
-    self->view.aside = retention->rule_count > 0;
+    self->view.aside = retention->rule_count > 0 || self->floors.newest != NULL;
     self->sweep_wanted = true;
     self->hot.jumps = self->hot.jumps || retention->purged_time > 0;
 }
@@ -103,6 +103,11 @@ enum sluice_status retention__first_kept(const struct versions_retention *self, 
     return SLUICE_OK;
 }
 
+static bool drops_nothing(const struct versions *self)
+{
+    return self->retention.rule_count == 0 && self->floors.newest == NULL;
+}
+
 struct object {
     struct versions *versions;
     struct slice key;
@@ -125,7 +130,11 @@ static enum sluice_status newest_at(void *arg, uint64_t time, struct retention__
 static enum sluice_status first_kept(struct versions *self, struct slice key, uint64_t *first)
 {
     struct object object = {self, key};
-    return retention__first_kept(&self->retention, newest_at, &object, first);
+    const struct floor *floor = floors_find(self, key);
+    enum sluice_status status = retention__first_kept(&self->retention, newest_at, &object, first);
+    if (floor != NULL && floor->mark.number > *first)
+        *first = floor->mark.number;
+    return status;
 }
 
 static uint64_t later(uint64_t time, uint64_t span)
@@ -183,7 +192,7 @@ enum sluice_status versions__kept_from(struct versions *self, struct slice key, 
     *first = 1;
     *gone_until = 0;
     /* Without rules all is kept; but what came back from a backup may lack the beginning. */
-    enum sluice_status status = self->retention.rule_count == 0 ? SLUICE_OK : first_kept(self, key, first);
+    enum sluice_status status = drops_nothing(self) ? SLUICE_OK : first_kept(self, key, first);
     if (status != SLUICE_OK)
         return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
     status = versions__by_version(self, key, *first, false, &version);
@@ -254,6 +263,9 @@ enum sluice_status versions_by_version(struct versions *self, struct slice key, 
                                        struct version *out)
 {
     bool kept = false, rules = self->retention.rule_count > 0;
+    const struct floor *floor = floors_find(self, key);
+    if (floor != NULL && version > 0 && version < floor->mark.number)
+        return SLUICE_GONE;
     enum sluice_status status = versions__by_version(self, key, version, with_value && !rules, out);
     if (status == SLUICE_NOT_FOUND)
         return missing_number(self, key, version);
@@ -295,10 +307,19 @@ static enum sluice_status missing_time(struct versions *self, struct slice key, 
     return status == SLUICE_OK ? SLUICE_NOT_FOUND : status == SLUICE_NOT_FOUND ? SLUICE_GONE : status;
 }
 
+/* No purge removes a value that a hold keeps, and no hold is made where a purge has removed one. */
+enum sluice_status versions__below_floor(const struct versions *self, const struct floor *floor, uint64_t time)
+{
+    return floor_covers(floor, time, time) && !is_hold(&self->retention, time) ? SLUICE_GONE : SLUICE_NOT_FOUND;
+}
+
 enum sluice_status versions_by_time(struct versions *self, struct slice key, uint64_t time, bool with_value,
                                     struct version *out)
 {
     bool kept = false;
+    const struct floor *floor = versions__floor_after(self, key, time);
+    if (floor != NULL)
+        return versions__below_floor(self, floor, time);
     if (!versions__old(self, time)) {
         /* What was the newest at a time after all rules' is kept, unless it was a tombstone. */
         enum sluice_status status = versions__by_time(self, key, time, with_value, out);
@@ -341,6 +362,10 @@ static enum sluice_status begins_kept(struct versions *self, struct slice key, c
     struct version version;
     enum sluice_status status;
     uint64_t from = span->version_from;
+    const struct floor *floor = floors_find(self, key);
+    if (floor != NULL && (from > 1 ? from < floor->mark.number
+                                   : span->time_from > 0 && floor_covers(floor, span->time_from, span->time_to)))
+        return SLUICE_GONE;
     if (from > 1 && from <= latest)
         status = versions__by_version(self, key, from, false, &version);
     else if (span->time_from > 0 && versions__old(self, span->time_from))
@@ -362,7 +387,7 @@ enum sluice_status versions_history(struct versions *self, struct slice key, con
     struct versions_span span = *asked;
     struct version version;
     uint64_t first = 1;
-    if (self->retention.rule_count == 0)
+    if (self->retention.rule_count == 0 && floors_find(self, key) == NULL)
         return versions__history(self, key, &span, visit, arg);
     enum sluice_status status = versions_latest(self, key, false, &version);
     if (status != SLUICE_OK)
@@ -404,7 +429,7 @@ enum sluice_status versions_count(struct versions *self, struct slice prefix, ui
 {
     char inside[KEY_BYTES_MAX + 1];
     struct counting counting = {.limit = limit};
-    if (self->retention.rule_count == 0)
+    if (drops_nothing(self))
         return versions__count(self, prefix, limit, out);
     if (prefix.size > KEY_BYTES_MAX)
         return SLUICE_INVALID;
@@ -429,15 +454,17 @@ enum sluice_status versions_sweep(struct versions *self, bool *more)
         self->compacted = hot_compact(&self->hot, self->compacted + 1, upto);
         *more = self->compacted < upto;
     }
+    enum sluice_status status = floors__sweep(self, more);
+    if (status != SLUICE_OK)
+        return status;
     if (!self->sweeping) {
         if (!self->sweep_wanted || (self->retention.rule_count == 0 && self->whole_from <= 1))
             return SLUICE_OK;
         self->sweep_wanted = false;
         self->swept.size = 0;
     }
-    enum sluice_status status =
-        self->stored != NULL ? store__sweep(self->stored, &self->retention, upto, !self->sweeping, &self->sweeping)
-                             : hot_sweep(&self->hot, &self->retention, upto, &self->swept, &self->sweeping);
+    status = self->stored != NULL ? store__sweep(self->stored, &self->retention, upto, !self->sweeping, &self->sweeping)
+                                  : hot_sweep(&self->hot, &self->retention, upto, &self->swept, &self->sweeping);
     if (self->stored == NULL && status == SLUICE_OK)
         status = hot_settle(&self->hot, upto, HOT_SWEEP_VERSIONS);
     *more = *more || self->sweeping || self->sweep_wanted;

@@ -48,6 +48,10 @@ enum sluice_status store__compact(struct store_group *group, uint64_t upto, uint
  * first object on. `*more`: that is under way, or there is more. */
 enum sluice_status store__sweep(struct store_group *group, const struct versions_retention *retention, uint64_t upto,
                                 bool restart, bool *more) SLUICE_MUST_CHECK;
+/* Has the index thread drop a piece of the key's versions below `floor`. `*begun` is false at the first call for a
+ * floor, and true until all have gone. */
+enum sluice_status store__sweep_floor(struct store_group *group, struct slice key, uint64_t floor, uint64_t upto,
+                                      bool *begun) SLUICE_MUST_CHECK;
 /* Writes an entry anew. Durable on return. */
 enum sluice_status store__repair(struct store_group *group, const struct entry *entry) SLUICE_MUST_CHECK;
 /* The highest revision of the group that can be read from the store. */

@@ -26,7 +26,7 @@ struct store_group {
     uint32_t group;
     uint64_t epoch;
     _Atomic uint64_t indexed;
-    atomic_int sweep; /* enum store_sweep */
+    atomic_int sweep, floor_sweep; /* enum store_sweep */
     /* Under the store's mutex. */
     uint64_t flushing; /* the flush under way covers up to here */
     uint64_t durable;
@@ -47,6 +47,8 @@ enum store_sweep { SWEEP_IDLE, SWEEP_RUNS, SWEEP_MORE, SWEEP_DONE };
 struct item_sweep {
     bool restart;
     struct versions_retention retention;
+    uint64_t floor; /* not 0: the versions of `key` below this number go, and nothing else */
+    struct hot_place key;
 };
 
 /* One version of an item's entry: its record is complete but for the checksum. */

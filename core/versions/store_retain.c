@@ -14,6 +14,24 @@
 #define ENTRY_COST        128u        /* what a small entry takes beside its value */
 #define RECLAIM_BYTES_MIN (64u << 20) /* dropped: then the space is asked back */
 
+static enum sluice_status queue_sweep(struct store_group *group, const struct item_sweep *sweep, uint64_t upto,
+                                      atomic_int *state)
+{
+    struct store_item *item = memory__allocate_zeroed(1, sizeof(*item) + sizeof(*sweep));
+    if (item == NULL)
+        return SLUICE_MEMORY;
+    item->type = ITEM_SWEEP;
+    item->group = group;
+    item->upto = upto;
+    memcpy(item->made, sweep, sizeof(*sweep));
+    int before = atomic_exchange(state, SWEEP_RUNS);
+    if (queue_push(group->store->queue, item))
+        return SLUICE_OK;
+    atomic_store(state, before);
+    store__item_destroy(item);
+    return SLUICE_BUSY;
+}
+
 enum sluice_status store__sweep(struct store_group *group, const struct versions_retention *retention, uint64_t upto,
                                 bool restart, bool *more)
 {
@@ -21,21 +39,27 @@ enum sluice_status store__sweep(struct store_group *group, const struct versions
     *more = state == SWEEP_RUNS;
     if (state == SWEEP_RUNS || (state == SWEEP_DONE && !restart))
         return SLUICE_OK;
-    struct store_item *item = memory__allocate_zeroed(1, sizeof(*item) + sizeof(struct item_sweep));
-    if (item == NULL)
-        return SLUICE_MEMORY;
     const struct item_sweep sweep = {.restart = restart, .retention = *retention};
-    item->type = ITEM_SWEEP;
-    item->group = group;
-    item->upto = upto;
-    memcpy(item->made, &sweep, sizeof(sweep));
-    atomic_store(&group->sweep, SWEEP_RUNS);
-    *more = true;
-    if (queue_push(group->store->queue, item))
+    enum sluice_status status = queue_sweep(group, &sweep, upto, &group->sweep);
+    *more = status != SLUICE_MEMORY;
+    return status;
+}
+
+enum sluice_status store__sweep_floor(struct store_group *group, struct slice key, uint64_t floor, uint64_t upto,
+                                      bool *begun)
+{
+    int state = atomic_load(&group->floor_sweep);
+    if (state == SWEEP_RUNS)
+        return *begun ? SLUICE_OK : SLUICE_BUSY; /* with a floor that was replaced */
+    if (state == SWEEP_DONE && *begun) {
+        *begun = false;
         return SLUICE_OK;
-    atomic_store(&group->sweep, state);
-    store__item_destroy(item);
-    return SLUICE_BUSY;
+    }
+    struct item_sweep sweep = {.floor = floor, .key.size = key.size};
+    memcpy(sweep.key.key, key.data, key.size);
+    enum sluice_status status = queue_sweep(group, &sweep, upto, &group->floor_sweep);
+    *begun = *begun || status == SLUICE_OK;
+    return status;
 }
 
 void store__count_encode(struct store *self, uint32_t group, uint64_t revision, uint32_t count)
@@ -208,6 +232,22 @@ static void sweep_object(struct sweep *self, struct slice key)
     }
 }
 
+/* False: the piece ended before the floor. */
+static bool sweep_floor(struct sweep *self, struct slice key, uint64_t floor)
+{
+    cold_key name;
+    struct met version;
+    size_t size = cold__index_key(name, self->group, key, 0);
+    rocksdb_iter_seek_for_prev(self->iterator, (const char *)name, size);
+    for (meet(self, key, &version); version.number != 0 && version.number < floor; meet(self, key, &version)) {
+        if (self->dropped >= SWEEP_VERSIONS || self->failed)
+            return false;
+        drop(self, key, &version);
+        rocksdb_iter_prev(self->iterator);
+    }
+    return true;
+}
+
 /* Goes on to the next object; false at the end. `place` has its key then. */
 static bool next_object(struct sweep *self, struct hot_place *place, bool here)
 {
@@ -251,8 +291,9 @@ void store__run_sweep(struct store *self, const struct store_item *item)
         group->swept.size = 0;
     /* Before anything is missing it is said that something may be. */
     store__progress_encode(self, group, 'R', item->upto);
-    bool more = next_object(&sweep, &group->swept, true);
-    for (uint32_t i = 0; more && i < SWEEP_OBJECTS; i++) {
+    bool more = asked.floor != 0 ? !sweep_floor(&sweep, (struct slice){asked.key.key, asked.key.size}, asked.floor)
+                                 : next_object(&sweep, &group->swept, true);
+    for (uint32_t i = 0; asked.floor == 0 && more && i < SWEEP_OBJECTS; i++) {
         sweep_object(&sweep, (struct slice){group->swept.key, group->swept.size});
         if (sweep.dropped >= SWEEP_VERSIONS || sweep.failed)
             break; /* it is looked at once more */
@@ -261,5 +302,6 @@ void store__run_sweep(struct store *self, const struct store_item *item)
     rocksdb_iter_destroy(sweep.iterator);
     if (store__write_now(self, "dropping history"))
         ask_space_back(self, sweep.bytes);
-    atomic_store(&group->sweep, more && !sweep.failed ? SWEEP_MORE : SWEEP_DONE);
+    atomic_store(asked.floor != 0 ? &group->floor_sweep : &group->sweep,
+                 more && !sweep.failed ? SWEEP_MORE : SWEEP_DONE);
 }

@@ -75,6 +75,7 @@ void versions_destroy(struct versions *self)
     if (self->stored != NULL)
         store__group_close(self->stored);
     dedup__clear(self);
+    floors_clear(self);
     facts_discard_all(&self->facts, self->trash);
     hot_discard(&self->hot, self->trash);
     free(self);
@@ -104,6 +105,7 @@ enum sluice_status versions_erase(struct versions *self)
     versions__forget_built(self);
     fetches__forget(&self->fetches);
     dedup__clear(self);
+    floors_clear(self);
     self->hot = fresh;
     self->applied = self->time = self->indexed = self->gaps = self->compacted = self->held = 0;
     self->view.begins = 0;

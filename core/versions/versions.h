@@ -216,6 +216,7 @@ struct versions_range {
     uint64_t known;
     bool
         provisional; /* by object time, and not final: a key that is GONE and has had future object times is left out */
+    bool skip_purged; /* a key whose version at that time was purged is left out, instead of GONE */
     /* Called with the visitor's argument for each key that is not visited (deleted, not there yet, excepted). False
      * stops. NULL: none. */
     bool (*skipped)(void *arg, struct slice key);

@@ -5,6 +5,7 @@
 #include "core/versions/dedup_table.h"
 #include "core/versions/facts.h"
 #include "core/versions/fetch.h"
+#include "core/versions/floors.h"
 #include "core/versions/hot.h"
 #include "core/versions/store.h"
 #include "core/versions/versions.h"
@@ -29,7 +30,15 @@ struct versions__dedup {
     bool used;
 };
 
+struct versions__floors {
+    struct floors__item *table;
+    struct floor *oldest, *newest;
+    struct floor *unswept; /* the oldest below which this process may still hold versions */
+    bool sweeping;         /* that one is begun */
+};
+
 struct versions {
+    struct versions__floors floors;
     struct versions__dedup dedup;
     struct hot hot;
     struct facts facts;         /* without a store */
@@ -112,6 +121,17 @@ static inline bool versions__old(const struct versions *self, uint64_t time)
 {
     return self->retention.rule_count > 0 && time < self->retention.rules[self->retention.rule_count - 1].time;
 }
+/* The key's floor, if it was purged after this time; else NULL. */
+static inline const struct floor *versions__floor_after(const struct versions *self, struct slice key, uint64_t time)
+{
+    if (self->floors.newest == NULL || time >= self->floors.newest->mark.time)
+        return NULL;
+    const struct floor *floor = floors_find(self, key);
+    return floor != NULL && time < floor->mark.time ? floor : NULL;
+}
+/* What a read at a time before the purge gives: GONE, or NOT_FOUND where the key is known to have had no value. */
+enum sluice_status versions__below_floor(const struct versions *self, const struct floor *floor,
+                                         uint64_t time) SLUICE_MUST_CHECK;
 /* A tombstone that has gone though it is an object's latest version. */
 bool versions__purged(const struct versions *self, const struct version *version);
 

@@ -1,0 +1,14 @@
+/* Reads of many keys, and the versions that a purge has removed from among them. */
+#ifndef SHARD_PURGED_H
+#define SHARD_PURGED_H
+
+#include "core/shard/host__.h"
+
+/* Has a purge removed an event that this watch has yet to get? */
+bool purged__from_watch(struct host__reader *reader);
+/* The same for a watch that is about to start after reader->after_time, and has no position yet. */
+bool purged__after_time(const struct host__reader *reader);
+/* The time of the latest purge that leaves this range incomplete; 0: none does. */
+uint64_t purged__from_range(const struct replica *replica, const struct wire_query *query);
+
+#endif
