@@ -10,8 +10,10 @@
 
 #include "core/shard/host__.h"
 #include "core/versions/dedup.h"
+#include "core/versions/survivors.h"
 
-#define PREPARE_STEPS 64u /* versions that are copied between two looks at the clock */
+#define COMPARE_KEYS  512u /* of one page of survivors, in one round */
+#define PREPARE_STEPS 64u  /* versions that are copied between two looks at the clock */
 
 static uint64_t position_of(const struct replica *self)
 {
@@ -19,18 +21,20 @@ static uint64_t position_of(const struct replica *self)
     return self->install.begun && self->install.position > applied ? self->install.position : applied;
 }
 
+static void send_ack(struct replica *self, uint16_t to, struct peer_snapshot_ack ack)
+{
+    struct peer_header header = {.kind = PEER_SNAPSHOT_ACK, .group = self->group};
+    struct slice parts[2] = {[1] = {&ack, sizeof(ack)}};
+    ack.epoch = self->epoch;
+    ack.position = position_of(self);
+    peers__send(self->host, to, &header, parts, 2);
+}
+
 static void acknowledge(struct replica *self, uint16_t to, uint64_t id, enum sluice_status status,
                         enum peer_snapshot_state state)
 {
-    const struct peer_snapshot_ack ack = {.epoch = self->epoch,
-                                          .id = id,
-                                          .position = position_of(self),
-                                          .facts = id == self->install.id ? self->install.facts.size : 0,
-                                          .status = status,
-                                          .state = state};
-    struct peer_header header = {.kind = PEER_SNAPSHOT_ACK, .group = self->group};
-    struct slice parts[2] = {[1] = {&ack, sizeof(ack)}};
-    peers__send(self->host, to, &header, parts, 2);
+    uint64_t facts = id == self->install.id ? self->install.facts.size : 0;
+    send_ack(self, to, (struct peer_snapshot_ack){.id = id, .facts = facts, .status = status, .state = state});
 }
 
 void install__drop(struct replica *self)
@@ -310,6 +314,8 @@ static bool follows(const struct replica *self, const struct peer_snapshot *snap
     switch (snapshot->type) {
     case PEER_SNAPSHOT_ENTRIES:
         return snapshot->first <= position + 1;
+    case PEER_SNAPSHOT_SURVIVORS:
+        return snapshot->upto <= position;
     case PEER_SNAPSHOT_FACTS:
         return snapshot->upto <= position && snapshot->first <= facts;
     case PEER_SNAPSHOT_FINISH:
@@ -318,6 +324,29 @@ static bool follows(const struct replica *self, const struct peer_snapshot *snap
     default:
         return true;
     }
+}
+
+/* True: the message was a page of survivors, or a FINISH that lacks some, and has got its response. */
+static bool take_survivors(struct replica *self, uint16_t from, const struct peer_snapshot *snapshot, struct slice page)
+{
+    struct peer_snapshot_ack ack = {.id = snapshot->id, .facts = snapshot->count, .state = PEER_SNAPSHOT_LIST_LOST};
+    if (snapshot->type == PEER_SNAPSHOT_SURVIVORS) {
+        uint32_t most = self->host->options.scan_keys_max;
+        enum sluice_status status =
+            survivors_take(self->versions, snapshot->first, page, most < COMPARE_KEYS ? most : COMPARE_KEYS);
+        if (status == SLUICE_OK)
+            ack.state = survivors_complete(self->versions, snapshot->first) ? PEER_SNAPSHOT_LIST_TAKEN
+                                                                            : PEER_SNAPSHOT_PAGE_TAKEN;
+        else if (status == SLUICE_AGAIN)
+            ack.state = PEER_SNAPSHOT_PAGE_AGAIN;
+        else if (status != SLUICE_CONFLICT)
+            ack.status = status;
+    } else if (snapshot->type != PEER_SNAPSHOT_FINISH || snapshot->first == 0 ||
+               survivors_complete(self->versions, snapshot->first)) {
+        return false;
+    }
+    send_ack(self, from, ack);
+    return true;
 }
 
 void install__message(struct replica *self, uint16_t from, const void *data, size_t size)
@@ -357,6 +386,10 @@ void install__message(struct replica *self, uint16_t from, const void *data, siz
         acknowledge(self, from, snapshot.id, SLUICE_OK, PEER_SNAPSHOT_BEHIND);
         return;
     }
+    if (status == SLUICE_OK && !over &&
+        take_survivors(self, from, &snapshot,
+                       (struct slice){(const uint8_t *)data + sizeof(snapshot), size - sizeof(snapshot)}))
+        return;
     /* The store becomes durable independently of the write-ahead log. If it got ahead of the record of the placement, a
      * restart would take this replica for one of an earlier placement and erase what it has acknowledged. */
     if (status == SLUICE_OK && snapshot.type == PEER_SNAPSHOT_FINISH && snapshot.upto > applied &&

@@ -279,6 +279,9 @@ enum sluice_status peer_snapshot_read(const void *data, size_t size, struct peer
         ok = out->first > 0 && out->upto >= out->first && out->upto < UINT64_MAX &&
              out->count <= out->upto - out->first + 1;
         break;
+    case PEER_SNAPSHOT_SURVIVORS:
+        ok = out->first != 0 && size > sizeof(*out);
+        break;
     case PEER_SNAPSHOT_FACTS:
         ok = out->count > 0 && out->upto > 0 && out->first <= PEER_FACTS_BYTES_MAX &&
              size - sizeof(*out) <= PEER_FACTS_BYTES_MAX - out->first;
@@ -292,7 +295,7 @@ enum sluice_status peer_snapshot_ack_read(const void *data, size_t size, struct 
     if (size != sizeof(*out))
         return SLUICE_INVALID;
     memcpy(out, data, sizeof(*out));
-    return sluice_status_known(out->status) && out->state <= PEER_SNAPSHOT_INSTALLED ? SLUICE_OK : SLUICE_INVALID;
+    return sluice_status_known(out->status) && out->state <= PEER_SNAPSHOT_LIST_LOST ? SLUICE_OK : SLUICE_INVALID;
 }
 
 enum sluice_status peer_snapshot_entry(const void *data, size_t size, size_t *offset, struct entry *out)

@@ -20,6 +20,8 @@
 #define PEER_VERSION_RELAY 3
 /* From this version on a struct peer_clock follows each struct peer_pairs. */
 #define PEER_VERSION_CLOCK 4
+/* From this version on a snapshot may have PEER_SNAPSHOT_SURVIVORS. */
+#define PEER_VERSION_SURVIVORS 4
 
 /* Kinds from PEER_KIND_NODE on are between nodes, not of a shard. */
 enum peer_kind {
@@ -97,6 +99,9 @@ enum peer_snapshot_type {
     PEER_SNAPSHOT_FINISH = 3, /* that was all, as of `upto`: say when it is installed */
     PEER_SNAPSHOT_FACTS = 4,  /* `count` facts as of `upto`, that begin at byte `first` of all facts: each struct
                                  peer_fact, name and value, padded to 8 */
+    /* After the entries up to `upto`: a page of the list `first` (core/versions/survivors.h), the `count`th sent. The
+     * FINISH then names that list in `first`. */
+    PEER_SNAPSHOT_SURVIVORS = 5,
 };
 struct peer_snapshot {
     uint32_t type;
@@ -137,6 +142,11 @@ enum peer_snapshot_state {
     PEER_SNAPSHOT_GOING = 0,
     PEER_SNAPSHOT_BEHIND = 1, /* something before that is missing: go on from here */
     PEER_SNAPSHOT_INSTALLED = 2,
+    /* About the page of survivors whose `count` is in `facts`: */
+    PEER_SNAPSHOT_PAGE_AGAIN = 3,
+    PEER_SNAPSHOT_PAGE_TAKEN = 4,
+    PEER_SNAPSHOT_LIST_TAKEN = 5, /* no further page is needed */
+    PEER_SNAPSHOT_LIST_LOST = 6,  /* begin the list again; also in response to a FINISH */
 };
 struct peer_snapshot_ack {
     uint64_t epoch;

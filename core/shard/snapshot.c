@@ -10,15 +10,27 @@
 
 #include "core/shard/host__.h"
 #include "core/versions/dedup.h"
+#include "core/versions/survivors.h"
 
 #define CHUNKS_IN_FLIGHT 4u
+#define PAGE_KEYS        256u /* of the list of survivors */
 #define CHUNK_ENTRIES    1024u
 #define ASK_AGAIN_NS     (500 * NS_PER_MS)
 #define REPAIR_NS        (50 * NS_PER_MS) /* a damaged entry is on its way from elsewhere */
 #define GIVE_UP_NS       (15 * NS_PER_S)
 #define OPENING_NS       (100 * NS_PER_MS) /* so long a new leader may take until it knows all that was chosen */
 
+/* The list of survivors goes between the two laps, one page at a time. */
+struct listing {
+    uint64_t token; /* 0: it has not begun */
+    uint64_t end;   /* of the first lap */
+    uint32_t sent;  /* pages */
+    bool waits, done;
+    struct survivors_key after, last; /* of the page that was sent last */
+};
+
 struct host__sending {
+    struct listing listing;
     struct host__sending *next;
     uint16_t node;
     uint64_t id;
@@ -371,6 +383,39 @@ static enum sluice_status send_facts(struct replica *self, struct host__sending 
     return status;
 }
 
+static bool needs_survivors(const struct replica *self, const struct host__sending *sending)
+{
+    return !sending->listing.done && survivors_needed(self->versions) &&
+           host_peer_version(self->host, sending->node) >= PEER_VERSION_SURVIVORS;
+}
+
+static enum sluice_status send_survivors(struct replica *self, struct host__sending *sending, uint64_t now)
+{
+    struct listing *listing = &sending->listing;
+    struct bytes message = {0};
+    uint32_t most = self->host->options.scan_keys_max;
+    if (listing->token == 0)
+        *listing =
+            (struct listing){.token = random_next(&self->host->random) | 1, .end = sending->end, .sent = listing->sent};
+    const struct peer_snapshot head = {.type = PEER_SNAPSHOT_SURVIVORS,
+                                       .count = ++listing->sent,
+                                       .epoch = self->epoch,
+                                       .id = sending->id,
+                                       .first = listing->token,
+                                       .upto = sending->end,
+                                       .end = sending->end};
+    enum sluice_status status = bytes_append(&message, &head, sizeof(head));
+    if (status == SLUICE_OK)
+        status = survivors_list(self->versions, &listing->after, machine_restored(self->machine)->last,
+                                most < PAGE_KEYS ? most : PAGE_KEYS, &message, &listing->last);
+    if (status == SLUICE_OK) {
+        send(self, sending, &message, now);
+        listing->waits = true;
+    }
+    bytes_free(&message);
+    return status == SLUICE_CORRUPT ? SLUICE_IO : status; /* no peer can repair the index */
+}
+
 /* The second lap will end later, with other facts. */
 static void put_off_end(struct replica *self, struct host__sending *sending)
 {
@@ -387,6 +432,8 @@ static enum sluice_status send_next(struct replica *self, struct host__sending *
          !dedup_unchanged(self->versions, sending->revision, sending->dedup_second)))
         put_off_end(self, sending);
     if (sending->revision > sending->end && !sending->second_lap) {
+        if (needs_survivors(self, sending))
+            return send_survivors(self, sending, now);
         enum sluice_status status = begin_second_lap(self, sending);
         if (status != SLUICE_OK)
             return status;
@@ -397,6 +444,7 @@ static enum sluice_status send_next(struct replica *self, struct host__sending *
         return send_facts(self, sending, now);
     send_bare(self, sending,
               (struct peer_snapshot){.type = PEER_SNAPSHOT_FINISH,
+                                     .first = sending->listing.token,
                                      .upto = sending->end,
                                      .time = sending->time,
                                      .opened = sending->opened,
@@ -409,8 +457,8 @@ static enum sluice_status send_next(struct replica *self, struct host__sending *
 /* It is this side's turn. Answers may come twice or never, so it is the position in them that counts. */
 static bool may_send(const struct host__sending *sending)
 {
-    return sending->revision != 0 && !sending->finish_sent && versions_fetch_done(sending->fetch) &&
-           sending->upto[sending->chunks % CHUNKS_IN_FLIGHT] <= sending->acked;
+    return sending->revision != 0 && !sending->finish_sent && !sending->listing.waits &&
+           versions_fetch_done(sending->fetch) && sending->upto[sending->chunks % CHUNKS_IN_FLIGHT] <= sending->acked;
 }
 
 void snapshot__pump(struct replica *self, uint64_t now)
@@ -459,6 +507,30 @@ uint64_t snapshot__next_ns(const struct replica *self)
     return due;
 }
 
+/* The facts must be taken after the list, so a new list also ends the second lap. */
+static void list_again(struct replica *self, struct host__sending *sending)
+{
+    sending->listing = (struct listing){.sent = sending->listing.sent};
+    if (sending->second_lap)
+        put_off_end(self, sending);
+}
+
+static void survivors_acknowledged(struct replica *self, struct host__sending *sending,
+                                   const struct peer_snapshot_ack *ack)
+{
+    struct listing *listing = &sending->listing;
+    bool of_page = listing->waits && ack->facts == listing->sent;
+    if (ack->state == PEER_SNAPSHOT_LIST_LOST && (of_page || sending->finish_sent)) {
+        list_again(self, sending);
+        ask(self, sending, host__turn(self->host));
+    } else if (of_page) {
+        listing->waits = false;
+        listing->done = ack->state == PEER_SNAPSHOT_LIST_TAKEN;
+        if (ack->state == PEER_SNAPSHOT_PAGE_TAKEN)
+            listing->after = listing->last;
+    }
+}
+
 void snapshot__acknowledged(struct replica *self, uint16_t from, const struct peer_snapshot_ack *ack)
 {
     struct host__sending *sending = sending_to(self, from);
@@ -473,6 +545,10 @@ void snapshot__acknowledged(struct replica *self, uint16_t from, const struct pe
         end_transfer(self, sending, ack->status == SLUICE_OK);
         return;
     }
+    if (ack->state > PEER_SNAPSHOT_INSTALLED) {
+        survivors_acknowledged(self, sending, ack);
+        return;
+    }
     if (ack->position + ack->facts > sending->acked)
         sending->acked = ack->position + ack->facts;
     if (sending->revision != 0 && ack->state != PEER_SNAPSHOT_BEHIND)
@@ -483,6 +559,9 @@ void snapshot__acknowledged(struct replica *self, uint16_t from, const struct pe
         return;
     if (sending->second_lap && ack->position > sending->end)
         put_off_end(self, sending); /* an earlier snapshot had come further */
+    if (ack->position < sending->listing.end)
+        list_again(self, sending);
+    sending->listing.waits = false;
     sending->finish_sent = false;
     sending->revision = ack->position + 1;
     sending->facts_sent = sending->second_lap && ack->facts <= sending->facts.size ? ack->facts : 0;

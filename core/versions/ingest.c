@@ -78,6 +78,7 @@ enum sluice_status versions_compact(struct versions *self, uint64_t upto)
 
 static void drop_next(struct versions *self)
 {
+    survivors__forget(self);
     if (self->next == NULL)
         return;
     hot_discard(self->next, self->trash);
@@ -233,7 +234,8 @@ static enum sluice_status finish_stored(struct versions *self, uint64_t upto, ui
     enum sluice_status status = hot_init(&fresh, upto);
     if (status != SLUICE_OK)
         return status;
-    status = store__finish(self->stored, upto, time, self->held, facts, fact_count);
+    status = store__finish(self->stored, upto, time, self->held, facts, fact_count,
+                           (struct slice){self->survivors.stale.data, self->survivors.stale.size});
     if (status != SLUICE_OK) {
         hot_deinit(&fresh);
         return status;

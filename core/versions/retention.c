@@ -463,8 +463,11 @@ enum sluice_status versions_sweep(struct versions *self, bool *more)
         self->sweep_wanted = false;
         self->swept.size = 0;
     }
-    status = self->stored != NULL ? store__sweep(self->stored, &self->retention, upto, !self->sweeping, &self->sweeping)
-                                  : hot_sweep(&self->hot, &self->retention, upto, &self->swept, &self->sweeping);
+    struct versions_retention retention = self->retention;
+    if (self->keeps_tombstones)
+        retention.purged_time = 0;
+    status = self->stored != NULL ? store__sweep(self->stored, &retention, upto, !self->sweeping, &self->sweeping)
+                                  : hot_sweep(&self->hot, &retention, upto, &self->swept, &self->sweeping);
     if (self->stored == NULL && status == SLUICE_OK)
         status = hot_settle(&self->hot, upto, HOT_SWEEP_VERSIONS);
     *more = *more || self->sweeping || self->sweep_wanted;

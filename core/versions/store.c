@@ -273,9 +273,10 @@ static enum sluice_status reach(struct store *self, struct store_group *group, e
 }
 
 enum sluice_status store__finish(struct store_group *group, uint64_t upto, uint64_t time, uint64_t held,
-                                 const struct versions_fact *facts, uint32_t fact_count)
+                                 const struct versions_fact *facts, uint32_t fact_count, struct slice stale)
 {
     struct store_item item = {.type = ITEM_FINISH,
+                              .stale = stale,
                               .group = group,
                               .upto = upto,
                               .held = held,

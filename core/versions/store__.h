@@ -83,6 +83,7 @@ struct store_item {
     uint64_t held;       /* ITEM_INGEST, ITEM_FINISH: beyond this nothing of a snapshot was written */
     uint64_t time;
     const struct versions_fact *facts; /* ITEM_FINISH */
+    struct slice stale;                /* ITEM_FINISH */
     uint32_t fact_count;
     uint64_t cost; /* of memory */
     uint32_t made_count;
@@ -153,6 +154,8 @@ void store__run_compact(struct store *self, const struct store_item *item);
 void store__run_repair(struct store *self, const struct store_item *item);
 /* store_retain.c, likewise. */
 void store__run_sweep(struct store *self, const struct store_item *item);
+/* Adds the removal of item->stale to the batch, and writes nothing. False: the store has failed. */
+bool store__stale_encode(struct store *self, const struct store_item *item);
 /* How many versions an entry made, where that is more than one. */
 void store__count_encode(struct store *self, uint32_t group, uint64_t revision, uint32_t count);
 /* store_records.c, likewise. The batch, one of entries, was written: the record cache takes its records. */

@@ -80,6 +80,7 @@ struct sweep {
     uint32_t dropped;
     uint64_t bytes;
     bool failed; /* what cannot be read stays */
+    bool atomic; /* nothing may be written before the end */
 };
 
 /* One record as the sweep meets it; number 0: none. */
@@ -108,7 +109,7 @@ static void meet(const struct sweep *self, struct slice key, struct met *out)
 
 /* An entry goes with the last version that it made. How many are left is counted where there were several; a count must
  * be written before the next version of the same entry asks for it. */
-static void drop_entry(struct sweep *self, uint64_t revision, uint32_t value_size)
+static void drop_entry(struct sweep *self, uint64_t revision, uint32_t value_size, uint32_t versions)
 {
     cold_key key;
     size_t key_size = cold__count_key(key, self->group, revision), size = 0;
@@ -130,9 +131,9 @@ static void drop_entry(struct sweep *self, uint64_t revision, uint32_t value_siz
                       (unsigned long long)revision);
             return;
         }
-        if (count.left > 1) {
-            store__count_encode(store, self->group, revision, count.left - 1);
-            self->failed = !store__write_now(store, "dropping history");
+        if (count.left > versions) {
+            store__count_encode(store, self->group, revision, count.left - versions);
+            self->failed = self->atomic ? self->failed : !store__write_now(store, "dropping history");
             return;
         }
         rocksdb_writebatch_delete(store->batch, (const char *)key, key_size);
@@ -140,7 +141,7 @@ static void drop_entry(struct sweep *self, uint64_t revision, uint32_t value_siz
     store__entry_delete(store, self->group, revision, value_size);
 }
 
-static void drop(struct sweep *self, struct slice key, const struct met *version)
+static void drop_record(struct sweep *self, struct slice key, const struct met *version)
 {
     cold_key name;
     size_t size = cold__index_key(name, self->group, key, version->number);
@@ -150,9 +151,14 @@ static void drop(struct sweep *self, struct slice key, const struct met *version
         size = cold__clock_key(name, self->group, key, version->object_time, version->number);
         rocksdb_writebatch_delete(self->store->batch, (const char *)name, size);
     }
-    drop_entry(self, version->revision, version->value_size);
     self->dropped++;
     self->bytes += version->value_size + ENTRY_COST;
+}
+
+static void drop(struct sweep *self, struct slice key, const struct met *version)
+{
+    drop_record(self, key, version);
+    drop_entry(self, version->revision, version->value_size, 1);
 }
 
 static void seek(const struct sweep *self, struct slice key, uint64_t number)
@@ -304,4 +310,89 @@ void store__run_sweep(struct store *self, const struct store_item *item)
         ask_space_back(self, sweep.bytes);
     atomic_store(asked.floor != 0 ? &group->floor_sweep : &group->sweep,
                  more && !sweep.failed ? SWEEP_MORE : SWEEP_DONE);
+}
+
+/* ---- What a snapshot shows to be stale: see survivors.h ---- */
+
+struct stale_head {
+    uint64_t floor, key_size;
+};
+
+struct stale_version {
+    uint64_t revision, value_size;
+};
+
+enum sluice_status store__stale_add(struct bytes *stale, struct slice key, uint64_t floor)
+{
+    const struct stale_head head = {floor, key.size};
+    enum sluice_status status = bytes_reserve(stale, sizeof(head) + key.size);
+    if (status == SLUICE_OK)
+        status = bytes_append(stale, &head, sizeof(head));
+    return status == SLUICE_OK ? bytes_append(stale, key.data, key.size) : status;
+}
+
+static enum sluice_status drop_stale_records(struct sweep *self, struct slice key, uint64_t floor,
+                                             struct bytes *dropped)
+{
+    cold_key name;
+    struct met version;
+    enum sluice_status status = SLUICE_OK;
+    size_t size = cold__index_key(name, self->group, key, 0);
+    rocksdb_iter_seek_for_prev(self->iterator, (const char *)name, size);
+    for (meet(self, key, &version); status == SLUICE_OK && version.number != 0 && version.number < floor;
+         meet(self, key, &version)) {
+        drop_record(self, key, &version);
+        status = bytes_append(dropped, &(struct stale_version){version.revision, version.value_size},
+                              sizeof(struct stale_version));
+        rocksdb_iter_prev(self->iterator);
+    }
+    char *failure = NULL;
+    rocksdb_iter_get_error(self->iterator, &failure);
+    return failure != NULL ? cold__error(&self->store->cold, "dropping deleted objects", failure) : status;
+}
+
+static int by_revision(const void *left, const void *right)
+{
+    uint64_t a = ((const struct stale_version *)left)->revision, b = ((const struct stale_version *)right)->revision;
+    return (a > b) - (a < b);
+}
+
+/* Each entry's count is changed once, since the batch cannot be read back. */
+static void drop_stale_entries(struct sweep *self, struct stale_version *versions, size_t count)
+{
+    if (count > 0)
+        qsort(versions, count, sizeof(*versions), by_revision);
+    for (size_t from = 0, to = 0; from < count; from = to) {
+        while (to < count && versions[to].revision == versions[from].revision)
+            to++;
+        drop_entry(self, versions[from].revision, (uint32_t)versions[from].value_size, (uint32_t)(to - from));
+    }
+}
+
+bool store__stale_encode(struct store *self, const struct store_item *item)
+{
+    struct sweep sweep = {.store = self,
+                          .group = item->group->group,
+                          .atomic = true,
+                          .iterator = rocksdb_create_iterator(self->cold.db, self->cold.walk)};
+    struct bytes dropped = {0};
+    enum sluice_status status = SLUICE_OK;
+    for (size_t at = 0; status == SLUICE_OK && at < item->stale.size;) {
+        struct stale_head head;
+        const uint8_t *data = (const uint8_t *)item->stale.data + at;
+        memcpy(&head, data, sizeof(head));
+        status = drop_stale_records(&sweep, (struct slice){data + sizeof(head), head.key_size}, head.floor, &dropped);
+        at += sizeof(head) + head.key_size;
+    }
+    rocksdb_iter_destroy(sweep.iterator);
+    if (status == SLUICE_OK) {
+        drop_stale_entries(&sweep, (struct stale_version *)(void *)dropped.data,
+                           dropped.size / sizeof(struct stale_version));
+        self->dropped_bytes += sweep.bytes;
+    } else {
+        rocksdb_writebatch_clear(self->batch);
+        store__fail(self, status);
+    }
+    bytes_free(&dropped);
+    return status == SLUICE_OK;
 }

@@ -8,6 +8,7 @@
 #include "core/versions/floors.h"
 #include "core/versions/hot.h"
 #include "core/versions/store.h"
+#include "core/versions/survivors.h"
 #include "core/versions/versions.h"
 
 /* Whole values that were made of deltas lately: the next delta, and the next read, begin there. By a hash of the key.
@@ -37,7 +38,17 @@ struct versions__floors {
     bool sweeping;         /* that one is begun */
 };
 
+/* How far the receiver of a snapshot has compared its keys with the sender's survivors. */
+struct versions__survivors {
+    uint64_t token; /* 0: it has not begun */
+    bool complete;
+    struct survivors_key place; /* all keys up to this one */
+    struct bytes stale;         /* with a store: see store__stale_add */
+};
+
 struct versions {
+    struct versions__survivors survivors;
+    bool keeps_tombstones; /* see survivors_keep_tombstones */
     struct versions__floors floors;
     struct versions__dedup dedup;
     struct hot hot;

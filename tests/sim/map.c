@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
+#include "tests/sim/expiry.h"
 #include "tests/sim/sim.h"
 
 const char *sim_address(uint32_t node)
@@ -54,12 +55,18 @@ void sim_map_make(void)
                             .retention_count = sim.retain_count,
                             .retention_age_ns = sim.retain_age_ns,
                             .retention_bytes = sim.retain_bytes,
+                            .ttl_ns =
+                                sim.retains ? 0 : sim.retain_age_ns, /* under clock steps, which must expire nothing */
                             .shards = numbers,
                             .shard_count = sim.group_count,
                             .lateness_ns = sim_sensors_begin(),
                             .delta_lambda = codec};
     if (sim_labelled())
         strcpy(pool.selector, SIM_SELECTOR);
+    struct map_pool pools[2] = {pool};
+    bool expires = sim_expiry_pool(&pools[1]);
+    memcpy(pools[1].selector, pool.selector, sizeof(pool.selector));
+    pools[0].shard_count -= expires;
     char hold_name[] = "hold";
     struct map_hold hold = {.name = hold_name, .time = sim.hold_time, .since = 1, .live = true};
     const struct map map = {.cluster = SIM_CLUSTER,
@@ -68,8 +75,8 @@ void sim_map_make(void)
                             .next_shard = sim.group_count + 1,
                             .nodes = nodes,
                             .node_count = sim.node_count,
-                            .pools = &pool,
-                            .pool_count = 1,
+                            .pools = pools,
+                            .pool_count = 1 + expires,
                             .shards = shards,
                             .shard_count = sim.group_count};
     sim.map_first = map_format(&map);

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "tests/sim/clocks.h"
+#include "tests/sim/expiry.h"
 #include "tests/sim/sim.h"
 
 #define FAULT_TICK_NS (10 * NS_PER_MS)
@@ -323,6 +324,7 @@ void sim_run_seed(uint64_t seed, uint64_t steps)
     sim_clients_start();
     sim_users_start();
     sim_past_start();
+    sim_expiry_start();
     while (sim.events_run < steps && sim_run_one())
         if ((sim.events_run & 63) == 0)
             sim_check_leases();
@@ -364,6 +366,7 @@ void sim_run_seed(uint64_t seed, uint64_t steps)
     for (uint32_t more = 0; more < 60 && !sim_check_lambdas(false); more++)
         run_in_peace(2 * NS_PER_S);
     (void)sim_check_lambdas(true);
+    sim_expiry_check_end();
     for (uint32_t more = 0; more < 200 && !sim_at_rest(); more++)
         run_in_peace(100 * NS_PER_MS);
 }

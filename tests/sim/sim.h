@@ -207,24 +207,28 @@ struct sim_client {
 
 /* What a run did, to be said in one line. */
 #define SIM_TOTALS(x)                                                                                                  \
-    x(operations, "operations") x(acknowledged, "acknowledged writes") x(reads, "reads") x(                            \
-        unknown, "unknown outcomes") x(batches, "batches") x(cuts, "cuts") x(cuts_again, "keys of cuts read again")    \
-        x(ranged, "versions of ranges") x(restores, "backups brought back") x(sights, "reads by object time") x(       \
-            fixed, "fixed ones") x(late, "late versions") x(events, "events watched") x(resumed, "watches resumed")    \
-            x(repeated, "writes repeated by key") x(coded, "patches applied by users' code") x(                        \
-                effects, "effects of lambdas") x(effects_again, "effects tried again") x(cursors, "cursors moved")     \
-                x(outboxes, "outboxes taken over") x(conflicts, "conflicts over state") x(elections, "elections")      \
-                    x(transfers, "transfers") x(placements, "placements") x(maps, "maps") x(wiped, "nodes made empty") \
-                        x(relabelled, "nodes relabelled") x(computing, "compute nodes") x(replaced, "replaced disks")  \
-                            x(rolled_back, "rolled-back disks") x(member_changes, "changes of members")                \
-                                x(snapshots, "snapshots") x(crashes, "crashes") x(pauses, "pauses") x(                 \
-                                    partitions, "partitions") x(links_broken, "broken links")                          \
-                                    x(payloads, "payloads apart") x(relayed, "passed on")                              \
+    x(operations, "operations") x(expired, "objects expired") x(purged, "purges") x(                                   \
+        acknowledged, "acknowledged writes") x(reads, "reads") x(unknown, "unknown outcomes") x(batches, "batches")    \
+        x(cuts, "cuts") x(cuts_again, "keys of cuts read again") x(ranged, "versions of ranges")                       \
+            x(restores, "backups brought back") x(sights, "reads by object time") x(fixed, "fixed ones") x(            \
+                late, "late versions") x(events, "events watched") x(resumed, "watches resumed")                       \
+                x(repeated, "writes repeated by key") x(coded, "patches applied by users' code") x(                    \
+                    effects, "effects of lambdas") x(effects_again, "effects tried again") x(cursors, "cursors moved") \
+                    x(outboxes, "outboxes taken over") x(conflicts, "conflicts over state") x(elections, "elections")  \
+                        x(transfers, "transfers") x(placements, "placements") x(maps, "maps") x(                       \
+                            wiped, "nodes made empty") x(relabelled, "nodes relabelled") x(computing, "compute nodes") \
+                            x(replaced, "replaced disks") x(rolled_back, "rolled-back disks") x(                       \
+                                member_changes,                                                                        \
+                                "changes of members") x(snapshots, "snapshots")                                        \
+                                x(crashes, "crashes") x(pauses, "pauses") x(partitions, "partitions") x(               \
+                                    links_broken,                                                                      \
+                                    "broken links") x(payloads, "payloads apart")                                      \
+                                    x(relayed, "passed on")                                                            \
                                         x(corrupted, "damaged frames") x(jumps, "clock jumps") x(torn, "torn writes")  \
                                             x(write_errors, "failed writes") x(damaged, "damaged copies of logs") x(   \
                                                 flipped, "logs with flipped bits") x(lost_writes, "with lost writes")  \
-                                                x(misdirected, "with misdirected writes") x(bad_sectors,               \
-                                                                                            "with unreadable sectors") \
+                                                x(misdirected,                                                         \
+                                                  "with misdirected writes") x(bad_sectors, "with unreadable sectors") \
                                                     x(lost_segments, "with missing segments")                          \
                                                         x(lost_replicas, "replicas that began with a loss")            \
                                                             x(read_errors, "entries that could not be read")           \
