@@ -714,6 +714,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "410": {$ref: "#/components/responses/Gone"}
+        "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
   /v1/pools:
@@ -795,6 +796,73 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
         "409": {$ref: "#/components/responses/Conflict"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+
+  /v1/quotas:
+    get:
+      tags: [pools]
+      operationId: listQuotas
+      summary: Lists the quotas whose prefixes the token may read, with their usage.
+      parameters:
+        - $ref: "#/components/parameters/Timeout"
+      responses:
+        "200":
+          description: The quotas, sorted by prefix.
+          content: {application/json: {schema: {type: object, required: [quotas], properties: {quotas: {type: array, items: {$ref: "#/components/schemas/Quota"}}}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+
+  /v1/quotas/{prefix}:
+    parameters:
+      - {name: prefix, in: path, required: true, description: "A key prefix of up to 128 bytes, without a trailing slash. Slashes may be encoded as %2F.", schema: {type: string}}
+      - $ref: "#/components/parameters/Timeout"
+    get:
+      tags: [pools]
+      operationId: getQuota
+      summary: Shows a quota and its usage.
+      responses:
+        "200": {description: The quota., content: {application/json: {schema: {$ref: "#/components/schemas/Quota"}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+    put:
+      tags: [pools]
+      operationId: putQuota
+      summary: Creates a quota or replaces all of its limits. Needs the admin role for a prefix above it.
+      description: Waits up to two seconds for the nodes to count existing data. 409 means that the cluster has 256 quotas, or is below level 4.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/QuotaLimits"}
+            example: {bytes: 10G, objects: 1000000, shards: 16, rate: 500}
+      responses:
+        "200": {description: The quota., content: {application/json: {schema: {$ref: "#/components/schemas/Quota"}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "415": {$ref: "#/components/responses/UnsupportedMedia"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+    delete:
+      tags: [pools]
+      operationId: deleteQuota
+      summary: Removes a quota. Needs the admin role for a prefix above it.
+      responses:
+        "200": {description: Removed., content: {application/json: {schema: {type: object}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
 
@@ -1666,10 +1734,10 @@ components:
     UnsupportedMedia: {description: The content type is not supported here., content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     RangeNotSatisfiable: {description: The range is malformed or outside the value., headers: {Content-Range: {$ref: "#/components/headers/ContentRange"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     Unprocessable: {description: "Well-formed but refused, such as a reused Idempotency-Key, a patch that does not apply, or a lambda that does not load.", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
-    Busy: {description: Backpressure. Nothing was applied; retry later., headers: {Retry-After: {$ref: "#/components/headers/RetryAfter"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
+    Busy: {description: "Backpressure (`busy`), or a quota's request rate is exceeded (`rate_limited`). Nothing was applied; retry later.", headers: {Retry-After: {$ref: "#/components/headers/RetryAfter"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     Unavailable: {description: No quorum is reachable. Nothing was applied., headers: {Retry-After: {$ref: "#/components/headers/RetryAfter"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     Deadline: {description: "The timeout expired (`deadline_exceeded`), or it is unknown whether the write was applied (`outcome_unknown`).", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
-    StorageFull: {description: "The disk, or the memory for volatile pools, is full. Nothing was applied.", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
+    StorageFull: {description: "The disk, or the memory for volatile pools, is full (`storage_full`), or the write would exceed a quota (`quota_exceeded`). Nothing was applied.", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
 
   schemas:
     Upload:
@@ -1679,6 +1747,27 @@ components:
         upload: {description: Its ID., type: string}
         offset: {description: The number of bytes stored., type: integer, format: int64, minimum: 0}
         chunk_size: {type: integer}
+    QuotaLimits:
+      description: A limit that is omitted or null is unlimited.
+      type: object
+      additionalProperties: false
+      properties:
+        bytes: {description: "Of all retained versions, each with 128 bytes more: a number, or a size such as `10G`.", type: [integer, string, "null"], minimum: 0, maximum: 9007199254740992}
+        objects: {description: Keys that are not deleted., type: [integer, string, "null"], pattern: "^[0-9]+$", minimum: 0, maximum: 9007199254740992}
+        shards: {description: Of the pools at and below the prefix., type: [integer, string, "null"], pattern: "^[0-9]+$", minimum: 0, maximum: 9007199254740992}
+        rate: {description: Requests per second at each gateway., type: [integer, string, "null"], pattern: "^[0-9]+$", minimum: 1, maximum: 1000000000}
+    Quota:
+      type: object
+      required: [prefix, state, used, refused]
+      properties:
+        prefix: {type: string}
+        bytes: {type: integer, minimum: 0}
+        objects: {type: integer, minimum: 0}
+        shards: {type: integer, minimum: 0}
+        rate: {type: integer, minimum: 1}
+        state: {description: "While it is `counting`, `used` is a lower bound.", enum: [live, counting]}
+        used: {type: object, required: [bytes, objects, shards], properties: {bytes: {type: integer}, objects: {type: integer}, shards: {type: integer}}}
+        refused: {description: Writes that the running nodes have refused for each limit., type: object, required: [bytes, objects], properties: {bytes: {type: integer}, objects: {type: integer}}}
     NodeId: {description: A node ID., type: integer, minimum: 1, maximum: 63}
     NodeAddresses:
       description: The node's addresses. A node reports them itself when it joins.
@@ -1735,7 +1824,7 @@ components:
         type: {type: string}
         title: {type: string}
         status: {type: integer}
-        code: {description: A stable identifier for programs., enum: [invalid_argument, unauthenticated, forbidden, not_found, deleted, method_not_allowed, conflict, gone, epoch_lost, condition_failed, too_large, unsupported_media_type, range_not_satisfiable, unprocessable, idempotency_mismatch, busy, unavailable, deadline_exceeded, outcome_unknown, storage_full, trigger_pool, not_leader, stale_map, again, closed, corrupt, io_error, out_of_memory, version_unsupported, internal]}
+        code: {description: A stable identifier for programs., enum: [invalid_argument, unauthenticated, forbidden, not_found, deleted, method_not_allowed, conflict, gone, epoch_lost, condition_failed, too_large, unsupported_media_type, range_not_satisfiable, unprocessable, idempotency_mismatch, busy, unavailable, deadline_exceeded, outcome_unknown, storage_full, trigger_pool, quota_exceeded, rate_limited, not_leader, stale_map, again, closed, corrupt, io_error, out_of_memory, version_unsupported, internal]}
         detail: {description: The error message., type: string}
         version: {description: The version that caused the error., type: integer}
     Facts:

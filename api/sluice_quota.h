@@ -26,6 +26,7 @@ void sluice_quota_get(struct sluice_client *client, const struct sluice_call *ca
 struct sluice_quota_rate {
     const char *prefix; /* valid until the next call of sluice_process */
     uint64_t id;        /* differs from that of every other quota, also of earlier ones */
+    size_t index;       /* its place among the quotas of the map, below 256 */
     uint64_t rate;      /* requests per second */
 };
 #define SLUICE_QUOTA_DEPTH_MAX 64u

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "cli/http.h"
+#include "cli/quota.h"
 #include "core/node/node.h"
 
 static int version(int argc, char **argv)
@@ -29,6 +30,7 @@ static const struct cli_command commands[] = {
     {"backup", "write all objects, or their history, to a file", cli_backup},
     {"restore", "restore backups into an empty store", cli_restore},
     {"pool", "manage pools and their policies", cli_pool},
+    {"quota", "limit the storage and request rate of a prefix", cli_quota},
     {"hold", "keep timestamps readable despite retention", cli_hold},
     {"lambda", "manage code that runs when objects change", cli_lambda},
     {"graph", "manage pipelines of lambdas", cli_graph},

@@ -232,7 +232,7 @@ static void put_go(struct job *job)
     struct quota_job *self = (struct quota_job *)job;
     if (job->client->map->level < QUOTA_LEVEL) {
         if (!change__renew(&self->change, job, put_go) && !change__await_nodes(job, put_go))
-            job__fail(job, SLUICE_UNPROCESSABLE, "quotas need cluster level 4; finish upgrading the nodes");
+            job__fail(job, SLUICE_CONFLICT, "quotas need cluster level 4; finish upgrading the nodes");
         return;
     }
     json_t *document = json_pack("{s:s, s:s, s:{}}", "change", "quota_put", "prefix", job->name, "limits");
@@ -306,8 +306,8 @@ size_t sluice_quota_rates(const struct sluice_client *client, const char *path, 
     for (size_t i = 0; map != NULL && i < map->quota_count; i++) {
         const struct map_quota *quota = &map->quotas[i];
         if (quota->limits[QUOTA_RATE] != QUOTA_UNLIMITED && quota_encloses(quota, path, size))
-            out[count++] =
-                (struct sluice_quota_rate){.prefix = quota->prefix, .id = quota->id, .rate = quota->limits[QUOTA_RATE]};
+            out[count++] = (struct sluice_quota_rate){
+                .prefix = quota->prefix, .id = quota->id, .index = i, .rate = quota->limits[QUOTA_RATE]};
     }
     return count;
 }

@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "gateway/service/quotas.h"
+
 bool service_refuse(struct service_call *self, enum sluice_status status, const char *format, ...)
 {
     char why[SERVICE_WHY_BYTES]; /* an argument may be self->why */
@@ -25,7 +27,8 @@ void service_fail(struct service_call *self, sluice_done done, void *arg)
 {
     char why[SERVICE_WHY_BYTES]; /* `done` may free the call */
     memcpy(why, self->why, sizeof(why));
-    done(arg, &(struct sluice_answer){.status = self->status, .detail = why});
+    const uint32_t retry_ms = self->status == SLUICE_RATE_LIMITED ? 1000 : 0;
+    done(arg, &(struct sluice_answer){.status = self->status, .detail = why, .retry_after_ms = retry_ms});
 }
 
 void service_succeed(struct service_call *self, const char *json)
@@ -59,17 +62,23 @@ bool service_authorize(struct service_call *self, enum parameter_type type, cons
     if (status != SLUICE_OK)
         return service_refuse(self, status, "%s", why);
     self->store.admin |= auth_internal(name, size);
-    return true;
+    return quotas__charge(self, type, name, size);
 }
 
 bool service_authorize_target(struct service_call *self)
 {
-    if (self->operation->scope != SCOPE_TARGET)
+    const enum operation_scope scope = self->operation->scope;
+    if (scope != SCOPE_TARGET && scope != SCOPE_PARENT)
         return true;
     const struct parameter *target = &self->operation->parameters[0];
     const char *name = service_text(self, target->name);
     name = name != NULL ? name : "";
-    return service_authorize(self, target->type, name, strlen(name));
+    if (scope == SCOPE_TARGET)
+        return service_authorize(self, target->type, name, strlen(name));
+    const char *slash = strrchr(name, '/');
+    return service_authorize(self, target->type, name, slash == NULL ? 0 : (size_t)(slash - name)) ||
+           service_refuse(self, self->status, "this needs the %s role for a prefix above the one that is named",
+                          auth_role_name(self->operation->role));
 }
 
 static bool has_required(struct service_call *self)

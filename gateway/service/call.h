@@ -26,6 +26,7 @@ struct service_call {
     size_t value_size;
     sluice_done done; /* of service_run */
     void *arg;
+    uint8_t charged[32];       /* a bit for each quota toward whose rate the call has counted */
     enum sluice_status status; /* how the call was refused, or how it ended */
     char why[SERVICE_WHY_BYTES];
 };
@@ -39,7 +40,8 @@ bool service_admit(struct service_call *self, const char *authorization, size_t 
 bool service_argument(struct service_call *self, const struct parameter *parameter, json_t *value);
 /* The same from the text of a path or a query. */
 bool service_argument_text(struct service_call *self, const struct parameter *parameter, const char *text, size_t size);
-/* Checks the role for a key, a prefix or a pool (`type`). Transports may call it early, to spare a body. */
+/* Checks the role and the request rate for a key, a prefix or a pool (`type`). Transports may call it early, to spare a
+ * body. */
 bool service_authorize(struct service_call *self, enum parameter_type type, const char *name, size_t size);
 /* The same for the target among the arguments, if the operation has one. */
 bool service_authorize_target(struct service_call *self);

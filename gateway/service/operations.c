@@ -5,6 +5,7 @@
 
 #include "api/sluice_large.h"
 #include "gateway/service/handlers__.h"
+#include "gateway/service/quotas.h"
 
 #define NODE_MAX 63u
 
@@ -124,6 +125,17 @@ const struct operation operation_table[] = {
     {"createHold", "POST", "/v1/holds", "/sluice.v1.Holds/Create",
      .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = hold__put, .creates = true, .ignores_members = true,
      .parameters = TAKES({MEMBER("name", NAME), .required = true}, {MEMBER("at", TIME)})},
+
+    /* Quotas */
+    {"getQuota", "GET", "/v1/quotas/{prefix}", "/sluice.v1.Quotas/Get",
+     .role = AUTH_READ, .scope = SCOPE_TARGET, .run = quotas__get, .parameters = TAKES(POOL)},
+    {"putQuota", "PUT", "/v1/quotas/{prefix}", "/sluice.v1.Quotas/Put",
+     .role = AUTH_ADMIN, .scope = SCOPE_PARENT, .run = quotas__put,
+     .parameters = TAKES(POOL, {BODY("limits", DOCUMENT), .required = true, .hint = "{} for no limits"})},
+    {"deleteQuota", "DELETE", "/v1/quotas/{prefix}", "/sluice.v1.Quotas/Delete",
+     .role = AUTH_ADMIN, .scope = SCOPE_PARENT, .run = quotas__delete, .parameters = TAKES(POOL)},
+    {"listQuotas", "GET", "/v1/quotas", "/sluice.v1.Quotas/List",
+     .role = AUTH_READ, .scope = SCOPE_ANYWHERE, .run = quotas__list},
 
     /* Lambdas, signing keys and graphs */
     {"enableLambda", "POST", "/v1/lambdas/{name}/enable", "/sluice.v1.Lambdas/Enable",

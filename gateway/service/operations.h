@@ -54,6 +54,7 @@ enum operation_scope {
     SCOPE_EVERYTHING, /* all keys */
     SCOPE_TARGET,     /* the first parameter: a key, a prefix or a pool */
     SCOPE_EACH,       /* each key and prefix that the request names */
+    SCOPE_PARENT,     /* the first parameter, a pool's prefix, without its last segment */
 };
 
 struct service_call;

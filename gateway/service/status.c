@@ -1,7 +1,9 @@
 /* The state of the gateway and the cluster. */
 #include <stdlib.h>
 
+#include "api/sluice_quota.h"
 #include "gateway/service/handlers__.h"
+#include "gateway/service/quotas.h"
 
 void status__cluster(struct service_call *call)
 {
@@ -35,7 +37,7 @@ void status__ready(struct service_call *call)
     service_fail(call, HANDLER_DONE(call));
 }
 
-/* Gathers the metrics of the nodes, the lambdas and the graphs, one request after another. */
+/* Gathers the metrics of the nodes, the quotas, the lambdas and the graphs, one request after another. */
 struct scrape {
     struct service_call *call;
     struct emit cluster;
@@ -79,12 +81,20 @@ static void on_lambdas(void *arg, const struct sluice_answer *answer)
     sluice_graph_get(HANDLER_CLIENT(self->call), NULL, on_graphs, self);
 }
 
+static void on_quotas(void *arg, const struct sluice_answer *answer)
+{
+    struct scrape *self = arg;
+    if (answer->status == SLUICE_OK)
+        quotas__emit_metrics(self->call, answer->json, &self->cluster);
+    sluice_lambda_get(HANDLER_CLIENT(self->call), NULL, on_lambdas, self);
+}
+
 static void on_nodes(void *arg, const struct sluice_answer *answer)
 {
     struct scrape *self = arg;
     if (answer->status == SLUICE_OK)
         metrics_emit_nodes(answer->json, &self->cluster);
-    sluice_lambda_get(HANDLER_CLIENT(self->call), NULL, on_lambdas, self);
+    sluice_quota_get(HANDLER_CLIENT(self->call), NULL, on_quotas, self);
 }
 
 void status__metrics(struct service_call *call)

@@ -16,6 +16,7 @@ from ._errors import (
     Invalid,
     NotFound,
     OutcomeUnknown,
+    QuotaExceeded,
     StorageFull,
     TooLarge,
     Unauthenticated,
@@ -32,8 +33,8 @@ __version__ = "0.1.0"
 __all__ = [
     "Aligned", "AsyncClient", "AsyncWatch", "Busy", "Client", "ConditionFailed", "Conflict", "Delete", "Deleted", "Error",
     "Forbidden", "Gone", "Group", "InputWarning", "Invalid", "Listing", "NotFound", "Object", "OutcomeUnknown", "Patch", "Put", "Query",
-    "Row", "Snapshot", "StorageFull", "Tensor", "TooLarge", "Unauthenticated", "Unavailable", "Unprocessable", "Watch",
-    "align", "decode", "encode",
+    "QuotaExceeded", "Row", "Snapshot", "StorageFull", "Tensor", "TooLarge", "Unauthenticated", "Unavailable",
+    "Unprocessable", "Watch", "align", "decode", "encode",
 ]
 
 if TYPE_CHECKING:

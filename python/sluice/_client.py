@@ -225,6 +225,20 @@ class Client:
         """Creates a pool or changes its policy. `lateness` and a retention's `age` can be timedeltas."""
         return dict(self.request("PUT", _http.path("pools", prefix.rstrip("/") or "/"), json=_nanoseconds(policy)))
 
+    def put_quota(self, prefix: str, **limits: int | str | None) -> dict[str, Any]:
+        """Creates a quota or replaces all its limits: `bytes` (a number, or a size such as "10G"), `objects`, `shards`, `rate`."""
+        return dict(self.request("PUT", _http.path("quotas", prefix.strip("/") or "/"), json=limits))
+
+    def get_quota(self, prefix: str) -> dict[str, Any]:
+        """The limits that are set, and the usage in `used`."""
+        return dict(self.request("GET", _http.path("quotas", prefix.strip("/") or "/")))
+
+    def list_quotas(self) -> list[dict[str, Any]]:
+        return list(self.request("GET", "/v1/quotas")["quotas"])
+
+    def delete_quota(self, prefix: str) -> None:
+        self.request("DELETE", _http.path("quotas", prefix.strip("/") or "/"))
+
     def put_lambda(self, path: str | os.PathLike[str] | None = None, *, source: str | bytes | None = None,
                    progress: Progress | None = None, **manifest: Any) -> dict[str, Any]:
         """Uploads a file, or `source` with a `name`, and returns its status. `start` stands for the manifest's `from`."""

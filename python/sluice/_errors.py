@@ -100,7 +100,7 @@ class Unavailable(Error, ConnectionError):
 
 
 class Busy(Unavailable):
-    """The store is overloaded. Nothing was written."""
+    """The store is overloaded, or a quota's request rate is exceeded. Nothing was written."""
 
     code = "busy"
 
@@ -109,6 +109,12 @@ class StorageFull(Error):
     """The disk, or the memory for volatile pools, is full."""
 
     code = "storage_full"
+
+
+class QuotaExceeded(StorageFull):
+    """The write would exceed the quota that the message names. Nothing was written."""
+
+    code = "quota_exceeded"
 
 
 class OutcomeUnknown(Error):
@@ -136,4 +142,6 @@ def from_response(status: int, body: bytes) -> Error:
     kind = _BY_STATUS.get(status, Error)
     if code == "deleted":
         kind = Deleted
+    elif code == "quota_exceeded":
+        kind = QuotaExceeded
     return kind(detail, code=code, status=status, version=version)

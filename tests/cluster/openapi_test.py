@@ -4,6 +4,7 @@
 Fails where an operation or response of the document was not seen, where the gateway answers something that the document does not have, and where a body does not fit its schema."""
 
 import base64
+import concurrent.futures
 import contextlib
 import hashlib
 import io
@@ -21,7 +22,7 @@ import jsonschema
 import pycurl
 import yaml
 
-from harness import BUILD, ROOT, Cluster, Empty, Process, free_ports
+from harness import BUILD, ROOT, Cluster, Empty, Http, Process, free_ports
 
 DOCUMENT = yaml.safe_load((ROOT / "openapi.yaml").read_text())
 # What a healthy node cannot be made to answer; the unit tests of the gateway provoke each of them with a store in memory.
@@ -362,6 +363,24 @@ def triggers(port):
     call(port, "DELETE", "/v1/pools/bell", 200)
 
 
+def quotas(port):
+    path = "/v1/quotas/team"
+    call(port, "PUT", path, 200, b'{"bytes": 0, "rate": 1}', JSON)
+    call(port, "GET", path, 200)
+    call(port, "GET", "/v1/quotas", 200)
+    call(port, "GET", "/v1/quotas?x=1", 400)
+    call(port, "PUT", path, 400, b'{"bytes": "much"}', JSON)
+    call(port, "PUT", path, 415, b"{}", ("Content-Type: text/plain",))
+    call(port, "PUT", path, 413, headers=(*JSON, "Content-Length: 99999999999"), seconds=3)
+    call(port, "DELETE", path, 200)
+    for method in "GET", "DELETE":
+        call(port, method, path, 404)
+        call(port, method, "/v1/quotas/%FF", 400)
+    with concurrent.futures.ThreadPoolExecutor(16) as pool:
+        list(pool.map(lambda number: Http(port).call("PUT", f"{path}{number}", b"{}", Content_Type="application/json"), range(256)))
+    call(port, "PUT", path, 409, b"{}", JSON)
+
+
 def holds(port):
     call(port, "PUT", "/v1/holds/audit", 200, b"{}", JSON)
     call(port, "GET", "/v1/holds", 200)
@@ -658,7 +677,7 @@ def missing():
 
 def main():
     with Cluster(nodes=1) as cluster:
-        for part in (objects, patches, sensors, many, backups, uploads, pools, triggers, holds, keys, lambdas, graphs, members, service):
+        for part in (objects, patches, sensors, many, backups, uploads, pools, triggers, holds, keys, lambdas, graphs, members, service, quotas):
             part(cluster.http_port)
         with guarded(cluster) as port:
             refusals(port, cluster.http_port)

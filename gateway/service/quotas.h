@@ -1,0 +1,18 @@
+/* Quotas in the gateway: the operations on them, their request rates, and their metrics. The loop's thread alone. */
+#ifndef GATEWAY_SERVICE_QUOTAS_H
+#define GATEWAY_SERVICE_QUOTAS_H
+
+#include "gateway/service/call.h"
+
+void quotas__get(struct service_call *call);
+void quotas__list(struct service_call *call);
+void quotas__put(struct service_call *call);
+void quotas__delete(struct service_call *call);
+
+/* Counts the call toward the rate of each quota above a key or prefix that it may use, once for each quota. False: the
+ * call is refused. */
+bool quotas__charge(struct service_call *call, enum parameter_type type, const char *name, size_t size);
+/* The metrics of those quotas in libsluice's list that the caller may see. */
+void quotas__emit_metrics(const struct service_call *call, const char *list_json, struct emit *out);
+
+#endif
