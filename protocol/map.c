@@ -1,6 +1,7 @@
 #include "protocol/map__.h"
 
 #include <isa-l/crc.h>
+#include <jansson.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,6 +21,7 @@ void map_lambda_clear(struct map_lambda *self)
     free(self->image);
     free(self->signature);
     free(self->signed_by);
+    json_decref(self->permissions);
     if (self->canary != NULL)
         map_lambda_clear(self->canary);
     free(self->canary);

@@ -143,6 +143,7 @@ struct map_lambda {
     struct map_lambda *canary; /* a later version on trial, which has none itself; NULL: none */
     uint32_t share;            /* of a canary: its keys are those with a map_key_place below; else 0 */
     struct lambda_options options;
+    struct json_t *permissions; /* see permissions.h; NULL: unrestricted */
     /* Distinguishes the lambda from earlier ones of its name, and lasts until it is removed. 0: it was first uploaded
      * below MAP_LEVEL_OPTIONS. */
     uint64_t identity;

@@ -198,6 +198,8 @@ static json_t *format_lambda(const struct map_lambda *lambda)
                              lambda->image, "before", lambda->before, "signature", lambda->signature, "signed_by",
                              lambda->signed_by, "order", lambda->order, "crashed", lambda->crashed);
     bool good = item != NULL && lambda_options_write(&lambda->options, false, item);
+    if (good && lambda->permissions != NULL)
+        good = set(item, "permissions", json_deep_copy(lambda->permissions));
     if (good && lambda->identity != 0)
         good = set(item, "identity", number_text(lambda->identity));
     if (good && lambda->from_ns != 0)

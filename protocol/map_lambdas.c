@@ -4,6 +4,7 @@
 
 #include "protocol/graph.h"
 #include "protocol/map__.h"
+#include "protocol/permissions.h"
 #include "protocol/signature.h"
 #include "protocol/wire.h"
 
@@ -106,6 +107,19 @@ static enum sluice_status check_selector(const struct map__reading *reading, con
     return SLUICE_OK;
 }
 
+static enum sluice_status read_permissions(const struct map__reading *reading, const json_t *item,
+                                           struct map_lambda *lambda)
+{
+    char error[PERMISSIONS_ERROR_BYTES];
+    enum sluice_status status = permissions_read(json_object_get(item, "permissions"), &lambda->permissions, error);
+    if (status == SLUICE_MEMORY)
+        return map__no_memory(reading);
+    const char *why = status != SLUICE_OK
+                          ? error
+                          : permissions_sandbox_error(lambda->permissions, lambda->isolation, &lambda->options.limits);
+    return why == NULL ? SLUICE_OK : map__refuse(reading, "lambda %.64s: %s", lambda->name, why);
+}
+
 static enum sluice_status read_lambda(const struct map__reading *reading, const json_t *item,
                                       struct map_lambda *lambda);
 
@@ -175,6 +189,8 @@ static enum sluice_status read_lambda(const struct map__reading *reading, const 
         status = check_timed(reading, lambda);
     if (status == SLUICE_OK)
         status = check_selector(reading, lambda);
+    if (status == SLUICE_OK)
+        status = read_permissions(reading, item, lambda);
     if (status == SLUICE_OK && json_object_get(item, "canary") != NULL)
         status = read_canary(reading, json_object_get(item, "canary"), lambda);
     return status;

@@ -169,7 +169,11 @@ enum sluice_status change_apply(struct change *self, const char *json, size_t si
     }
     enum sluice_status status = copy_map(&edit);
     if (status == SLUICE_OK)
+        change__check_owner(&edit);
+    if (status == SLUICE_OK && self->outcome == SLUICE_OK)
         status = dispatch(&edit);
+    if (status == SLUICE_OK && self->outcome == SLUICE_OK)
+        change__check_owner(&edit);
     if (status == SLUICE_OK)
         status = finish(&edit);
     if (edit.next != NULL)

@@ -52,6 +52,9 @@ enum sluice_status change__history_pool_removed(struct edit *edit, const struct 
 enum sluice_status change__lambda_key(struct edit *edit, const char *what) SLUICE_MUST_CHECK;
 enum sluice_status change__lambda_signed(struct edit *edit, struct map_lambda *lambda) SLUICE_MUST_CHECK;
 
+/* owners.c: refuses a change whose author does not own what it names. Called before the change, and after it. */
+void change__check_owner(struct edit *edit);
+
 /* canary.c: a version on trial. */
 enum sluice_status change__canary(struct edit *edit, const char *what) SLUICE_MUST_CHECK;
 void change__canary_drop(struct map_lambda *lambda);

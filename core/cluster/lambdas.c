@@ -7,16 +7,17 @@
 #include "core/base/text.h"
 #include "core/cluster/changes__.h"
 #include "core/cluster/cluster.h"
+#include "protocol/permissions.h"
 #include "protocol/run.h"
 
 #define LAMBDAS_MAX 256u
 
 char *change__lambda_text(const struct map_lambda *lambda)
 {
-    json_t *before =
-        json_pack("{s:I, s:s, s:s, s:s, s:b, s:s*, s:s*}", "version", (json_int_t)lambda->version, "config",
-                  lambda->config, "placement", lambda->placement, "isolation", lambda->isolation, "enabled",
-                  lambda->watch_count > 0, "signature", lambda->signature, "order", lambda->order);
+    json_t *before = json_pack("{s:I, s:s, s:s, s:s, s:b, s:s*, s:s*, s:O*}", "version", (json_int_t)lambda->version,
+                               "config", lambda->config, "placement", lambda->placement, "isolation", lambda->isolation,
+                               "enabled", lambda->watch_count > 0, "signature", lambda->signature, "order",
+                               lambda->order, "permissions", lambda->permissions);
     bool good = before != NULL && lambda_options_write(&lambda->options, false, before);
     char *text = good ? json_dumps(before, JSON_COMPACT) : NULL;
     json_decref(before);
@@ -101,6 +102,24 @@ static void take_options(struct edit *edit, struct map_lambda *lambda)
                                : edit->change->time ^ (uint64_t)crc32c(lambda->name, strlen(lambda->name)) << 32;
 }
 
+/* An older client that configures a lambda or makes a stage of it does not know permissions, and must not drop them. */
+static enum sluice_status take_permissions(struct edit *edit, struct map_lambda *lambda)
+{
+    char error[PERMISSIONS_ERROR_BYTES];
+    if (edit->next->level < PERMISSIONS_LEVEL)
+        return SLUICE_OK;
+    const json_t *given = json_object_get(edit->document, "permissions");
+    const char *source = lambda->image != NULL                              ? lambda->image
+                         : json_object_get(edit->document, "after") != NULL ? lambda->name
+                                                                            : NULL;
+    const struct map_lambda *former = source == NULL ? NULL : map_lambda_find(edit->next, source);
+    enum sluice_status status =
+        permissions_read(given == NULL && former != NULL ? former->permissions : given, &lambda->permissions, error);
+    if (status == SLUICE_INVALID)
+        change__refuse(edit, status, "%s", error);
+    return status == SLUICE_INVALID ? SLUICE_OK : status;
+}
+
 enum sluice_status change__lambda_fill(struct edit *edit, struct map_lambda *lambda)
 {
     uint64_t version = 0, size = 0;
@@ -135,6 +154,8 @@ enum sluice_status change__lambda_fill(struct edit *edit, struct map_lambda *lam
     judge_place(edit, lambda);
     take_options(edit, lambda);
     enum sluice_status status = take_order(edit, lambda);
+    if (status == SLUICE_OK)
+        status = take_permissions(edit, lambda);
     if (status == SLUICE_OK)
         status = lambda_watches(lambda, json_object_get(edit->document, "watches"));
     return status == SLUICE_OK && edit->change->outcome == SLUICE_OK ? change__lambda_signed(edit, lambda) : status;
@@ -236,6 +257,9 @@ enum sluice_status change__lambda_delete(struct edit *edit)
     bool force = json_is_true(json_object_get(edit->document, "force"));
     if (lambda->image != NULL)
         change__refuse(edit, SLUICE_CONFLICT, "%s is a stage of a graph; take it out there", name);
+    else if (user != NULL && map->level >= PERMISSIONS_LEVEL && json_object_get(edit->document, "by") != NULL)
+        change__refuse(edit, SLUICE_CONFLICT,
+                       "a graph runs %s; take it out there first: only an admin of all keys can force this", name);
     else if (user != NULL && !force)
         change__refuse(edit, SLUICE_CONFLICT,
                        "a graph runs %s, as %s; take it out there first, or force it, which stops it there", name,

@@ -13,6 +13,7 @@
 #include "core/base/thread.h"
 #include "core/lambda/child__.h"
 #include "core/lambda/lambda__.h"
+#include "core/lambda/permit__.h"
 
 struct lambda__check {
     struct lambda__check *next;
@@ -25,7 +26,7 @@ struct lambda__check {
     lambda_checked done;
     void *arg;
     uint64_t number;
-    bool jailed;
+    bool jailed, owned;
     atomic_bool cancelled;
 };
 
@@ -120,7 +121,8 @@ static struct sandbox *sandbox_for(struct lambda__check *self, const char *file,
         self->limits.memory_mib = options->caps.memory_mib;
         self->limits.scratch_mib = options->caps.scratch_mib;
     }
-    return sandbox_create(options, &self->limits, file, self->jailed, error, LAMBDA__ERROR_BYTES);
+    enum lambda_trust trust = self->owned ? LAMBDA_OWNED : self->jailed ? LAMBDA_SANDBOXED : LAMBDA_TRUSTED;
+    return sandbox_create(options, &self->limits, file, trust, error, LAMBDA__ERROR_BYTES);
 }
 
 static enum sluice_status try_out(struct lambda__check *self, const char *file, const char *config, struct bytes *text)
@@ -157,6 +159,8 @@ static const char *objection(struct lambda__check *self, char words[LAMBDA__ERRO
 {
     char sha256[65];
     const char *why = NULL;
+    if (self->owned && lambda__owned_error() != NULL)
+        return lambda__owned_error();
     if (self->claim.key_count > 0) {
         lambda__sha256(self->file->data, self->file->size, sha256);
         if (signature_admit(&self->claim, sha256, &why) != SLUICE_OK)
@@ -212,7 +216,7 @@ static void *check(void *arg)
 }
 
 enum sluice_status lambda_host_check(struct lambda_host *self, struct buf *file, const char *config, size_t config_size,
-                                     const struct signature_claim *claim, bool jailed,
+                                     const struct signature_claim *claim, enum lambda_trust trust,
                                      const struct lambda_limits *limits, lambda_checked done, void *arg)
 {
     struct lambda__check *fresh = calloc(1, sizeof(*fresh));
@@ -228,7 +232,8 @@ enum sluice_status lambda_host_check(struct lambda_host *self, struct buf *file,
     fresh->claim = *claim;
     fresh->host = self;
     fresh->file = buf_ref(file);
-    fresh->jailed = jailed;
+    fresh->jailed = trust != LAMBDA_TRUSTED;
+    fresh->owned = trust == LAMBDA_OWNED;
     if (limits != NULL)
         fresh->wanted = *limits;
     fresh->done = done;

@@ -2,7 +2,7 @@
  * isolation: whoever waits for a patch shall not depend on code that hangs or crashes. */
 #include <stdio.h>
 
-#include "core/lambda/lambda__.h"
+#include "core/lambda/permit__.h"
 
 /* The version in service, with a reference; NULL: `status` says why there is none. */
 static struct lambda *find(struct lambda_host *self, const char *name, enum sluice_status *status, const char **why)
@@ -38,6 +38,12 @@ enum sluice_status lambda_host_code(struct lambda_host *self, const char *name, 
     if (lambda == NULL) {
         snprintf(words, words_size, "the delta codec %s: %s", name, why);
         return status;
+    }
+    if (!permissions_allow(lambda->permissions, coding->diff ? PERMISSION_READ : PERMISSION_WRITE, coding->key.data,
+                           coding->key.size)) {
+        snprintf(words, words_size, "the delta codec %s: its permissions do not cover this key", name);
+        lambda_unref(lambda);
+        return SLUICE_CONFLICT;
     }
     struct lambda__process *process = lambda__process_take(lambda, coding->stopped, error);
     status = SLUICE_UNAVAILABLE;

@@ -8,6 +8,7 @@
 #include "core/base/text.h"
 #include "core/lambda/delivery__.h"
 #include "core/lambda/large__.h"
+#include "core/lambda/permit__.h"
 #include "core/lambda/query__.h"
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/values__.h"
@@ -131,6 +132,8 @@ static int read_one(struct sluice_context *self, const char *key, uint64_t versi
     size_t size;
     if (!key_good(&key, &size))
         return SLUICE_LAMBDA_INVALID;
+    if (!lambda__permit(self, PERMISSION_READ, key, size))
+        return SLUICE_LAMBDA_FORBIDDEN;
     /* The event's own object is the newest one of its key then, and it is here. */
     const struct sluice_lambda_object *own = &self->event->object;
     if (self->event->timer == NULL && strcmp(key, own->key) == 0 &&
@@ -258,6 +261,8 @@ static int context_list_at(struct sluice_context *self, const char *prefix, uint
         return SLUICE_LAMBDA_INVALID;
     if (*prefix == '/')
         prefix++;
+    if (!lambda__permit(self, PERMISSION_READ, prefix, strlen(prefix)))
+        return SLUICE_LAMBDA_FORBIDDEN;
     if (!lambda__env_enter(self->host))
         return SLUICE_LAMBDA_UNAVAILABLE;
     const struct lambda_env *env = &self->host->options.env;
@@ -280,6 +285,8 @@ static int context_history(struct sluice_context *self, const char *key, uint32_
     size_t size;
     if (visit == NULL || !key_good(&key, &size))
         return SLUICE_LAMBDA_INVALID;
+    if (!lambda__permit(self, PERMISSION_READ, key, size))
+        return SLUICE_LAMBDA_FORBIDDEN;
     if (limit == 0)
         return 0;
     if (!lambda__env_enter(self->host))
@@ -307,6 +314,8 @@ static int context_snapshot_at(struct sluice_context *self, const char *const *k
         names[i] = keys[i];
         if (!key_good(&names[i], &sizes[i]))
             return SLUICE_LAMBDA_INVALID;
+        if (!lambda__permit(self, PERMISSION_READ, names[i], sizes[i]))
+            return SLUICE_LAMBDA_FORBIDDEN;
     }
     if (!lambda__env_enter(self->host))
         return SLUICE_LAMBDA_UNAVAILABLE;
@@ -359,6 +368,8 @@ int lambda__effect_add(struct sluice_context *self, const struct lambda__effect 
     if (!key_good(&key, &key_size) || text_prefix_holds("_sluice", 7, key, key_size) || !options_good(given) ||
         (given->value == NULL && given->value_size > 0))
         return SLUICE_LAMBDA_INVALID;
+    if (!lambda__permit(self, PERMISSION_WRITE, key, key_size))
+        return SLUICE_LAMBDA_FORBIDDEN;
     if (given->remove || given->codec != 0)
         content_type = "";
     else if (content_type == NULL)

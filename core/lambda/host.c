@@ -11,6 +11,7 @@
 
 #include "core/base/log.h"
 #include "core/lambda/crash__.h"
+#include "core/lambda/permit__.h"
 #include "core/lambda/remote__.h"
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/timed__.h"
@@ -156,7 +157,7 @@ static bool same(const struct lambda *lambda, const struct map_lambda *map)
 {
     return lambda->version == map->version && strcmp(lambda->sha256, map->sha256) == 0 &&
            lambda->isolated == lambda__isolated(map) && lambda->placement == lambda__placed(map) &&
-           lambda->order == lambda__ordered(map) &&
+           lambda->order == lambda__ordered(map) && permissions_equal(lambda->permissions, map->permissions) &&
            strcmp(lambda->config, map->config == NULL ? "{}" : map->config) == 0;
 }
 

@@ -407,15 +407,21 @@ void lambda_log_unsubscribe(struct lambda_log_subscription *subscription);
 /* --- Trying an upload ----------------------------------------------------------------------------------------------
  */
 
+enum lambda_trust {
+    LAMBDA_TRUSTED, /* it may run in the node's process */
+    LAMBDA_SANDBOXED,
+    LAMBDA_OWNED, /* sandboxed, and from the admin of a prefix: it needs Landlock, and gets none of --lambda-env */
+};
+
 /* OK: `text` is {"watches":[{"kind":3,"pattern":"…"},…]}, and "isolation":"process" if it was jailed. UNPROCESSABLE:
  * the loader's or initialize's own words. */
 typedef void (*lambda_checked)(void *arg, enum sluice_status status, const char *text);
 /* Loads and initialises `file` in a throw-away process, within limits of time and memory, and calls `done` on a thread
- * of the host; also when the host is destroyed meanwhile (CLOSED). `jailed`: it may do there what a lambda in a process
- * of its own may. BUSY when several checks run: `done` is not called then. `claim` is judged first: code that may not
- * run here is not tried either. `limits` are the manifest's, or NULL. */
+ * of the host; also when the host is destroyed meanwhile (CLOSED). Unless it is trusted, it may do there what a lambda
+ * in a process of its own may. BUSY when several checks run: `done` is not called then. `claim` is judged first: code
+ * that may not run here is not tried either. `limits` are the manifest's, or NULL. */
 enum sluice_status lambda_host_check(struct lambda_host *self, struct buf *file, const char *config, size_t config_size,
-                                     const struct signature_claim *claim, bool jailed,
+                                     const struct signature_claim *claim, enum lambda_trust trust,
                                      const struct lambda_limits *limits, lambda_checked done,
                                      void *arg) SLUICE_MUST_CHECK;
 

@@ -107,6 +107,7 @@ struct lambda {
     enum lambda_placement placement;
     enum lambda__order order;
     struct lambda_options options;
+    struct json_t *permissions;  /* see protocol/permissions.h; NULL: unrestricted */
     struct lambda_limits limits; /* in effect on this node */
     uint64_t identity;           /* under which its state is filed */
     uint64_t from_ns;            /* as in struct map_lambda */
@@ -139,6 +140,7 @@ struct lambda__statistics {
     uint64_t superseded, throttled; /* events, see latest.c and chain.c */
     uint64_t conflicts;             /* runs that were repeated because their state had changed */
     uint64_t stale_writes;          /* puts over a version that was newer than the one that their run had read */
+    uint64_t denied;                /* calls that its permissions do not allow */
     uint64_t crashes;               /* processes that died over an event */
     uint64_t run_ns;                /* what runs that did not fail took together */
     uint64_t resource_hits, resource_loads, resource_load_ns, resource_evictions;
@@ -746,8 +748,10 @@ struct sluice_context {
     struct lambda__run *run; /* NULL in a sandboxed process */
     struct resource__entry *resources[LAMBDA__RESOURCES_MAX];
     unsigned resource_count;
-    bool reads_only; /* put and remove are refused … */
-    bool refused;    /* … and were: the run has failed, whatever its callback makes of that */
+    const struct json_t *permissions;    /* the lambda's */
+    void (*deny_write)(const char *key); /* tells the node, in a sandboxed process; NULL on the node */
+    bool reads_only;                     /* put and remove are refused … */
+    bool refused;                        /* … and were: the run has failed, whatever its callback makes of that */
     char error[LAMBDA__ERROR_BYTES];
 };
 extern const struct sluice_host lambda__host_interface; /* without self */

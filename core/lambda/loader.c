@@ -2,6 +2,7 @@
  * time. */
 #include <errno.h>
 #include <fcntl.h>
+#include <jansson.h>
 #include <openssl/sha.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,6 +12,7 @@
 #include "core/base/log.h"
 #include "core/base/thread.h"
 #include "core/lambda/crash__.h"
+#include "core/lambda/permit__.h"
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/timed__.h"
 #include "protocol/hex.h"
@@ -52,6 +54,7 @@ struct lambda *lambda__create(struct lambda_host *host, struct lambda__slot *slo
     self->placement = lambda__placed(entry);
     self->order = lambda__ordered(entry);
     self->options = entry->options;
+    self->permissions = json_incref(entry->permissions);
     self->selects = entry->options.selector[0] != '\0';
     self->absent = !map_loads(entry->options.selector, host->options.compute, host->options.labels);
     (void)lambda__limits_resolve(host, &self->options.limits, &self->limits, self->error); /* judged by load */
@@ -95,6 +98,7 @@ void lambda__free(struct lambda *self)
     free(self->wanted);
     pattern_destroy(self->replays);
     pattern_destroy(self->timers);
+    json_decref(self->permissions);
     free(self->config);
     free(self->path);
     free(self);
@@ -209,6 +213,8 @@ static enum sluice_status load(struct lambda_host *host, struct lambda *self, ch
         snprintf(error, error_size, "%s", lambda__timed_error(self));
         return SLUICE_UNPROCESSABLE;
     }
+    if (!lambda__permit_load(self, error))
+        return SLUICE_FORBIDDEN;
     if (self->absent)
         return SLUICE_OK;
     if (!lambda__limits_resolve(host, &self->options.limits, &(struct lambda_limits){0}, error))

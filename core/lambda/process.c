@@ -5,6 +5,7 @@
 #include "core/lambda/process__.h"
 
 #include <errno.h>
+#include <jansson.h>
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
@@ -15,6 +16,7 @@
 
 #include "core/lambda/child__.h"
 #include "core/lambda/loans__.h"
+#include "core/lambda/permit__.h"
 #include "core/lambda/resources/resources__.h"
 
 #define LINES_MAX      1024u             /* of a run */
@@ -170,7 +172,8 @@ char *process__text(struct lambda__process *self, struct lambda__arena *arena, c
 /* --- Start ----------------------------------------------------------------------------------------------------------
  */
 
-/* Config, NUL, then of each watch its kind as a digit, its pattern and a NUL; another NUL. */
+/* Config, NUL, permissions if it has any, NUL, then of each watch its kind as a digit, its pattern and a NUL; another
+ * NUL. */
 static bool introduce(struct lambda__process *self, const struct lambda *lambda)
 {
     char *at = (char *)channel_given(self->channel), *end = at + CHANNEL_GIVEN_BYTES - 1;
@@ -179,6 +182,11 @@ static bool introduce(struct lambda__process *self, const struct lambda *lambda)
         return false;
     memcpy(at, lambda->config, size);
     at += size;
+    size = lambda->permissions == NULL ? 0 : json_dumpb(lambda->permissions, at, (size_t)(end - at), JSON_COMPACT);
+    if (size >= (size_t)(end - at) || (size == 0 && lambda->permissions != NULL))
+        return false;
+    at += size;
+    *at++ = '\0';
     for (size_t i = 0; i < lambda->wanted_count; i++) {
         size = strlen(lambda->wanted[i].text) + 1;
         if (size + 1 > (size_t)(end - at))
@@ -226,7 +234,9 @@ static enum sluice_status process_launch(struct lambda *lambda, struct lambda__p
     if (child_socket < 0)
         goto fail;
     if (introduce(self, lambda))
-        self->sandbox = sandbox_create(&host->options, &lambda->limits, lambda->path, true, error, LAMBDA__ERROR_BYTES);
+        self->sandbox = sandbox_create(&host->options, &lambda->limits, lambda->path,
+                                       permissions_owner(lambda->permissions) != NULL ? LAMBDA_OWNED : LAMBDA_SANDBOXED,
+                                       error, LAMBDA__ERROR_BYTES);
     if (self->sandbox != NULL)
         status = lambda__spawn_lasting(host, arguments, self->sandbox, child_socket, &self->pid, error);
     close(child_socket);

@@ -2,6 +2,7 @@
 
 #include "core/base/text.h"
 #include "core/lambda/effects__.h"
+#include "core/lambda/permit__.h"
 #include "core/lambda/query__.h"
 
 _Static_assert(sizeof(struct lambda_position) <= sizeof(struct sluice_query_position), "lambdas hold it");
@@ -66,6 +67,7 @@ static struct lambda_query for_env(const struct sluice_query *query)
 }
 
 struct filling {
+    struct sluice_context *context;
     const struct sluice_query *query;
     struct lambda_position *position;
     struct lambda__page *page;
@@ -76,7 +78,10 @@ static bool fill(void *arg, const struct lambda_object *in)
 {
     struct filling *self = arg;
     const struct sluice_lambda_object object = lambda__object_view(in, in->key, in->content_type, in->value);
-    self->result = lambda__page_add(self->page, &object);
+    /* The position, which the lambda holds, could name other keys than the query does. */
+    self->result = permissions_allow(self->context->permissions, PERMISSION_READ, in->key, in->key_size)
+                       ? lambda__page_add(self->page, &object)
+                       : SLUICE_LAMBDA_INVALID;
     return self->result == 0 && ++self->position->visited != self->query->limit;
 }
 
@@ -89,6 +94,8 @@ int lambda__query_page(struct sluice_context *context, const struct sluice_query
     position->after[sizeof(position->after) - 1] = position->cursor[sizeof(position->cursor) - 1] = '\0';
     if (!flags_good(&query) || !key_good(&query) || (query.limit != 0 && position->visited >= query.limit))
         return SLUICE_LAMBDA_INVALID;
+    if (!lambda__permit(context, PERMISSION_READ, query.key, strlen(query.key)))
+        return SLUICE_LAMBDA_FORBIDDEN;
     if (query.kind != SLUICE_QUERY_AT && (query.flags & SLUICE_QUERY_EVENT_TIME) != 0 &&
         atomic_load(&context->host->level) < RUN_LEVEL) {
         lambda__print(context->feed->slot,
@@ -97,7 +104,7 @@ int lambda__query_page(struct sluice_context *context, const struct sluice_query
     }
     if (env->query == NULL || !lambda__env_enter(context->host))
         return SLUICE_LAMBDA_UNAVAILABLE;
-    struct filling filling = {.query = &query, .position = position, .page = page};
+    struct filling filling = {.context = context, .query = &query, .position = position, .page = page};
     const struct lambda_query valid = for_env(&query);
     enum sluice_status status = env->query(env->arg, &context->call, &valid, position, fill, &filling);
     lambda__env_leave(context->host);

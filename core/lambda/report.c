@@ -313,6 +313,7 @@ static json_t *slot_json(struct lambda__slot *slot)
     json_object_set_new(out, "parked", number(slot->statistics.parked));
     json_object_set_new(out, "effects", number(slot->statistics.effects));
     json_object_set_new(out, "refused", number(slot->statistics.refused));
+    json_object_set_new(out, "denied", number(slot->statistics.denied));
     json_object_set_new(out, "skipped", number(slot->statistics.skipped));
     json_object_set_new(out, "superseded", number(slot->statistics.superseded));
     json_object_set_new(out, "throttled", number(slot->statistics.throttled));

@@ -7,6 +7,7 @@
 #include "core/lambda/delivery__.h"
 #include "core/lambda/large__.h"
 #include "core/lambda/origin__.h"
+#include "core/lambda/permit__.h"
 #include "core/lambda/remote__.h"
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/timed__.h"
@@ -149,6 +150,8 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
     context->batch = NULL;
     context->event_count = 0;
     context->reads_only = event->lambda->placement == LAMBDA_ALL;
+    context->permissions = event->lambda->permissions;
+    context->deny_write = NULL;
     context->refused = false;
     context->error[0] = '\0';
     context->repeats = false;
@@ -164,6 +167,8 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
         return false;
     if (run->batch != NULL)
         lambda__batch_open(run->batch, &view, context);
+    if (context->permissions != NULL && !lambda__permit_events(context))
+        return false;
     bool timed = event->lambda->timed != 0 || event->timer || timer != NULL;
     enum lambda__begun begun = timed ? lambda__timed_begin(context, event, timer, &view) : LAMBDA__CALL;
     if (begun == LAMBDA__FAIL || (begun == LAMBDA__CALL && !call_where(event->lambda, process, context)) ||

@@ -1,6 +1,7 @@
 /* The process that runs a lambda for a node. Here the lambda is loaded and its callbacks run; what they ask for goes
  * over the channel (channel__.h), and the node does it. Nothing that stands here is relied upon there. */
 #include <fcntl.h>
+#include <jansson.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -128,6 +129,12 @@ static int ask(uint32_t operation, uint32_t count, uint64_t number, const char *
     /* Longer than any that is good: one that is short enough to be sent, and just as bad. */
     size_t size = text == NULL ? 0 : strnlen(text, WIRE_KEY_BYTES_MAX + 2);
     return text == NULL ? SLUICE_LAMBDA_INVALID : say(operation, count, number, text, size);
+}
+
+/* Effects are gathered here, so this process fails the call at once. The node checks them again. */
+static void child_deny_write(const char *key)
+{
+    (void)ask(CHANNEL_DENIED, 0, 0, key);
 }
 
 static int read_one(uint32_t operation, uint64_t number, const char *key, struct sluice_lambda_object *out)
@@ -337,6 +344,11 @@ static bool introduced(char **config, struct lambda__watch wanted[LAMBDA_WATCHES
     const char *at = (const char *)channel_given(self.channel);
     *config = strdup(at);
     *count = 0;
+    at += strlen(at) + 1;
+    self.context.deny_write = child_deny_write;
+    self.context.permissions = *at == '\0' ? NULL : json_loads(at, 0, NULL);
+    if (*at != '\0' && self.context.permissions == NULL)
+        return false;
     for (at += strlen(at) + 1; *at != '\0' && *count < LAMBDA_WATCHES_MAX; at += strlen(at) + 1) {
         wanted[*count] = (struct lambda__watch){.kind = *at - '0', .text = strdup(at + 1)};
         if (wanted[(*count)++].text == NULL)

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/lambda/loans__.h"
+#include "core/lambda/permit__.h"
 #include "core/lambda/process__.h"
 #include "core/lambda/query__.h"
 #include "core/lambda/resources/resources__.h"
@@ -283,6 +284,8 @@ static int serve(struct serving *self, const struct channel_request *request)
         return read_page(self, request, text);
     case CHANNEL_OUTPUT:
         return lambda__lend_output(self->process, self->context, request->number);
+    case CHANNEL_DENIED:
+        return lambda__permit(self->context, PERMISSION_WRITE, text, strlen(text)) ? 0 : SLUICE_LAMBDA_FORBIDDEN;
     case CHANNEL_STATE:
         return read_state(self, text);
     case CHANNEL_RESOURCE:
@@ -347,7 +350,7 @@ bool lambda__process_run(struct lambda__process *self, struct sluice_context *co
     if (request.operation == CHANNEL_DONE) {
         int result = take_effects(self, context, &request);
         if (result == 0)
-            return true;
+            return !context->refused;
         if (result == SLUICE_LAMBDA_MEMORY) {
             snprintf(context->error, sizeof(context->error), "no memory for its effects");
             return false;

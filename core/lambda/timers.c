@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/lambda/crash__.h"
+#include "core/lambda/permit__.h"
 #include "core/lambda/timed__.h"
 #include "protocol/hex.h"
 
@@ -201,6 +202,8 @@ int lambda__timed_query(struct sluice_context *context, const struct lambda_call
     const struct lambda_env *env = &context->host->options.env;
     struct lambda_position position = {0};
     enum sluice_status status;
+    if (!lambda__permit(context, PERMISSION_READ, query->key, strlen(query->key)))
+        return SLUICE_LAMBDA_FORBIDDEN;
     if (env->query == NULL || !lambda__env_enter(context->host))
         return SLUICE_LAMBDA_UNAVAILABLE;
     do

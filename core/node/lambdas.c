@@ -9,6 +9,7 @@
 #include "core/base/address.h"
 #include "core/base/shared.h"
 #include "core/node/lambda_env.h"
+#include "protocol/permissions.h"
 
 enum sluice_status lambdas__create(struct node *self, char *error, size_t error_size)
 {
@@ -578,7 +579,10 @@ static void start_check(struct node *node, struct fabric_link *link, const struc
         *check = (struct node__check){.node = node, .link = link, .header = *header, .next = self->checks};
         self->checks = check;
         bool jailed = !node->options.allow_inprocess || (header->flags & WIRE_FLAG_ISOLATED) != 0;
-        status = lambda_host_check(self->host, file, (const char *)body + 4, config_size, &claim, jailed, &limits,
+        enum lambda_trust trust = (header->flags & WIRE_FLAG_OWNED) != 0 ? LAMBDA_OWNED
+                                  : jailed                               ? LAMBDA_SANDBOXED
+                                                                         : LAMBDA_TRUSTED;
+        status = lambda_host_check(self->host, file, (const char *)body + 4, config_size, &claim, trust, &limits,
                                    checked, check);
         if (status != SLUICE_OK)
             self->checks = check->next;

@@ -5,6 +5,7 @@
 #include "core/base/text.h"
 #include "core/lambda/effects__.h"
 #include "core/lambda/large__.h"
+#include "core/lambda/permit__.h"
 #include "core/lambda/resources/resources__.h"
 
 /* --- Loading ----------------------------------------------------------------------------------------------------- */
@@ -141,6 +142,8 @@ static int first_use(struct resource__request *request, struct resource__entry *
     const char *bad_key = text_key_error(request->key, strlen(request->key));
     if (bad_key != NULL)
         return resource__fail(context, SLUICE_LAMBDA_INVALID, "resource %.200s: %s", request->key, bad_key);
+    if (!lambda__permit(context, PERMISSION_READ, request->key, strlen(request->key)))
+        return SLUICE_LAMBDA_FORBIDDEN;
     if (context->resource_count == LAMBDA__RESOURCES_MAX)
         return resource__fail(context, SLUICE_LAMBDA_INVALID, "resource %s: a run uses at most %u resources",
                               request->key, LAMBDA__RESOURCES_MAX);

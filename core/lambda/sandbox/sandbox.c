@@ -12,8 +12,11 @@ const char *sandbox_warning(void)
 }
 
 struct sandbox *sandbox_create(const struct lambda_host_options *host, const struct lambda_limits *limits,
-                               const char *file, bool confined, char *error, size_t error_size)
+                               const char *file, enum lambda_trust trust, char *error, size_t error_size)
 {
+    const bool confined = trust != LAMBDA_TRUSTED;
+    /* The operator's variables may hold secrets. */
+    const char *inherited = trust == LAMBDA_OWNED ? NULL : host->environment;
     struct sandbox *self = calloc(1, sizeof(*self));
     (void)snprintf(error, error_size, "no memory for a sandbox");
     if (self == NULL)
@@ -23,7 +26,7 @@ struct sandbox *sandbox_create(const struct lambda_host_options *host, const str
     bool has_scratch = confined && sandbox__landlock_version() > 0;
     if (has_scratch)
         self->scratch = sandbox__scratch_create(host, error, error_size);
-    if ((!has_scratch || self->scratch != NULL) && sandbox__environment_create(self, host->environment, file))
+    if ((!has_scratch || self->scratch != NULL) && sandbox__environment_create(self, inherited, file))
         return self;
     sandbox_destroy(self);
     return NULL;

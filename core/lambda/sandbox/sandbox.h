@@ -12,10 +12,10 @@
 
 struct sandbox;
 
-/* For a process that loads the lambda in `file`. Unless it is `confined`, it gets the node's environment and no scratch
+/* For a process that loads the lambda in `file`. If it is LAMBDA_TRUSTED, it gets the node's environment and no scratch
  * folder: it validates an in-process lambda. NULL with a message in `error`. */
 struct sandbox *sandbox_create(const struct lambda_host_options *host, const struct lambda_limits *limits,
-                               const char *file, bool confined, char *error, size_t error_size);
+                               const char *file, enum lambda_trust trust, char *error, size_t error_size);
 /* Removes the scratch folder. The process must have exited. Accepts NULL. */
 void sandbox_destroy(struct sandbox *self);
 const struct lambda_limits *sandbox_limits(const struct sandbox *self);

@@ -48,8 +48,8 @@ static void expect(struct trial *trial, struct buf *file, const char *config, en
                    const char *words)
 {
     struct answer answer = {0};
-    cr_assert_eq(lambda_host_check(trial->host, file, config, strlen(config), &trial->claim, trial->jailed, NULL,
-                                   take_answer, &answer),
+    cr_assert_eq(lambda_host_check(trial->host, file, config, strlen(config), &trial->claim,
+                                   trial->jailed ? LAMBDA_SANDBOXED : LAMBDA_TRUSTED, NULL, take_answer, &answer),
                  SLUICE_OK);
     EVENTUALLY(atomic_load(&answer.there), "%s: no answer", config);
     cr_expect_eq(answer.status, status, "%s: %s", config, answer.text);
@@ -144,9 +144,9 @@ Test(check, what_it_starts_ends_with_it)
     struct trial trial = trial_create(700 * NS_PER_MS);
     struct answer answer = {0};
     struct buf *file = fixture_read(fixture("tries"));
-    cr_assert_eq(
-        lambda_host_check(trial.host, file, "{\"fork\":1}", 10, &trial.claim, false, NULL, take_answer, &answer),
-        SLUICE_OK);
+    cr_assert_eq(lambda_host_check(trial.host, file, "{\"fork\":1}", 10, &trial.claim, LAMBDA_TRUSTED, NULL,
+                                   take_answer, &answer),
+                 SLUICE_OK);
     EVENTUALLY(atomic_load(&answer.there), "answered though its child holds the pipe");
     buf_unref(file);
     trial_destroy(&trial);
@@ -221,11 +221,12 @@ Test(check, few_run_at_a_time_and_all_end_with_the_host)
     struct buf *file = fixture_read(fixture("tries"));
     struct answer answers[5] = {0};
     for (int i = 0; i < 4; i++)
-        cr_assert_eq(lambda_host_check(trial.host, file, "{\"loop\":1}", 10, &trial.claim, false, NULL, take_answer,
-                                       &answers[i]),
+        cr_assert_eq(lambda_host_check(trial.host, file, "{\"loop\":1}", 10, &trial.claim, LAMBDA_TRUSTED, NULL,
+                                       take_answer, &answers[i]),
                      SLUICE_OK);
-    cr_assert_eq(lambda_host_check(trial.host, file, "{}", 2, &trial.claim, false, NULL, take_answer, &answers[4]),
-                 SLUICE_BUSY);
+    cr_assert_eq(
+        lambda_host_check(trial.host, file, "{}", 2, &trial.claim, LAMBDA_TRUSTED, NULL, take_answer, &answers[4]),
+        SLUICE_BUSY);
     uint64_t start = clock_monotonic_ns();
     trial_destroy(&trial);
     cr_assert_lt(clock_monotonic_ns() - start, 10 * NS_PER_S, "their processes are killed");

@@ -53,7 +53,8 @@ static struct answer try_with(const char *compiler, const char *source)
     options.check_ns = 60 * NS_PER_S;
     cr_assert_eq(lambda_host_create(&options, &host, error, sizeof(error)), SLUICE_OK, "%s", error);
     struct buf *file = buf_dup(source, (uint32_t)strlen(source));
-    cr_assert_eq(lambda_host_check(host, file, "{}", 2, &claim, true, NULL, take_answer, &answer), SLUICE_OK);
+    cr_assert_eq(lambda_host_check(host, file, "{}", 2, &claim, LAMBDA_SANDBOXED, NULL, take_answer, &answer),
+                 SLUICE_OK);
     for (int i = 0; i < 6000 && !atomic_load(&answer.there); i++)
         usleep(10000);
     cr_assert(atomic_load(&answer.there));
