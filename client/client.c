@@ -26,6 +26,7 @@ void client__saw_time(struct sluice_client *self, uint64_t time)
     if (time <= self->seen_time)
         return;
     self->seen_time = time;
+    group__publish_times(self);
     uint64_t estimate = self->now_time_at == 0 ? 0 : client__cluster_time(self);
     if (time > estimate || estimate - time > ESTIMATE_LEAD_MAX_NS) {
         self->now_time = time;

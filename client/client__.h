@@ -171,7 +171,8 @@ struct sluice_client {
 
     struct run_past *run_pasts; /* of lambdas' feeds: see runs__.h */
 
-    uint64_t seen_time;     /* the highest HLC that any message carried */
+    struct sluice_group *group; /* NULL: none */
+    uint64_t seen_time;         /* the highest HLC that any message carried */
     uint64_t restored_time; /* that, when a shard last took a part of our restore: no call is answered from before */
     uint64_t now_time;      /* estimate of the cluster's HLC … */
     uint64_t now_time_at;   /* … at this monotonic time; 0: no message yet */
@@ -187,6 +188,9 @@ struct map_waiter {
 /* What the cluster's clock says by now, as well as we can tell; for deadlines. */
 uint64_t client__cluster_time(const struct sluice_client *self);
 void client__saw_time(struct sluice_client *self, uint64_t time);
+/* Tell the other clients of its group, if it has one (group.c). `text` is that of client->map. */
+void group__publish_times(const struct sluice_client *client);
+void group__publish_map(const struct sluice_client *client, const uint8_t *text, size_t size);
 /* Stops the heartbeats (liveness.c). */
 void liveness__stop(struct sluice_client *client);
 

@@ -162,6 +162,7 @@ static void came(struct ask *ask, const struct reply *reply)
     struct restore_job *self = part->restore;
     if (reply->status == SLUICE_OK) {
         ask->client->restored_time = ask->client->seen_time;
+        group__publish_times(ask->client);
         part->retries = 0;
         send_next(part);
         return;

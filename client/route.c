@@ -565,6 +565,7 @@ void route__take_map(struct sluice_client *self, const uint8_t *text, size_t siz
         take_later(self);
         return;
     }
+    group__publish_map(self, text, size);
     self->map_crc = crc;
     self->map_size = size;
     self->map_again_ms = 0;
