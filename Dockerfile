@@ -27,6 +27,7 @@ RUN apt-get update \
         jq \
         libc6-dev \
         libcurl4 \
+        libgnutls30 \
         libgrpc29 \
         libibverbs1 \
         libinih1 \

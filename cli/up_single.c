@@ -29,6 +29,7 @@ static bool take_signals(int fd)
             return true;
         up_hangup_note();
         reload_request();
+        reload_poll();
     }
     return up_hangup_is_final();
 }

@@ -1,39 +1,57 @@
-/* The loop. One epoll holds libmicrohttpd's own epoll, libsluice's descriptor, the doorbell of jobs from other threads,
- * the one that stops it, and the sockets of event streams (for their clients' departure). */
+/* The process: its options, its loops and their threads, and the order of a shutdown. The first loop runs in the
+ * caller's thread. It also accepts connections, reloads files, and decides when a drain is over. */
 #include "gateway/gateway.h"
 
 #include <errno.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "api/sluice_group.h"
 #include "api/sluice_large.h"
 #include "core/base/clock.h"
 #include "core/base/files.h"
 #include "core/base/log.h"
-#include "core/base/queue.h"
+#include "core/base/reload.h"
 #include "gateway/grpc/grpc.h"
 #include "gateway/http/http.h"
+#include "gateway/http/listener.h"
+#include "gateway/loop.h"
+#include "gateway/service/certificate.h"
 
 #define CONNECTIONS_DEFAULT 20000u
 #define MEMORY_DEFAULT      (UINT64_C(1) << 30)
 #define DRAIN_MS_DEFAULT    5000u
+#define FILES_PER_THREAD    32u /* its loop, and its links to the nodes */
 #define DRAIN_TICK_NS       (10 * NS_PER_MS)
+
+struct worker {
+    struct loop loop;
+    struct gateway *gateway;
+    pthread_t thread;
+    bool has_thread;
+};
 
 struct gateway {
     struct gateway_options options; /* its value_bytes_max is that of one write: at most SERVICE_VALUE_BYTES_MAX */
     uint64_t object_bytes_max;      /* of a value that goes in chunks */
     struct auth *auth;
-    struct service service;
-    struct http_server *http;
+    struct service_shared shared;
+    struct worker *workers;
+    size_t worker_count; /* that were begun */
+    struct listener *listener;
+    struct service_timer reload_timer;
+    struct service_job reload_job; /* may wait in the queue several times */
     struct gateway_grpc *grpc;
-    int epoll_fd, stop_fd;
+    int stop_fd;
+    atomic_uint draining; /* loops that have noticed the stop */
+    atomic_bool drained;
     atomic_uint stops; /* calls of gateway_stop */
 };
 
@@ -66,6 +84,7 @@ static void free_list(const char *const *list)
 static void limit_connections(struct gateway_options *options)
 {
     uint32_t room = files_for_connections(options->embedded);
+    room -= MIN(room / 2, (options->threads - 1) * FILES_PER_THREAD);
     uint32_t http = options->connections_max > 0 ? options->connections_max : CONNECTIONS_DEFAULT;
     uint32_t grpc = options->grpc_connections_max > 0 ? options->grpc_connections_max : CONNECTIONS_DEFAULT;
     uint32_t grpc_room = MAX(room / 4, room - MIN(http, room));
@@ -96,6 +115,8 @@ static enum sluice_status take_options(struct gateway *self, const struct gatewa
         options->memory_max = MEMORY_DEFAULT;
     if (options->drain_ms == 0)
         options->drain_ms = DRAIN_MS_DEFAULT;
+    if (options->threads == 0)
+        options->threads = 1;
     limit_connections(options);
     if (failed) {
         snprintf(error, error_size, "no memory");
@@ -104,6 +125,10 @@ static enum sluice_status take_options(struct gateway *self, const struct gatewa
     if (from->node_count == 0) {
         snprintf(error, error_size,
                  "give the address of at least one core node, for example shm:node1 or tcp:10.0.0.1:7400");
+        return SLUICE_INVALID;
+    }
+    if (options->threads > GATEWAY_THREADS_MAX) {
+        snprintf(error, error_size, "a gateway has at most %u threads", GATEWAY_THREADS_MAX);
         return SLUICE_INVALID;
     }
     if (self->object_bytes_max > SLUICE_LARGE_BYTES_MAX) {
@@ -115,25 +140,6 @@ static enum sluice_status take_options(struct gateway *self, const struct gatewa
 
 /* --- Creation ----------------------------------------------------------------------------------------------------- */
 
-static enum sluice_status add_fd(struct gateway *self, int fd, void *mark)
-{
-    struct epoll_event event = {.events = EPOLLIN, .data.ptr = mark};
-    return epoll_ctl(self->epoll_fd, EPOLL_CTL_ADD, fd, &event) == 0 ? SLUICE_OK : SLUICE_IO;
-}
-
-static enum sluice_status start_loop(struct gateway *self, char *error, size_t error_size)
-{
-    self->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
-    self->stop_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (self->epoll_fd < 0 || self->stop_fd < 0 || add_fd(self, sluice_fd(self->service.client), self) != SLUICE_OK ||
-        add_fd(self, queue_fd(self->service.jobs), self) != SLUICE_OK ||
-        add_fd(self, self->stop_fd, self) != SLUICE_OK) {
-        snprintf(error, error_size, "cannot set up the loop: %s", strerror(errno));
-        return SLUICE_IO;
-    }
-    return SLUICE_OK;
-}
-
 static void transport_metrics(void *arg, struct emit *out)
 {
     const struct gateway *self = arg;
@@ -141,28 +147,81 @@ static void transport_metrics(void *arg, struct emit *out)
         gateway_grpc_metrics(self->grpc, out);
 }
 
-static enum sluice_status start(struct gateway *self, char *error, size_t error_size)
+static enum sluice_status start_shared(struct gateway *self, char *error, size_t error_size)
 {
     const struct gateway_options *options = &self->options;
-    enum sluice_status status;
-    if (options->tokens_path != NULL) {
-        status = auth_create_from_file(options->tokens_path, &self->auth, error, error_size);
-    } else {
+    self->shared.memory.limit = options->memory_max;
+    self->shared.clients = options->threads > 1 ? sluice_group_create() : NULL;
+    self->workers = calloc(options->threads, sizeof(*self->workers));
+    self->stop_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (options->tokens_path == NULL)
         self->auth = auth_create_open();
-        status = self->auth != NULL ? SLUICE_OK : SLUICE_MEMORY;
+    if (self->workers == NULL || self->stop_fd < 0 || (options->threads > 1 && self->shared.clients == NULL) ||
+        (options->tokens_path == NULL && self->auth == NULL)) {
+        snprintf(error, error_size, "cannot set up the gateway: %s", strerror(errno));
+        return SLUICE_MEMORY;
+    }
+    enum sluice_status status = SLUICE_OK;
+    if (options->tokens_path != NULL)
+        status = auth_create_from_file(options->tokens_path, &self->auth, error, error_size);
+    if (status == SLUICE_OK)
+        status = certificate_create(options->tls_certificate_path, options->tls_key_path, &self->shared.certificate,
+                                    error, error_size);
+    return status;
+}
+
+static enum sluice_status add_worker(struct gateway *self, char *error, size_t error_size)
+{
+    struct worker *worker = &self->workers[self->worker_count++];
+    struct loop *loop = &worker->loop;
+    struct service *service = &loop->service;
+    worker->gateway = self;
+    loop->epoll_fd = -1;
+    enum sluice_status status =
+        service_init(service, &self->options, self->object_bytes_max, self->auth, error, error_size);
+    if (status != SLUICE_OK)
+        return status;
+    service->transport_metrics = transport_metrics;
+    service->transport_arg = self;
+    service_join(service, &self->shared);
+    status = loop_init(loop, self->stop_fd, error, error_size);
+    if (status == SLUICE_OK && service->index == 0) {
+        status = listener_create(service, loop->epoll_fd, &self->listener, error, error_size);
+        loop->listener = self->listener;
     }
     if (status == SLUICE_OK)
-        status = service_init(&self->service, options, self->object_bytes_max, self->auth, error, error_size);
-    self->service.transport_metrics = transport_metrics;
-    self->service.transport_arg = self;
-    if (status == SLUICE_OK)
-        status = start_loop(self, error, error_size);
-    if (status == SLUICE_OK)
-        status = http_start(&self->service, self->epoll_fd, &self->http, error, error_size);
-    if (status == SLUICE_OK && options->grpc_listen != NULL)
-        status = gateway_grpc_start(&self->service, http_tls_certificate(self->http), http_tls_key(self->http),
-                                    &self->grpc, error, error_size);
+        status = http_start(service, self->listener, loop->epoll_fd, &loop->http, error, error_size);
     return status;
+}
+
+static void *work(void *arg);
+static void reload_now(struct service_job *job);
+
+/* Signals stay with the program's own threads. */
+static enum sluice_status start_threads(struct gateway *self, char *error, size_t error_size)
+{
+    sigset_t all, before;
+    int failure = 0;
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    for (size_t i = 1; i < self->worker_count && failure == 0; i++) {
+        failure = pthread_create(&self->workers[i].thread, NULL, work, &self->workers[i]);
+        self->workers[i].has_thread = failure == 0;
+    }
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    if (failure != 0)
+        snprintf(error, error_size, "cannot start %zu threads: %s", self->worker_count, strerror(failure));
+    return failure == 0 ? SLUICE_OK : SLUICE_IO;
+}
+
+static enum sluice_status start(struct gateway *self, char *error, size_t error_size)
+{
+    enum sluice_status status = start_shared(self, error, error_size);
+    while (status == SLUICE_OK && self->worker_count < self->options.threads)
+        status = add_worker(self, error, error_size);
+    if (status == SLUICE_OK && self->options.grpc_listen != NULL)
+        status = gateway_grpc_start(&self->shared, &self->grpc, error, error_size);
+    return status == SLUICE_OK ? start_threads(self, error, error_size) : status;
 }
 
 enum sluice_status gateway_create(const struct gateway_options *options, struct gateway **out, char *error,
@@ -173,7 +232,8 @@ enum sluice_status gateway_create(const struct gateway_options *options, struct 
         snprintf(error, error_size, "no memory");
         return SLUICE_MEMORY;
     }
-    self->epoll_fd = self->stop_fd = -1;
+    self->stop_fd = -1;
+    self->reload_job.run = reload_now;
     /* A client that goes away while it is written to is an error of that write, not of this process. */
     signal(SIGPIPE, SIG_IGN);
     enum sluice_status status = take_options(self, options, error, error_size);
@@ -183,16 +243,16 @@ enum sluice_status gateway_create(const struct gateway_options *options, struct 
         gateway_destroy(self);
         return status;
     }
-    LOG_INFO("gateway", "serving HTTP%s on %s port=%u nodes=%zu tokens=%s",
-             self->options.tls_key_path != NULL ? "S" : "", self->options.listen, http_port(self->http),
-             self->options.node_count, auth_is_open(self->auth) ? "no" : "yes");
+    LOG_INFO("gateway", "serving HTTP%s on %s port=%u nodes=%zu tokens=%s threads=%u",
+             self->options.tls_key_path != NULL ? "S" : "", self->options.listen, gateway_port(self),
+             self->options.node_count, auth_is_open(self->auth) ? "no" : "yes", self->options.threads);
     *out = self;
     return SLUICE_OK;
 }
 
 uint16_t gateway_port(const struct gateway *self)
 {
-    return http_port(self->http);
+    return listener_port(self->listener);
 }
 
 uint16_t gateway_grpc_listen_port(const struct gateway *self)
@@ -200,59 +260,61 @@ uint16_t gateway_grpc_listen_port(const struct gateway *self)
     return self->grpc != NULL ? gateway_grpc_port(self->grpc) : 0;
 }
 
-/* --- The loop ----------------------------------------------------------------------------------------------------- */
+/* --- Running ------------------------------------------------------------------------------------------------------ */
 
-static int sleep_ms(struct gateway *self)
+static void drain_turn(struct loop *loop)
 {
-    uint64_t http = http_timeout_ns(self->http), service = service_timeout_ns(&self->service), ns = MIN(http, service);
-    if (ns == UINT64_MAX)
-        return -1;
-    uint64_t ms = (ns + NS_PER_MS - 1) / NS_PER_MS;
-    return ms < INT32_MAX ? (int)ms : INT32_MAX;
+    http_end_events(loop->http); /* also those that have opened meanwhile */
+    loop->http_due = true;
+    loop_turn(loop);
 }
 
-/* Answers come in bundles: all requests that are there are read, then all answers that are there are written. */
-static void turn(struct gateway *self, bool http)
+/* Until gateway_stop. Then it begins the loop's drain. */
+static void serve(struct gateway *self, struct loop *loop)
 {
-    service_run_due(&self->service);
-    if (http)
-        http_receive(self->http);
-    sluice_process(self->service.client);
-    http_respond(self->http);
-}
-
-static bool wait_for_events(struct gateway *self, int timeout_ms)
-{
-    enum { EVENTS_MAX = 64 };
-    struct epoll_event events[EVENTS_MAX];
-    int count = epoll_wait(self->epoll_fd, events, EVENTS_MAX, timeout_ms);
-    bool http = false;
-    for (int i = 0; i < count; i++) {
-        void *mark = events[i].data.ptr;
-        if (mark != self)
-            http |= http_on_event(self->http, mark);
+    while (atomic_load_explicit(&self->stops, memory_order_acquire) == 0) {
+        loop_turn(loop);
+        loop_wait(loop, UINT64_MAX);
     }
-    return http;
+    loop->service.draining = true;
+    loop_ignore(loop, self->stop_fd);
+    if (loop->listener != NULL)
+        listener_close(loop->listener);
+    if (self->grpc != NULL)
+        gateway_grpc_drain(self->grpc, &loop->service);
+    drain_turn(loop);
+    atomic_fetch_add(&self->draining, 1);
 }
 
-/* True: libmicrohttpd has something to do. */
-static bool doze(struct gateway *self)
+static void *work(void *arg)
 {
-    if (http_has_work(self->http)) {
-        (void)wait_for_events(self, 0);
-        return true;
+    struct worker *self = arg;
+    pthread_setname_np(pthread_self(), "gateway");
+    serve(self->gateway, &self->loop);
+    while (!atomic_load(&self->gateway->drained)) {
+        loop_wait(&self->loop, DRAIN_TICK_NS);
+        drain_turn(&self->loop);
     }
-    bool idle = queue_prepare_sleep(self->service.jobs);
-    int timeout = idle && sluice_arm(self->service.client) ? sleep_ms(self) : 0;
-    bool http = wait_for_events(self, timeout);
-    queue_awake(self->service.jobs);
-    /* Its timeouts show nowhere else. */
-    return http || http_timeout_ns(self->http) == 0;
+    return NULL;
 }
 
-static void stay_awake(struct service_timer *timer)
+/* After gateway_stop. */
+static void join_threads(struct gateway *self)
 {
-    (void)timer;
+    atomic_store(&self->drained, true);
+    for (size_t i = 0; i < self->worker_count; i++) {
+        if (self->workers[i].has_thread)
+            pthread_join(self->workers[i].thread, NULL);
+        self->workers[i].has_thread = false;
+    }
+}
+
+static unsigned long long all_http_requests(const struct gateway *self)
+{
+    uint64_t count = 0;
+    for (size_t i = 0; i < self->worker_count; i++)
+        count += http_requests(self->workers[i].loop.http);
+    return count;
 }
 
 static unsigned grpc_calls(const struct gateway *self)
@@ -260,46 +322,63 @@ static unsigned grpc_calls(const struct gateway *self)
     return self->grpc != NULL ? gateway_grpc_calls(self->grpc) : 0;
 }
 
-static void drain(struct gateway *self)
+static bool worth_waiting(const struct gateway *self)
 {
-    self->service.draining = true;
-    (void)epoll_ctl(self->epoll_fd, EPOLL_CTL_DEL, self->stop_fd, NULL);
-    http_quiesce(self->http);
-    if (self->grpc != NULL)
-        gateway_grpc_drain(self->grpc);
+    return atomic_load(&self->draining) < self->worker_count || all_http_requests(self) > 0 ||
+           (grpc_calls(self) > 0 && gateway_grpc_transferring(self->grpc));
+}
+
+static void drain(struct gateway *self, struct loop *loop)
+{
     LOG_INFO("gateway", "shutting down: draining %llu HTTP requests and %u gRPC calls for up to %u ms",
-             (unsigned long long)http_requests(self->http), grpc_calls(self), self->options.drain_ms);
+             all_http_requests(self), grpc_calls(self), self->options.drain_ms);
     uint64_t until = clock_monotonic_ns() + self->options.drain_ms * NS_PER_MS;
-    /* gRPC's thread ends calls without waking the loop, so a timer bounds each sleep. */
-    struct service_timer tick = {.run = stay_awake};
-    for (;;) {
-        http_end_events(self->http); /* also those that have opened meanwhile */
-        turn(self, true);
-        if (http_requests(self->http) == 0 && grpc_calls(self) == 0)
-            break;
-        bool stalled = http_requests(self->http) == 0 && !gateway_grpc_transferring(self->grpc);
-        if (stalled || self->service.now_ns >= until || atomic_load(&self->stops) > 1) {
-            LOG_WARN("gateway", "the drain is over: cutting off %llu HTTP requests and %u gRPC calls",
-                     (unsigned long long)http_requests(self->http), grpc_calls(self));
-            http_log_cut(self->http);
-            if (self->grpc != NULL)
-                gateway_grpc_log_cut(self->grpc);
-            break;
-        }
-        service_timer_set(&self->service, &tick, self->service.now_ns + DRAIN_TICK_NS);
-        (void)doze(self);
+    /* Other threads end requests without waking this loop, so each sleep is short. */
+    while (worth_waiting(self) && loop->service.now_ns < until && atomic_load(&self->stops) == 1) {
+        loop_wait(loop, DRAIN_TICK_NS);
+        drain_turn(loop);
     }
-    service_timer_clear(&self->service, &tick);
+    join_threads(self);
+    if (all_http_requests(self) == 0 && grpc_calls(self) == 0)
+        return;
+    LOG_WARN("gateway", "the drain is over: cutting off %llu HTTP requests and %u gRPC calls", all_http_requests(self),
+             grpc_calls(self));
+    for (size_t i = 0; i < self->worker_count; i++)
+        http_log_cut(self->workers[i].loop.http);
+    if (self->grpc != NULL)
+        gateway_grpc_log_cut(self->grpc);
+}
+
+static void on_reload_timer(struct service_timer *timer)
+{
+    struct gateway *self = (struct gateway *)(void *)((char *)timer - offsetof(struct gateway, reload_timer));
+    if (reload_poll())
+        service_timer_set(&self->workers[0].loop.service, timer, clock_monotonic_ns() + RELOAD_POLL_MS * NS_PER_MS);
+}
+
+static void reload_now(struct service_job *job)
+{
+    (void)job;
+    LOG_INFO("gateway", "SIGHUP: reloading certificates and token files, if there are any");
+    reload_poll();
+}
+
+void gateway_reload(struct gateway *self)
+{
+    int saved = errno;
+    reload_request();
+    bool posted = service_post(&self->workers[0].loop.service, &self->reload_job);
+    (void)posted; /* otherwise the timer finds the request */
+    errno = saved;
 }
 
 void gateway_run(struct gateway *self)
 {
-    bool http = true;
-    while (atomic_load_explicit(&self->stops, memory_order_acquire) == 0) {
-        turn(self, http);
-        http = doze(self);
-    }
-    drain(self);
+    struct loop *first = &self->workers[0].loop;
+    self->reload_timer.run = on_reload_timer;
+    on_reload_timer(&self->reload_timer);
+    serve(self, first);
+    drain(self, first);
 }
 
 void gateway_stop(struct gateway *self)
@@ -312,23 +391,42 @@ void gateway_stop(struct gateway *self)
     errno = saved;
 }
 
+/* Each step is taken for all loops before the next, because they post jobs to each other. */
+static void destroy_loops(struct gateway *self)
+{
+    struct worker *end = self->workers + self->worker_count;
+    if (self->grpc != NULL)
+        gateway_grpc_cut(self->grpc);
+    for (struct worker *each = self->workers; each < end; each++) {
+        each->loop.service.now_ns = clock_monotonic_ns();
+        if (each->loop.http != NULL)
+            http_cut(each->loop.http);
+        /* Whatever still waits for the store is answered here, so that no connection is left suspended. */
+        service_close(&each->loop.service);
+    }
+    if (self->grpc != NULL)
+        gateway_grpc_stop(self->grpc);
+    for (struct worker *each = self->workers; each < end; each++)
+        http_destroy(each->loop.http);
+    listener_destroy(self->listener);
+    for (struct worker *each = self->workers; each < end; each++) {
+        service_deinit(&each->loop.service);
+        loop_deinit(&each->loop);
+    }
+}
+
 void gateway_destroy(struct gateway *self)
 {
     if (self == NULL)
         return;
-    self->service.now_ns = clock_monotonic_ns();
-    if (self->grpc != NULL)
-        gateway_grpc_cut(self->grpc);
-    if (self->http != NULL)
-        http_cut(self->http);
-    /* Whatever still waits for the store is answered here, so that no connection is left suspended. */
-    service_close(&self->service);
-    if (self->grpc != NULL)
-        gateway_grpc_stop(self->grpc);
-    http_destroy(self->http);
-    service_deinit(&self->service);
-    if (self->epoll_fd >= 0)
-        close(self->epoll_fd);
+    if (self->worker_count > 0) {
+        gateway_stop(self);
+        join_threads(self);
+        destroy_loops(self);
+    }
+    free(self->workers);
+    sluice_group_destroy(self->shared.clients);
+    certificate_destroy(self->shared.certificate);
     if (self->stop_fd >= 0)
         close(self->stop_fd);
     auth_destroy(self->auth);

@@ -1,6 +1,6 @@
 /* The gateway: HTTP, server-sent events and gRPC in front of the store. Stateless; it reaches the core through
- * libsluice alone. One gateway is one thread's loop: libmicrohttpd and libsluice are driven by the same epoll, so that
- * an answer needs no hop between threads. */
+ * libsluice alone. Each of its threads runs one loop, in which the same epoll drives libmicrohttpd and libsluice, so
+ * that an answer needs no hop between threads. */
 #ifndef GATEWAY_GATEWAY_H
 #define GATEWAY_GATEWAY_H
 
@@ -18,10 +18,12 @@ struct gateway;
 enum sluice_status gateway_create(const struct gateway_options *options, struct gateway **out, char *error,
                                   size_t error_size) SLUICE_MUST_CHECK;
 /* Serves until gateway_stop. Then it ends watches, lets other requests finish for up to drain_ms, logs those that it
- * cuts off, and returns. One thread. */
+ * cuts off, and returns. The calling thread runs the first loop, which also calls reload_poll. */
 void gateway_run(struct gateway *self);
 /* Any thread, also a signal handler. A second call ends the drain at once. */
 void gateway_stop(struct gateway *self);
+/* Reads the process's certificates and token files again. Any thread, also a signal handler. */
+void gateway_reload(struct gateway *self);
 /* After gateway_run has returned, or where it was never called. NULL is ignored. */
 void gateway_destroy(struct gateway *self);
 

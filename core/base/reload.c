@@ -4,7 +4,6 @@
 #include <fcntl.h>
 #include <pthread.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -131,13 +130,16 @@ void reload_request(void)
     atomic_store(&requested, true);
 }
 
-void reload_poll(void)
+bool reload_poll(void)
 {
     pthread_mutex_lock(&lock);
-    bool all = atomic_exchange(&requested, false);
-    for (struct reload *self = started; self != NULL; self = self->next)
+    bool all = atomic_exchange(&requested, false), files = false;
+    for (struct reload *self = started; self != NULL; self = self->next) {
         check(self, all);
+        files = files || self->count > 0;
+    }
     pthread_mutex_unlock(&lock);
+    return files;
 }
 
 void reload_check(struct reload *self)

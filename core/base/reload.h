@@ -3,6 +3,7 @@
 #ifndef BASE_RELOAD_H
 #define BASE_RELOAD_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -29,8 +30,9 @@ void reload_destroy(struct reload *self);
 
 /* Makes the next reload_poll run every `load`, whether its files changed or not. Safe in a signal handler. */
 void reload_request(void);
-/* Runs each `load` that is due. A server calls it every RELOAD_POLL_MS, and after reload_request. */
-void reload_poll(void);
+/* Runs each `load` that is due. A server calls it after reload_request, and every RELOAD_POLL_MS while it returns
+ * true, which means that there are files to follow. */
+bool reload_poll(void);
 /* For a library, whose program may never poll: checks these files, unless that happened within the last second. */
 void reload_check(struct reload *self);
 

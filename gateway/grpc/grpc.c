@@ -10,6 +10,7 @@
 #include "gateway/grpc/grpc.h"
 #include "gateway/grpc/grpc__core.h"
 #include "gateway/grpc/grpc_accept.h"
+#include "gateway/service/certificate.h"
 
 #define STREAMS_MAX        4096               /* of one connection */
 #define RECEIVE_BYTES_MAX  ((int)(65u << 20)) /* a value, and some room for a clear refusal of a larger one */
@@ -23,15 +24,16 @@
 
 void rpc__shared_ref(struct rpc_shared *self)
 {
-    atomic_fetch_add(&OWNER(self, struct gateway_grpc, shared)->refs, 1);
+    atomic_fetch_add(&self->server->refs, 1);
 }
 
 void rpc__shared_unref(struct rpc_shared *shared)
 {
-    struct gateway_grpc *self = OWNER(shared, struct gateway_grpc, shared);
+    struct gateway_grpc *self = shared->server;
     if (atomic_fetch_sub(&self->refs, 1) != 1)
         return;
-    pthread_mutex_destroy(&shared->lock);
+    for (size_t i = 0; i < self->loop_count; i++)
+        pthread_mutex_destroy(&self->loops[i].lock);
     free(self);
 }
 
@@ -132,8 +134,8 @@ static grpc_server *server_create(size_t memory_max)
 static void slots_create(struct gateway_grpc *self, const struct rpc_method *method)
 {
     void *registered = NULL;
-    ASSERT(self->shared.figures_count < RPC_METHODS_MAX);
-    struct rpc_figures *figures = &self->shared.figures[self->shared.figures_count++];
+    ASSERT(self->totals.figures_count < RPC_METHODS_MAX);
+    struct rpc_figures *figures = &self->totals.figures[self->totals.figures_count++];
     figures->path = method != NULL ? method->path : "other";
     if (method != NULL) {
         registered = grpc_server_register_method(
@@ -180,38 +182,36 @@ static void core_free(struct gateway_grpc *self)
     /* Blocking, so that nothing of gRPC's runs while the process ends. */
     grpc_shutdown_blocking();
     accept_limit_destroy(self->limit);
-    rpc__shared_unref(&self->shared);
+    rpc__shared_unref(self->loops);
 }
 
-static void shut_down(struct gateway_grpc *self)
-{
-    if (!self->shared.stopping)
-        grpc_server_shutdown_and_notify(self->server, self->queue, &self->stopped);
-    self->shared.stopping = true;
-}
-
-void gateway_grpc_drain(struct gateway_grpc *self)
+void gateway_grpc_drain(struct gateway_grpc *self, const struct service *service)
 {
     atomic_store(&self->active_ns, clock_monotonic_ns());
-    shut_down(self);
-    rpc__gone_all(&self->shared);
+    if (!atomic_exchange(&self->shut_down, true))
+        grpc_server_shutdown_and_notify(self->server, self->queue, &self->stopped);
+    self->loops[service->index].stopping = true;
+    rpc__gone_all(&self->loops[service->index]);
 }
 
 void gateway_grpc_cut(struct gateway_grpc *self)
 {
-    self->shared.cutting = true;
-    gateway_grpc_drain(self);
+    for (size_t i = 0; i < self->loop_count; i++) {
+        self->loops[i].cutting = true;
+        gateway_grpc_drain(self, self->loops[i].service);
+    }
 }
 
 void gateway_grpc_log_cut(const struct gateway_grpc *self)
 {
-    for (const struct rpc *rpc = self->shared.started; rpc != NULL; rpc = rpc->next)
-        LOG_WARN("gateway", "shutdown cuts off the gRPC call %s", rpc->method->path);
+    for (size_t i = 0; i < self->loop_count; i++)
+        for (const struct rpc *rpc = self->loops[i].started; rpc != NULL; rpc = rpc->next)
+            LOG_WARN("gateway", "shutdown cuts off the gRPC call %s", rpc->method->path);
 }
 
 void gateway_grpc_metrics(const struct gateway_grpc *self, struct emit *out)
 {
-    rpc__metrics(&self->shared, atomic_load(&self->calls), out);
+    rpc__metrics(&self->totals, atomic_load(&self->calls), out);
     emit_text(out, "# HELP sluice_grpc_connections_refused_total gRPC connections closed at the connection limit.\n"
                    "# TYPE sluice_grpc_connections_refused_total counter\nsluice_grpc_connections_refused_total ");
     emit_u64(out, accept_limit_refused(self->limit));
@@ -240,23 +240,52 @@ void gateway_grpc_stop(struct gateway_grpc *self)
     core_free(self);
 }
 
+/* gRPC asks before each handshake. */
+static grpc_ssl_certificate_config_reload_status fetch_certificate(void *arg, grpc_ssl_server_certificate_config **out)
+{
+    struct gateway_grpc *self = arg;
+    struct certificate_pair *pair = certificate_current(self->certificate);
+    bool changed = atomic_exchange(&self->generation, pair->generation) != pair->generation;
+    const grpc_ssl_pem_key_cert_pair texts = {.private_key = pair->key, .cert_chain = pair->chain};
+    /* gRPC aborts without root certificates here. It never uses them, because it asks clients for no certificate. */
+    if (changed)
+        *out = grpc_ssl_server_certificate_config_create(pair->chain, &texts, 1);
+    certificate_release(pair);
+    return changed ? GRPC_SSL_CERTIFICATE_CONFIG_RELOAD_NEW : GRPC_SSL_CERTIFICATE_CONFIG_RELOAD_UNCHANGED;
+}
+
 static int listen_on(struct gateway_grpc *self, const struct rpc_listen *how)
 {
-    grpc_ssl_pem_key_cert_pair pair = {.private_key = how->key, .cert_chain = how->certificate};
     grpc_server_credentials *credentials =
-        how->key == NULL
-            ? grpc_insecure_server_credentials_create()
-            : grpc_ssl_server_credentials_create_ex(NULL, &pair, 1, GRPC_SSL_DONT_REQUEST_CLIENT_CERTIFICATE, NULL);
+        self->certificate == NULL ? grpc_insecure_server_credentials_create()
+                                  : grpc_ssl_server_credentials_create_with_options(
+                                        grpc_ssl_server_credentials_create_options_using_config_fetcher(
+                                            GRPC_SSL_DONT_REQUEST_CLIENT_CERTIFICATE, fetch_certificate, self));
     int port = credentials != NULL ? grpc_server_add_http2_port(self->server, how->address, credentials) : 0;
     grpc_server_credentials_release(credentials);
     return port;
 }
 
-enum sluice_status gateway_grpc_start(struct service *service, const char *certificate, const char *key,
-                                      struct gateway_grpc **out, char *error, size_t error_size)
+static void loops_init(struct gateway_grpc *self, struct service_shared *services)
 {
+    self->loop_count = services->count;
+    for (size_t i = 0; i < services->count; i++) {
+        struct service *service = services->services[i];
+        self->loops[i] = (struct rpc_shared){.server = self,
+                                             .service = service,
+                                             .value_bytes_max = (size_t)service->options->value_bytes_max,
+                                             .memory = &services->memory,
+                                             .totals = &self->totals};
+        pthread_mutex_init(&self->loops[i].lock, NULL);
+    }
+}
+
+enum sluice_status gateway_grpc_start(struct service_shared *services, struct gateway_grpc **out, char *error,
+                                      size_t error_size)
+{
+    const struct service *service = services->services[0];
     const char *address = service->options->grpc_listen;
-    struct rpc_listen how = {.certificate = certificate, .key = key};
+    struct rpc_listen how;
     enum sluice_status status = rpc__listen(service, address, &how, error, error_size);
     if (status != SLUICE_OK)
         return status;
@@ -265,24 +294,25 @@ enum sluice_status gateway_grpc_start(struct service *service, const char *certi
         snprintf(error, error_size, "no memory for gRPC");
         return SLUICE_MEMORY;
     }
-    self->shared.service = service;
-    self->shared.memory_max = how.memory_max;
-    self->shared.value_bytes_max = (size_t)service->options->value_bytes_max;
-    pthread_mutex_init(&self->shared.lock, NULL);
+    loops_init(self, services);
+    self->certificate = services->certificate;
     atomic_init(&self->refs, 1);
     self->stopped.done = stopped_done;
     gpr_set_log_function(log_line);
     grpc_init();
-    self->server = server_create(how.memory_max);
+    self->server = server_create((size_t)service->options->memory_max);
     self->queue = grpc_completion_queue_create_for_next(NULL);
     grpc_server_register_completion_queue(self->server, self->queue, NULL);
     methods_create(self);
     self->port = listen_on(self, &how);
-    self->limit = self->port > 0 ? accept_limit_create((uint16_t)self->port, how.connections_max) : NULL;
+    self->limit =
+        self->port > 0 ? accept_limit_create((uint16_t)self->port, service->options->grpc_connections_max) : NULL;
     grpc_server_start(self->server);
     if (self->port <= 0) {
         snprintf(error, error_size, "gRPC cannot listen on %s: %s", address,
-                 how.key != NULL ? "is the port taken, or the certificate not the key's?" : "is the port taken?");
+                 self->certificate != NULL
+                     ? "is the port taken, or is the TLS key of a kind that gRPC does not support?"
+                     : "is the port taken?");
         goto fail;
     }
     if (self->limit == NULL) {
@@ -297,7 +327,8 @@ enum sluice_status gateway_grpc_start(struct service *service, const char *certi
     self->has_thread = true;
     for (size_t i = 0; i < self->slot_count; i++)
         slot_request(&self->slots[i]);
-    LOG_INFO("gateway", "serving gRPC%s on %s port=%d", how.key != NULL ? " with TLS" : "", address, self->port);
+    LOG_INFO("gateway", "serving gRPC%s on %s port=%d", self->certificate != NULL ? " with TLS" : "", address,
+             self->port);
     *out = self;
     return SLUICE_OK;
 

@@ -89,21 +89,26 @@ struct rpc_figures {
     atomic_ullong ended[RPC_CODES];
 };
 
-/* What all calls share. */
-struct rpc_shared {
+/* The metrics of all loops. */
+struct rpc_totals {
     struct rpc_figures figures[RPC_METHODS_MAX];
     size_t figures_count;
+    atomic_size_t held_bytes;      /* of requests that were received and not answered */
+    atomic_ullong triggers_missed; /* events of trigger pools for which a client's queue had no room */
+};
+
+/* What the calls of one loop share. */
+struct rpc_shared {
+    struct gateway_grpc *server;
     struct service *service;
     size_t value_bytes_max;
     bool stopping; /* no new calls, no watches */
     bool cutting;  /* the drain is over */
-    size_t memory_max;
-    atomic_size_t held_bytes; /* of requests that were received and not answered: at most memory_max */
+    struct budget *memory;
+    struct rpc_totals *totals;
 
     /* The loop's thread's. */
     struct rpc *started; /* and not finished */
-    struct rpc_hub *hubs;
-    uint64_t triggers_missed; /* events of trigger pools for which a client's queue had no room */
     struct rpc *health_watchers;
     struct service_timer health_timer;
 
@@ -122,7 +127,7 @@ struct rpc {
     ProtobufCMessage *request;  /* the latest one, unpacked */
     struct sluice_value *value; /* its value field; NULL: empty */
     size_t value_size;
-    size_t held_bytes;          /* of shared->held_bytes */
+    size_t held_bytes;          /* of shared->memory */
     uint64_t deadline_ns;       /* clock_monotonic_ns; UINT64_MAX: none */
     struct slice authorization; /* valid while the call begins */
     unsigned trace_count;       /* of metadata `traceparent` */
@@ -203,15 +208,11 @@ size_t rpc__detail(const struct rpc_outcome *outcome, const char **out);
 size_t rpc__trailers(const struct rpc_outcome *outcome, struct rpc_trailer out[RPC_TRAILERS_MAX]);
 
 /* Prometheus text. */
-void rpc__metrics(const struct rpc_shared *shared, unsigned calls, struct emit *out);
+void rpc__metrics(const struct rpc_totals *totals, unsigned calls, struct emit *out);
 
-/* Whether gRPC may listen on `address`, and the PEM texts that it then serves with (NULL: no TLS; the gateway's).
- * INVALID with a sentence in `error`. */
+/* Whether gRPC may listen on `address`. INVALID with a sentence in `error`. */
 struct rpc_listen {
     char address[64]; /* of digits alone */
-    size_t memory_max;
-    uint32_t connections_max;
-    const char *certificate, *key;
 };
 enum sluice_status rpc__listen(const struct service *service, const char *address, struct rpc_listen *out, char *error,
                                size_t error_size) SLUICE_MUST_CHECK;

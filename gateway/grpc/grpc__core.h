@@ -37,7 +37,13 @@ struct slot {
 };
 
 struct gateway_grpc {
-    struct rpc_shared shared;
+    struct rpc_shared loops[GATEWAY_THREADS_MAX];
+    size_t loop_count;
+    size_t next_loop; /* that gets the next call; the completion-queue thread's */
+    struct rpc_totals totals;
+    struct certificate *certificate; /* NULL: no TLS */
+    _Atomic uint64_t generation;     /* of the pair that gRPC has */
+    atomic_bool shut_down;
     grpc_server *server;
     grpc_completion_queue *queue;
     pthread_t thread;

@@ -83,7 +83,7 @@ void rpc__unref(struct rpc *rpc)
     pthread_mutex_destroy(&self->lock);
     free(self);
     atomic_fetch_sub(&server->calls, 1);
-    rpc__shared_unref(&server->shared);
+    rpc__shared_unref(server->loops);
 }
 
 /* Lock held. True once: when the stream has ended and nothing of gRPC's is under way any more. The caller detaches. */
@@ -525,7 +525,9 @@ void rpc__call_create(struct slot *slot)
         grpc_call_unref(slot->call); /* cancels it */
         return;
     }
-    self->rpc = (struct rpc){.method = slot->method, .shared = &server->shared, .figures = slot->figures};
+    self->rpc =
+        (struct rpc){.method = slot->method, .shared = &server->loops[server->next_loop], .figures = slot->figures};
+    server->next_loop = (server->next_loop + 1) % server->loop_count;
     self->server = server;
     self->call = slot->call;
     self->incoming = slot->payload;

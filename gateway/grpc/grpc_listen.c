@@ -30,14 +30,13 @@ enum sluice_status rpc__listen(const struct service *service, const char *addres
                                size_t error_size)
 {
     bool loopback;
-    out->connections_max = service->options->grpc_connections_max;
-    out->memory_max = (size_t)service->options->memory_max;
     if (!address_of(address, out, &loopback)) {
         snprintf(error, error_size,
                  "\"%s\" is no address for gRPC: expected HOST:PORT, HOST an IP address or localhost", address);
         return SLUICE_INVALID;
     }
-    if (loopback || service->options->insecure || (!auth_is_open(service->auth) && out->key != NULL))
+    if (loopback || service->options->insecure ||
+        (!auth_is_open(service->auth) && service->shared->certificate != NULL))
         return SLUICE_OK;
     snprintf(error, error_size,
              "gRPC on %s can be reached from other machines: give %s, or listen on 127.0.0.1, or take the risk with "

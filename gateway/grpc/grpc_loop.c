@@ -1,6 +1,7 @@
 /* Calls in the gateway's loop: how they get there from gRPC's thread, and the order of their handlers. */
 #include <string.h>
 
+#include "api/sluice_group.h"
 #include "core/base/clock.h"
 #include "core/base/panic.h"
 #include "gateway/grpc/grpc__.h"
@@ -78,6 +79,8 @@ static void attend_all(struct service_job *job)
         rpc->attention = 0;
         rpc->attended = false;
         pthread_mutex_unlock(&self->lock);
+        if (!self->service->closing)
+            sluice_group_catch_up(self->service->client);
         attend_one(rpc, attention);
         rpc__unref(rpc);
     }

@@ -57,7 +57,8 @@ void rpc__keep(struct rpc *self, size_t kept)
 {
     ASSERT(kept <= self->held_bytes);
     message_free(self);
-    atomic_fetch_sub(&self->shared->held_bytes, self->held_bytes - kept);
+    budget_return(self->shared->memory, self->held_bytes - kept);
+    atomic_fetch_sub(&self->shared->totals->held_bytes, self->held_bytes - kept);
     self->held_bytes = kept;
 }
 
@@ -76,11 +77,12 @@ enum sluice_status rpc__decode(struct rpc *self, const struct slice *pieces, siz
         size += pieces[i].size;
     /* What a stream is made of piles up until its end, unless each message is answered by itself. */
     rpc__keep(self, method->start == NULL ? 0 : self->held_bytes);
-    self->held_bytes += size;
-    if (atomic_fetch_add(&self->shared->held_bytes, size) + size > self->shared->memory_max) {
+    if (!budget_take(self->shared->memory, size)) {
         *why = "requests that are under way hold too much memory; nothing was applied";
         return SLUICE_BUSY;
     }
+    self->held_bytes += size;
+    atomic_fetch_add(&self->shared->totals->held_bytes, size);
     enum sluice_status status = protowire_split(pieces, count, method->value_field, method->request_bytes_max,
                                                 self->shared->value_bytes_max, &parts, why);
     if (status == SLUICE_TOO_LARGE) {
@@ -149,15 +151,15 @@ static void emit_line(struct emit *out, const char *name, const char *path, unsi
     emit_char(out, '\n');
 }
 
-void rpc__metrics(const struct rpc_shared *shared, unsigned calls, struct emit *out)
+void rpc__metrics(const struct rpc_totals *totals, unsigned calls, struct emit *out)
 {
     emit_text(out, "# HELP sluice_grpc_calls_total Calls ended, by method and gRPC's code.\n"
                    "# TYPE sluice_grpc_calls_total counter\n");
-    for (size_t i = 0; i < shared->figures_count; i++)
+    for (size_t i = 0; i < totals->figures_count; i++)
         for (unsigned code = 0; code < RPC_CODES; code++) {
-            uint64_t count = atomic_load_explicit(&shared->figures[i].ended[code], memory_order_relaxed);
+            uint64_t count = atomic_load_explicit(&totals->figures[i].ended[code], memory_order_relaxed);
             if (count > 0)
-                emit_line(out, "sluice_grpc_calls_total", shared->figures[i].path, code, count);
+                emit_line(out, "sluice_grpc_calls_total", totals->figures[i].path, code, count);
         }
     emit_text(out, "# HELP sluice_grpc_in_flight Calls under way, streams included.\n"
                    "# TYPE sluice_grpc_in_flight gauge\n");
@@ -166,8 +168,8 @@ void rpc__metrics(const struct rpc_shared *shared, unsigned calls, struct emit *
               "# HELP sluice_grpc_triggers_missed_total Events of trigger pools that a client did not get since it "
               "read too slowly.\n"
               "# TYPE sluice_grpc_triggers_missed_total counter\n");
-    emit_line(out, "sluice_grpc_triggers_missed_total", NULL, 0, shared->triggers_missed);
+    emit_line(out, "sluice_grpc_triggers_missed_total", NULL, 0, totals->triggers_missed);
     emit_text(out, "# HELP sluice_grpc_memory_bytes Requests under way.\n"
                    "# TYPE sluice_grpc_memory_bytes gauge\n");
-    emit_line(out, "sluice_grpc_memory_bytes", NULL, 0, atomic_load(&shared->held_bytes));
+    emit_line(out, "sluice_grpc_memory_bytes", NULL, 0, atomic_load(&totals->held_bytes));
 }

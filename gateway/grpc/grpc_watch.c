@@ -63,7 +63,7 @@ static bool sink_has_room(struct watcher *watcher)
 
 static void sink_missed(struct watcher *watcher)
 {
-    rpc_of(watcher)->shared->triggers_missed++;
+    rpc_of(watcher)->shared->totals->triggers_missed++;
 }
 
 static void sink_end(struct watcher *watcher, enum sluice_status status, const char *detail)

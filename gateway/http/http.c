@@ -9,6 +9,7 @@
 
 #include "core/base/panic.h"
 #include "gateway/http/linger.h"
+#include "gateway/http/listener.h"
 #include "gateway/http/stream.h"
 
 static bool add_fd(struct http_server *self, int fd, void *mark)
@@ -17,15 +18,16 @@ static bool add_fd(struct http_server *self, int fd, void *mark)
     return epoll_ctl(self->epoll_fd, EPOLL_CTL_ADD, fd, &event) == 0;
 }
 
-enum sluice_status http_start(struct service *service, int epoll_fd, struct http_server **out, char *error,
-                              size_t error_size)
+enum sluice_status http_start(struct service *service, struct listener *listener, int epoll_fd,
+                              struct http_server **out, char *error, size_t error_size)
 {
     struct http_server *self = *out = malloc(sizeof(*self));
     if (self == NULL) {
         (void)snprintf(error, error_size, "no memory");
         return SLUICE_MEMORY;
     }
-    *self = (struct http_server){.service = service, .epoll_fd = epoll_fd, .listen_fd = -1};
+    *self = (struct http_server){.service = service, .listener = listener, .epoll_fd = epoll_fd};
+    listener_add_server(listener, self);
     route__init();
     enum sluice_status status = server__start(self, error, error_size);
     if (status != SLUICE_OK)
@@ -37,21 +39,6 @@ enum sluice_status http_start(struct service *service, int epoll_fd, struct http
         return SLUICE_OK;
     (void)snprintf(error, error_size, "cannot set up the loop: %s", strerror(errno));
     return SLUICE_IO;
-}
-
-uint16_t http_port(const struct http_server *self)
-{
-    return self->port;
-}
-
-const char *http_tls_certificate(const struct http_server *self)
-{
-    return self->tls_certificate;
-}
-
-const char *http_tls_key(const struct http_server *self)
-{
-    return self->tls_key;
 }
 
 bool http_on_event(struct http_server *self, void *mark)

@@ -5,15 +5,12 @@
 #include "gateway/service/service.h"
 
 struct http_server;
+struct listener;
 
-/* Listens, and adds its descriptors to `epoll_fd`. After a failure, `error` names the cause and `*out` may still need
- * http_destroy. */
-enum sluice_status http_start(struct service *service, int epoll_fd, struct http_server **out, char *error,
-                              size_t error_size) SLUICE_MUST_CHECK;
-uint16_t http_port(const struct http_server *self);
-/* PEM text; NULL without TLS. */
-const char *http_tls_certificate(const struct http_server *self);
-const char *http_tls_key(const struct http_server *self);
+/* Serves its share of the listener's connections, and adds its descriptors to `epoll_fd`. After a failure, `error`
+ * names the cause and `*out` may still need http_destroy. */
+enum sluice_status http_start(struct service *service, struct listener *listener, int epoll_fd,
+                              struct http_server **out, char *error, size_t error_size) SLUICE_MUST_CHECK;
 
 /* Handles an epoll event of one of its descriptors. True: http_receive has work. */
 bool http_on_event(struct http_server *self, void *mark);
@@ -26,9 +23,8 @@ bool http_has_work(struct http_server *self);
 uint64_t http_timeout_ns(struct http_server *self);
 
 /* The steps of a shutdown, in order. */
-void http_quiesce(struct http_server *self);            /* accepts no more connections */
 void http_end_events(struct http_server *self);         /* ends the event streams, whose clients resume elsewhere */
-uint64_t http_requests(const struct http_server *self); /* in flight */
+uint64_t http_requests(const struct http_server *self); /* in flight; any thread may ask */
 void http_log_cut(const struct http_server *self);      /* logs every request in flight as cut off */
 void http_cut(struct http_server *self);                /* breaks off all streams */
 void http_destroy(struct http_server *self);            /* after service_close; NULL is ignored */

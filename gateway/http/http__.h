@@ -147,6 +147,7 @@ struct request {
 /* What is known of a connection. */
 struct peer {
     int fd;
+    struct certificate_pair *pair; /* NULL: no TLS */
     uint64_t since_ns;
     struct peer **list; /* the list that it is in */
     struct peer *previous, *next;
@@ -159,23 +160,24 @@ struct http_server {
     struct MHD_Daemon *daemon;
     struct linger_set *linger;
     struct request *in_flight;
-    int epoll_fd, listen_fd;
-    uint16_t port;
-    bool loopback;                       /* what it listens on */
+    struct listener *listener;
+    int epoll_fd;
+    bool adopted;                        /* libmicrohttpd has taken the connection that it was last offered */
     bool check_origin;                   /* no tokens: Host and Origin are the only shield */
     bool resumed;                        /* connections wait for libmicrohttpd's next turn */
     struct peer *waiting, *waiting_last; /* for a request, the longest first */
     struct peer *uploading, *uploading_last;
     struct service_timer waiting_timer, uploading_timer, stream_timer;
     struct stream *streams;
-    struct stream *wakes, *wakes_last; /* that have something for a client that waits, the first come first */
-    struct hub *hubs;
-    char *tls_certificate, *tls_key;
+    struct stream *wakes, *wakes_last;   /* that have something for a client that waits, the first come first */
+    struct certificate_pair *first_pair; /* that libmicrohttpd was started with; NULL: no TLS */
 };
 
 /* --- server.c: libmicrohttpd ------------------------------------------------------------------------------------- */
 
 enum sluice_status server__start(struct http_server *self, char *error, size_t error_size) SLUICE_MUST_CHECK;
+/* Takes a socket that the listener has accepted. */
+void server__adopt(struct http_server *self, int fd, const struct sockaddr *address, socklen_t address_size);
 void server__stop(struct http_server *self);
 /* Pausing is allowed only within a callback of libmicrohttpd for this request. */
 void server__pause_body(struct request *request, bool pause);
@@ -271,6 +273,8 @@ void snapshot__run(struct request *request);
 void batch__run(struct request *request);
 bool watch__check(struct request *request);
 void watch__run(struct request *request);
+/* Answers a browser's EventSource with a stream in place of a transient problem. False: it has not replied. */
+bool watch__ask_to_reconnect(struct request *request, enum sluice_status status, const char *detail);
 void lambda__log(struct request *request);
 /* Any operation that has a handler in the service: its arguments come from the body, and its document goes back. */
 void control__run(struct request *request);

@@ -25,6 +25,8 @@ struct linger_set {
     struct service *service;
     int epoll_fd;
     struct lingering sockets[SOCKETS_MAX];
+    /* On TCP, MSG_TRUNC discards the bytes without copying them. The buffer exists for memory checkers. */
+    char unused[DISCARD_BYTES];
 };
 
 static void release(struct linger_set *self, struct lingering *socket)
@@ -89,9 +91,7 @@ void linger_process(struct linger_set *self)
     int count = epoll_wait(self->epoll_fd, events, SOCKETS_MAX, 0);
     for (int i = 0; i < count; i++) {
         struct lingering *socket = events[i].data.ptr;
-        /* On TCP, MSG_TRUNC discards the bytes without copying them. The buffer exists for memory checkers. */
-        static char unused[DISCARD_BYTES];
-        ssize_t size = recv(socket->fd, unused, sizeof(unused), MSG_TRUNC | MSG_DONTWAIT);
+        ssize_t size = recv(socket->fd, self->unused, sizeof(self->unused), MSG_TRUNC | MSG_DONTWAIT);
         if (size > 0)
             socket->heard_ns = clock_monotonic_ns();
         else if (size == 0 || (errno != EAGAIN && errno != EINTR))

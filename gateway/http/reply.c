@@ -174,7 +174,8 @@ static void reply_problem(struct request *request, enum sluice_status status, un
     char detail[512];
     vsnprintf(detail, sizeof(detail), format, arguments);
     request->call.status = status;
-    reply__response(request, http, problem_response(status, http, detail, NULL, 0));
+    if (!watch__ask_to_reconnect(request, status, detail))
+        reply__response(request, http, problem_response(status, http, detail, NULL, 0));
 }
 
 void reply__problem(struct request *request, enum sluice_status status, const char *format, ...)
@@ -213,6 +214,8 @@ void reply__answer_problem(struct request *request, const struct sluice_answer *
     if (answer->status == SLUICE_NOT_FOUND || answer->status == SLUICE_DELETED)
         reply__closed(request, answer);
     request->call.status = answer->status;
+    if (watch__ask_to_reconnect(request, answer->status, answer->detail))
+        return;
     unsigned http = (unsigned)sluice_status_http(answer->status);
     struct emit extra = {0};
     answer_extra(answer, &extra);

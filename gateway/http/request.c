@@ -43,8 +43,8 @@ void request__destroy(struct request *request)
     if (request->held != NULL)
         MHD_destroy_response(request->held);
     collect__free(&request->body);
-    ASSERT(server->service->memory >= request->memory && server->service->metrics.in_flight > 0);
-    server->service->memory -= request->memory;
+    ASSERT(server->service->metrics.in_flight > 0);
+    service_refund(server->service, request->memory);
     server->service->metrics.in_flight--;
     *(request->previous != NULL ? &request->previous->next : &server->in_flight) = request->next;
     if (request->next != NULL)

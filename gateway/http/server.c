@@ -1,20 +1,19 @@
 /* libmicrohttpd, driven from outside: its epoll descriptor is one of the loop's, and a connection that waits for the
  * store is suspended. Suspending, resuming and queueing happen in the loop's thread alone, so the library's own wake-up
  * channel is not needed (in this mode it does not create one). */
-#include <dlfcn.h>
-#include <errno.h>
-#include <netdb.h>
-#include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "api/sluice_group.h"
 #include "core/base/log.h"
 #include "core/base/panic.h"
 #include "gateway/http/large.h"
 #include "gateway/http/linger.h"
+#include "gateway/http/listener.h"
+#include "gateway/service/certificate.h"
 
 #define CUT_LINES_MAX 100u
 
@@ -102,32 +101,62 @@ static void wait_for_body(struct http_server *self, struct peer *peer, struct re
         service_timer_set(self->service, &self->uploading_timer, self->service->now_ns + 5 * NS_PER_S);
 }
 
+static gnutls_session_t tls_session(struct MHD_Connection *connection)
+{
+    return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_GNUTLS_SESSION)->tls_session;
+}
+
+/* NULL: no memory; on_target refuses its requests then. */
+static struct peer *peer_create(struct http_server *self, struct MHD_Connection *connection)
+{
+    struct peer *peer = calloc(1, sizeof(*peer));
+    if (peer == NULL)
+        return NULL;
+    peer->fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+    if (self->first_pair != NULL) {
+        /* libmicrohttpd cannot replace its certificate, but a session takes another one before its handshake. */
+        peer->pair = certificate_current(self->service->shared->certificate);
+        (void)gnutls_credentials_set(tls_session(connection), GNUTLS_CRD_CERTIFICATE, peer->pair->credentials);
+    }
+    self->service->metrics.connections++;
+    wait_for_request(self, peer);
+    return peer;
+}
+
+static void peer_destroy(struct http_server *self, struct peer *peer)
+{
+    if (peer->unread && !self->service->closing)
+        linger_add(self->linger, peer->fd);
+    peer_leave(self, peer);
+    self->service->metrics.connections--;
+    certificate_release(peer->pair);
+    free(peer);
+}
+
 static void on_connection(void *arg, struct MHD_Connection *connection, void **context,
                           enum MHD_ConnectionNotificationCode code)
 {
     struct http_server *self = arg;
     if (code == MHD_CONNECTION_NOTIFY_STARTED) {
-        struct peer *peer = calloc(1, sizeof(*peer));
-        *context = peer;
-        if (peer == NULL)
-            return; /* its requests are refused by on_target */
-        const union MHD_ConnectionInfo *info = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD);
-        peer->fd = info->connect_fd;
-        self->service->metrics.connections++;
-        wait_for_request(self, peer);
+        self->adopted = true;
+        *context = peer_create(self, connection);
         return;
     }
-    if (*context == NULL)
-        return;
-    struct peer *peer = *context;
-    if (peer->unread && !self->service->closing)
-        linger_add(self->linger, peer->fd);
-    peer_leave(self, peer);
-    self->service->metrics.connections--;
-    /* Where the limit of connections was reached, its next turn listens again. */
-    self->resumed = true;
-    free(*context);
+    if (*context != NULL)
+        peer_destroy(self, *context);
     *context = NULL;
+    listener_release(self->listener, self);
+}
+
+void server__adopt(struct http_server *self, int fd, const struct sockaddr *address, socklen_t address_size)
+{
+    self->adopted = false;
+    if (self->daemon != NULL)
+        (void)MHD_add_connection(self->daemon, fd, address, address_size); /* it closes the socket if it fails */
+    else
+        close(fd);
+    if (!self->adopted)
+        listener_release(self->listener, self);
 }
 
 /* --- Requests ---------------------------------------------------------------------------------------------------- */
@@ -156,10 +185,8 @@ static size_t keep_escaped(void *arg, struct MHD_Connection *connection, char *t
 
 bool request__charge(struct request *request, uint64_t bytes)
 {
-    struct http_server *self = request->server;
-    if (bytes > self->service->options->memory_max - self->service->memory)
+    if (!service_charge(request->call.service, bytes))
         return false;
-    self->service->memory += bytes;
     request->memory += bytes;
     return true;
 }
@@ -204,16 +231,10 @@ static void refuse_body(struct request *request, enum sluice_status status, cons
 /* Writes past libmicrohttpd, as far as the socket has room. */
 static void send_directly(struct request *request, const struct bytes *bytes)
 {
-    if (request->server->tls_key == NULL) {
+    if (request->peer->pair == NULL)
         (void)send(request->peer->fd, bytes->data, bytes->size, MSG_DONTWAIT | MSG_NOSIGNAL);
-        return;
-    }
-    /* The session belongs to the GnuTLS that libmicrohttpd has loaded. */
-    const union MHD_ConnectionInfo *info =
-        MHD_get_connection_info(request->connection, MHD_CONNECTION_INFO_GNUTLS_SESSION);
-    ssize_t (*record_send)(void *, const void *, size_t) = dlsym(RTLD_DEFAULT, "gnutls_record_send");
-    if (info != NULL && record_send != NULL)
-        (void)record_send(info->tls_session, bytes->data, bytes->size);
+    else
+        (void)gnutls_record_send(tls_session(request->connection), bytes->data, bytes->size);
 }
 
 /* libmicrohttpd sends no response in the middle of a body, and a chunked body need never end. */
@@ -273,7 +294,7 @@ static bool take_chunks(struct request *request, const char *data, size_t size)
 static bool take_body(struct request *request, const char *data, size_t size)
 {
     request->body_bytes += size;
-    request->call.service->metrics.received_bytes += size;
+    metrics_add(&request->call.service->metrics.received_bytes, size);
     if (request->body_refused)
         return drain_body(request);
     if (request->body_bytes > request->body_limit) {
@@ -332,6 +353,7 @@ static enum MHD_Result on_headers(struct request *request, const char *method, c
             request->method = (enum method)i;
     }
     request->stage = STAGE_BODY;
+    sluice_group_catch_up(request->call.service->client);
     request->http_1_0 = strcmp(version, "HTTP/1.0") == 0;
     bool accepted = request__open(request);
     if (request->broken)
@@ -373,6 +395,7 @@ static bool in_time(struct request *request)
 
 static enum MHD_Result on_complete(struct request *request)
 {
+    sluice_group_catch_up(request->call.service->client);
     request->stage = STAGE_RUNNING;
     request->peer->unread = false;
     if (request->peer->request == request) {
@@ -447,154 +470,38 @@ static void on_log(void *arg, const char *format, va_list arguments)
     LOG_DEBUG("http", "%s", line);
 }
 
-static enum sluice_status listen_on(struct http_server *self, char *error, size_t error_size)
-{
-    const char *text = self->service->options->listen, *host;
-    size_t host_size;
-    uint16_t port;
-    const char *colon = strrchr(text, ':');
-    char name[64];
-    if (colon == NULL || !parse_host(text, strlen(text), &host, &host_size, &port) || host_size >= sizeof(name)) {
-        snprintf(error, error_size, "the address to listen on is HOST:PORT, for example 127.0.0.1:8080, not \"%s\"",
-                 text);
-        return SLUICE_INVALID;
-    }
-    snprintf(name, sizeof(name), "%.*s", (int)host_size, host);
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST | AI_NUMERICSERV | AI_PASSIVE};
-    struct addrinfo *found = NULL;
-    if (getaddrinfo(strcmp(name, "localhost") == 0 ? "127.0.0.1" : name, colon + 1, &hints, &found) != 0) {
-        snprintf(error, error_size, "\"%s\" is no address to listen on: HOST is an IP address or localhost", text);
-        return SLUICE_INVALID;
-    }
-    self->loopback = parse_host_is_loopback(name, host_size);
-    int one = 1, zero = 0;
-    int fd = socket(found->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    bool bound =
-        fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one)) == 0 &&
-        (found->ai_family != AF_INET6 || setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &zero, sizeof(zero)) == 0) &&
-        bind(fd, found->ai_addr, found->ai_addrlen) == 0 && listen(fd, 4096) == 0;
-    freeaddrinfo(found);
-    if (!bound) {
-        snprintf(error, error_size, "cannot listen on %s: %s", text, strerror(errno));
-        if (fd >= 0)
-            close(fd);
-        return SLUICE_IO;
-    }
-    union {
-        struct sockaddr_storage storage;
-        struct sockaddr_in four;
-        struct sockaddr_in6 six;
-    } address;
-    socklen_t size = sizeof(address);
-    if (getsockname(fd, (struct sockaddr *)&address.storage, &size) == 0)
-        self->port = ntohs(address.storage.ss_family == AF_INET6 ? address.six.sin6_port : address.four.sin_port);
-    self->listen_fd = fd;
-    return SLUICE_OK;
-}
-
-static char *read_pem(const char *path, char *error, size_t error_size)
-{
-    FILE *file = fopen(path, "re");
-    char *text = calloc(1, (1u << 20) + 1);
-    size_t size = file != NULL && text != NULL ? fread(text, 1, 1u << 20, file) : 0;
-    if (size == 0) {
-        snprintf(error, error_size, "cannot read the PEM file %s: %s", path,
-                 errno != 0 ? strerror(errno) : "it is empty");
-        free(text);
-        text = NULL;
-    }
-    if (file != NULL)
-        fclose(file);
-    return text;
-}
-
-static enum sluice_status check_exposure(const struct http_server *self, char *error, size_t error_size)
-{
-    if (self->loopback || self->service->options->insecure)
-        return SLUICE_OK;
-    if (auth_is_open(self->service->auth)) {
-        snprintf(error, error_size,
-                 "%s can be reached from other machines: give --tokens FILE, or listen on 127.0.0.1, or take the risk "
-                 "with --insecure",
-                 self->service->options->listen);
-        return SLUICE_INVALID;
-    }
-    if (self->service->options->tls_certificate_path == NULL) {
-        snprintf(error, error_size,
-                 "%s can be reached from other machines and tokens would cross the network in the clear: give "
-                 "--tls-certificate and "
-                 "--tls-key, or take the risk with --insecure",
-                 self->service->options->listen);
-        return SLUICE_INVALID;
-    }
-    return SLUICE_OK;
-}
-
-static enum sluice_status load_tls(struct http_server *self, char *error, size_t error_size)
-{
-    const struct gateway_options *options = self->service->options;
-    if ((options->tls_certificate_path == NULL) != (options->tls_key_path == NULL)) {
-        snprintf(error, error_size, "TLS needs both a certificate and its key");
-        return SLUICE_INVALID;
-    }
-    if (options->tls_key_path == NULL)
-        return SLUICE_OK;
-    self->tls_certificate = read_pem(options->tls_certificate_path, error, error_size);
-    if (self->tls_certificate == NULL)
-        return SLUICE_IO;
-    self->tls_key = read_pem(options->tls_key_path, error, error_size);
-    return self->tls_key != NULL ? SLUICE_OK : SLUICE_IO;
-}
-
 enum sluice_status server__start(struct http_server *self, char *error, size_t error_size)
 {
-    enum sluice_status status = load_tls(self, error, error_size);
-    if (status == SLUICE_OK)
-        status = listen_on(self, error, error_size);
-    if (status == SLUICE_OK)
-        status = check_exposure(self, error, error_size);
-    if (status != SLUICE_OK)
-        return status;
+    const struct gateway_options *options = self->service->options;
+    struct certificate *certificate = self->service->shared->certificate;
+    const struct certificate_pair *pair = self->first_pair =
+        certificate != NULL ? certificate_current(certificate) : NULL;
     self->check_origin = auth_is_open(self->service->auth);
 
     struct MHD_OptionItem tls[] = {
-        {MHD_OPTION_HTTPS_MEM_CERT, 0, self->tls_certificate},
-        {MHD_OPTION_HTTPS_MEM_KEY, 0, self->tls_key},
+        {MHD_OPTION_HTTPS_MEM_CERT, 0, pair != NULL ? pair->chain : NULL},
+        {MHD_OPTION_HTTPS_MEM_KEY, 0, pair != NULL ? pair->key : NULL},
         {MHD_OPTION_HTTPS_PRIORITIES, 0, (void *)(uintptr_t) "NORMAL:-VERS-TLS1.0:-VERS-TLS1.1"},
         {MHD_OPTION_END, 0, NULL},
     };
     struct MHD_OptionItem none[] = {{MHD_OPTION_END, 0, NULL}};
     unsigned flags = MHD_USE_ERROR_LOG | MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME | MHD_USE_TURBO |
-                     (self->tls_key != NULL ? MHD_USE_TLS : 0);
-    /* clang-format off: one option a line */
-    size_t pool_bytes = self->service->options->large_uploads ? HTTP_LARGE_POOL_BYTES : HTTP_POOL_BYTES;
+                     MHD_USE_NO_LISTEN_SOCKET | (pair != NULL ? MHD_USE_TLS : 0);
+    size_t pool_bytes = options->large_uploads ? HTTP_LARGE_POOL_BYTES : HTTP_POOL_BYTES;
     self->daemon = MHD_start_daemon(
-        flags, self->port, NULL, NULL, on_request, self, MHD_OPTION_LISTEN_SOCKET, self->listen_fd,
-        MHD_OPTION_EXTERNAL_LOGGER, on_log, self, MHD_OPTION_URI_LOG_CALLBACK, on_target, self,
-        MHD_OPTION_UNESCAPE_CALLBACK, keep_escaped, self, MHD_OPTION_NOTIFY_COMPLETED, on_completed, self,
-        MHD_OPTION_NOTIFY_CONNECTION, on_connection, self, MHD_OPTION_CONNECTION_LIMIT,
-        self->service->options->connections_max, MHD_OPTION_CONNECTION_TIMEOUT, HTTP_IDLE_S,
-        MHD_OPTION_CONNECTION_MEMORY_LIMIT, pool_bytes, MHD_OPTION_STRICT_FOR_CLIENT, 1,
-        MHD_OPTION_SIGPIPE_HANDLED_BY_APP, 1, MHD_OPTION_ARRAY, self->tls_key != NULL ? tls : none, MHD_OPTION_END);
-    /* clang-format on */
+        flags, 0, NULL, NULL, on_request, self, MHD_OPTION_EXTERNAL_LOGGER, on_log, self, MHD_OPTION_URI_LOG_CALLBACK,
+        on_target, self, MHD_OPTION_UNESCAPE_CALLBACK, keep_escaped, self, MHD_OPTION_NOTIFY_COMPLETED, on_completed,
+        self, MHD_OPTION_NOTIFY_CONNECTION, on_connection, self, MHD_OPTION_CONNECTION_LIMIT, options->connections_max,
+        MHD_OPTION_CONNECTION_TIMEOUT, HTTP_IDLE_S, MHD_OPTION_CONNECTION_MEMORY_LIMIT, pool_bytes,
+        MHD_OPTION_STRICT_FOR_CLIENT, 1, MHD_OPTION_SIGPIPE_HANDLED_BY_APP, 1, MHD_OPTION_ARRAY,
+        pair != NULL ? tls : none, MHD_OPTION_END);
     if (self->daemon == NULL) {
-        snprintf(error, error_size, "cannot serve HTTP on %s%s", self->service->options->listen,
-                 self->tls_key != NULL ? ": is the TLS certificate the key's?" : "");
+        snprintf(error, error_size, "cannot serve HTTP on %s", options->listen);
         return SLUICE_IO;
     }
     self->waiting_timer.run = on_waiting_timer;
     self->uploading_timer.run = on_uploading_timer;
     return SLUICE_OK;
-}
-
-void http_quiesce(struct http_server *self)
-{
-    if (self->daemon == NULL || self->listen_fd < 0)
-        return;
-    MHD_socket fd = MHD_quiesce_daemon(self->daemon);
-    ASSERT(fd == self->listen_fd);
-    close(fd);
-    self->listen_fd = -1;
 }
 
 void http_log_cut(const struct http_server *self)
@@ -618,12 +525,8 @@ void http_log_cut(const struct http_server *self)
 
 void server__stop(struct http_server *self)
 {
-    http_quiesce(self);
     if (self->daemon != NULL)
         MHD_stop_daemon(self->daemon);
-    else if (self->listen_fd >= 0)
-        close(self->listen_fd);
     self->daemon = NULL;
-    free(self->tls_certificate);
-    free(self->tls_key);
+    certificate_release(self->first_pair);
 }

@@ -46,7 +46,7 @@ static void drop_first(struct upload *self)
     self->last = self->first != NULL ? self->last : NULL;
     self->offset += part->size;
     self->parts--;
-    self->server->service->memory -= sizeof(*part);
+    service_refund(self->server->service, sizeof(*part));
     free(part);
 }
 
@@ -112,19 +112,27 @@ static void advance(struct upload *self)
     }
 }
 
+/* NULL: there is no memory for it. */
+static struct part *part_create(struct service *service)
+{
+    if (!service_charge(service, sizeof(struct part)))
+        return NULL;
+    struct part *part = malloc(sizeof(*part));
+    if (part == NULL)
+        service_refund(service, sizeof(struct part));
+    return part;
+}
+
 static void queue(struct upload *self, const char *data, size_t size)
 {
     struct http_server *server = self->server;
     while (size > 0 && self->status == SLUICE_OK) {
         if (self->last == NULL || self->last->size == SLUICE_CHUNK_BYTES) {
-            struct part *part = sizeof(*part) <= server->service->options->memory_max - server->service->memory
-                                    ? malloc(sizeof(*part))
-                                    : NULL;
+            struct part *part = part_create(server->service);
             if (part == NULL) {
                 fail(self, SLUICE_BUSY, "too many bodies are under way at once; try again");
                 return;
             }
-            server->service->memory += sizeof(*part);
             part->next = NULL;
             part->size = 0;
             *(self->last != NULL ? &self->last->next : &self->first) = part;
@@ -149,7 +157,7 @@ bool upload__open(struct request *request)
         .server = request->server, .request = request, .hidden = id == NULL, .offset = upload__offset(request)};
     (void)snprintf(self->id, sizeof(self->id), "%s", id != NULL ? id : "");
     request->upload = self;
-    request->call.service->memory -= request->memory;
+    service_refund(request->call.service, request->memory);
     request->memory = 0;
     queue(self, collect__data(&request->body), request->body.size);
     collect__free(&request->body);

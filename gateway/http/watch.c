@@ -95,14 +95,16 @@ static void reply_events(struct request *request, struct MHD_Response *response)
 /* The standard has EventSource send both headers. `sluice watch` sends only the first, and expects a status. */
 static bool is_event_source(const struct request *request)
 {
+    if (request->endpoint == NULL || (request->endpoint->run != watch__run && request->endpoint->run != lambda__log))
+        return false;
     const char *accept = request->headers.accept;
     const char *cache = MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND, "Cache-Control");
     return accept != NULL && strcmp(accept, "text/event-stream") == 0 && cache != NULL &&
            strcmp(cache, "no-cache") == 0;
 }
 
-/* EventSource gives up for good on any status but 200, and reconnects when a stream ends. False: it has not replied. */
-static bool watch__ask_to_reconnect(struct request *request, enum sluice_status status, const char *detail)
+/* EventSource gives up for good on any status but 200, and reconnects when a stream ends. */
+bool watch__ask_to_reconnect(struct request *request, enum sluice_status status, const char *detail)
 {
     int http = sluice_status_http(status);
     if ((http != 429 && http != 503 && http != 504) || !is_event_source(request))
@@ -151,7 +153,7 @@ static void sink_free_encoded(void *encoded)
 static bool sink_send(struct watcher *watcher, void *encoded)
 {
     stream__push(&((struct event_stream *)watcher)->stream, encoded);
-    watcher->service->metrics.stream_events++;
+    metrics_add(&watcher->service->metrics.stream_events, 1);
     return true; /* without memory, the stream breaks off by itself */
 }
 
@@ -169,8 +171,7 @@ static void sink_end(struct watcher *watcher, enum sluice_status status, const c
 {
     struct event_stream *self = (struct event_stream *)watcher;
     if (!watcher->opened) {
-        if (!watch__ask_to_reconnect(self->request, status, detail))
-            reply__problem(self->request, status, "%s", detail);
+        reply__problem(self->request, status, "%s", detail);
         return;
     }
     struct emit text = {0};

@@ -25,8 +25,18 @@ static struct gateway *running;
 
 static void on_signal(int number)
 {
-    (void)number;
-    gateway_stop(running);
+    if (number == SIGHUP)
+        gateway_reload(running);
+    else
+        gateway_stop(running);
+}
+
+static void hold_sighup(int how)
+{
+    sigset_t signals;
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGHUP);
+    pthread_sigmask(how, &signals, NULL);
 }
 
 const char *argp_program_version = "sluice-gateway " SLUICE_RELEASE;
@@ -51,6 +61,7 @@ int main(int argc, char **argv)
         return EXIT_SUCCESS;
     }
 
+    hold_sighup(SIG_BLOCK); /* it waits while there is no gateway, and the gateway's threads never take it */
     files_raise_limit();
     if (gateway_create(&settings.options, &running, error, sizeof(error)) != SLUICE_OK) {
         fprintf(stderr, "sluice-gateway: %s\n", error);
@@ -59,7 +70,10 @@ int main(int argc, char **argv)
     struct sigaction action = {.sa_handler = on_signal};
     sigaction(SIGINT, &action, NULL);
     sigaction(SIGTERM, &action, NULL);
+    sigaction(SIGHUP, &action, NULL);
+    hold_sighup(SIG_UNBLOCK);
     gateway_run(running);
+    hold_sighup(SIG_BLOCK);
     gateway_destroy(running);
     return EXIT_SUCCESS;
 }

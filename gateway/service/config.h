@@ -6,6 +6,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#define GATEWAY_THREADS_MAX 64u
+
 struct gateway_options {
     const char *listen; /* "HOST:PORT" of HTTP, HOST an IP address or "localhost"; NULL: "127.0.0.1:8080"; port 0: any
                            free one */
@@ -19,6 +21,7 @@ struct gateway_options {
     uint64_t memory_max; /* of bodies and answers under way, all requests together; beyond it they get 429; 0: 1 GiB */
     uint32_t connections_max;                        /* 0: 20,000, or what the limit of open files allows */
     uint32_t grpc_connections_max;                   /* the same for gRPC */
+    uint32_t threads;                                /* event loops, each with its own client of the store; 0: 1 */
     uint32_t drain_ms;                               /* how long transfers may go on after gateway_stop; 0: 5 s */
     bool large_uploads;                              /* larger buffers for HTTP connections */
     bool embedded;                                   /* a node runs in this process, and needs open files too */

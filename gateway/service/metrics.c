@@ -34,14 +34,61 @@ void metrics_count(struct metrics *self, size_t route, unsigned status, uint64_t
 {
     if (status >= METRICS_STATUS_MAX)
         status = 0;
-    self->requests[route * METRICS_STATUS_MAX + status]++;
+    metrics_add(&self->requests[route * METRICS_STATUS_MAX + status], 1);
     struct metrics_histogram *latency = &self->latency[route];
     size_t bucket = 0;
     while (bucket < METRICS_BUCKET_COUNT && took_ns > bounds_us[bucket] * UINT64_C(1000))
         bucket++;
-    latency->buckets[bucket]++;
-    latency->count++;
-    latency->sum_ns += took_ns;
+    metrics_add(&latency->buckets[bucket], 1);
+    metrics_add(&latency->count, 1);
+    metrics_add(&latency->sum_ns, took_ns);
+}
+
+void metrics_set_client(struct metrics *self, const struct sluice_figures *figures)
+{
+    atomic_store_explicit(&self->client.calls, figures->calls, memory_order_relaxed);
+    atomic_store_explicit(&self->client.retries, figures->retries, memory_order_relaxed);
+    atomic_store_explicit(&self->client.reconnects, figures->reconnects, memory_order_relaxed);
+    atomic_store_explicit(&self->client.in_flight, figures->in_flight, memory_order_relaxed);
+    atomic_store_explicit(&self->client.triggers_missed, figures->triggers_missed, memory_order_relaxed);
+}
+
+#define MERGE(member) metrics_add(&self->member, other->member)
+
+static void merge_route(struct metrics *self, const struct metrics *other, size_t route)
+{
+    for (size_t i = route * METRICS_STATUS_MAX; i < (route + 1) * METRICS_STATUS_MAX; i++)
+        MERGE(requests[i]);
+    /* The other thread goes on counting, so the count is taken from the buckets as they were read. */
+    for (size_t i = 0; i <= METRICS_BUCKET_COUNT; i++) {
+        uint64_t count = other->latency[route].buckets[i];
+        metrics_add(&self->latency[route].buckets[i], count);
+        metrics_add(&self->latency[route].count, count);
+    }
+    MERGE(latency[route].sum_ns);
+}
+
+void metrics_merge(struct metrics *self, const struct metrics *other)
+{
+    for (size_t route = 0; route < METRICS_ROUTE_COUNT; route++)
+        if (other->latency[route].count > 0)
+            merge_route(self, other, route);
+    MERGE(received_bytes);
+    MERGE(sent_bytes);
+    MERGE(refused_connections);
+    MERGE(stream_events);
+    MERGE(streams_cut);
+    MERGE(triggers_missed);
+    MERGE(streams);
+    MERGE(hubs);
+    MERGE(connections);
+    MERGE(in_flight);
+    MERGE(memory);
+    MERGE(client.calls);
+    MERGE(client.retries);
+    MERGE(client.reconnects);
+    MERGE(client.in_flight);
+    MERGE(client.triggers_missed);
 }
 
 static void emit_format(struct emit *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
@@ -98,14 +145,13 @@ static void emit_latency(const struct metrics *self, struct emit *out)
     }
 }
 
-void metrics_emit(const struct metrics *self, const struct sluice_figures *figures, uint64_t memory, bool ready,
-                  struct emit *out)
+void metrics_emit(const struct metrics *self, bool ready, struct emit *out)
 {
     emit_requests(self, out);
     emit_latency(self, out);
     emit_one(out, "sluice_http_in_flight", "gauge", "Requests under way, event streams included.", self->in_flight);
     emit_one(out, "sluice_http_connections", "gauge", "Open connections.", self->connections);
-    emit_one(out, "sluice_http_memory_bytes", "gauge", "Bodies and answers under way.", memory);
+    emit_one(out, "sluice_http_memory_bytes", "gauge", "Bodies and answers under way.", self->memory);
     emit_one(out, "sluice_http_received_bytes_total", "counter", "Bytes of bodies received.", self->received_bytes);
     emit_one(out, "sluice_http_sent_bytes_total", "counter", "Bytes of values sent.", self->sent_bytes);
     emit_one(out, "sluice_http_streams", "gauge", "Open event streams.", self->streams);
@@ -115,13 +161,15 @@ void metrics_emit(const struct metrics *self, const struct sluice_figures *figur
              self->streams_cut);
     emit_one(out, "sluice_triggers_missed_total", "counter",
              "Events of trigger pools that a client did not get since it read too slowly.",
-             self->triggers_missed + figures->triggers_missed);
+             self->triggers_missed + self->client.triggers_missed);
     emit_one(out, "sluice_watches_upstream", "gauge", "Watches at the store that several streams may share.",
              self->hubs);
-    emit_one(out, "sluice_client_calls_total", "counter", "Calls to the store.", figures->calls);
-    emit_one(out, "sluice_client_retries_total", "counter", "Calls repeated by the client library.", figures->retries);
-    emit_one(out, "sluice_client_reconnects_total", "counter", "Connections to nodes made anew.", figures->reconnects);
-    emit_one(out, "sluice_client_in_flight", "gauge", "Calls that wait for the store.", figures->in_flight);
+    emit_one(out, "sluice_client_calls_total", "counter", "Calls to the store.", self->client.calls);
+    emit_one(out, "sluice_client_retries_total", "counter", "Calls repeated by the client library.",
+             self->client.retries);
+    emit_one(out, "sluice_client_reconnects_total", "counter", "Connections to nodes made anew.",
+             self->client.reconnects);
+    emit_one(out, "sluice_client_in_flight", "gauge", "Calls that wait for the store.", self->client.in_flight);
     emit_one(out, "sluice_ready", "gauge", "1 while a majority of the nodes responds and has a quorum.", ready);
 }
 

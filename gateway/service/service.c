@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "api/sluice_group.h"
 #include "core/base/clock.h"
 #include "core/base/queue.h"
 
@@ -73,6 +74,48 @@ void service_run_due(struct service *self)
     run_jobs(self);
 }
 
+bool service_charge(struct service *self, uint64_t bytes)
+{
+    if (!budget_take(&self->shared->memory, bytes))
+        return false;
+    metrics_add(&self->metrics.memory, bytes);
+    return true;
+}
+
+void service_refund(struct service *self, uint64_t bytes)
+{
+    budget_return(&self->shared->memory, bytes);
+    metrics_add(&self->metrics.memory, -bytes);
+}
+
+static void publish_figures(struct service *self)
+{
+    struct sluice_figures figures = {0};
+    sluice_figures(self->client, &figures);
+    metrics_set_client(&self->metrics, &figures);
+}
+
+void service_publish(struct service *self)
+{
+    if (self->shared->count > 1)
+        publish_figures(self);
+}
+
+void service_emit_metrics(struct service *self, struct emit *out)
+{
+    struct metrics total;
+    if (metrics_init(&total) != SLUICE_OK) {
+        out->failed = true;
+        return;
+    }
+    publish_figures(self);
+    for (size_t i = 0; i < self->shared->count; i++)
+        metrics_merge(&total, &self->shared->services[i]->metrics);
+    metrics_emit(&total, sluice_ready(self->client), out);
+    metrics_deinit(&total);
+    self->transport_metrics(self->transport_arg, out);
+}
+
 uint64_t service_timeout_ns(const struct service *self)
 {
     uint64_t ns = sluice_timeout_ns(self->client);
@@ -110,6 +153,16 @@ enum sluice_status service_init(struct service *self, const struct gateway_optio
     if (status != SLUICE_OK)
         (void)snprintf(error, error_size, "cannot set up the service: %s", sluice_status_text(status));
     return status;
+}
+
+void service_join(struct service *self, struct service_shared *shared)
+{
+    ASSERT(shared->count < GATEWAY_THREADS_MAX);
+    self->shared = shared;
+    self->index = shared->count++;
+    shared->services[self->index] = self;
+    if (shared->clients != NULL)
+        sluice_group_join(shared->clients, self->client);
 }
 
 void service_close(struct service *self)

@@ -47,10 +47,7 @@ static void answer_metrics(struct service_call *call, const struct emit *cluster
 {
     struct service *service = call->service;
     struct emit text = {0};
-    struct sluice_figures figures = {0};
-    sluice_figures(service->client, &figures);
-    metrics_emit(&service->metrics, &figures, service->memory, sluice_ready(service->client), &text);
-    service->transport_metrics(service->transport_arg, &text);
+    service_emit_metrics(service, &text);
     if (cluster != NULL)
         emit_bytes(&text, cluster->out.data, cluster->out.size);
     emit_char(&text, '\0');

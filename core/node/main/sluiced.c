@@ -47,7 +47,7 @@ static int serve(struct node *node)
     struct pollfd watched[2] = {{.fd = fd, .events = POLLIN}, {.fd = node_failed_fd(node), .events = POLLIN}};
     for (;;) {
         struct signalfd_siginfo info;
-        if (poll(watched, 2, RELOAD_POLL_MS) > 0 && watched[1].revents != 0)
+        if (poll(watched, 2, reload_poll() ? RELOAD_POLL_MS : -1) > 0 && watched[1].revents != 0)
             break;
         if (read(fd, &info, sizeof(info)) == (ssize_t)sizeof(info)) {
             if (info.ssi_signo != SIGHUP)
@@ -55,7 +55,6 @@ static int serve(struct node *node)
             LOG_INFO("sluiced", "SIGHUP: reloading the TLS files, if there are any");
             reload_request();
         }
-        reload_poll();
     }
     close(fd);
     if (watched[1].revents != 0)

@@ -1,5 +1,7 @@
 """Certificates are replaced while the programs run, and SIGHUP reloads instead of killing."""
 
+import http.client
+import json
 import os
 import pathlib
 import pty
@@ -9,6 +11,7 @@ import ssl
 import subprocess
 
 import pytest
+from gateway_tools import gateway
 from harness import BUILD, ROOT, Cluster, Http, free_ports
 
 wait_for = Cluster.wait_for
@@ -72,6 +75,42 @@ def test_a_node_and_its_client_follow_their_tls_files(tmp_path):
         assert node.child.returncode == 0
         node.start()
         wait_for(lambda: cluster.http().get("after/swap").body == b"1", 30, "the gateway does not reconnect")
+
+
+def test_a_gateway_follows_its_certificate_and_tokens_and_keeps_its_connections(shared_store, tmp_path):
+    old, new, live, tokens = tmp_path / "old", tmp_path / "new", tmp_path / "live", tmp_path / "tokens.json"
+    make_certificates(old, "site")
+    make_certificates(new, "site")
+    point(live, old)
+    tokens.write_text(json.dumps({"tokens": [{"token": "a" * 16, "role": "read"}]}))
+    with gateway(shared_store, "--threads", 2, "--tokens", tokens, "--tls-cert", live / "site.pem", "--tls-key", live / "site.key") as own:
+        def shown():
+            return {presented(port) for port in (own.port, own.port, own.grpc_port)}
+
+        context = ssl.create_default_context(cafile=old / "ca.pem")
+        context.check_hostname = False
+        kept = http.client.HTTPSConnection("127.0.0.1", own.port, timeout=20, context=context)
+
+        def status(token):
+            kept.request("GET", "/v1/objects/absent", headers={"Authorization": f"Bearer {token}"})
+            response = kept.getresponse()
+            response.read()
+            return response.status
+
+        first = der(old / "site.pem")
+        assert status("a" * 16) == 404 and shown() == {first}
+        own.kill(signal.SIGHUP)
+        wait_for(lambda: logged(own, "reloaded the TLS certificate"), 20, "SIGHUP reloads nothing")
+
+        (old / "site.pem").write_bytes((new / "site.pem").read_bytes())
+        wait_for(lambda: logged(own, "keeping the previous TLS certificate: expected"), 20, "the half-replaced pair is not reported")
+        assert shown() == {first}
+
+        point(live, new)
+        tokens.write_text(json.dumps({"tokens": [{"token": "b" * 16, "role": "read"}]}))
+        wait_for(lambda: shown() == {der(new / "site.pem")}, 20, "the gateway keeps its old certificate")
+        wait_for(lambda: status("b" * 16) == 404, 20, "the open connection or the new token does not work")
+        assert status("a" * 16) == 401
 
 
 class Up:

@@ -126,31 +126,34 @@ Test(grpc_request, memory_of_requests_is_counted_until_they_end)
                                             .start = (void (*)(struct rpc *))abort};
     static const struct rpc_method answered = {
         .request = &sluice__v1__put_request__descriptor, .value_field = 2, .request_bytes_max = 100};
-    struct rpc_shared shared = {.value_bytes_max = 3, .memory_max = 1000};
+    struct budget memory = {.limit = 1000};
+    struct rpc_totals totals = {0};
+    struct rpc_shared shared = {.value_bytes_max = 3, .memory = &memory, .totals = &totals};
     const char *why = NULL;
     struct rpc rpc = {.method = &unary, .shared = &shared};
     for (size_t i = 1; i <= 3; i++) {
         cr_assert_eq(rpc__decode(&rpc, &piece, 1, &why), SLUICE_OK);
-        cr_assert_eq(shared.held_bytes, i * sizeof(put), "parts of a stream pile up");
+        cr_assert_eq(memory.used, i * sizeof(put), "parts of a stream pile up");
         cr_assert(rpc.value_size == 3 && memcmp(sluice_value_data(rpc.value), "moo", 3) == 0);
     }
     rpc__request_free(&rpc);
-    cr_assert_eq(shared.held_bytes, 0);
+    cr_assert_eq(memory.used, 0);
 
     rpc = (struct rpc){.method = &answered, .shared = &shared};
     for (size_t i = 1; i <= 3; i++) {
         cr_assert_eq(rpc__decode(&rpc, &piece, 1, &why), SLUICE_OK);
-        cr_assert_eq(shared.held_bytes, sizeof(put));
+        cr_assert_eq(memory.used, sizeof(put));
     }
     rpc__request_free(&rpc);
 
-    shared.held_bytes = 1000;
+    memory.used = 1000;
     rpc = (struct rpc){.method = &unary, .shared = &shared};
     cr_assert_eq(rpc__decode(&rpc, &piece, 1, &why), SLUICE_BUSY);
     rpc__request_free(&rpc);
-    cr_assert_eq(shared.held_bytes, 1000);
+    cr_assert_eq(memory.used, 1000);
 
-    shared = (struct rpc_shared){.value_bytes_max = 2, .memory_max = 1000};
+    memory.used = 0;
+    shared.value_bytes_max = 2;
     cr_assert_eq(rpc__decode(&rpc, &piece, 1, &why), SLUICE_TOO_LARGE);
     cr_assert_not_null(strstr(why, "2 bytes"));
     rpc__request_free(&rpc);
@@ -158,14 +161,14 @@ Test(grpc_request, memory_of_requests_is_counted_until_they_end)
 
 Test(grpc_request, figures_are_prometheus_text)
 {
-    struct rpc_shared shared = {.figures_count = 2, .held_bytes = 77};
-    shared.figures[0].path = "/sluice.v1.Store/Put";
-    shared.figures[1].path = "other";
-    shared.figures[0].ended[0] = 5;
-    shared.figures[0].ended[9] = 1;
-    shared.figures[1].ended[12] = 2;
+    struct rpc_totals totals = {.figures_count = 2, .held_bytes = 77};
+    totals.figures[0].path = "/sluice.v1.Store/Put";
+    totals.figures[1].path = "other";
+    totals.figures[0].ended[0] = 5;
+    totals.figures[0].ended[9] = 1;
+    totals.figures[1].ended[12] = 2;
     struct emit out = {0};
-    rpc__metrics(&shared, 3, &out);
+    rpc__metrics(&totals, 3, &out);
     emit_char(&out, '\0');
     cr_assert_not(out.failed);
     static const char *const lines[] = {"\nsluice_grpc_calls_total{method=\"sluice.v1.Store/Put\",code=\"0\"} 5\n",
