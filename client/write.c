@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "api/sluice_removal.h"
 #include "client/client.h"
@@ -307,14 +308,17 @@ static bool digest_name(EVP_MD_CTX *context, const struct sluice_write *request)
     return good && digest_field(context, request->idempotency_key, request->idempotency_key_size);
 }
 
+/* REST fills in a content type and the first epoch where other clients leave them out. Both spellings count as one
+ * request, so that it can be retried over another transport. */
 static bool digest_request(EVP_MD_CTX *context, const struct sluice_write *request)
 {
+    static const char untyped[] = "application/octet-stream";
     bool good = digest_field(context, &request->ack_delivered, sizeof(request->ack_delivered));
     for (size_t i = 0; good && i < request->operation_count; i++) {
         const struct sluice_operation *operation = &request->operations[i];
         uint8_t flags = operation_flags(operation), codec = (uint8_t)operation->codec;
         const uint64_t numbers[3] = {operation->if_match ? operation->if_version : 0,
-                                     operation->if_match ? operation->if_epoch : 0,
+                                     operation->if_match ? MAX(operation->if_epoch, 1) : 0,
                                      operation->has_object_time ? operation->object_time_ns : 0};
         /* A repeated put of a large value is another upload, so only the descriptor's size and checksum count. */
         size_t id_size =
@@ -322,7 +326,9 @@ static bool digest_request(EVP_MD_CTX *context, const struct sluice_write *reque
         good = digest_field(context, &flags, sizeof(flags)) &&
                (operation->kind != SLUICE_PATCH || digest_field(context, &codec, sizeof(codec))) &&
                digest_field(context, numbers, sizeof(numbers)) &&
-               digest_field(context, operation->content_type, operation->content_type_size - id_size) &&
+               (operation->kind == SLUICE_PUT && operation->content_type_size == 0
+                    ? digest_field(context, untyped, sizeof(untyped) - 1)
+                    : digest_field(context, operation->content_type, operation->content_type_size - id_size)) &&
                digest_field(context, operation_data(operation), operation->data_size);
     }
     return good;
