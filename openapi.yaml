@@ -23,7 +23,7 @@ info:
 
     **Errors** are `application/problem+json` (RFC 9457), with a stable `code` and a message in `detail`. After 412, 429
     or 503, the write was not applied. After 504 or a broken connection it may have been, so retry with the same
-    `Idempotency-Key`. Any path can return 404, 405 with `Allow`, 414 (target over 6 KiB) or 431 (headers over 8 KiB).
+    `Idempotency-Key`. Any path can return 404, 405 with `Allow`, or 431 (headers over 8 KiB).
     HEAD works wherever GET does, except for streams. A request that is not HTTP, or whose target and headers exceed 14
     KiB together, gets a plain-text error.
 
@@ -116,6 +116,7 @@ paths:
         "405": {$ref: "#/components/responses/TriggerPool"}
         "410": {$ref: "#/components/responses/Gone"}
         "412": {$ref: "#/components/responses/ConditionFailed"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "416": {$ref: "#/components/responses/RangeNotSatisfiable"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -144,6 +145,7 @@ paths:
         "405": {$ref: "#/components/responses/TriggerPool"}
         "410": {$ref: "#/components/responses/Gone"}
         "412": {$ref: "#/components/responses/ConditionFailed"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
@@ -213,6 +215,7 @@ paths:
         "409": {$ref: "#/components/responses/Conflict"}
         "412": {$ref: "#/components/responses/ConditionFailed"}
         "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "422": {$ref: "#/components/responses/Unprocessable"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -223,6 +226,7 @@ paths:
       operationId: triggerEvent
       summary: Dispatches an event in a trigger pool. Other pools refuse it.
       parameters:
+        - $ref: "#/components/parameters/Ack"
         - $ref: "#/components/parameters/ObjectTime"
         - $ref: "#/components/parameters/Traceparent"
       requestBody:
@@ -237,6 +241,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "405": {description: The key is not in a trigger pool (`method_not_allowed`). Use PUT., headers: {Allow: {$ref: "#/components/headers/Allow"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
         "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
@@ -287,6 +292,7 @@ paths:
         "409": {$ref: "#/components/responses/Conflict"}
         "412": {$ref: "#/components/responses/ConditionFailed"}
         "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "415":
           description: The format is unknown, or the pool does not accept it.
           headers: {Accept-Patch: {description: The known patch formats., schema: {type: string}}}
@@ -318,6 +324,7 @@ paths:
         "404": {$ref: "#/components/responses/NotFound"}
         "405": {$ref: "#/components/responses/TriggerPool"}
         "412": {$ref: "#/components/responses/ConditionFailed"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "422": {$ref: "#/components/responses/Unprocessable"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -340,6 +347,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
@@ -356,6 +364,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
@@ -381,6 +390,7 @@ paths:
         "404": {$ref: "#/components/responses/NotFound"}
         "409": {$ref: "#/components/responses/Conflict"}
         "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
@@ -398,6 +408,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
         "409": {$ref: "#/components/responses/Conflict"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
@@ -434,6 +445,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "410": {$ref: "#/components/responses/Gone"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
@@ -475,6 +487,7 @@ paths:
         "405": {$ref: "#/components/responses/TriggerPool"}
         "410": {$ref: "#/components/responses/Gone"}
         "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
@@ -512,6 +525,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "410": {$ref: "#/components/responses/Gone"}
         "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
@@ -541,6 +555,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "410": {$ref: "#/components/responses/Gone"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
@@ -582,6 +597,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "409": {$ref: "#/components/responses/Conflict"}
         "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
@@ -621,6 +637,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "410": {$ref: "#/components/responses/Gone"}
         "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "415": {$ref: "#/components/responses/UnsupportedMedia"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -661,6 +678,7 @@ paths:
         "409": {$ref: "#/components/responses/Conflict"}
         "412": {$ref: "#/components/responses/ConditionFailed"}
         "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "415": {$ref: "#/components/responses/UnsupportedMedia"}
         "422": {$ref: "#/components/responses/Unprocessable"}
         "429": {$ref: "#/components/responses/Busy"}
@@ -714,6 +732,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "410": {$ref: "#/components/responses/Gone"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
@@ -737,6 +756,7 @@ paths:
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
 
@@ -758,6 +778,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
     put:
@@ -779,6 +800,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "409": {$ref: "#/components/responses/Conflict"}
         "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "415": {$ref: "#/components/responses/UnsupportedMedia"}
         "422": {$ref: "#/components/responses/Unprocessable"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -796,6 +818,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
         "409": {$ref: "#/components/responses/Conflict"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
 
@@ -813,6 +836,7 @@ paths:
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
 
@@ -830,6 +854,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
     put:
@@ -850,6 +875,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "409": {$ref: "#/components/responses/Conflict"}
         "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "415": {$ref: "#/components/responses/UnsupportedMedia"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
@@ -863,6 +889,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
 
@@ -877,6 +904,7 @@ paths:
           content: {application/json: {schema: {type: object, required: [holds], properties: {holds: {type: array, items: {$ref: "#/components/schemas/Hold"}}}}}}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
     post:
@@ -897,6 +925,7 @@ paths:
         "409": {$ref: "#/components/responses/Conflict"}
         "410": {$ref: "#/components/responses/Gone"}
         "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "415": {$ref: "#/components/responses/UnsupportedMedia"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
@@ -913,6 +942,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
     put:
@@ -934,6 +964,7 @@ paths:
         "409": {$ref: "#/components/responses/Conflict"}
         "410": {$ref: "#/components/responses/Gone"}
         "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "415": {$ref: "#/components/responses/UnsupportedMedia"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
@@ -947,6 +978,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
   /v1/lambdas:
@@ -969,6 +1001,7 @@ paths:
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
     post:
@@ -1004,6 +1037,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "409": {$ref: "#/components/responses/Conflict"}
         "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "415": {$ref: "#/components/responses/UnsupportedMedia"}
         "422": {$ref: "#/components/responses/Unprocessable"}
         "429": {$ref: "#/components/responses/Busy"}
@@ -1029,6 +1063,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
     delete:
@@ -1044,6 +1079,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
         "409": {$ref: "#/components/responses/Conflict"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
 
@@ -1071,6 +1107,7 @@ paths:
         "404": {$ref: "#/components/responses/NotFound"}
         "409": {$ref: "#/components/responses/Conflict"}
         "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "415": {$ref: "#/components/responses/UnsupportedMedia"}
         "422": {$ref: "#/components/responses/Unprocessable"}
         "429": {$ref: "#/components/responses/Busy"}
@@ -1090,6 +1127,7 @@ paths:
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
   /v1/lambda-keys/{name}:
@@ -1105,6 +1143,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
     put:
@@ -1124,6 +1163,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "409": {$ref: "#/components/responses/Conflict"}
         "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "415": {$ref: "#/components/responses/UnsupportedMedia"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
@@ -1138,6 +1178,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
         "409": {$ref: "#/components/responses/Conflict"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
   /v1/lambdas/{name}/enable:
@@ -1156,6 +1197,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
         "409": {$ref: "#/components/responses/Conflict"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
 
@@ -1174,6 +1216,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
         "409": {$ref: "#/components/responses/Conflict"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "422": {$ref: "#/components/responses/Unprocessable"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
@@ -1200,6 +1243,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
         "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "415": {$ref: "#/components/responses/UnsupportedMedia"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
@@ -1213,6 +1257,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
 
@@ -1230,6 +1275,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
 
@@ -1254,6 +1300,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
         "409": {$ref: "#/components/responses/Conflict"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
 
@@ -1275,6 +1322,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
         "409": {$ref: "#/components/responses/Conflict"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
 
@@ -1292,6 +1340,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
 
@@ -1309,6 +1358,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
   /v1/graphs:
@@ -1325,6 +1375,7 @@ paths:
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
 
@@ -1342,6 +1393,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
     put:
@@ -1364,6 +1416,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "409": {$ref: "#/components/responses/Conflict"}
         "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "415": {$ref: "#/components/responses/UnsupportedMedia"}
         "422": {$ref: "#/components/responses/Unprocessable"}
         "429": {$ref: "#/components/responses/Busy"}
@@ -1380,6 +1433,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
 
@@ -1438,6 +1492,7 @@ paths:
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
 
@@ -1468,6 +1523,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "409": {$ref: "#/components/responses/Conflict"}
         "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "415": {$ref: "#/components/responses/UnsupportedMedia"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -1492,6 +1548,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
         "409": {$ref: "#/components/responses/Conflict"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
 
@@ -1522,6 +1579,7 @@ paths:
         "404": {$ref: "#/components/responses/NotFound"}
         "409": {$ref: "#/components/responses/Conflict"}
         "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "415": {$ref: "#/components/responses/UnsupportedMedia"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -1566,6 +1624,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "409": {$ref: "#/components/responses/Conflict"}
         "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "415": {$ref: "#/components/responses/UnsupportedMedia"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -1587,7 +1646,7 @@ paths:
               additionalProperties: false
               minProperties: 1
               properties:
-                shard: {description: Only this shard; 0 is the cluster map. The default is all shards., type: integer, minimum: 0}
+                shard: {description: Only this shard; 0 is the cluster map. The default is all shards., type: integer, format: int64, minimum: 0, maximum: 4294967295}
                 from: {$ref: "#/components/schemas/NodeId"}
                 to: {$ref: "#/components/schemas/NodeId"}
       responses:
@@ -1615,6 +1674,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
         "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "415": {$ref: "#/components/responses/UnsupportedMedia"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -1630,6 +1690,7 @@ paths:
         "200": {description: The gateway is running., content: {application/json: {schema: {type: object, required: [status], properties: {status: {const: ok}}}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "403": {$ref: "#/components/responses/Forbidden"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
 
   /readyz:
     get:
@@ -1643,6 +1704,7 @@ paths:
         "200": {description: The gateway is ready., content: {application/json: {schema: {type: object, required: [status], properties: {status: {const: ready}}}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "403": {$ref: "#/components/responses/Forbidden"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
   /metrics:
@@ -1658,6 +1720,7 @@ paths:
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
 
   /openapi.yaml:
     get:
@@ -1666,9 +1729,10 @@ paths:
       summary: Returns this document.
       security: []
       responses:
-        "200": {description: The document., content: {application/yaml: {schema: {type: string}}}}
+        "200": {description: The document., content: {application/yaml: {schema: {type: object}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "403": {$ref: "#/components/responses/Forbidden"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
 
 components:
   securitySchemes:
@@ -1686,7 +1750,7 @@ components:
     Clock: {name: clock, in: query, description: "The clock that times refer to: `platform` (commit timestamp) or `object` (event time; the default time is now). A read by event time does not wait, and `Sluice-Closed` says whether its result is final.", schema: {enum: [platform, object], default: platform}}
     Since: {name: since, in: query, description: "The version that the client has, as in its ETag. The response is a patch from that version if the patch is less than half the size of the value. Its format is that of the pool's delta codec, `application/vnd.sluice.append` or `application/zstd` (`zstd -d --patch-from=OLD`). Otherwise the response is the whole value, without Sluice-Since.", schema: {type: string, pattern: "^([1-9][0-9]*[.])?[1-9][0-9]*$"}}
     Consistency: {name: consistency, in: query, description: "`stable` is a follower read: any replica serves it, and it may be stale.", schema: {enum: [linearizable, stable], default: linearizable}}
-    Offset: {name: offset, in: query, description: "Where in the upload the body begins: a multiple of its `chunk_size`, or, without a body, the number of bytes stored.", schema: {type: integer, format: int64, minimum: 0, default: 0}}
+    Offset: {name: offset, in: query, description: "Where in the upload the body begins: a multiple of its `chunk_size`, or, without a body, the number of bytes stored.", schema: {type: integer, format: int64, minimum: 0, maximum: 17179869184, default: 0}}
     Cursor: {name: cursor, in: query, description: The cursor from the previous page., schema: {type: string}}
     Ack: {name: ack, in: query, description: "The minimum durability before the response: `persisted` (on a quorum's disks) or `delivered` (in a quorum's memory). A persistent pool always waits for the disks. A volatile pool never does, and responds with `durable: false`.", schema: {enum: [persisted, delivered]}}
     Timeout: {name: Sluice-Timeout, in: header, description: "The timeout, such as `250ms` or `2s`; at most 60 s. It counts from the start of the request. The default is 5 s from the end of the body.", schema: {type: string, pattern: "^[0-9]+(\\.[0-9]{1,3})?(ms|s|m)$"}, example: 250ms}
@@ -1731,6 +1795,7 @@ components:
     Gone: {description: "Removed by retention, or a cursor from before a restore or a pool removal (`gone`); or from a lost epoch of a volatile pool (`epoch_lost`).", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     ConditionFailed: {description: "The condition does not hold; nothing was changed.", headers: {ETag: {$ref: "#/components/headers/ETag"}, Sluice-Version: {$ref: "#/components/headers/Version"}, Sluice-Time: {$ref: "#/components/headers/CutTime"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     TooLarge: {description: The request exceeds the limit that `detail` names., content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
+    TargetTooLong: {description: The path and query exceed 6 KiB., content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     UnsupportedMedia: {description: The content type is not supported here., content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     RangeNotSatisfiable: {description: The range is malformed or outside the value., headers: {Content-Range: {$ref: "#/components/headers/ContentRange"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     Unprocessable: {description: "Well-formed but refused, such as a reused Idempotency-Key, a patch that does not apply, or a lambda that does not load.", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}

@@ -58,7 +58,7 @@ const char *rules_snapshot(const struct sluice_snapshot *snapshot)
 {
     if (snapshot->key_count > LIMIT_SNAPSHOT_NAMES || snapshot->prefix_count > LIMIT_SNAPSHOT_NAMES)
         return "a snapshot names at most 10000 keys and 10000 prefixes";
-    return snapshot->key_count + snapshot->prefix_count == 0 ? "name at least one of keys or prefixes" : NULL;
+    return snapshot->key_count + snapshot->prefix_count == 0 ? "name at least one key or prefix" : NULL;
 }
 
 const char *rules_upload(const char *id)

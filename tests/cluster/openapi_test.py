@@ -659,6 +659,12 @@ def recovery():
         call(cluster.http_port, "POST", "/v1/cluster/recover", 200, b'{"keep":[1],"generation":0}', JSON)
 
 
+def long_targets(port):
+    for template, item in DOCUMENT["paths"].items():
+        for method in set(item) - {"parameters"}:
+            call(port, method.upper(), re.sub(r"\{\w+\}", "1", template) + "?" + "x" * 6200, 414)
+
+
 def missing():
     provoked = PROVOKED_IN.read_text()
     for template, item in DOCUMENT["paths"].items():
@@ -677,7 +683,7 @@ def missing():
 
 def main():
     with Cluster(nodes=1) as cluster:
-        for part in (objects, patches, sensors, many, backups, uploads, pools, triggers, holds, keys, lambdas, graphs, members, service, quotas):
+        for part in (objects, patches, sensors, many, backups, uploads, pools, triggers, holds, keys, lambdas, graphs, members, service, quotas, long_targets):
             part(cluster.http_port)
         with guarded(cluster) as port:
             refusals(port, cluster.http_port)

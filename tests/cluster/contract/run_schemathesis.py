@@ -1,0 +1,42 @@
+"""Starts a cluster and runs Schemathesis against it. usage: run_schemathesis.py PROGRAM [OPTION...]
+
+Generated requests add nodes with any address, so this must run in a network namespace of its own.
+"""
+
+import os
+import pathlib
+import socket
+import subprocess
+import sys
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
+from harness import BUILD, ROOT, Cluster, Empty
+
+CHECKS = ("not_a_server_error,status_code_conformance,content_type_conformance,response_headers_conformance,"
+          "response_schema_conformance,unsupported_method,negative_data_rejection")
+HOOKS = {"SCHEMATHESIS_HOOKS": "schemathesis_hooks", "PYTHONPATH": str(pathlib.Path(__file__).resolve().parent)}
+ENDLESS = ("watch", "followLambdaLog")
+# Each group gets a new cluster: changes of membership and signing keys would spoil it for the others.
+GROUPS = ("^/v1/cluster/", "^/v1/lambda-keys", "^(?!/v1/cluster/|/v1/lambda-keys)")
+
+
+def run(paths):
+    with Empty(nodes=1) as cluster:
+        Cluster.wait_for(lambda: cluster.status()["level"] >= 4, 20, "the cluster level does not rise")
+        if paths == GROUPS[-1]:  # the document's examples name this lambda
+            code = (BUILD / "lambdas/hello.so").read_bytes()
+            assert cluster.http().call("POST", "/v1/lambdas?name=shapes", code).status == 201
+        command = [sys.argv[1], "run", ROOT / "openapi.yaml", f"--url=http://127.0.0.1:{cluster.http_port}", f"--checks={CHECKS}",
+                   f"--include-path-regex={paths}", *(f"--exclude-operation-id={name}" for name in ENDLESS),
+                   "--suppress-health-check=all", "--generation-database=none", "--request-timeout=70", "--no-color",
+                   *sys.argv[2:]]
+        status = subprocess.run(command, cwd=cluster.directory, env=os.environ | HOOKS, check=False).returncode
+        assert cluster.gateway.running() and cluster.nodes[1].running()
+        return status
+
+
+if __name__ == "__main__":
+    if [name for _, name in socket.if_nameindex() if name.startswith(("e", "w"))]:
+        sys.exit("run this in a network namespace: unshare --map-root-user --net ...")
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    sys.exit(max(map(run, GROUPS)))

@@ -1,0 +1,26 @@
+"""Arguments that pass validation for any operation of the table. They name nothing that exists, and change no node."""
+
+KEY = "team/sample"
+BY_TYPE = {"text": "0" * 32, "name": "sample", "key": KEY, "prefix": f"{KEY}/", "pool": f"{KEY}/pool", "flag": False,
+           "fraction": 0.5, "numbers": [63], "texts": [], "document": {}, "bytes": b"x"}
+BY_OPERATION = {
+    "snapshot": {"keys": [KEY]},
+    "batch": {"operations": [(KEY, b"x")]},
+    "watch": {"prefix": f"{KEY}/"},
+    "putPool": {"policy": {"kind": "volatile", "shards": 1}},
+    "uploadLambda": {"name": "sample", "manifest": {"object": f"{KEY}/missing"}},
+    "addNode": {"id": 1},
+    "transferLead": {"from": 63},
+}
+
+
+def sample_arguments(operation):
+    arguments = {}
+    for index, parameter in enumerate(operation["parameters"]):
+        if parameter["required"] or parameter["type"] == "bytes" or (index == 0 and operation["scope"] == "target"):
+            if parameter["type"] == "number":
+                arguments[parameter["name"]] = min(parameter["high"], 63)
+            else:
+                arguments[parameter["name"]] = parameter["choices"][0] if parameter["choices"] else BY_TYPE[parameter["type"]]
+    arguments.pop("file", None)
+    return arguments | BY_OPERATION.get(operation["name"], {})

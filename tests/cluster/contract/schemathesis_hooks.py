@@ -1,0 +1,25 @@
+"""Keeps generated requests from asking for a 5xx response, and lets more of them reach the store."""
+
+import itertools
+import re
+
+import schemathesis
+
+schemathesis.serializer.alias("application/vnd.sluice.backup", "application/octet-stream")
+numbers = itertools.count()
+
+
+@schemathesis.hook
+def before_call(context, case, kwargs):
+    headers = case.headers or {}
+    # A request that allows a few milliseconds rightly gets 504.
+    for name in ("Sluice-Timeout", "Sluice-Processing-Timeout"):
+        if re.fullmatch(r"[0-9.]{1,5}m?s", str(headers.get(name))):
+            headers[name] = "60s"
+    # Random conditions and times are nearly always malformed, and would hide all later checks.
+    if case.meta.generation.mode.is_positive and next(numbers) % 4 != 0:
+        for name in [name for name in headers if name.startswith(("Sluice-", "If-", "Accept-", "Range", "Content-MD5", "Content-Digest"))]:
+            del headers[name]
+    # A recovery that succeeds restarts the node.
+    if case.path == "/v1/cluster/recover" and isinstance(case.body, dict) and case.body.get("generation") == 0:
+        case.body["generation"] += 1

@@ -1,0 +1,86 @@
+"""openapi.yaml and the proto file say what the table of operations says."""
+
+import pytest
+import yaml
+from grpc_test import pb
+from harness import ROOT
+from transports import TABLE, method_of
+
+OPENAPI = yaml.safe_load((ROOT / "openapi.yaml").read_text())
+REST_ONLY = {"getHealth", "getReadiness", "getMetrics", "getInterface"}
+JSON_TYPES = {"flag": "boolean", "number": "integer", "fraction": "number", "texts": "array", "numbers": "array"}
+
+
+def resolve(node):
+    while "$ref" in node:
+        path, node = node["$ref"].split("/")[1:], OPENAPI
+        for part in path:
+            node = node[part]
+    return node
+
+
+def documented():
+    """HEAD is GET without a body, and has no row of its own."""
+    return {
+        operation["operationId"]: (method.upper(), path, item.get("parameters", []), operation)
+        for path, item in OPENAPI["paths"].items()
+        for method, operation in item.items()
+        if method not in ("parameters", "head")
+    }
+
+
+def test_openapi_has_the_same_operations():
+    assert {name: found[:2] for name, found in documented().items()} == {
+        name: (row["method"], row["path"]) for name, row in TABLE.items()
+    }
+
+
+def documented_parameters(name, with_members):
+    _, _, shared, operation = documented()[name]
+    found = {
+        each["name"]: (each["in"], each.get("required", False), resolve(each["schema"]))
+        for each in map(resolve, shared + operation.get("parameters", []))
+        if each["in"] in ("path", "query") and each["name"] != "ticket"  # a credential, like the Authorization header
+    }
+    if with_members:
+        body = resolve(resolve(operation["requestBody"])["content"]["application/json"]["schema"])
+        for member, schema in body["properties"].items():
+            found[member] = ("member", member in body.get("required", ()), resolve(schema))
+    return found
+
+
+@pytest.mark.parametrize("name", TABLE)
+def test_openapi_has_the_same_parameters_and_limits(name):
+    row, operation = TABLE[name], documented()[name][3]
+    parameters = [each for each in row["parameters"] if each["place"] != "body"]
+    found = documented_parameters(name, any(each["place"] == "member" for each in parameters))
+    assert {each["name"]: (each["place"], each["required"]) for each in parameters} == {
+        member: facts[:2] for member, facts in found.items()
+    }
+    for parameter in parameters:
+        schema = found[parameter["name"]][2]
+        if parameter["type"] in JSON_TYPES:
+            assert schema["type"] == JSON_TYPES[parameter["type"]], parameter
+        if parameter["type"] == "number":
+            limits = schema["minimum"], schema.get("maximum", 2**63 - 1)
+            assert limits == (parameter["low"], parameter["high"]), parameter
+        if parameter["type"] == "choice":
+            assert schema["enum"] == parameter["choices"], parameter
+    assert ("requestBody" in operation) == any(each["place"] in ("member", "body") for each in row["parameters"])
+    assert (operation.get("security") == []) == (row["scope"] == "public")
+    if row["has_handler"]:
+        assert [status for status in operation["responses"] if status[0] == "2"] == ["201" if row["creates"] else "200"]
+
+
+def test_grpc_has_the_same_operations():
+    methods = {f"/{service.full_name}/{method.name}" for service in pb.DESCRIPTOR.services_by_name.values() for method in service.methods}
+    assert sorted(methods) == sorted(row["rpc"] for name, row in TABLE.items() if name not in REST_ONLY)
+
+
+@pytest.mark.parametrize("name", [name for name in TABLE if name not in REST_ONLY])
+def test_grpc_has_the_same_parameters(name):
+    row = TABLE[name]
+    fields = set(method_of(row).input_type.fields_by_name)
+    wanted = {parameter["field"] for parameter in row["parameters"]} - {""}
+    # The request of a data operation also has fields for what REST sends in headers.
+    assert wanted == fields if row["has_handler"] else wanted <= fields

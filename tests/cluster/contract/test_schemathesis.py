@@ -1,0 +1,35 @@
+"""Requests that Schemathesis generates from openapi.yaml get no 5xx, and only responses that the document describes."""
+
+import os
+import pathlib
+import subprocess
+import sys
+
+import pytest
+from harness import BUILD
+
+REQUIREMENTS = ("schemathesis==4.32.5", "hypothesis==6.178.0")
+NAMESPACE = ("unshare", "--map-root-user", "--net")
+SEED = os.environ.get("SLUICE_SEED", "1")
+
+
+@pytest.fixture
+def program():
+    """Debian 12 has no Schemathesis, so it is installed from PyPI into the build folder."""
+    venv = BUILD / REQUIREMENTS[0].replace("==", "-")
+    if not (venv / "bin/st").exists():
+        subprocess.run([sys.executable, "-m", "venv", venv], check=True)
+        done = subprocess.run([venv / "bin/pip", "install", "--quiet", "--retries=1", *REQUIREMENTS], capture_output=True, text=True, check=False)
+        if done.returncode != 0:
+            pytest.skip(f"cannot install Schemathesis: {done.stderr.splitlines()[-1]}")
+    return venv.resolve() / "bin/st"
+
+
+@pytest.mark.deep
+def test_generated_requests_get_the_documented_responses(program):
+    if subprocess.run([*NAMESPACE, "true"], check=False).returncode != 0:
+        pytest.skip("this user cannot make a network namespace")
+    print(f"seed {SEED}")
+    script = pathlib.Path(__file__).with_name("run_schemathesis.py")
+    command = [*NAMESPACE, sys.executable, script, program, f"--seed={SEED}", "--max-examples=20", "--phases=examples,coverage,fuzzing", "--no-shrink"]
+    assert subprocess.run(command, timeout=900, check=False).returncode == 0
