@@ -8,7 +8,6 @@
 #include "core/shard/idempotency.h"
 #include "core/shard/missed.h"
 #include "core/versions/floors.h"
-#include "core/versions/survivors.h"
 
 #define SAMPLES_MAX      (2 * MACHINE_SAMPLES_MAX)
 #define SWEEP_MEMORY_NS  (500 * NS_PER_US)
@@ -432,7 +431,6 @@ bool retain__holds_follow(struct replica *self, uint64_t map_epoch)
 static void sweep(struct replica *self, uint64_t now)
 {
     bool more = false;
-    survivors_keep_tombstones(self->versions, self->sendings != NULL);
     enum sluice_status status = versions_sweep(self->versions, &more);
     budget__account(self);
     if (status != SLUICE_OK)

@@ -37,6 +37,7 @@ struct host__sending {
     uint64_t revision; /* the next to be sent; 0: the receiver has not said where it stands */
     uint64_t end;      /* what was there when it began, and in the second lap what has come since */
     uint64_t damaged;  /* the entry that was found to be */
+    bool answered;     /* a node that is down is asked over and over, and must hold nothing back */
     bool second_lap, finish_sent;
     struct bytes facts; /* second lap: as of `end`, as they are sent */
     size_t facts_sent;
@@ -58,6 +59,14 @@ static struct host__sending *sending_to(const struct replica *self, uint16_t nod
     return sending;
 }
 
+static void keep_tombstones(struct replica *self)
+{
+    const struct host__sending *sending = self->sendings;
+    while (sending != NULL && !sending->answered)
+        sending = sending->next;
+    survivors_keep_tombstones(self->versions, sending != NULL);
+}
+
 static void sending_free(struct replica *self, struct host__sending *sending)
 {
     struct host__sending **at = &self->sendings;
@@ -67,6 +76,7 @@ static void sending_free(struct replica *self, struct host__sending *sending)
     bytes_free(&sending->facts);
     versions_fetch_release(sending->fetch);
     free(sending);
+    keep_tombstones(self);
 }
 
 static void end_transfer(struct replica *self, struct host__sending *sending, bool done)
@@ -544,6 +554,12 @@ void snapshot__acknowledged(struct replica *self, uint16_t from, const struct pe
                      sluice_status_text((enum sluice_status)ack->status));
         end_transfer(self, sending, ack->status == SLUICE_OK);
         return;
+    }
+    if (!sending->answered) {
+        /* The list of survivors covers the first lap, and no tombstone goes after this point. */
+        sending->answered = true;
+        sending->end = versions_applied(self->versions, NULL);
+        keep_tombstones(self);
     }
     if (ack->state > PEER_SNAPSHOT_INSTALLED) {
         survivors_acknowledged(self, sending, ack);

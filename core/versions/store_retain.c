@@ -372,6 +372,7 @@ static void drop_stale_entries(struct sweep *self, struct stale_version *version
 bool store__stale_encode(struct store *self, const struct store_item *item)
 {
     struct sweep sweep = {.store = self,
+                          .cold = self->cold,
                           .group = item->group->group,
                           .atomic = true,
                           .iterator = rocksdb_create_iterator(self->cold.db, self->cold.walk)};
