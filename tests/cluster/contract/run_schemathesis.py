@@ -12,8 +12,10 @@ import sys
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import BUILD, ROOT, Cluster, Empty
 
+# Not checked: that the schemas accept exactly what the gateway does. They cannot express cursors or rules between
+# parameters, and the gateway takes null for a member that is left out.
 CHECKS = ("not_a_server_error,status_code_conformance,content_type_conformance,response_headers_conformance,"
-          "response_schema_conformance,unsupported_method,negative_data_rejection")
+          "response_schema_conformance,unsupported_method")
 HOOKS = {"SCHEMATHESIS_HOOKS": "schemathesis_hooks", "PYTHONPATH": str(pathlib.Path(__file__).resolve().parent)}
 ENDLESS = ("watch", "followLambdaLog")
 # Each group gets a new cluster: changes of membership and signing keys would spoil it for the others.
