@@ -13,6 +13,7 @@
 #include <stdint.h>
 
 #include "api/filter.h"
+#include "api/sluice_labels.h"
 #include "api/sluice_status.h"
 #include "api/trace.h"
 
@@ -95,6 +96,8 @@ struct sluice_object {
     bool patch;    /* the data leads from sluice_get.since to this version; the content type is that of a PATCH */
     /* Not NULL: the value exceeds 64 MiB, and only ranges of it come as data. See sluice_large.h. */
     const struct sluice_large *large;
+    const char *labels; /* see sluice_labels.h; NULL: none */
+    size_t labels_size;
 };
 
 struct sluice_answer {
@@ -153,6 +156,10 @@ struct sluice_operation {
     /* SLUICE_PATCH: the object keeps its content type. UNPROCESSABLE: it does not fit what is there; nothing has
      * changed. */
     enum sluice_codec codec;
+    /* `name=value` lines, see sluice_labels.h. A patch without labels keeps the object's, and one with labels replaces
+     * them all. A delete has none. CONFLICT below cluster level 4, as is a read with a label filter. */
+    const char *labels;
+    size_t labels_size;
 };
 /* Into which pools a write may go. In a trigger pool a put is an event: it is handed to who watches the key at that
  * moment, at most once, and the answer's object has version 0. It is sent again only while it was certainly not
@@ -217,6 +224,10 @@ struct sluice_list {
     bool by_object_time; /* at_ns is of the object clock */
     bool truncate;       /* as in a history */
     uint32_t pool;       /* 0: all that can hold such keys; else that pool alone: see sluice_pool_after */
+    /* Only versions whose labels match, see sluice_labels.h. A page that has searched for half of the timeout ends
+     * early, even without objects: go on while there is a cursor. */
+    const char *label_filter;
+    size_t label_filter_size;
 };
 void sluice_list(struct sluice_client *client, const struct sluice_list *request, sluice_done done, void *arg);
 
@@ -233,6 +244,8 @@ struct sluice_history {
     bool by_object_time; /* times and order are the object clock's; versions that came late are left out, and
                             version_from and version_to are INVALID */
     bool truncate;       /* with values: a version over 64 MiB comes without data. Otherwise its page is TOO_LARGE. */
+    const char *label_filter; /* as in a list */
+    size_t label_filter_size;
 };
 void sluice_history(struct sluice_client *client, const struct sluice_history *request, sluice_done done, void *arg);
 
@@ -248,8 +261,10 @@ struct sluice_range {
     uint32_t limit;        /* 0: 1,000; at most 10,000 */
     const char *cursor;
     bool values;
-    bool truncate; /* as in a history */
-    uint32_t pool; /* as in a list */
+    bool truncate;            /* as in a history */
+    uint32_t pool;            /* as in a list */
+    const char *label_filter; /* only versions whose labels match, see sluice_labels.h */
+    size_t label_filter_size;
 };
 void sluice_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done, void *arg);
 /* The cursor of a range up to `to_ns` that has come as far as this object, as text. Call it in the callback that
@@ -275,6 +290,8 @@ struct sluice_version {
     bool deleted;
     bool late;                        /* as in sluice_object */
     const struct sluice_trace *trace; /* as in sluice_write */
+    const char *labels;               /* as in sluice_operation */
+    size_t labels_size;
 };
 /* Brings versions back with their numbers and times, those of a key in their order. Those that are there already are
  * passed over, so that a part may be repeated. CONFLICT: the key has other versions; the answer's object names it.

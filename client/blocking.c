@@ -50,6 +50,7 @@ static struct sluice_object place_object(struct space *space, struct sluice_obje
         place(space, object.content_type != NULL ? object.content_type : "", object.content_type_size);
     object.trace = place(space, object.trace, sizeof(*object.trace));
     object.large = place(space, object.large, sizeof(*object.large));
+    object.labels = place(space, object.labels, object.labels_size);
     object.data = place(space, object.data, object.data_size);
     object.value = NULL;
     return object;

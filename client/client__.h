@@ -200,6 +200,12 @@ static inline bool client__traces(const struct sluice_client *self)
     return self->map != NULL && self->map->level >= WIRE_TRACES_LEVEL;
 }
 
+/* Do all nodes understand labels? */
+static inline bool client__labels(const struct sluice_client *self)
+{
+    return self->map != NULL && self->map->level >= WIRE_LABELS_LEVEL;
+}
+
 /* --- Links (link.c) ----------------------------------------------------------------------------------------------- */
 
 void link__event(void *arg, const struct fabric_event *event);
@@ -414,6 +420,9 @@ void record__object(const struct wire_record_view *view, bool values, struct slu
                     struct sluice_object *out);
 /* A wire_query with its texts, in one piece of memory. NULL: no memory. */
 struct wire_query *query__create(const char *key, size_t key_size, size_t after_room, size_t *size);
+/* The same with a label filter, which the caller has checked. */
+struct wire_query *query__create_filtered(const struct slice *key, const struct slice *filter, size_t after_room,
+                                          size_t *size);
 /* Sets `after`, for which room was made; returns the query's size. */
 size_t query__set_after(struct wire_query *query, const char *after, size_t size);
 /* OK, or INVALID or FORBIDDEN with a sentence. */
@@ -515,9 +524,10 @@ struct scan {
     uint32_t page_limit;
     bool broken; /* a page ended in the middle of a record */
     bool values, tombstones;
-    uint64_t step_ns; /* 0: the job's deadline holds; else so long may pass without an answer of any shard */
-    uint64_t known;   /* not 0: by the object clock, as of this platform time */
-    bool changing;    /* then: what is still to come may change what a shard said */
+    struct slice filter; /* of labels, borrowed */
+    uint64_t step_ns;    /* 0: the job's deadline holds; else so long may pass without an answer of any shard */
+    uint64_t known;      /* not 0: by the object clock, as of this platform time */
+    bool changing;       /* then: what is still to come may change what a shard said */
     /* Every shard shows its next record or is at its end: read on with scan__first and scan__next until it is not ready
      * any more. Or it has failed. Either may end the job. */
     void (*ready)(struct scan *self);

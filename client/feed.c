@@ -19,7 +19,7 @@ static void prepare(struct ask *ask)
     query->flags =
         (uint16_t)((self->watch->values ? WIRE_QUERY_VALUES : 0u) | (by_position ? 0u : WIRE_QUERY_FROM_TIME));
     query->from = by_position ? self->received_revision : self->received_closed;
-    query->operation = by_position ? self->received_next : 0;
+    query->operation = by_position ? (uint16_t)self->received_next : 0;
     /* The map may be late with an epoch when a stream begins; once it stands, another epoch means that events are lost.
      */
     query->epoch = self->acknowledged || self->received_revision != 0 ? self->epoch : 0;
@@ -326,7 +326,7 @@ static struct feed *feed_make(struct sluice_watch *watch, enum wire_type type)
         .client = watch->client,
         .type = (uint8_t)type,
         .stream = true,
-        .flags = WIRE_FLAG_TRACES | (watch->admin ? WIRE_FLAG_ADMIN : 0),
+        .flags = WIRE_FLAG_TRACES | WIRE_FLAG_LABELS | (watch->admin ? WIRE_FLAG_ADMIN : 0),
         .deadline_ns = CLIENT_NEVER,
         .done = stream_ended,
         .event = event_came,
@@ -343,7 +343,9 @@ struct feed *feed__create(struct sluice_watch *watch, uint32_t shard, uint64_t e
     if (self == NULL)
         return NULL;
     const struct sluice_filter *filter = &watch->filter;
-    self->query = query__create(watch->pattern, watch->pattern_size, filter->content_type_size, &size);
+    self->query =
+        query__create_filtered(&(struct slice){watch->pattern, watch->pattern_size},
+                               &(struct slice){filter->labels, filter->labels_size}, filter->content_type_size, &size);
     if (self->query == NULL) {
         free(self);
         return NULL;

@@ -6,6 +6,7 @@
 #include "client/client__.h"
 #include "client/large/large__.h"
 #include "client/reads.h"
+#include "protocol/stored_type.h"
 
 /* --- One version --- */
 
@@ -196,7 +197,8 @@ struct history_job {
     uint32_t limit;
     bool values, descending, by_object_time, fixed;
     bool resumes;
-    uint64_t epoch; /* of the cursor that it resumes from */
+    uint64_t epoch;           /* of the cursor that it resumes from */
+    uint64_t search_until_ns; /* with a label filter: from then on the page ends where the search is */
     struct pages pages;
 };
 
@@ -227,14 +229,14 @@ static bool history_go_on(struct history_job *self)
     return !self->descending || last->version > 1;
 }
 
-static void history_answer(struct history_job *self, bool more)
+/* `last`: the version behind which more follow, or NULL. */
+static void history_answer(struct history_job *self, struct sluice_object *last)
 {
     char *cursor = NULL;
-    if (more) {
+    if (last != NULL) {
         const struct wire_query *query = self->query;
         struct history_token token = {.bound = self->descending ? query->to : query->from,
                                       .descending = self->descending};
-        struct sluice_object *last = &self->pages.objects[self->pages.object_count - 1];
         history__label(self->job.client->map, last, false);
         token.epoch = last->epoch & ((UINT64_C(1) << 56) - 1);
         if (self->by_object_time) {
@@ -313,10 +315,12 @@ static void history_came(struct ask *ask, const struct reply *reply)
     }
     bool more = history_go_on(self) && (reply->flags & WIRE_FLAG_MORE) != 0 && pages->object_count > before;
     self->fixed = (reply->flags & WIRE_FLAG_CLOSED) != 0;
+    struct sluice_object *last = more ? &pages->objects[pages->object_count - 1] : NULL;
     if (pages->object_count > before)
         drop_hidden(pages);
-    if (!more || pages->object_count >= self->limit || pages->bytes >= HISTORY_BYTES_MAX) {
-        history_answer(self, more);
+    if (!more || pages->object_count >= self->limit || pages->bytes >= HISTORY_BYTES_MAX ||
+        (self->query->filter_size > 0 && clock_monotonic_ns() >= self->search_until_ns)) {
+        history_answer(self, last);
         return;
     }
     self->query->limit = self->limit - (uint32_t)pages->object_count;
@@ -357,6 +361,14 @@ static const char *history_query(struct history_job *self, const struct sluice_h
     return NULL;
 }
 
+static void history_filtered(struct job *job)
+{
+    if (client__labels(job->client))
+        ask__start(&((struct history_job *)job)->ask);
+    else
+        job__refuse(job, SLUICE_CONFLICT, STORED_TYPE_LEVEL_ERROR);
+}
+
 void sluice_history(struct sluice_client *client, const struct sluice_history *request, sluice_done done, void *arg)
 {
     sluice__history_in(client, request, NULL, done, arg);
@@ -371,11 +383,15 @@ void sluice__history_in(struct sluice_client *client, const struct sluice_histor
         return;
     const char *why = NULL;
     enum sluice_status status = query__check_key(request->key, request->key_size, request->call.admin, &why);
+    if (status == SLUICE_OK &&
+        (why = sluice_label_filter_error(request->label_filter, request->label_filter_size)) != NULL)
+        status = SLUICE_INVALID;
     if (status != SLUICE_OK) {
         job__refuse(&self->job, status, "%s", why);
         return;
     }
-    self->query = query__create(request->key, request->key_size, 0, &size);
+    self->query = query__create_filtered(&(struct slice){request->key, request->key_size},
+                                         &(struct slice){request->label_filter, request->label_filter_size}, 0, &size);
     if (self->query == NULL) {
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");
         return;
@@ -400,5 +416,9 @@ void sluice__history_in(struct sluice_client *client, const struct sluice_histor
     self->ask.key_size = request->key_size;
     self->ask.body = self->query;
     self->ask.body_size = size;
-    ask__start(&self->ask);
+    self->search_until_ns = self->job.deadline_ns - job__left_ns(&self->job) / 2;
+    if (request->label_filter_size > 0)
+        job__when_mapped(&self->job, NULL, history_filtered);
+    else
+        ask__start(&self->ask);
 }

@@ -4,6 +4,7 @@
 
 #include "client/client__.h"
 #include "client/reads.h"
+#include "protocol/stored_type.h"
 
 #define LIMIT_DEFAULT 1000u
 #define LIMIT_MAX     10000u
@@ -24,8 +25,9 @@ struct list_job {
     struct cut cut;
     struct scan scan;
     struct pages pages;
-    char *prefix;
+    char *prefix, *filter;
     size_t prefix_size;
+    uint64_t search_until_ns; /* with a filter: from then on the page ends where the search is */
     uint32_t *shards;
     size_t shard_count;
     uint64_t at;
@@ -54,6 +56,7 @@ static void list_deinit(struct job *job)
     free(self->prefix_sizes);
     free(self->shards);
     free(self->prefix);
+    free(self->filter);
 }
 
 static char *next_page(const struct list_job *self)
@@ -156,7 +159,8 @@ static size_t group_size(const struct list_job *self, const struct wire_record_v
 static bool take(struct list_job *self, struct scan_shard *shard)
 {
     const struct wire_record_view view = shard->view;
-    size_t group = group_size(self, &view);
+    bool hidden = (view.record->flags & WIRE_RECORD_HIDDEN) != 0;
+    size_t group = hidden ? 0 : group_size(self, &view);
     if (group > 0) {
         if (!add_prefix(self, view.key, group))
             return false;
@@ -170,9 +174,9 @@ static bool take(struct list_job *self, struct scan_shard *shard)
     }
     struct sluice_object object;
     record__object(&view, self->scan.values, shard->page, &object);
-    if (!pages__holds(&self->pages, shard->page) && !pages__hold(&self->pages, shard->page))
+    if (!hidden && !pages__holds(&self->pages, shard->page) && !pages__hold(&self->pages, shard->page))
         return false;
-    if (!pages__add(&self->pages, &object))
+    if (!hidden && !pages__add(&self->pages, &object))
         return false;
     memcpy(self->after, view.key, view.record->key_size);
     self->after_size = view.record->key_size;
@@ -194,8 +198,14 @@ static void merge(struct scan *scan)
             answer(self, first != NULL);
             return;
         }
+        bool gives_up =
+            (first->view.record->flags & WIRE_RECORD_HIDDEN) != 0 && clock_monotonic_ns() >= self->search_until_ns;
         if (!take(self, first)) {
             job__fail(&self->job, SLUICE_MEMORY, "no memory for the answer");
+            return;
+        }
+        if (gives_up) {
+            answer(self, true);
             return;
         }
     }
@@ -249,8 +259,10 @@ static void go(struct job *job)
         return;
     }
     self->history = history__stamp(job->client->map);
-    if (!route__shards_of_pool(job->client, self->pool, self->prefix, self->prefix_size, &self->shards,
-                               &self->shard_count))
+    if (self->filter != NULL && !client__labels(job->client))
+        job__refuse(job, SLUICE_CONFLICT, STORED_TYPE_LEVEL_ERROR);
+    else if (!route__shards_of_pool(job->client, self->pool, self->prefix, self->prefix_size, &self->shards,
+                                    &self->shard_count))
         job__refuse(job, SLUICE_MEMORY, "no memory for the request");
     else if (self->shard_count == 0)
         job__refuse(job, SLUICE_UNAVAILABLE, "no live pool can hold such keys; try again");
@@ -264,12 +276,16 @@ static void go(struct job *job)
 static void list_begin(struct list_job *self, const struct sluice_list *request)
 {
     const char *why = query__prefix_error(request->prefix, request->prefix_size);
+    if (why == NULL)
+        why = sluice_label_filter_error(request->label_filter, request->label_filter_size);
     if (why != NULL) {
         job__refuse(&self->job, SLUICE_INVALID, "%s", why);
         return;
     }
     self->prefix = text__dup(request->prefix, request->prefix_size);
-    if (self->prefix == NULL) {
+    if (request->label_filter_size > 0)
+        self->filter = text__dup(request->label_filter, request->label_filter_size);
+    if (self->prefix == NULL || (request->label_filter_size > 0 && self->filter == NULL)) {
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");
         return;
     }
@@ -278,6 +294,8 @@ static void list_begin(struct list_job *self, const struct sluice_list *request)
     self->by_object_time = request->by_object_time;
     self->delimiter = request->delimiter;
     self->pool = request->pool;
+    self->scan.filter = (struct slice){self->filter, request->label_filter_size};
+    self->search_until_ns = self->job.deadline_ns - job__left_ns(&self->job) / 2;
     self->scan.values = request->values;
     self->job.whole_values = request->values && !request->truncate;
     if (request->values)

@@ -47,7 +47,7 @@ bool pages__add(struct pages *self, const struct sluice_object *object)
         self->object_capacity = capacity;
     }
     self->objects[self->object_count++] = *object;
-    self->bytes += object->data_size + object->key_size + object->content_type_size;
+    self->bytes += object->data_size + object->key_size + object->content_type_size + object->labels_size;
     return true;
 }
 

@@ -5,6 +5,7 @@
 
 #include "client/client__.h"
 #include "client/reads.h"
+#include "protocol/stored_type.h"
 
 #define LIMIT_DEFAULT 1000u
 #define LIMIT_MAX     10000u
@@ -44,8 +45,8 @@ struct range_job {
     struct job job;
     struct cut cut;
     struct pages pages;
-    char *prefix;
-    size_t prefix_size;
+    char *prefix, *filter;
+    size_t prefix_size, filter_size;
     uint32_t *shards;
     size_t shard_count;
     struct run *runs; /* two for each shard */
@@ -80,6 +81,7 @@ static void range_deinit(struct job *job)
     pages__free(&self->pages);
     free(self->shards);
     free(self->prefix);
+    free(self->filter);
 }
 
 /* --- The order --- */
@@ -165,7 +167,8 @@ static bool read_record(struct run *run)
         run->has = last == 1;
         if (last != 1)
             return last == 0;
-        run->query->operation = run->view.record->revision == run->query->from ? run->view.record->operation + 1 : 0;
+        run->query->operation =
+            run->view.record->revision == run->query->from ? (uint16_t)(run->view.record->operation + 1) : 0;
         const struct range_token here = place(run->view.record, self->to);
         if (self->last.time == 0 || compare(&here, &self->last) > 0)
             return true;
@@ -293,7 +296,8 @@ static bool run_init(struct range_job *self, struct run *run, uint32_t shard, bo
 {
     size_t size;
     run->range = self;
-    run->query = query__create(self->prefix, self->prefix_size, 0, &size);
+    run->query = query__create_filtered(&(struct slice){self->prefix, self->prefix_size},
+                                        &(struct slice){self->filter, self->filter_size}, 0, &size);
     if (run->query == NULL)
         return false;
     run->query->flags = (uint16_t)(WIRE_QUERY_RANGE | WIRE_QUERY_AT | (self->values ? WIRE_QUERY_VALUES : 0u) |
@@ -344,7 +348,9 @@ static void go(struct job *job)
     struct range_job *self = (struct range_job *)job;
     char detail[HISTORY_DETAIL_BYTES];
     const struct history_scope scope = {.text = self->pool == 0 ? self->prefix : NULL, .size = self->prefix_size};
-    if (self->checked && !history__continues(job->client->map, self->history, self->to, scope, detail))
+    if (self->filter != NULL && !client__labels(job->client))
+        job__refuse(job, SLUICE_CONFLICT, STORED_TYPE_LEVEL_ERROR);
+    else if (self->checked && !history__continues(job->client->map, self->history, self->to, scope, detail))
         job__refuse(job, SLUICE_GONE, "%s", detail);
     else if (!route__shards_of_pool(job->client, self->pool, self->prefix, self->prefix_size, &self->shards,
                                     &self->shard_count))
@@ -370,12 +376,17 @@ void sluice__range_in(struct sluice_client *client, const struct sluice_range *r
     if (self == NULL)
         return;
     const char *why = query__prefix_error(request->prefix, request->prefix_size);
+    if (why == NULL)
+        why = sluice_label_filter_error(request->label_filter, request->label_filter_size);
     if (why != NULL) {
         job__refuse(&self->job, SLUICE_INVALID, "%s", why);
         return;
     }
     self->prefix = text__dup(request->prefix, request->prefix_size);
-    if (self->prefix == NULL) {
+    self->filter_size = request->label_filter_size;
+    if (self->filter_size > 0)
+        self->filter = text__dup(request->label_filter, self->filter_size);
+    if (self->prefix == NULL || (self->filter_size > 0 && self->filter == NULL)) {
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");
         return;
     }

@@ -5,21 +5,21 @@
 #include "client/client__.h"
 #include "client/reads.h"
 #include "core/base/text.h"
+#include "protocol/stored_type.h"
 
 void record__object(const struct wire_record_view *view, bool values, struct sluice_value *owner,
                     struct sluice_object *out)
 {
     const struct wire_record *record = view->record;
     bool carried = values && (record->flags & WIRE_RECORD_VALUE) != 0;
-    const struct sluice_trace *trace = wire_trace(view->content_type, record->content_type_size);
-    const struct sluice_large *large = large_find(view->content_type, record->content_type_size);
+    const struct stored_type type = stored_type_read(view->content_type, record->content_type_size);
+    const struct sluice_large *large = type.large;
     *out = (struct sluice_object){
         .key = view->key,
         .key_size = record->key_size,
         .content_type = view->content_type,
-        .content_type_size =
-            record->content_type_size - (trace == NULL ? 0 : sizeof(*trace)) - (large == NULL ? 0 : sizeof(*large)),
-        .trace = trace,
+        .content_type_size = type.type_size,
+        .trace = type.trace,
         .data = carried ? view->value : NULL,
         .data_size = carried ? record->carried_size : 0,
         .value = carried ? owner : NULL,
@@ -37,6 +37,8 @@ void record__object(const struct wire_record_view *view, bool values, struct slu
         .late = (record->flags & WIRE_RECORD_LATE) != 0,
         .patch = (record->flags & WIRE_RECORD_PATCH) != 0,
         .large = large,
+        .labels = type.labels,
+        .labels_size = type.labels_size,
     };
 }
 
@@ -55,6 +57,18 @@ struct wire_query *query__create(const char *key, size_t key_size, size_t after_
     if (key_size > 0)
         memcpy(query + 1, key, key_size);
     *size = sizeof(*query) + key_size;
+    return query;
+}
+
+struct wire_query *query__create_filtered(const struct slice *key, const struct slice *filter, size_t after_room,
+                                          size_t *size)
+{
+    struct wire_query *query = query__create(key->data, key->size, filter->size + after_room, size);
+    if (query != NULL && filter->size > 0) {
+        query->filter_size = (uint16_t)filter->size;
+        memcpy((char *)(query + 1) + key->size, filter->data, filter->size);
+        *size += filter->size;
+    }
     return query;
 }
 
@@ -78,8 +92,8 @@ size_t query__set_after(struct wire_query *query, const char *after, size_t size
 {
     query->after_size = (uint16_t)size;
     if (size > 0)
-        memcpy((char *)(query + 1) + query->key_size, after, size);
-    return sizeof(*query) + query->key_size + size;
+        memcpy((char *)(query + 1) + query->key_size + query->filter_size, after, size);
+    return wire_query_bytes(query);
 }
 
 enum sluice_status query__check_key(const char *key, size_t size, bool admin, const char **why)

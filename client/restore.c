@@ -6,6 +6,7 @@
 #include "client/large/large__.h"
 #include "core/base/crc.h"
 #include "core/base/text.h"
+#include "protocol/stored_type.h"
 
 #define COMMAND_BYTES (1u << 20)     /* that a command takes, or one version */
 #define LEAD_MAX_NS   (3 * NS_PER_S) /* a backup that is no further ahead of the cluster's clocks is waited for */
@@ -47,16 +48,19 @@ static void restore_deinit(struct job *job)
     free(self->parts);
 }
 
-/* The one that comes back with it; NULL: none. */
-static const struct sluice_trace *trace_of(const struct part *part, const struct sluice_version *version)
+static struct stored_type type_of(const struct part *part, const struct sluice_version *version)
 {
-    return part->restore->traces ? version->trace : NULL;
+    return (struct stored_type){.type = version->content_type,
+                                .type_size = version->content_type_size,
+                                .labels = version->labels,
+                                .labels_size = version->labels_size,
+                                .trace = part->restore->traces ? version->trace : NULL};
 }
 
 static size_t operation_bytes(const struct part *part, const struct sluice_version *version)
 {
-    return wire_operation_bytes(version->key_size,
-                                wire_traced_size(version->content_type_size, trace_of(part, version)),
+    const struct stored_type type = type_of(part, version);
+    return wire_operation_bytes(version->key_size, stored_type_size(&type),
                                 sizeof(struct wire_restored) + version->data_size);
 }
 
@@ -74,8 +78,8 @@ static bool named_before(const struct part *part, const struct sluice_version *v
 
 static uint8_t *put(const struct part *part, uint8_t *at, const struct sluice_version *version)
 {
-    const struct sluice_trace *trace = trace_of(part, version);
-    size_t type_size = wire_traced_size(version->content_type_size, trace);
+    const struct stored_type type = type_of(part, version);
+    size_t type_size = stored_type_size(&type);
     const struct wire_operation operation = {
         .kind = WIRE_PUT,
         .flags = WIRE_OBJECT_TIME,
@@ -93,8 +97,7 @@ static uint8_t *put(const struct part *part, uint8_t *at, const struct sluice_ve
     uint8_t *value = at + wire_operation_value_offset(version->key_size, type_size);
     memcpy(at, &operation, sizeof(operation));
     memcpy(at + sizeof(operation), version->key, version->key_size);
-    wire_traced_put(at + sizeof(operation) + version->key_size, version->content_type, version->content_type_size,
-                    trace);
+    stored_type_put(&type, at + sizeof(operation) + version->key_size);
     const struct sluice_large *large = large_find((char *)at + sizeof(operation) + version->key_size, type_size);
     if (large != NULL) /* its chunks are placed as its pool is here */
         (void)large__place(part->restore->job.client, version->key, version->key_size, (char *)(uintptr_t)large->id);
@@ -234,6 +237,10 @@ static void go(struct job *job)
             job__refuse(job, SLUICE_UNAVAILABLE, "no live pool holds one of the keys now; try again");
             return;
         }
+        if (self->versions[i].labels_size > 0 && !client__labels(job->client)) {
+            job__refuse(job, SLUICE_CONFLICT, STORED_TYPE_LEVEL_ERROR);
+            return;
+        }
         struct part *part = part_of(self, route->id);
         good = part != NULL;
         if (good)
@@ -255,6 +262,10 @@ static const char *version_error(const struct sluice_version *version)
         return why;
     if (version->content_type_size > WIRE_CONTENT_TYPE_BYTES_MAX || version->data_size > WIRE_VALUE_BYTES_MAX)
         return "a version's content type has at most 255 bytes, and its value 64 MiB";
+    struct sluice_labels labels;
+    why = sluice_labels_read(version->labels, version->labels_size, &labels);
+    if (why != NULL)
+        return why;
     if (version->version == 0 || version->time_ns == 0 || version->object_time_ns == 0)
         return "a version from a backup has a number and both times";
     if ((version->deleted || version->data_size > 0) &&

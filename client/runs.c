@@ -5,6 +5,7 @@
 
 #include "client/runs__.h"
 #include "protocol/outbox.h"
+#include "protocol/stored_type.h"
 
 #define OWN_COMMIT_INDEX 3u /* in the sequence of run_own_client; the lower ones are notes on parked events */
 
@@ -12,6 +13,9 @@
 
 static struct sluice_operation operation_of(const struct lambda_write *write)
 {
+    struct stored_type type = {.type_size = write->content_type_size};
+    if (type.type_size > 0 && write->content_type[type.type_size - 1] == '\n')
+        type = stored_type_read(write->content_type, write->content_type_size);
     return (struct sluice_operation){
         .kind = write->remove       ? SLUICE_DELETE
                 : write->codec != 0 ? SLUICE_PATCH
@@ -19,7 +23,9 @@ static struct sluice_operation operation_of(const struct lambda_write *write)
         .key = write->key,
         .key_size = write->key_size,
         .content_type = write->content_type,
-        .content_type_size = write->content_type_size,
+        .content_type_size = type.type_size,
+        .labels = type.labels,
+        .labels_size = type.labels_size,
         .data = write->value,
         .value = write->owner,
         .data_size = write->value_size,

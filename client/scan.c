@@ -155,7 +155,7 @@ bool scan__start(struct scan *self, struct job *job, const uint32_t *shards, siz
         struct scan_shard *shard = &self->shards[self->count];
         size_t size;
         shard->scan = self;
-        shard->query = query__create(prefix->data, prefix->size, WIRE_KEY_BYTES_MAX, &size);
+        shard->query = query__create_filtered(prefix, &self->filter, WIRE_KEY_BYTES_MAX, &size);
         if (shard->query == NULL)
             return false;
         shard->query->flags = (uint16_t)(WIRE_QUERY_AT | (self->values ? WIRE_QUERY_VALUES : 0u) |

@@ -9,6 +9,7 @@
 
 #include "client/watch__.h"
 #include "core/base/panic.h"
+#include "protocol/stored_type.h"
 
 #define PROGRESS_MS_DEFAULT  1000u
 #define PROGRESS_MS_MAX      60000u
@@ -28,6 +29,7 @@ static void watch_free(struct sluice_watch *self)
     pattern_destroy(self->compiled);
     free(self->pattern);
     free((char *)self->filter.content_type);
+    free((char *)self->filter.labels);
     free(self);
 }
 
@@ -246,6 +248,10 @@ static void begin(struct sluice_watch *self)
         subscribe_logs(self);
         return;
     }
+    if (self->filter.labels_size > 0 && !client__labels(self->client)) {
+        watch__end(self, SLUICE_CONFLICT, STORED_TYPE_LEVEL_ERROR);
+        return;
+    }
     if (!self->in_history && !has_come(self->client, self->from.time)) {
         watch__end(self, SLUICE_INVALID, no_start);
         return;
@@ -409,7 +415,9 @@ static bool take_filter(struct sluice_watch *self, const struct sluice_filter *f
     self->filter = *filter;
     if (filter->content_type != NULL)
         self->filter.content_type = text__dup(filter->content_type, filter->content_type_size);
-    return filter->content_type == NULL || self->filter.content_type != NULL;
+    self->filter.labels = filter->labels_size > 0 ? text__dup(filter->labels, filter->labels_size) : NULL;
+    return (filter->content_type == NULL || self->filter.content_type != NULL) &&
+           (filter->labels_size == 0 || self->filter.labels != NULL);
 }
 
 /* Where an event stood, or a time, with which all cursors begin. */
@@ -442,6 +450,10 @@ enum sluice_status sluice_watch_start(struct sluice_client *client, const struct
     if (wrong != NULL) {
         snprintf(error, 256, "%s", wrong);
         return SLUICE_INVALID;
+    }
+    if (options->filter.labels_size > 0 && client->map != NULL && !client__labels(client)) {
+        snprintf(error, 256, STORED_TYPE_LEVEL_ERROR);
+        return SLUICE_CONFLICT;
     }
     enum sluice_status status =
         pattern_compile(options->kind, options->pattern, options->pattern_size, &compiled, error, 256);

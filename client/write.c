@@ -15,6 +15,7 @@
 #include "core/base/crc.h"
 #include "core/base/shared.h"
 #include "core/base/text.h"
+#include "protocol/stored_type.h"
 
 #define PREFIX_BYTES_MAX (12u << 10) /* of a command before its value; the fabric takes 16 KiB with the header */
 
@@ -32,6 +33,7 @@ struct write_job {
     bool keyed;        /* an Idempotency-Key was given */
     bool patches;      /* there is one among its operations */
     bool purges;       /* its one operation is a purge */
+    bool labeled;      /* one of its operations is */
     bool traced;       /* with a trace context, which not all nodes may understand */
     uint64_t until_ns; /* not 0: it writes a descriptor, and its deadline is never later */
     enum sluice_write_into into;
@@ -134,6 +136,14 @@ static void written(struct ask *ask, const struct reply *reply)
 
 /* --- Building --- */
 
+static const char *labels_error(const struct sluice_operation *operation)
+{
+    struct sluice_labels labels;
+    if (operation->kind == SLUICE_DELETE)
+        return "a delete carries no labels";
+    return sluice_labels_read(operation->labels, operation->labels_size, &labels);
+}
+
 static const char *operation_error(const struct sluice_operation *operation, bool admin, enum sluice_status *status)
 {
     const char *why = NULL;
@@ -158,7 +168,10 @@ static const char *operation_error(const struct sluice_operation *operation, boo
         *status = SLUICE_TOO_LARGE;
         return "a value is at most 64 MiB long in one write; a larger one needs an upload";
     }
-    return NULL;
+    if (stored_type_may_have_labels(operation->content_type, operation->content_type_size) &&
+        stored_type_read(operation->content_type, operation->content_type_size).labels != NULL)
+        return "the content type has a zero byte, and would be read as labels";
+    return operation->labels_size > 0 ? labels_error(operation) : NULL;
 }
 
 static uint8_t operation_flags(const struct sluice_operation *operation)
@@ -179,17 +192,27 @@ static size_t value_bytes(const struct sluice_operation *operation)
     return operation->data_size + (operation->kind == SLUICE_PATCH ? sizeof(struct wire_delta) : 0);
 }
 
+static struct stored_type type_of(const struct sluice_operation *operation, const struct sluice_trace *trace)
+{
+    return (struct stored_type){.type = operation->content_type,
+                                .type_size = operation->content_type_size,
+                                .labels = operation->labels,
+                                .labels_size = operation->labels_size,
+                                .trace = trace};
+}
+
 static size_t operation_bytes(const struct sluice_operation *operation, const struct sluice_trace *trace)
 {
-    return wire_operation_bytes(operation->key_size, wire_traced_size(operation->content_type_size, trace),
-                                value_bytes(operation));
+    const struct stored_type type = type_of(operation, trace);
+    return wire_operation_bytes(operation->key_size, stored_type_size(&type), value_bytes(operation));
 }
 
 /* Writes head, names and (unless it travels in its own buffer) value; returns the bytes written. `at` is zeroed. */
 static size_t put_operation(uint8_t *at, const struct sluice_operation *operation, const struct sluice_trace *trace,
                             bool with_value)
 {
-    size_t type_size = wire_traced_size(operation->content_type_size, trace);
+    const struct stored_type type = type_of(operation, trace);
+    size_t type_size = stored_type_size(&type);
     size_t value_at = wire_operation_value_offset(operation->key_size, type_size);
     const struct wire_operation head = {
         .kind = (uint8_t)operation->kind,
@@ -203,8 +226,7 @@ static size_t put_operation(uint8_t *at, const struct sluice_operation *operatio
     };
     memcpy(at, &head, sizeof(head));
     memcpy(at + sizeof(head), operation->key, operation->key_size);
-    wire_traced_put(at + sizeof(head) + operation->key_size, operation->content_type, operation->content_type_size,
-                    trace);
+    stored_type_put(&type, at + sizeof(head) + operation->key_size);
     if (!with_value)
         return value_at;
     if (operation->kind == SLUICE_PATCH) {
@@ -308,6 +330,15 @@ static bool digest_name(EVP_MD_CTX *context, const struct sluice_write *request)
     return good && digest_field(context, request->idempotency_key, request->idempotency_key_size);
 }
 
+/* In their sorted form. An operation without labels has the digest that earlier releases gave it. */
+static bool digest_labels(EVP_MD_CTX *context, const struct sluice_operation *operation)
+{
+    struct sluice_labels labels;
+    return operation->labels_size == 0 ||
+           (sluice_labels_read(operation->labels, operation->labels_size, &labels) == NULL &&
+            digest_field(context, labels.text, labels.size));
+}
+
 /* REST fills in a content type and the first epoch where other clients leave them out. Both spellings count as one
  * request, so that it can be retried over another transport. */
 static bool digest_request(EVP_MD_CTX *context, const struct sluice_write *request)
@@ -329,7 +360,8 @@ static bool digest_request(EVP_MD_CTX *context, const struct sluice_write *reque
                (operation->kind == SLUICE_PUT && operation->content_type_size == 0
                     ? digest_field(context, untyped, sizeof(untyped) - 1)
                     : digest_field(context, operation->content_type, operation->content_type_size - id_size)) &&
-               digest_field(context, operation_data(operation), operation->data_size);
+               digest_field(context, operation_data(operation), operation->data_size) &&
+               digest_labels(context, operation);
     }
     return good;
 }
@@ -476,6 +508,10 @@ static void go(struct job *job)
         job__fail(job, SLUICE_INVALID, "a purge needs cluster level 4; upgrade all nodes first");
         return;
     }
+    if (self->labeled && !client__labels(client)) {
+        job__fail(job, SLUICE_CONFLICT, STORED_TYPE_LEVEL_ERROR);
+        return;
+    }
     if (!follow_pools(self) || !pool_takes(self))
         return;
     if (!one_shard(self)) {
@@ -522,6 +558,7 @@ static struct write_job *write_create(struct sluice_client *client, const struct
             job__refuse(&self->job, status, "%s", why);
             return NULL;
         }
+        self->labeled = self->labeled || request->operations[i].labels_size > 0;
         self->patches = self->patches || request->operations[i].kind == SLUICE_PATCH;
         self->objects[i].epoch = request->operations[i].if_match ? request->operations[i].if_epoch : 0;
         self->epochs = self->epochs || self->objects[i].epoch != 0;
@@ -643,7 +680,8 @@ static void write_start(struct write_job *self, const struct sluice_write *reque
         self->ask.payload_size = (uint32_t)wire_pad(view.operation->value_size);
     }
     /* A single plain write finds its way itself, map or not. */
-    if (self->count == 1 && !self->epochs && !self->patches && !self->purges && self->into == SLUICE_INTO_ANY)
+    if (self->count == 1 && !self->epochs && !self->patches && !self->purges && !self->labeled &&
+        self->into == SLUICE_INTO_ANY)
         ask__start(&self->ask);
     else
         job__later(&self->job, go);

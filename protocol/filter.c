@@ -3,8 +3,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "protocol/large.h"
-#include "protocol/wire.h"
+#include "protocol/stored_type.h"
 
 static const char default_type[] = "application/octet-stream";
 
@@ -24,8 +23,9 @@ const char *sluice_filter_error(const struct sluice_filter *self)
         return "a watch without puts and deletes would never tell anything";
     if (self->size_end != 0 && self->size_end <= self->size_min)
         return "no size is as large as the smallest one asked for and no larger than the largest one";
-    if (self->content_type == NULL)
-        return NULL;
+    const char *wrong = sluice_label_filter_error(self->labels, self->labels_size);
+    if (wrong != NULL || self->content_type == NULL)
+        return wrong;
     const char *type = self->content_type, *slash = memchr(type, '/', self->content_type_size);
     bool whole = slash != NULL && slash > type && slash + 1 < type + self->content_type_size;
     if (!whole || self->content_type_size > WIRE_CONTENT_TYPE_BYTES_MAX ||
@@ -37,8 +37,7 @@ const char *sluice_filter_error(const struct sluice_filter *self)
 static bool type_wanted(const struct sluice_filter *self, const char *type, size_t size)
 {
     size_t wanted = self->content_type_size;
-    const struct sluice_large *large = large_find(type, size);
-    size = media_type_size(type, large != NULL ? (size_t)((const char *)large - type) : wire_type_size(type, size));
+    size = media_type_size(type, stored_type_read(type, size).type_size);
     if (size == 0) {
         type = default_type;
         size = sizeof(default_type) - 1;
@@ -75,5 +74,7 @@ void sluice_filter_read(const struct wire_query *query, struct sluice_filter *ou
         .size_end = bounded ? query->offset + query->length : 0,
         .content_type = query->after_size > 0 ? wire_query_after(query) : NULL,
         .content_type_size = query->after_size,
+        .labels = query->filter_size > 0 ? wire_query_filter(query) : NULL,
+        .labels_size = query->filter_size,
     };
 }

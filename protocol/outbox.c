@@ -21,7 +21,8 @@ struct item {
     uint8_t content_type_size;
     uint8_t marks; /* ITEM_... */
     uint8_t flags, codec;
-    uint8_t reserved[6];
+    uint8_t content_type_size_high; /* with labels, a content type can exceed 255 bytes */
+    uint8_t reserved[5];
 };
 _Static_assert(sizeof(struct item) == 56, "frozen layout");
 
@@ -48,14 +49,15 @@ static size_t item_write(const struct lambda_write *write, uint8_t *out)
                            (write->trace != NULL ? ITEM_TRACED : 0)),
         .flags = write->flags,
         .codec = write->codec,
+        .content_type_size_high = (uint8_t)(write->content_type_size >> 8),
     };
     if (out != NULL) {
         out = append(out, &item, sizeof(item));
         out = append(out, write->key, item.key_size);
-        out = append(out, write->content_type, item.content_type_size);
+        out = append(out, write->content_type, write->content_type_size);
         (void)append(out, named ? write->source : write->value, item.value_size);
     }
-    return sizeof(item) + wire_pad((size_t)item.key_size + item.content_type_size + item.value_size);
+    return sizeof(item) + wire_pad((size_t)item.key_size + write->content_type_size + item.value_size);
 }
 
 size_t outbox_write(const struct lambda_write *writes, size_t count, uint8_t *out)
@@ -92,11 +94,12 @@ int outbox_next(const void *data, size_t size, size_t *offset, struct lambda_wri
         return -1;
     memcpy(&head, bytes, sizeof(head));
     memcpy(&item, bytes + *offset, sizeof(item));
-    size_t length = wire_pad((size_t)item.key_size + item.content_type_size + item.value_size);
+    size_t type_size = (size_t)item.content_type_size_high << 8 | item.content_type_size;
+    size_t length = wire_pad((size_t)item.key_size + type_size + item.value_size);
     if (length > size - *offset - sizeof(item))
         return -1;
     const char *key = bytes + *offset + sizeof(item), *type = key + item.key_size;
-    const char *value = type + item.content_type_size;
+    const char *value = type + type_size;
     bool named = item.source_version != 0;
     *out = (struct lambda_write){
         .client = item.client,
@@ -114,7 +117,7 @@ int outbox_next(const void *data, size_t size, size_t *offset, struct lambda_wri
         .key = key,
         .key_size = item.key_size,
         .content_type = type,
-        .content_type_size = item.content_type_size,
+        .content_type_size = type_size,
         .value = named ? NULL : value,
         .value_size = named ? 0 : item.value_size,
         .source_version = item.source_version,

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "protocol/run.h"
+#include "protocol/stored_type.h"
 
 /* The smallest form of each: what a reader may look at before it has checked anything. */
 _Static_assert(sizeof(struct wire_header) % 8 == 0, "a body begins aligned");
@@ -99,8 +100,8 @@ static enum sluice_status check_operation(const struct wire_operation *operation
         return refuse(SLUICE_INVALID, "an operation has a flag that is not known here", why);
     if (operation->key_size == 0 || operation->key_size > WIRE_KEY_BYTES_MAX)
         return refuse(SLUICE_INVALID, "a key has 1 to 1,024 bytes", why);
-    if (operation->content_type_size > WIRE_CONTENT_TYPE_BYTES_MAX)
-        return refuse(SLUICE_INVALID, "a content type has at most 255 bytes", why);
+    if (operation->content_type_size > WIRE_STORED_TYPE_BYTES_MAX)
+        return refuse(SLUICE_INVALID, "a content type has at most 255 bytes, and labels 1,024", why);
     uint32_t patch = operation->kind == WIRE_PATCH ? sizeof(struct wire_delta) : 0;
     if (operation->value_size > WIRE_VALUE_BYTES_MAX + head + patch)
         return refuse(SLUICE_TOO_LARGE, "a value has at most 64 MiB", why);
@@ -111,6 +112,9 @@ static enum sluice_status check_operation(const struct wire_operation *operation
         return refuse(SLUICE_INVALID, "an operation's size does not fit its parts", why);
     if (operation->size > left)
         return refuse(SLUICE_INVALID, "the command ends within an operation", why);
+    if (operation->content_type_size > WIRE_CONTENT_TYPE_BYTES_MAX &&
+        !stored_type_fits((const char *)(operation + 1) + operation->key_size, operation->content_type_size))
+        return refuse(SLUICE_INVALID, "a content type has at most 255 bytes", why);
     if (operation->kind == WIRE_PATCH)
         return check_delta(operation, why);
     return SLUICE_OK;
@@ -249,8 +253,12 @@ enum sluice_status wire_query_read(const void *data, size_t size, const struct w
         return refuse(SLUICE_INVALID, "versions of many keys come in the order of platform times alone", why);
     if (query->key_size > WIRE_KEY_BYTES_MAX || query->after_size > WIRE_KEY_BYTES_MAX)
         return refuse(SLUICE_INVALID, "a key, a prefix or a pattern has at most 1,024 bytes", why);
-    if (size != sizeof(*query) + query->key_size + query->after_size)
+    if (size != wire_query_bytes(query))
         return refuse(SLUICE_INVALID, "the query is not as long as its parts", why);
+    const char *wrong =
+        query->filter_size > 0 ? sluice_label_filter_error(wire_query_filter(query), query->filter_size) : NULL;
+    if (wrong != NULL)
+        return refuse(SLUICE_INVALID, wrong, why);
     *out = query;
     return SLUICE_OK;
 }
@@ -263,13 +271,14 @@ int wire_record_next(const void *data, size_t size, size_t *offset, struct wire_
         return -1;
     const uint8_t *at = (const uint8_t *)data + *offset;
     const struct wire_record *record = (const struct wire_record *)(const void *)at;
-    if (record->key_size > WIRE_KEY_BYTES_MAX || record->content_type_size > WIRE_CONTENT_TYPE_BYTES_MAX ||
+    if (record->key_size > WIRE_KEY_BYTES_MAX || record->content_type_size > WIRE_STORED_TYPE_BYTES_MAX ||
         record->carried_size > record->value_size || record->value_size > WIRE_VALUE_BYTES_MAX ||
         (record->carried_size > 0 && (record->flags & WIRE_RECORD_VALUE) == 0))
         return -1;
     size_t plain = sizeof(*record) + record->key_size + record->content_type_size + record->carried_size;
     size_t left = size - *offset;
-    if (plain > left)
+    if (plain > left || (record->content_type_size > WIRE_CONTENT_TYPE_BYTES_MAX &&
+                         !stored_type_fits((const char *)(record + 1) + record->key_size, record->content_type_size)))
         return -1;
     out->record = record;
     out->key = (const char *)(record + 1);

@@ -23,6 +23,7 @@
 #define WIRE_OPERATIONS_MAX         1024u
 #define WIRE_KEY_BYTES_MAX          1024u /* of keys, prefixes and patterns */
 #define WIRE_CONTENT_TYPE_BYTES_MAX 255u
+#define WIRE_STORED_TYPE_BYTES_MAX  1280u      /* of a content type with labels: see stored_type.h */
 #define WIRE_EVENT_BYTES_MAX        (1u << 20) /* of a value in a trigger pool: a watch carries no more */
 #define WIRE_PAGE_BYTES                                                                                                \
     (256u << 10) /* list, history: a reply carries records up to this (at least one), then says MORE */
@@ -98,7 +99,8 @@ _Static_assert(sizeof(struct wire_header) == 64, "frozen layout");
 #define WIRE_FLAG_SIGNED   256u /* lambda check: with a signature */
 #define WIRE_FLAG_TRACES                                                                                               \
     512u /* request: records may carry trace contexts. Nodes of before level WIRE_TRACES_LEVEL have none to give */
-#define WIRE_FLAG_LIMITS 4096u /* lambda check: with limits; from MAP_LEVEL_OPTIONS on */
+#define WIRE_FLAG_LIMITS 4096u  /* lambda check: with limits; from MAP_LEVEL_OPTIONS on */
+#define WIRE_FLAG_LABELS 65536u /* request: records may carry labels */
 
 /* Both are texts that end with a zero byte. */
 struct wire_signed {
@@ -202,6 +204,7 @@ _Static_assert(sizeof(struct wire_command) == 64, "frozen layout");
  * keeps traces, and nothing is longer where there is none. The first byte of a trace is a zero, which no type has. From
  * this level of the cluster on, since older releases would take all of it for the type. */
 #define WIRE_TRACES_LEVEL 3u
+#define WIRE_LABELS_LEVEL 4u /* the same for labels: see stored_type.h */
 _Static_assert(sizeof(struct sluice_trace) == 26 && offsetof(struct sluice_trace, version) == 0, "frozen layout");
 /* NULL: there is none. */
 static inline const struct sluice_trace *wire_trace(const char *type, size_t size)
@@ -346,7 +349,8 @@ struct wire_query {
     uint16_t after_size;
     uint32_t limit;     /* list, history: records, 0: the page's bytes decide. Watch: milliseconds between two progress
                            events, within WIRE_PROGRESS_MS_…; 0: the node's own way */
-    uint32_t operation; /* watch: skip operations of revision `from` below this */
+    uint16_t operation; /* watch: skip operations of revision `from` below this */
+    uint16_t filter_size; /* list, history, watch: of the label filter; 0 below WIRE_LABELS_LEVEL */
     uint64_t object_version;
     uint64_t at;
     uint64_t from, to;           /* history: versions, inclusive, 0 and UINT64_MAX open */
@@ -354,14 +358,15 @@ struct wire_query {
     uint64_t offset, length; /* get: byte range of the value; length UINT64_MAX: to the end. Reply: record.value_size
                                 stays the whole */
     uint64_t epoch;          /* watch: the epoch that `from` belongs to; 0 any. Difference: the same; 0 the first */
-    /* key (or prefix, or pattern), then after */
+    /* key (or prefix, or pattern), then the label filter, then after */
 
     /* OBJECT_CLOCK: `at` (of a get without AT: now), time_from and time_to are object times. Get and list: `to` is the
      * platform time as of which the clock is read, UINT64_MAX now. History: in the clock's order, beyond version
      * `object_version` (0: from the beginning), which stood at time_from or, descending, at time_to. */
 
     /* CUT: shows the versions up to the platform time `offset`, and up to `at` those whose origin has the ID `epoch`
-     * (see run.h). The history of one key may end with a WIRE_RECORD_HIDDEN. */
+     * (see run.h). The history of one key may end with a WIRE_RECORD_HIDDEN, as may that or a listing
+     * with a label filter. */
 
     /* Watch: `at` says what is left out, WIRE_WATCH_NO_…; offset and length bound the sizes of what was put: from
      * offset on, and less than length above it (0 and UINT64_MAX: no bound); `after` is its media type, see
@@ -375,7 +380,7 @@ _Static_assert(sizeof(struct wire_query) == 88, "frozen layout");
 #define WIRE_RECORD_PATCH     16u /* the value is one, its content type says of which kind; see WIRE_DIFFERENCE */
 #define WIRE_RECORD_LATE      8u /* its object time was older than the pool's lateness: it is not on the object clock */
 #define WIRE_RECORD_RESTORED  32u /* a restore brought it: its time is not that of its entry in the log */
-#define WIRE_RECORD_HIDDEN    64u /* WIRE_QUERY_CUT does not show it; the client continues behind it */
+#define WIRE_RECORD_HIDDEN    64u /* the cut or the label filter hides it; the client continues behind it */
 
 /* One version of one object, on its way to a client. Followed by key, content type, value, each record padded to 8
  * bytes. */
@@ -433,9 +438,17 @@ static inline const char *wire_query_key(const struct wire_query *query)
 {
     return (const char *)(query + 1);
 }
-static inline const char *wire_query_after(const struct wire_query *query)
+static inline const char *wire_query_filter(const struct wire_query *query)
 {
     return (const char *)(query + 1) + query->key_size;
+}
+static inline const char *wire_query_after(const struct wire_query *query)
+{
+    return wire_query_filter(query) + query->filter_size;
+}
+static inline size_t wire_query_bytes(const struct wire_query *query)
+{
+    return sizeof(*query) + query->key_size + query->filter_size + query->after_size;
 }
 
 /* Checks what WIRE_COMMAND_RESTORE asks of the operations of a checked command. */

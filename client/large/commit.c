@@ -13,6 +13,7 @@ struct commit {
     struct sluice_operation put;
     struct sluice_trace trace;
     char type[WIRE_CONTENT_TYPE_BYTES_MAX];
+    struct sluice_labels labels;
     char own_key[SLUICE_UPLOAD_ID_BYTES + 64];
     char *subject, *idempotency_key;
 };
@@ -132,6 +133,8 @@ static bool copy_request(struct commit *self, const struct sluice_write *request
         memcpy(self->type, put->content_type, put->content_type_size);
     put->key = self->task.upload.value.key;
     put->content_type = self->type;
+    put->labels = self->labels.text;
+    put->labels_size = self->labels.size;
     put->data = put->value = NULL;
     self->write = (struct sluice_write){.operations = put, .operation_count = 1, .into = SLUICE_INTO_STORED};
     if (request->trace != NULL) {
@@ -162,8 +165,11 @@ void sluice_upload_commit(struct sluice_client *client, const char *id, const st
         return;
     self->task.start = commit_start;
     self->task.deinit = commit_deinit;
+    const char *why = NULL;
     if (request->operation_count != 1 || put->kind != SLUICE_PUT || put->content_type_size > sizeof(self->type))
         large__refuse(&self->task, SLUICE_INVALID, "a commit is one put, with a content type of at most 255 bytes");
+    else if ((why = sluice_labels_read(put->labels, put->labels_size, &self->labels)) != NULL)
+        large__refuse(&self->task, SLUICE_INVALID, why);
     else if (!large__task_name(&self->task, put->key, put->key_size, id != NULL ? id : ""))
         return;
     else if (!copy_request(self, request))

@@ -10,7 +10,7 @@ struct reading {
     struct sluice_object object;
     struct sluice_large large;
     struct sluice_trace trace;
-    char type[WIRE_CONTENT_TYPE_BYTES_MAX];
+    char type[WIRE_CONTENT_TYPE_BYTES_MAX], labels[SLUICE_LABELS_BYTES_MAX];
     uint64_t offset, length, filled;
     struct sluice_value *joined; /* NULL: the range lies in one chunk */
 };
@@ -103,6 +103,8 @@ static void copy_object(struct reading *self, const struct sluice_object *object
     self->object.key = memcpy(self->task.upload.value.key, object->key, object->key_size);
     self->object.content_type = memcpy(self->type, object->content_type, object->content_type_size);
     self->object.large = memcpy(&self->large, object->large, sizeof(self->large));
+    if (object->labels != NULL)
+        self->object.labels = memcpy(self->labels, object->labels, object->labels_size);
     if (object->trace != NULL)
         self->object.trace = memcpy(&self->trace, object->trace, sizeof(self->trace));
 }
@@ -117,7 +119,8 @@ void large__read(struct sluice_client *client, const struct sluice_call *call, c
     self->offset = offset;
     self->length = offset < object->size ? lower(length, object->size - offset) : 0;
     if (object->large == NULL || object->key_size > WIRE_KEY_BYTES_MAX ||
-        object->content_type_size > sizeof(self->type) || self->length == 0 || self->length > WIRE_VALUE_BYTES_MAX) {
+        object->content_type_size > sizeof(self->type) || object->labels_size > sizeof(self->labels) ||
+        self->length == 0 || self->length > WIRE_VALUE_BYTES_MAX) {
         large__refuse(&self->task, SLUICE_INVALID, "expected a large version, and 1 byte to 64 MiB within its value");
         return;
     }

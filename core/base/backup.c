@@ -29,7 +29,7 @@ enum sluice_status backup_block_read(struct backup_reader *self, const void *dat
                       "no block of a backup begins here", why);
     if (out->crc != header_crc(out))
         return refuse(SLUICE_CORRUPT, "the header of a block is damaged", why);
-    if (out->version < BACKUP_VERSION || out->version > BACKUP_VERSION_CHUNKS)
+    if (out->version < BACKUP_VERSION || out->version > BACKUP_VERSION_LABELS)
         return refuse(SLUICE_VERSION, "the backup is of a later format; a later release of sluice reads it", why);
     unsigned kind_max = out->version < BACKUP_VERSION_LAMBDAS  ? BACKUP_END
                         : out->version < BACKUP_VERSION_CHUNKS ? BACKUP_LAMBDAS
@@ -60,19 +60,28 @@ static size_t trace_size(const struct backup_record *record)
     return (record->flags & BACKUP_TRACED) != 0 ? sizeof(struct sluice_trace) : 0;
 }
 
-static size_t plain_size(const struct backup_record *record)
+static size_t labels_offset(const struct backup_record *record)
 {
-    return sizeof(*record) + record->key_size + record->content_type_size + trace_size(record) +
-           (size_t)record->value_size;
+    return sizeof(*record) + record->key_size + record->content_type_size + trace_size(record);
+}
+
+static size_t value_offset(const struct backup_record *record, uint16_t labels_size)
+{
+    return labels_offset(record) + ((record->flags & BACKUP_LABELED) != 0 ? sizeof(labels_size) + labels_size : 0);
 }
 
 /* One record with `left` bytes from its first to the body's last; its size, or 0. */
-static size_t record_size(const uint8_t *at, size_t left, struct backup_record *out)
+static size_t record_size(const uint8_t *at, size_t left, struct backup_record *out, uint16_t *labels_size)
 {
+    *labels_size = 0;
     if (left < sizeof(*out))
         return 0;
     memcpy(out, at, sizeof(*out));
-    size_t size = padded(plain_size(out));
+    if (value_offset(out, 0) > left)
+        return 0;
+    if ((out->flags & BACKUP_LABELED) != 0)
+        memcpy(labels_size, at + labels_offset(out), sizeof(*labels_size));
+    size_t size = padded(value_offset(out, *labels_size) + out->value_size);
     return out->value_size <= VALUE_BYTES_MAX && size <= left ? size : 0;
 }
 
@@ -81,7 +90,7 @@ static const char *record_error(const struct backup_record *record, const char *
     const char *why = text_key_error(key, record->key_size);
     if (why != NULL)
         return why;
-    if ((record->flags & ~(BACKUP_DELETED | BACKUP_CUT | BACKUP_LATE | BACKUP_TRACED)) != 0)
+    if ((record->flags & ~(BACKUP_DELETED | BACKUP_CUT | BACKUP_LATE | BACKUP_TRACED | BACKUP_LABELED)) != 0)
         return "a record has a flag that is not known here";
     if (record->version == 0 || record->time == 0 || record->object_time == 0)
         return "a record lacks its number or a time";
@@ -94,7 +103,8 @@ static enum sluice_status check_records(const struct backup_block *block, const 
     uint32_t count = block->kind == BACKUP_CHUNK ? 1 : block->count;
     for (uint32_t i = 0; block->kind == BACKUP_LAMBDAS ? offset < block->body_size : i < count; i++) {
         struct backup_record record;
-        size_t size = record_size(body + offset, block->body_size - offset, &record);
+        uint16_t labels_size;
+        size_t size = record_size(body + offset, block->body_size - offset, &record, &labels_size);
         if (size == 0)
             return refuse(SLUICE_CORRUPT, "a record does not fit its block", why);
         *why = record_error(&record, (const char *)body + offset + sizeof(record));
@@ -129,14 +139,15 @@ enum sluice_status backup_body_read(struct backup_reader *self, const struct bac
 bool backup_record_next(const void *body, size_t size, size_t *offset, struct backup_view *out)
 {
     const uint8_t *at = (const uint8_t *)body + *offset;
-    size_t taken = *offset < size ? record_size(at, size - *offset, &out->record) : 0;
+    size_t taken = *offset < size ? record_size(at, size - *offset, &out->record, &out->labels_size) : 0;
     if (taken == 0)
         return false;
     out->key = (const char *)at + sizeof(out->record);
     out->content_type = out->key + out->record.key_size;
     const char *behind = out->content_type + out->record.content_type_size;
     out->trace = trace_size(&out->record) > 0 ? (const struct sluice_trace *)(const void *)behind : NULL;
-    out->value = behind + trace_size(&out->record);
+    out->value = at + value_offset(&out->record, out->labels_size);
+    out->labels = out->labels_size > 0 ? (const char *)out->value - out->labels_size : NULL;
     *offset += taken;
     return true;
 }
@@ -145,7 +156,8 @@ enum sluice_status backup_record_append(struct bytes *body, const struct backup_
 {
     static const uint8_t zeroes[8];
     const struct backup_record *record = &version->record;
-    size_t plain = plain_size(record);
+    size_t plain = value_offset(record, version->labels_size) + record->value_size;
+    bool labeled = (record->flags & BACKUP_LABELED) != 0;
     enum sluice_status status = bytes_reserve(body, padded(plain));
     if (status == SLUICE_OK)
         status = bytes_append(body, record, sizeof(*record));
@@ -155,29 +167,35 @@ enum sluice_status backup_record_append(struct bytes *body, const struct backup_
         status = bytes_append(body, version->content_type, record->content_type_size);
     if (status == SLUICE_OK)
         status = bytes_append(body, version->trace, trace_size(record));
+    if (status == SLUICE_OK && labeled)
+        status = bytes_append(body, &version->labels_size, sizeof(version->labels_size));
+    if (status == SLUICE_OK && labeled)
+        status = bytes_append(body, version->labels, version->labels_size);
     if (status == SLUICE_OK)
         status = bytes_append(body, version->value, record->value_size);
     return status != SLUICE_OK ? status : bytes_append(body, zeroes, padded(plain) - plain);
 }
 
-static bool has_traces(enum backup_kind kind, const void *body, size_t size)
+/* The earliest format that can hold the block. */
+static uint16_t version_of(enum backup_kind kind, const void *body, size_t size)
 {
     struct backup_view view;
     size_t offset = 0;
-    while (kind == BACKUP_RECORDS && backup_record_next(body, size, &offset, &view))
-        if (view.trace != NULL)
-            return true;
-    return false;
+    unsigned flags = 0;
+    while ((kind == BACKUP_RECORDS || kind == BACKUP_CHUNK) && backup_record_next(body, size, &offset, &view))
+        flags |= view.record.flags;
+    return (flags & BACKUP_LABELED) != 0  ? BACKUP_VERSION_LABELS
+           : kind == BACKUP_CHUNK         ? BACKUP_VERSION_CHUNKS
+           : kind == BACKUP_LAMBDAS       ? BACKUP_VERSION_LAMBDAS
+           : (flags & BACKUP_TRACED) != 0 ? BACKUP_VERSION_TRACES
+                                          : BACKUP_VERSION;
 }
 
 struct backup_block backup_block_make(enum backup_kind kind, const uint8_t id[BACKUP_ID_BYTES], uint64_t number,
                                       const void *body, size_t size, uint32_t count)
 {
     struct backup_block block = {.magic = BACKUP_MAGIC,
-                                 .version = kind == BACKUP_CHUNK           ? BACKUP_VERSION_CHUNKS
-                                            : kind == BACKUP_LAMBDAS       ? BACKUP_VERSION_LAMBDAS
-                                            : has_traces(kind, body, size) ? BACKUP_VERSION_TRACES
-                                                                           : BACKUP_VERSION,
+                                 .version = version_of(kind, body, size),
                                  .kind = (uint16_t)kind,
                                  .number = number,
                                  .body_size = (uint32_t)size,

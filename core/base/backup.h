@@ -20,6 +20,7 @@
 #define BACKUP_VERSION_TRACES  2u /* of a block with a TRACED record, so that earlier releases say that they can't */
 #define BACKUP_VERSION_LAMBDAS 3u /* of a LAMBDAS block, for the same reason */
 #define BACKUP_VERSION_CHUNKS  4u /* of a CHUNK block, for the same reason */
+#define BACKUP_VERSION_LABELS  5u /* of a block with a LABELED record, for the same reason */
 #define BACKUP_ID_BYTES        16u
 #define BACKUP_BODY_BYTES_MAX  (96u << 20) /* a page of versions with the largest value behind it */
 
@@ -51,12 +52,13 @@ struct backup_block {
 };
 _Static_assert(sizeof(struct backup_block) == 64 && offsetof(struct backup_block, body_size) == 32, "frozen layout");
 
-#define BACKUP_DELETED 1u /* a tombstone: there is no value */
-#define BACKUP_CUT     2u /* the key's newest version at BEGIN's cut_ns; without it, one of a history without gaps */
-#define BACKUP_LATE    4u /* its object time came too late for the object clock */
-#define BACKUP_TRACED  8u /* a trace context stands behind the content type */
+#define BACKUP_DELETED 1u  /* a tombstone: there is no value */
+#define BACKUP_CUT     2u  /* the key's newest version at BEGIN's cut_ns; without it, one of a history without gaps */
+#define BACKUP_LATE    4u  /* its object time came too late for the object clock */
+#define BACKUP_TRACED  8u  /* a trace context stands behind the content type */
+#define BACKUP_LABELED 16u /* labels stand before the value: their size in 16 bits, then their text */
 
-/* Followed by key, content type, trace context, value, then zeroes up to a multiple of 8. */
+/* Followed by key, content type, trace context, labels, value, then zeroes up to a multiple of 8. */
 struct backup_record {
     uint16_t key_size;
     uint8_t content_type_size;
@@ -89,6 +91,8 @@ struct backup_view {
     const char *key;
     const char *content_type;
     const struct sluice_trace *trace; /* with BACKUP_TRACED */
+    const char *labels;               /* with BACKUP_LABELED */
+    uint16_t labels_size;
     const void *value;
 };
 /* The records of a checked body; start with *offset = 0. False at the end. */

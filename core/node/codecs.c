@@ -8,6 +8,7 @@
 #include "core/base/thread.h"
 #include "core/node/lambda_env.h"
 #include "core/versions/delta.h"
+#include "protocol/stored_type.h"
 
 #define THREADS_MAX   16u
 #define ALIKE_MAX     4u /* of them work for the same codec, so that one which hangs holds up its own patches alone */
@@ -322,10 +323,23 @@ struct differing {
     struct wire_record record;              /* version 0: there is none */
     const char *type;
     char own_type[WIRE_CONTENT_TYPE_BYTES_MAX + 1]; /* the object's, where there is no patch */
+    char stored_type[WIRE_STORED_TYPE_BYTES_MAX];   /* `type`, with the object's labels */
     struct buf *patch;
     struct wire_query query; /* followed by the key */
     char key[];
 };
+
+/* Fills in `stored_type`, and returns its size. */
+static uint16_t store_type(struct differing *differing, const struct sluice_object *object)
+{
+    const struct stored_type type = {.type = differing->type,
+                                     .type_size = strlen(differing->type),
+                                     .labels = object->labels,
+                                     .labels_size =
+                                         (differing->header.flags & WIRE_FLAG_LABELS) != 0 ? object->labels_size : 0};
+    stored_type_put(&type, differing->stored_type);
+    return (uint16_t)stored_type_size(&type);
+}
 
 /* Does the codec's own `apply` make the value of it, to the last byte? Whoever goes on from another one would never
  * come back. */
@@ -411,7 +425,7 @@ static void differing_work(struct node__codecs *self, struct node__coding *codin
                     (uint16_t)((differing->patch == NULL ? 0u : WIRE_RECORD_VALUE | WIRE_RECORD_PATCH) |
                                (object->late ? WIRE_RECORD_LATE : 0u) | (object->restored ? WIRE_RECORD_RESTORED : 0u)),
                 .key_size = query->key_size,
-                .content_type_size = (uint16_t)strlen(differing->type),
+                .content_type_size = store_type(differing, object),
                 .value_size = (uint32_t)object->size,
                 .carried_size = differing->patch == NULL ? 0 : differing->patch->size,
                 .shard = object->shard,
@@ -443,7 +457,7 @@ static void differing_done(struct node__codecs *self, struct node__coding *codin
     self->differing_count--;
     if (differing->link != NULL && differing->record.version != 0)
         host_reply_record(host, differing->link, &differing->header, &differing->record, differing->key,
-                          differing->type, differing->patch);
+                          differing->stored_type, differing->patch);
     else if (differing->link != NULL)
         host_reply(host, differing->link, &differing->header, SLUICE_UNPROCESSABLE, 0, NULL, 0);
     differing_free(coding);

@@ -232,7 +232,7 @@ static bool sizes_good(const struct wire_lambda_run *run, size_t size)
     return size == sizeof(*run) + origin_size + (size_t)run->name_size + run->key_size + run->content_type_size +
                        run->value_size &&
            run->name_size > 0 && run->name_size <= LAMBDA_NAME_BYTES_MAX && run->key_size > 0 &&
-           run->key_size <= WIRE_KEY_BYTES_MAX && run->content_type_size <= WIRE_CONTENT_TYPE_BYTES_MAX &&
+           run->key_size <= WIRE_KEY_BYTES_MAX && run->content_type_size <= WIRE_STORED_TYPE_BYTES_MAX &&
            run->value_size <= WIRE_EVENT_BYTES_MAX;
 }
 

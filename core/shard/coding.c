@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "core/shard/host__.h"
+#include "protocol/stored_type.h"
 
 #define BYTES_MAX (16u << 20) /* of further patches together, each with the value that it makes */
 
@@ -35,7 +36,7 @@ struct host_coding *coding__create(const struct replica *self, uint64_t patch, c
     coding->revision = base->revision;
     coding->key = (struct slice){base->key, base->key_size};
     coding->content_type =
-        (struct slice){base->content_type, wire_type_size(base->content_type, base->content_type_size)};
+        (struct slice){base->content_type, stored_type_read(base->content_type, base->content_type_size).type_size};
     coding->value = (struct slice){base->value, base->value_size};
     coding->owner = buf_ref(base->owner);
     return coding;

@@ -19,7 +19,7 @@ struct host__pending {
     void *link; /* NULL: nobody, or the client has gone */
     uint64_t request_id;
     uint16_t type;  /* WIRE_WRITE, WIRE_MAP_CHANGE; 0: free */
-    bool traces;    /* its client reads trace contexts */
+    uint32_t flags; /* of its request: what its client reads, see stored_type_shown */
     uint64_t patch; /* the number of a write that patch.c looks after; 0: none */
 };
 
@@ -78,7 +78,8 @@ struct host__reader {
     uint64_t request_id;
     struct pattern *pattern;
     struct sluice_filter filter; /* its content type is the reader's own */
-    bool values, traces, admin, announced;
+    bool values, admin, announced;
+    uint32_t flags;       /* of its request */
     uint64_t progress_ns; /* monotonic: when the next progress is due */
     uint64_t progress_every_ns;
     uint64_t closed_sent;
@@ -462,12 +463,12 @@ void serve__text(struct host *self, void *link, const struct wire_header *reques
                  const char *text);
 /* What a client is told that must look elsewhere: who leads, or that nobody can. */
 void serve__elsewhere(struct replica *self, void *link, uint64_t request_id);
-/* A record as it goes to clients: fills `record`; the strings are the version's. A client that does not ask for traces
- * (WIRE_FLAG_TRACES) would take one for a part of the type. */
-void serve__record(const struct replica *self, const struct version *version, bool traces, uint32_t carried,
+/* A record as it goes to clients: fills `record`; the strings are the version's, and the type is what
+ * stored_type_shown leaves of it for the request's flags. */
+void serve__record(const struct replica *self, const struct version *version, size_t type_size, uint32_t carried,
                    struct wire_record *record);
 enum sluice_status serve__append(struct bytes *out, const struct replica *self, const struct version *version,
-                                 bool traces, bool with_value);
+                                 uint32_t flags, bool with_value);
 
 /* trigger.c: where a write is an event, and there is nothing to read. */
 void trigger__serve(struct replica *self, void *link, const struct wire_header *header,

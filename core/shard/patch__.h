@@ -65,8 +65,8 @@ struct settled {
     bool stands;       /* until another write of the key is applied */
     uint64_t revision; /* then: that it was settled on; 0: there is no such key */
     struct wire_delta delta;
-    struct slice type;                /* of the object */
-    const struct sluice_trace *trace; /* of the patch; NULL: none */
+    struct slice type; /* of the object */
+    struct slice own;  /* the patch's stored type: its labels and trace context, if any */
     struct slice carried;
     struct buf *value; /* the whole value, where it was made */
     struct buf *made;  /* holds what is carried, where users' code made it */

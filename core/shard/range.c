@@ -9,6 +9,7 @@
 #include "core/shard/host__.h"
 #include "core/shard/purged.h"
 #include "core/shard/read_cut.h"
+#include "protocol/stored_type.h"
 
 #define RANGE_ENTRIES_MAX 256u
 #define RANGE_BYTES_MAX   (1u << 20) /* of entries looked at, beyond the first */
@@ -22,7 +23,8 @@ struct range {
     uint32_t skip;     /* operations of it that were seen */
     uint32_t left;     /* records */
     uint64_t until_ns; /* monotonic */
-    bool internal, values, traces, restored;
+    uint32_t flags;    /* of the request */
+    bool internal, values, restored;
     bool full, end; /* the page; the run, within the times that were asked for */
 };
 
@@ -56,7 +58,7 @@ static enum sluice_status take_version(struct range *self, const struct version 
         return SLUICE_OK;
     }
     self->left = host__now(self->replica->host) < self->until_ns ? self->left - 1 : 0;
-    return serve__append(&self->body, self->replica, version, self->traces, self->values);
+    return serve__append(&self->body, self->replica, version, self->flags, self->values);
 }
 
 static enum sluice_status take_entry(struct range *self, const struct entry *entry)
@@ -78,7 +80,8 @@ static enum sluice_status take_entry(struct range *self, const struct entry *ent
             self->end = true;
             return SLUICE_OK;
         }
-        if (!read_cut__sees(self->query, time, command))
+        if (!read_cut__sees(self->query, time, command) ||
+            !stored_type_matches(self->query, view.content_type, view.operation->content_type_size))
             continue;
         bool patched = self->values && view.operation->kind == WIRE_PATCH; /* what is at hand is not the value */
         status = machine_made(self->replica->versions, entry, command, &view, number, patched, &version);
@@ -233,7 +236,7 @@ uint64_t range__serve(struct replica *self, void *link, const struct wire_header
                           .left = query->limit == 0 ? UINT32_MAX : query->limit,
                           .internal = (header->flags & WIRE_FLAG_ADMIN) != 0,
                           .values = (query->flags & WIRE_QUERY_VALUES) != 0,
-                          .traces = (header->flags & WIRE_FLAG_TRACES) != 0,
+                          .flags = header->flags,
                           .restored = (query->flags & WIRE_QUERY_RESTORED) != 0};
     uint64_t last = 0, whole = machine_restored(self->machine)->cut;
     if (versions_whole_after(self->versions) > whole)

@@ -4,7 +4,7 @@
 
 #include "core/shard/host__.h"
 #include "core/shard/read_cut.h"
-#include "protocol/large.h"
+#include "protocol/stored_type.h"
 
 #define REPAIR_TRIES 3u             /* entries that one read may wait for */
 #define SKIPS_MIN    16u            /* keys that a listing skips between two looks at the clock */
@@ -36,14 +36,15 @@ static void reply_version(struct replica *self, void *link, const struct wire_he
             carried = (uint32_t)(query->length < rest ? query->length : rest);
         }
     }
-    serve__record(self, version, (header->flags & WIRE_FLAG_TRACES) != 0, carried, &record);
+    char scratch[WIRE_CONTENT_TYPE_BYTES_MAX];
+    size_t type_size = version->content_type_size;
+    const char *type = stored_type_shown(version->content_type, &type_size, header->flags, scratch);
+    serve__record(self, version, type_size, carried, &record);
     if (query->flags & WIRE_QUERY_NO_VALUE)
         record.flags &= (uint16_t)~WIRE_RECORD_VALUE;
     size_t plain = sizeof(record) + record.key_size + record.content_type_size + carried;
     const struct wire_header reply = serve__header(self->host, header->request_id, self->group, status, flags, plain);
-    const struct slice parts[3] = {{&record, sizeof(record)},
-                                   {version->key, version->key_size},
-                                   {version->content_type, record.content_type_size}};
+    const struct slice parts[3] = {{&record, sizeof(record)}, {version->key, version->key_size}, {type, type_size}};
     uint32_t start = 0;
     if (carried > 0)
         start = (uint32_t)((const uint8_t *)version->value - version->owner->data) + offset - version->value_from;
@@ -253,7 +254,8 @@ struct page {
     struct bytes body;
     uint32_t left;     /* records */
     uint64_t until_ns; /* monotonic */
-    bool with_values, traces, internal, more;
+    uint32_t flags;    /* of the request */
+    bool with_values, internal, more;
     enum sluice_status status;
     uint64_t damaged;        /* looking for the entry that can't be read: its revision */
     uint32_t skipped;        /* keys */
@@ -266,7 +268,7 @@ struct page {
 /* The listing from behind a key on. */
 static void page_rest(struct page *page, struct slice key)
 {
-    size_t head = sizeof(*page->query) + page->query->key_size;
+    size_t head = wire_query_bytes(page->query) - page->query->after_size;
     page->rest = calloc(1, wire_pad(head + key.size));
     if (page->rest == NULL) {
         page->status = SLUICE_MEMORY;
@@ -288,9 +290,53 @@ static bool page_visit(void *arg, const struct version *version)
         page->more = true;
         return false;
     }
-    page->status = serve__append(&page->body, page->replica, version, page->traces, page->with_values);
+    page->status = serve__append(&page->body, page->replica, version, page->flags, page->with_values);
     page->left = host__now(page->replica->host) < page->until_ns ? page->left - 1 : 0;
     return page->status == SLUICE_OK;
+}
+
+/* Ends the page with a version that the query hides, so that the client continues behind it. */
+static void page_end_hidden(struct page *page, const struct version *version)
+{
+    size_t at = page->body.size;
+    page->status = serve__append(&page->body, page->replica, version, 0, false);
+    if (page->status == SLUICE_OK)
+        ((struct wire_record *)(void *)(page->body.data + at))->flags |= WIRE_RECORD_HIDDEN;
+    page->more = true;
+}
+
+/* For a query with a cut or a label filter, whose walk has no values: only those of visible versions are read. */
+static bool sparse_visit(void *arg, const struct version *version)
+{
+    struct page *page = arg;
+    struct replica *replica = page->replica;
+    struct version whole;
+    bool seen = stored_type_matches(page->query, version->content_type, version->content_type_size);
+    if (!page->internal && wire_key_internal(version->key, version->key_size))
+        return true;
+    if (page->left == 0) {
+        page->more = true;
+        return false;
+    }
+    if (seen && (page->query->flags & WIRE_QUERY_CUT) != 0)
+        page->status = read_cut__sees_version(replica->versions, page->query, version, &seen);
+    if (page->status != SLUICE_OK)
+        return false;
+    if (!seen) {
+        if (++page->skipped < replica->host->options.scan_keys_max && host__now(replica->host) < page->until_ns)
+            return true;
+        page_end_hidden(page, version);
+        return false;
+    }
+    if (!page->with_values)
+        return page_visit(page, version);
+    page->status = versions_by_version(replica->versions, (struct slice){version->key, version->key_size},
+                                       version->version, true, &whole);
+    if (page->status != SLUICE_OK)
+        return false;
+    bool more = page_visit(page, &whole);
+    version_release(&whole);
+    return more;
 }
 
 /* A page with records ends early, as it does when it is full. An empty one cannot, since a client goes on from the last
@@ -319,7 +365,7 @@ static void yield(struct replica *self, void *link, const struct wire_header *he
                   enum sluice_status status, uint32_t tries)
 {
     struct wire_header resumed = *header;
-    resumed.body_size = (uint32_t)(sizeof(*rest) + rest->key_size + rest->after_size);
+    resumed.body_size = (uint32_t)wire_query_bytes(rest);
     if (status == SLUICE_AGAIN) {
         wait_for_value(self, link, &resumed, rest, tries);
         return;
@@ -382,7 +428,7 @@ static void serve_list(struct replica *self, void *link, const struct wire_heade
                         .left = query->limit == 0 ? UINT32_MAX : query->limit,
                         .until_ns = host__now(self->host) + HOST__PAGE_NS,
                         .with_values = (query->flags & WIRE_QUERY_VALUES) != 0,
-                        .traces = (header->flags & WIRE_FLAG_TRACES) != 0,
+                        .flags = header->flags,
                         .internal = (header->flags & WIRE_FLAG_ADMIN) != 0};
     struct versions_range range = {
         .prefix = {wire_query_key(query), query->key_size},
@@ -390,7 +436,7 @@ static void serve_list(struct replica *self, void *link, const struct wire_heade
         .after = {wire_query_after(query), query->after_size},
         .at = (query->flags & WIRE_QUERY_AT) ? query->at : UINT64_MAX,
         .tombstones = (query->flags & WIRE_QUERY_TOMBSTONES) != 0,
-        .values = page.with_values,
+        .values = page.with_values && query->filter_size == 0,
         .by_object_time = (query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0,
         .known = query->to,
         .skip_purged = (query->flags & WIRE_QUERY_SKIP_PURGED) != 0,
@@ -399,7 +445,12 @@ static void serve_list(struct replica *self, void *link, const struct wire_heade
     };
     versions_read_as(self->versions, &versions_patient);
     enum sluice_status status =
-        before_restored(self, query) ? SLUICE_GONE : versions_list(self->versions, &range, page_visit, &page);
+        before_restored(self, query)
+            ? SLUICE_GONE
+            : versions_list(self->versions, &range, query->filter_size > 0 ? sparse_visit : page_visit, &page);
+    if (status == SLUICE_OK)
+        status = page.status;
+    page.status = SLUICE_OK;
     versions_read_as(self->versions, NULL);
     versions_search_with(self->versions, NULL);
     /* A search holds the progress of one key, so the keys before that one must not be searched again. */
@@ -422,47 +473,6 @@ static void serve_range(struct replica *self, void *link, const struct wire_head
     uint64_t damaged = range__serve(self, link, header, query);
     if (damaged != 0 && !wait_for_repair(self, link, header, query, damaged, tries))
         leave_it(self, link, header, query, true);
-}
-
-/* Ends the page with a version that the cut hides, so that the client continues behind it. */
-static void page_end_hidden(struct page *page, const struct version *version)
-{
-    size_t at = page->body.size;
-    page->status = serve__append(&page->body, page->replica, version, false, false);
-    if (page->status == SLUICE_OK)
-        ((struct wire_record *)(void *)(page->body.data + at))->flags |= WIRE_RECORD_HIDDEN;
-    page->more = true;
-}
-
-/* For a walk without values: only those of visible versions are read. */
-static bool cut_visit(void *arg, const struct version *version)
-{
-    struct page *page = arg;
-    struct replica *replica = page->replica;
-    struct version whole;
-    bool seen = false;
-    if (page->left == 0) {
-        page->more = true;
-        return false;
-    }
-    page->status = read_cut__sees_version(replica->versions, page->query, version, &seen);
-    if (page->status != SLUICE_OK)
-        return false;
-    if (!seen) {
-        if (++page->skipped < replica->host->options.scan_keys_max && host__now(replica->host) < page->until_ns)
-            return true;
-        page_end_hidden(page, version);
-        return false;
-    }
-    if (!page->with_values)
-        return page_visit(page, version);
-    page->status = versions_by_version(replica->versions, (struct slice){version->key, version->key_size},
-                                       version->version, true, &whole);
-    if (page->status != SLUICE_OK)
-        return false;
-    bool more = page_visit(page, &whole);
-    version_release(&whole);
-    return more;
 }
 
 static enum sluice_status walk_history(struct replica *self, const struct wire_query *query, bool values,
@@ -489,12 +499,12 @@ static void serve_history(struct replica *self, void *link, const struct wire_he
                         .left = query->limit == 0 ? UINT32_MAX : query->limit,
                         .until_ns = host__now(self->host) + HOST__PAGE_NS,
                         .with_values = (query->flags & WIRE_QUERY_VALUES) != 0,
-                        .traces = (header->flags & WIRE_FLAG_TRACES) != 0,
+                        .flags = header->flags,
                         .internal = true};
     struct slice key = {wire_query_key(query), query->key_size};
     versions_read_as(self->versions, &versions_patient);
-    enum sluice_status status = (query->flags & WIRE_QUERY_CUT) != 0
-                                    ? walk_history(self, query, false, cut_visit, &page)
+    enum sluice_status status = (query->flags & WIRE_QUERY_CUT) != 0 || query->filter_size > 0
+                                    ? walk_history(self, query, false, sparse_visit, &page)
                                     : walk_history(self, query, page.with_values, page_visit, &page);
     if (status == SLUICE_OK)
         status = page.status;

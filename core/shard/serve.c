@@ -10,7 +10,7 @@
 #include "core/shard/idempotency.h"
 #include "core/shard/machine_runs.h"
 #include "core/versions/delta.h"
-#include "protocol/large.h"
+#include "protocol/stored_type.h"
 
 void serve__send(struct host *self, void *link, const struct wire_header *header, const struct slice *parts,
                  unsigned count, struct buf *payload, uint32_t offset, uint32_t size)
@@ -104,7 +104,7 @@ void serve__lost(struct replica *self, const struct host__pending *who)
     serve__send(self->host, who->link, &header, &part, 1, NULL, 0, 0);
 }
 
-void serve__record(const struct replica *self, const struct version *version, bool traces, uint32_t carried,
+void serve__record(const struct replica *self, const struct version *version, size_t type_size, uint32_t carried,
                    struct wire_record *record)
 {
     *record = (struct wire_record){
@@ -114,8 +114,7 @@ void serve__record(const struct replica *self, const struct version *version, bo
                        ((version->flags & VERSION_LATE) ? WIRE_RECORD_LATE : 0) |
                        (carried > 0 || (version->value != NULL && version->value_size == 0) ? WIRE_RECORD_VALUE : 0)),
         .key_size = (uint16_t)version->key_size,
-        .content_type_size = (uint16_t)(traces ? version->content_type_size
-                                               : wire_type_size(version->content_type, version->content_type_size)),
+        .content_type_size = (uint16_t)type_size,
         .value_size = version->value_size,
         .carried_size = carried,
         .shard = self->group,
@@ -134,12 +133,15 @@ void serve__record(const struct replica *self, const struct version *version, bo
 }
 
 enum sluice_status serve__append(struct bytes *out, const struct replica *self, const struct version *version,
-                                 bool traces, bool with_value)
+                                 uint32_t flags, bool with_value)
 {
     static const uint8_t padding[8];
     struct wire_record record;
     uint32_t carried = with_value && version->value != NULL ? version->value_size : 0;
-    serve__record(self, version, traces, carried, &record);
+    char scratch[WIRE_CONTENT_TYPE_BYTES_MAX];
+    size_t type_size = version->content_type_size;
+    const char *type = stored_type_shown(version->content_type, &type_size, flags, scratch);
+    serve__record(self, version, type_size, carried, &record);
     if (!with_value)
         record.flags &= (uint16_t)~WIRE_RECORD_VALUE;
     size_t plain = sizeof(record) + version->key_size + record.content_type_size + carried;
@@ -149,7 +151,7 @@ enum sluice_status serve__append(struct bytes *out, const struct replica *self, 
     if (status == SLUICE_OK)
         status = bytes_append(out, version->key, version->key_size);
     if (status == SLUICE_OK)
-        status = bytes_append(out, version->content_type, record.content_type_size);
+        status = bytes_append(out, type, record.content_type_size);
     if (status == SLUICE_OK && carried > 0)
         status = bytes_append(out, version->value, carried);
     if (status == SLUICE_OK)
@@ -177,7 +179,7 @@ static bool created(struct replica *self, const struct version *made, bool repla
 
 /* The versions that an entry made, as records. They are looked up: a replayed write's are in the past. */
 static enum sluice_status written_records(struct replica *self, const struct entry *entry,
-                                          const struct machine_outcome *outcome, bool traces, struct bytes *out)
+                                          const struct machine_outcome *outcome, uint32_t flags, struct bytes *out)
 {
     const struct wire_command *command = NULL;
     const char *why = NULL;
@@ -205,7 +207,7 @@ static enum sluice_status written_records(struct replica *self, const struct ent
         if (status != SLUICE_OK)
             return status;
         size_t at = out->size;
-        status = serve__append(out, self, &version, traces, false);
+        status = serve__append(out, self, &version, flags, false);
         if (status == SLUICE_OK && created(self, &version, outcome->replayed))
             ((struct wire_record *)(void *)(out->data + at))->flags |= WIRE_RECORD_CREATED;
         version_release(&version);
@@ -224,7 +226,7 @@ static enum sluice_status refusal_record(struct replica *self, const struct mach
                                     .operation = outcome->operation,
                                     .key = "",
                                     .content_type = ""};
-    return serve__append(out, self, &version, false, false);
+    return serve__append(out, self, &version, 0, false);
 }
 
 void serve__written(struct replica *self, const struct host__pending *who, const struct entry *entry,
@@ -240,7 +242,7 @@ void serve__written(struct replica *self, const struct host__pending *who, const
         const char *text = reply != NULL ? reply : outcome->detail;
         built = bytes_append(&body, text, strlen(text));
     } else if (status == SLUICE_OK) {
-        built = written_records(self, entry, outcome, who->traces, &body);
+        built = written_records(self, entry, outcome, who->flags, &body);
     } else if (outcome->version != 0) {
         flags |= WIRE_FLAG_RECORD;
         built = refusal_record(self, outcome, &body);
@@ -295,6 +297,9 @@ static const char *write_error(struct host *self, const struct wire_header *head
             return "keys below _sluice/ are the store's own";
         if ((view.operation->flags & WIRE_OBJECT_TIME) && view.operation->object_time == 0)
             return "an object time lies after 1970";
+        if (stored_type_may_have_labels(view.content_type, view.operation->content_type_size) &&
+            (why = stored_type_error(view.content_type, view.operation->content_type_size)) != NULL)
+            return why;
         if (view.operation->flags & WIRE_EXPIRED)
             return "only a shard's leader expires objects";
     }
@@ -459,10 +464,8 @@ static void serve_write(struct replica *self, void *link, const struct wire_head
     }
     clock__note_write(self, command);
     struct buf *copy = keep(self->host, body, header->body_size);
-    const struct host__pending who = {.link = link,
-                                      .request_id = header->request_id,
-                                      .type = WIRE_WRITE,
-                                      .traces = (header->flags & WIRE_FLAG_TRACES) != 0};
+    const struct host__pending who = {
+        .link = link, .request_id = header->request_id, .type = WIRE_WRITE, .flags = header->flags};
     if (copy != NULL && patch__concerns(self, command)) {
         serve_patch(self, copy, header, &who);
         return;

@@ -6,7 +6,7 @@
 #include "core/base/crc.h"
 #include "core/shard/patch__.h"
 #include "core/versions/delta.h"
-#include "protocol/large.h"
+#include "protocol/stored_type.h"
 
 #define CHAIN_MAX 64u /* where the pool has no bound of its own */
 /* A node's thread rebuilds a value in one go: so many bytes may pass through a codec for it. */
@@ -108,7 +108,7 @@ static bool settle_begin(const struct wire_operation_view *view, const struct wi
     out->delta.bytes = asked->bytes;
     out->delta.base = base->version;
     out->type = (struct slice){base->content_type, wire_type_size(base->content_type, base->content_type_size)};
-    out->trace = wire_trace(view->content_type, operation->content_type_size);
+    out->own = (struct slice){view->content_type, operation->content_type_size};
     out->carried = (struct slice){(const uint8_t *)view->value + sizeof(*asked), asked->bytes};
     bool fails = (operation->flags & WIRE_IF_ABSENT) != 0 ||
                  ((operation->flags & WIRE_IF_VERSION) != 0 && operation->if_version != base->version);
@@ -238,12 +238,26 @@ static enum sluice_status settle_coded(struct replica *self, struct host__patch 
 
 /* ---- The entry ---- */
 
+/* The object's content type, with the patch's trace context, and with the patch's labels if it has any. */
+static struct stored_type type_of(const struct settled *settled)
+{
+    const struct stored_type own = stored_type_read(settled->own.data, settled->own.size);
+    struct stored_type type = stored_type_read(settled->type.data, settled->type.size);
+    type.trace = own.trace;
+    if (own.labels != NULL) {
+        type.labels = own.labels;
+        type.labels_size = own.labels_size;
+    }
+    return type;
+}
+
 static size_t operation_bytes(const struct wire_operation *asked, const struct settled *settled)
 {
-    return asked->kind == WIRE_PATCH
-               ? wire_operation_bytes(asked->key_size, wire_traced_size(settled->type.size, settled->trace),
-                                      sizeof(settled->delta) + settled->carried.size)
-               : asked->size;
+    if (asked->kind != WIRE_PATCH)
+        return asked->size;
+    const struct stored_type type = type_of(settled);
+    return wire_operation_bytes(asked->key_size, stored_type_size(&type),
+                                sizeof(settled->delta) + settled->carried.size);
 }
 
 /* One operation as the log has it. */
@@ -254,7 +268,8 @@ static void write_operation(uint8_t *at, const struct wire_operation_view *view,
         memcpy(at, view->operation, head.size);
         return;
     }
-    size_t type_size = wire_traced_size(settled->type.size, settled->trace);
+    const struct stored_type type = type_of(settled);
+    size_t type_size = stored_type_size(&type);
     head.size = (uint32_t)operation_bytes(view->operation, settled);
     head.content_type_size = (uint16_t)type_size;
     head.value_size = (uint32_t)(sizeof(settled->delta) + settled->carried.size);
@@ -263,7 +278,7 @@ static void write_operation(uint8_t *at, const struct wire_operation_view *view,
     memset(at + head.size - 8, 0, 8);
     memcpy(at, &head, sizeof(head));
     memcpy(words, view->key, head.key_size);
-    wire_traced_put(words + head.key_size, settled->type.data, settled->type.size, settled->trace);
+    stored_type_put(&type, words + head.key_size);
     memcpy(value, &settled->delta, sizeof(settled->delta));
     if (settled->carried.size > 0)
         memcpy(value + sizeof(settled->delta), settled->carried.data, settled->carried.size);

@@ -34,7 +34,7 @@ static void reply(const struct replica *self, void *link, const struct wire_head
 {
     struct bytes body = {0};
     /* It has been dispatched; what can fail is telling so. */
-    enum sluice_status status = serve__append(&body, self, event, (header->flags & WIRE_FLAG_TRACES) != 0, false);
+    enum sluice_status status = serve__append(&body, self, event, header->flags, false);
     if (status == SLUICE_OK)
         host_reply(self->host, link, header, SLUICE_OK, WIRE_FLAG_DELIVERED, body.data, body.size);
     else

@@ -8,7 +8,7 @@
 #include "core/shard/missed.h"
 #include "core/shard/purged.h"
 #include "core/shard/unfinished.h"
-#include "protocol/large.h"
+#include "protocol/stored_type.h"
 
 #define READER_BATCH_BYTES     (128u << 10)
 #define READER_ENTRIES_MAX     256u /* a round reads at most so many entries for one reader */
@@ -90,6 +90,14 @@ static bool offer(struct host__reader *feed, const struct version *version, cons
     return true;
 }
 
+static bool labels_wanted(const struct sluice_filter *filter, const struct version *version)
+{
+    if (filter->labels_size == 0 || (version->flags & VERSION_TOMBSTONE) != 0)
+        return true;
+    const struct stored_type parts = stored_type_read(version->content_type, version->content_type_size);
+    return sluice_labels_match(filter->labels, filter->labels_size, parts.labels, parts.labels_size);
+}
+
 /* Hands one version to the sink; false when a feed is full. */
 static bool deliver(struct host__reader *reader, const struct wire_command *command, const struct version *version,
                     struct bytes *body)
@@ -102,10 +110,11 @@ static bool deliver(struct host__reader *reader, const struct wire_command *comm
     }
     uint64_t size = large_value_size(version->content_type, version->content_type_size, version->value_size);
     if (!sluice_filter_wants(&reader->filter, (version->flags & VERSION_TOMBSTONE) != 0, size, version->content_type,
-                             version->content_type_size))
+                             version->content_type_size) ||
+        !labels_wanted(&reader->filter, version))
         return true;
     bool with_value = reader->values && version->value_size <= READER_VALUE_BYTES_MAX;
-    if (serve__append(body, replica, version, reader->traces, with_value) != SLUICE_OK) {
+    if (serve__append(body, replica, version, reader->flags, with_value) != SLUICE_OK) {
         /* Out of memory: the client resumes from its cursor. */
         body->size = 0;
         return false;
@@ -390,6 +399,7 @@ static void reader_free(struct host__reader *reader)
     versions_fetch_release(reader->fetch);
     pattern_destroy(reader->pattern);
     free((char *)reader->filter.content_type);
+    free((char *)reader->filter.labels);
     free(reader->unfinished);
     free(reader);
 }
@@ -470,8 +480,10 @@ static enum sluice_status take_filter(struct host__reader *reader, const struct 
             return SLUICE_MEMORY;
         filter.content_type_size = strlen(filter.content_type);
     }
+    if (filter.labels != NULL)
+        filter.labels = strndup(filter.labels, filter.labels_size);
     reader->filter = filter;
-    return SLUICE_OK;
+    return filter.labels_size > 0 && filter.labels == NULL ? SLUICE_MEMORY : SLUICE_OK;
 }
 
 void watch__start(struct replica *self, void *link, const struct wire_header *header, const struct wire_query *query)
@@ -492,7 +504,7 @@ void watch__start(struct replica *self, void *link, const struct wire_header *he
     reader->link = link;
     reader->request_id = header->request_id;
     reader->values = (query->flags & WIRE_QUERY_VALUES) != 0;
-    reader->traces = (header->flags & WIRE_FLAG_TRACES) != 0;
+    reader->flags = header->flags;
     reader->admin = (header->flags & WIRE_FLAG_ADMIN) != 0;
     reader->progress_every_ns = progress_every(host, query->limit);
     uint64_t applied = versions_applied(self->versions, NULL);

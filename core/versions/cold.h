@@ -189,7 +189,7 @@ uint32_t cold__fact_crc(struct slice name, const void *value, size_t value_size)
 struct cold_found {
     uint64_t number;
     struct cold_record record;
-    char type[UINT8_MAX];
+    char type[WIRE_STORED_TYPE_BYTES_MAX];
 };
 /* NOT_FOUND also for what may not be seen. */
 enum sluice_status cold__find(const struct cold *self, uint32_t group, struct slice key, uint64_t version,

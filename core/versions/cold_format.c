@@ -194,7 +194,7 @@ enum sluice_status cold__record_read(const void *key, size_t key_size, const voi
         return SLUICE_CORRUPT;
     memcpy(out, value, sizeof(*out));
     *type = (const char *)value + sizeof(*out);
-    if (out->type_size > UINT8_MAX || value_size != sizeof(*out) + out->type_size)
+    if (out->type_size > WIRE_STORED_TYPE_BYTES_MAX || value_size != sizeof(*out) + out->type_size)
         return SLUICE_CORRUPT;
     if (out->crc != cold__record_crc(out, *type, key, key_size))
         return SLUICE_CORRUPT;

@@ -209,10 +209,11 @@ static void version_add(struct hot *self, struct hot_object *object, const struc
         .value_offset = offset_in(body, made->value, delta_held(made->flags, made->value, made->value_size)),
         .value_size = made->value_size,
         .key_offset = offset_in(body, made->key, made->key_size),
-        .type_offset = offset_in(body, made->content_type, made->content_type_size),
+        .type_offset = offset_in(body, made->content_type, made->content_type_size) & HOT_TYPE_OFFSET_MAX,
+        .type_size_high = made->content_type_size >> 8 & 31,
         .operation = made->operation & HOT_OPERATION_MAX,
         .ahead = version_ahead_class(made->flags) & (VERSIONS_AHEAD_CLASSES - 1),
-        .type_size = (uint8_t)made->content_type_size,
+        .type_size_low = (uint8_t)made->content_type_size,
         .flags = (uint8_t)made->flags,
         .charge = charge,
     };
@@ -346,7 +347,7 @@ void hot_know(struct hot *self, struct slice key, uint64_t number, const struct 
     if (table_find(self, hash, key) != NULL)
         return;
     struct hot_version bare = *version;
-    bare.charge = (uint32_t)(sizeof(places) + key.size + version->type_size);
+    bare.charge = (uint32_t)(sizeof(places) + key.size + hot_type_size(version));
     bare.body = buf_create(bare.charge);
     struct hot_object *object = bare.body == NULL ? NULL : object_create(self, hash, key);
     if (object == NULL) {
@@ -355,10 +356,10 @@ void hot_know(struct hot *self, struct slice key, uint64_t number, const struct 
     }
     bare.flags |= HOT_BARE;
     bare.key_offset = sizeof(places);
-    bare.type_offset = (uint32_t)(sizeof(places) + key.size);
+    bare.type_offset = (sizeof(places) + key.size) & HOT_TYPE_OFFSET_MAX;
     memcpy(bare.body->data, &places, sizeof(places));
     memcpy(bare.body->data + bare.key_offset, key.data, key.size);
-    memcpy(bare.body->data + bare.type_offset, type, version->type_size);
+    memcpy(bare.body->data + bare.type_offset, type, hot_type_size(version));
     version_place(self, object, number, &bare);
     self->fruitless = 0;
 }
@@ -372,7 +373,8 @@ void hot_dress(struct hot *self, struct hot_object *object, const struct version
     bare->value_offset =
         offset_in(version->owner, version->value, delta_held(version->flags, version->value, version->value_size));
     bare->key_offset = offset_in(version->owner, version->key, version->key_size);
-    bare->type_offset = offset_in(version->owner, version->content_type, version->content_type_size);
+    bare->type_offset =
+        offset_in(version->owner, version->content_type, version->content_type_size) & HOT_TYPE_OFFSET_MAX;
     bare->flags = (uint8_t)version->flags;
     bare->charge = version->owner->size;
     self->bytes += bare->charge;
@@ -410,7 +412,7 @@ void hot_view_of(const struct hot_object *object, const struct hot_version *vers
         .content_type = (const char *)body + version->type_offset,
         .value = with_value && !(version->flags & HOT_BARE) ? body + version->value_offset : NULL,
         .key_size = object->key_size,
-        .content_type_size = version->type_size,
+        .content_type_size = hot_type_size(version),
         .value_size = version->value_size,
         .flags = hot_flags(version),
         .version = number,

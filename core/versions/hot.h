@@ -39,17 +39,25 @@ struct hot_version {
     struct buf *body; /* one reference */
     uint32_t value_offset, value_size;
     uint32_t key_offset;
-    uint32_t type_offset;
+    uint32_t type_offset : 27;
+    uint32_t type_size_high : 5; /* see hot_type_size */
     uint16_t operation : 10;
     uint16_t ahead : 6; /* the VERSION_AHEAD bits, for which `flags` has no room */
-    uint8_t type_size;
+    uint8_t type_size_low;
     uint8_t flags;
     uint32_t charge; /* bytes accounted for this version's part of the body */
     /* On the object clock: the subtrees, as distances to their roots' numbers; 0: none. */
     int32_t earlier, later;
 };
 _Static_assert(sizeof(struct hot_version) == 64, "a binary search by time touches one cache line a step");
-#define HOT_OPERATION_MAX 1023u
+#define HOT_OPERATION_MAX   1023u
+#define HOT_TYPE_OFFSET_MAX ((1u << 27) - 1)
+_Static_assert(ENTRY_BODY_BYTES_MAX <= HOT_TYPE_OFFSET_MAX, "a content type lies within an entry's body");
+
+static inline uint32_t hot_type_size(const struct hot_version *version)
+{
+    return (uint32_t)version->type_size_high << 8 | version->type_size_low;
+}
 
 /* Its VERSION_… flags. */
 static inline uint32_t hot_flags(const struct hot_version *version)

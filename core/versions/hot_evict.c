@@ -21,7 +21,7 @@ void hot__version_own(struct hot *self, struct hot_version *version, uint32_t ke
 {
     const uint8_t *body = version->body->data;
     uint32_t held = delta_held(version->flags, body + version->value_offset, version->value_size);
-    uint32_t size = key_size + version->type_size + held;
+    uint32_t size = key_size + hot_type_size(version) + held;
     struct buf *own = version->body->size / 2 < size ? NULL : buf_create(size);
     if (own == NULL) {
         self->bytes += version->body->size - version->charge;
@@ -29,11 +29,11 @@ void hot__version_own(struct hot *self, struct hot_version *version, uint32_t ke
         return;
     }
     memcpy(own->data, body + version->key_offset, key_size);
-    memcpy(own->data + key_size, body + version->type_offset, version->type_size);
-    memcpy(own->data + key_size + version->type_size, body + version->value_offset, held);
+    memcpy(own->data + key_size, body + version->type_offset, hot_type_size(version));
+    memcpy(own->data + key_size + hot_type_size(version), body + version->value_offset, held);
     version->key_offset = 0;
-    version->type_offset = key_size;
-    version->value_offset = key_size + version->type_size;
+    version->type_offset = key_size & HOT_TYPE_OFFSET_MAX;
+    version->value_offset = key_size + hot_type_size(version);
     buf_unref(version->body);
     version->body = own;
     version->flags |= HOT_COPIED;
@@ -46,7 +46,7 @@ void hot__version_own(struct hot *self, struct hot_version *version, uint32_t ke
 static bool version_bare(struct hot *self, struct hot_version *version, uint32_t key_size)
 {
     struct hot_bare places = {0};
-    uint32_t size = (uint32_t)sizeof(places) + key_size + version->type_size;
+    uint32_t size = (uint32_t)sizeof(places) + key_size + hot_type_size(version);
     struct buf *bare = version->flags & HOT_BARE || version->charge / 2 < size ? NULL : buf_create(size);
     if (bare == NULL)
         return false;
@@ -55,11 +55,11 @@ static bool version_bare(struct hot *self, struct hot_version *version, uint32_t
     const uint8_t *body = version->body->data;
     memcpy(bare->data, &places, sizeof(places));
     memcpy(bare->data + sizeof(places), body + version->key_offset, key_size);
-    memcpy(bare->data + sizeof(places) + key_size, body + version->type_offset, version->type_size);
+    memcpy(bare->data + sizeof(places) + key_size, body + version->type_offset, hot_type_size(version));
     hot__version_drop(self, version);
     version->body = bare;
     version->key_offset = sizeof(places);
-    version->type_offset = (uint32_t)sizeof(places) + key_size;
+    version->type_offset = (sizeof(places) + key_size) & HOT_TYPE_OFFSET_MAX;
     version->flags = (uint8_t)((version->flags & ~HOT_FLAGS) | HOT_BARE);
     version->charge = size;
     self->bytes += size;

@@ -157,7 +157,7 @@ static bool fits(const struct versions *self, const struct entry *entry, const s
         ok = made[i].key_size > 0 && made[i].key_size <= KEY_BYTES_MAX &&
              memchr(made[i].key, 0, made[i].key_size) == NULL && made[i].version > 0 &&
              made[i].revision == entry->index && version_time_fits(made[i].flags, made[i].time, entry->time) &&
-             made[i].content_type_size <= UINT8_MAX;
+             made[i].content_type_size <= WIRE_STORED_TYPE_BYTES_MAX;
     return ok;
 }
 

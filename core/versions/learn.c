@@ -67,7 +67,8 @@ static void know(struct versions *self, struct slice key, const struct cold_foun
         .value_size = record->value_size,
         .operation = record->operation & HOT_OPERATION_MAX,
         .ahead = version_ahead_class(record->flags) & (VERSIONS_AHEAD_CLASSES - 1),
-        .type_size = (uint8_t)record->type_size,
+        .type_size_high = record->type_size >> 8 & 31,
+        .type_size_low = (uint8_t)record->type_size,
         .flags = (uint8_t)record->flags,
     };
     const struct hot_bare places = {.key_offset = record->key_offset, .type_offset = record->type_offset};
@@ -94,7 +95,7 @@ void versions_learn(struct versions *self, struct slice *keys, uint32_t count)
 {
     if (self->stored == NULL || self->hot.all_keys || count < KEYS_MIN)
         return;
-    struct cold_found *found = memory__allocate(KEYS_MAX * sizeof(*found));
+    struct cold_found *found = memory__allocate((count < KEYS_MAX ? count : KEYS_MAX) * sizeof(*found));
     if (found == NULL)
         return;
     count = sort_unique(keys, count);

@@ -31,7 +31,7 @@ static enum sluice_status fetch(struct versions *self, const struct hot_object *
         .value_offset = bare->value_offset,
         .key_offset = places.key_offset,
         .type_offset = places.type_offset,
-        .type_size = bare->type_size,
+        .type_size = hot_type_size(bare),
     };
     return cold__version(self->cold, self->group, key, number, &record, NULL, true, out);
 }

@@ -33,11 +33,10 @@ enum field {
 #define MASK_TYPE   (1u << FIELDS)
 #define MASK_FIELDS (MASK_TYPE - 1)
 
-#define PACKED_BYTES_MAX (1 + (1 + FIELDS) * VARINT_BYTES_MAX + UINT8_MAX)
+#define PACKED_BYTES_MAX (1 + (1 + FIELDS) * VARINT_BYTES_MAX + WIRE_STORED_TYPE_BYTES_MAX)
 #define SPARED_MAX       64u /* pages that the clock passes over for one record, since writes wait meanwhile */
 #define GROWTH_BYTES     64u
 #define PAGE_COST        40u /* what malloc and the table's buckets keep beside a page, roughly */
-_Static_assert(UINT16_MAX >= RECORDS_PER_PAGE * PACKED_BYTES_MAX, "places in a page have 16 bits");
 _Static_assert(256 % RECORDS_PER_PAGE == 0 && RECORDS_PER_PAGE <= UINT8_MAX, "a slot is part of a name's last byte");
 
 struct page {
@@ -45,8 +44,9 @@ struct page {
     LIST_ENTRY(page) in_group;
     uint8_t *packed;
     struct cold_record last; /* what the next one is a difference from, with … */
-    uint16_t mask, type_at;  /* … its mask, and the place of its content type */
-    uint16_t size;
+    uint32_t type_at;        /* … the place of its content type, and its mask */
+    uint32_t size;
+    uint16_t mask;
     uint8_t first, kept, end; /* slots [first, end) are packed; those below `kept` are forgotten */
     bool referenced;
     uint8_t name[]; /* of the record in slot 0 */
@@ -126,7 +126,7 @@ static size_t pack(struct page *page, const struct cold_record *record, const ch
         at += varint_write((difference << 1) ^ -(difference >> 63), at);
     }
     if (mask & MASK_TYPE) {
-        page->type_at = (uint16_t)(page->size + (at - out));
+        page->type_at = (uint32_t)(page->size + (at - out));
         at = mempcpy(at, type, record->type_size);
     }
     page->last = *record;
@@ -250,7 +250,7 @@ static void page_append(struct records *self, struct page *page, const struct co
         self->bytes += room - room_for(page->size);
     }
     memcpy(page->packed + page->size, packed, size);
-    page->size = (uint16_t)(page->size + size);
+    page->size = (uint32_t)(page->size + size);
     page->end++;
     page->referenced = page->end < RECORDS_PER_PAGE; /* a full one stays for its readers alone */
 }
@@ -314,7 +314,7 @@ bool records_get(struct records *self, struct slice name, struct cold_found *out
 void records_put(struct records *self, struct slice name, const struct cold_record *record, const char *type)
 {
     struct place place;
-    ASSERT(record->type_size <= UINT8_MAX);
+    ASSERT(record->type_size <= WIRE_STORED_TYPE_BYTES_MAX);
     locate(self, name, &place);
     pthread_mutex_lock(&self->mutex);
     struct page *page = page_find(self, &place);

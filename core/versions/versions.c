@@ -128,7 +128,7 @@ static enum sluice_status check_apply(const struct versions *self, const struct 
     for (uint32_t i = 0; i < made_count; i++) {
         ASSERT(made[i].revision == entry->index && made[i].operation <= HOT_OPERATION_MAX);
         ASSERT(version_time_fits(made[i].flags, made[i].time, entry->time));
-        ASSERT(made[i].version > 0 && made[i].content_type_size <= UINT8_MAX);
+        ASSERT(made[i].version > 0 && made[i].content_type_size <= WIRE_STORED_TYPE_BYTES_MAX);
         ASSERT((made[i].flags & ~VERSION_FLAGS) == 0);
     }
     for (uint32_t i = 0; i < fact_count; i++)

@@ -82,6 +82,25 @@ static uint64_t number_of(const struct sluice_object *object)
     return sim_meaning(object->data, object->data_size);
 }
 
+/* Every third write has a label, whose length follows from the write's number. Returns the size. */
+static size_t labels_of(uint64_t number, char out[SLUICE_LABELS_BYTES_MAX])
+{
+    return number % 3 != 0 ? 0
+                           : (size_t)snprintf(out, SLUICE_LABELS_BYTES_MAX, "n=%0*llu\n", (int)(number * 37 % 1000),
+                                              (unsigned long long)number);
+}
+
+/* A write's response has its own labels. Any other version has none, or those of some write, which a patch has kept. */
+static void check_labels(const struct sim_operation *now, const struct sluice_object *object, bool written)
+{
+    char expected[SLUICE_LABELS_BYTES_MAX];
+    size_t size = written && now->kind != SIM_DELETE ? labels_of(now->value, expected) : 0;
+    if (size == 0 && object->labels_size > 2)
+        size = labels_of(strtoull(object->labels + 2, NULL, 10), expected);
+    if (size != object->labels_size || (size > 0 && memcmp(expected, object->labels, size) != 0))
+        sim_fail("version %llu of key %u has the wrong labels", (unsigned long long)object->version, now->key);
+}
+
 static void take_object(struct sim_operation *now, const struct sluice_object *object)
 {
     now->version = object->version;
@@ -111,6 +130,7 @@ static void done(void *arg, const struct sluice_answer *answer)
     case SLUICE_OK:
         if (answer->object_count != (user->pair == NULL ? 1 : 2))
             sim_fail("user %u was answered with %zu objects", user->id, answer->object_count);
+        check_labels(now, &answer->objects[0], writes);
         take_object(now, &answer->objects[0]);
         if (user->pair != NULL)
             take_object(user->pair, &answer->objects[1]);
@@ -153,7 +173,7 @@ static void done(void *arg, const struct sluice_answer *answer)
 
 /* The texts that an operation of libsluice borrows. */
 struct texts {
-    char key[16], value[SIM_TEXT_BYTES];
+    char key[16], value[SIM_TEXT_BYTES], labels[SLUICE_LABELS_BYTES_MAX];
 };
 
 static struct sluice_operation operation_of(const struct sim_operation *now, struct texts *texts)
@@ -174,6 +194,8 @@ static struct sluice_operation operation_of(const struct sim_operation *now, str
         .if_absent = now->kind == SIM_PUT_ABSENT,
         .has_object_time = now->object_time != 0,
         .object_time_ns = now->object_time,
+        .labels = texts->labels,
+        .labels_size = now->kind == SIM_DELETE ? 0 : labels_of(now->value, texts->labels),
     };
 }
 

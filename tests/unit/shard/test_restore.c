@@ -141,7 +141,7 @@ static const char *range(const char *prefix, uint64_t from, uint64_t to, uint16_
             operation = view.record->operation;
         }
         query.from = link.header.after;
-        query.operation = last == query.from ? operation + 1 : 0;
+        query.operation = last == query.from ? (uint16_t)(operation + 1) : 0;
     } while ((link.header.flags & WIRE_FLAG_MORE) != 0);
     return text;
 }

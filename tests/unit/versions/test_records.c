@@ -56,7 +56,7 @@ Test(records, any_record_comes_back_as_it_was_put)
         /* Rows in which next to nothing changes, a little, and everything. */
         for (uint64_t changes = random_below(&random, 2u << (i / 300 % 8)); changes > 0; changes--)
             ((uint8_t *)&next.record)[random_below(&random, sizeof(next.record))] = (uint8_t)random_below(&random, 256);
-        next.record.type_size &= random_below(&random, 50) == 0 ? 0 : UINT8_MAX;
+        next.record.type_size &= random_below(&random, 50) == 0 ? 0 : 1023;
         next.type[random_below(&random, sizeof(next.type))] = (char)random_below(&random, 2);
         put[i] = next;
         records_put(records, name_of(1, "a", i), &next.record, next.type);
