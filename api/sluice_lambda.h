@@ -79,6 +79,8 @@ struct sluice_event {
     /* For the callback of on_all: one for each prefix, with version 0 if it did not come in time. */
     const struct sluice_lambda_object *inputs;
     uint64_t input_count;
+    /* The labels of `object`: a `name=value` line for each, sorted by name, and a NUL. "" if it has none. */
+    const char *labels;
 };
 
 struct sluice_context; /* one run; valid until the callback returns, on its thread alone */
@@ -144,6 +146,7 @@ typedef int (*sluice_delta_function)(struct sluice_context *context, const struc
 #define SLUICE_LAMBDA_IF_ABSENT  1u
 #define SLUICE_LAMBDA_IF_PRESENT 2u
 #define SLUICE_LAMBDA_REMOVE     4u
+#define SLUICE_LAMBDA_TRIGGER    8u /* an event of a trigger pool, without conditions */
 /* Patch formats. */
 #define SLUICE_LAMBDA_APPEND 1u
 #define SLUICE_LAMBDA_MERGE  2u /* JSON merge patch */
@@ -160,6 +163,9 @@ struct sluice_lambda_write {
     uint64_t if_version;      /* the object's latest version must be this one */
     uint32_t flags;
     uint32_t patch; /* the value is a patch in this format */
+    /* `name=value` lines, such as an event's labels. A patch without labels keeps the object's, and one with labels
+     * replaces them all. */
+    const char *labels;
 };
 
 /* What a resource's loader is given, and what it returns. A field beyond `size` does not exist in that store. */

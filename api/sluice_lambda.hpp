@@ -337,6 +337,8 @@ class event : public object
             origin_object_ns_ = raw.origin_object_time_ns;
             hops_ = raw.hops;
         }
+        if (raw.size > offsetof(sluice_event, labels) && raw.labels != nullptr)
+            labels_ = raw.labels;
     }
     /* 1, and more when an earlier run failed. */
     unsigned attempt() const { return attempt_; }
@@ -348,11 +350,23 @@ class event : public object
     instant origin_time() const { return instant(std::chrono::nanoseconds(origin_ns_)); }
     instant origin_object_time() const { return instant(std::chrono::nanoseconds(origin_object_ns_)); }
     uint64_t hops() const { return hops_; }
+    /* All labels, as `name=value` lines, and the value of one. Both are valid until the closure returns. */
+    std::string_view labels() const { return labels_; }
+    std::optional<std::string_view> label(std::string_view name) const
+    {
+        for (std::string_view rest = labels_; !rest.empty();) {
+            const std::string_view line = rest.substr(0, rest.find('\n'));
+            if (line.find('=') == name.size() && line.substr(0, name.size()) == name)
+                return line.substr(name.size() + 1);
+            rest.remove_prefix(std::min(line.size() + 1, rest.size()));
+        }
+        return std::nullopt;
+    }
 
   private:
     uint64_t origin_ns_ = 0, origin_object_ns_ = 0, hops_ = 0;
     unsigned attempt_;
-    std::string_view traceparent_, run_traceparent_;
+    std::string_view traceparent_, run_traceparent_, labels_;
 };
 
 /* The events of one run, oldest first, for a closure that takes them instead of one event. The manifest's `batch` says
@@ -640,10 +654,26 @@ class options
     options &event_time(instant time) { return raw_.object_time_ns = detail::ns_of(time), *this; }
     options &if_version(uint64_t version) { return raw_.if_version = version, *this; }
     options &if_absent() { return raw_.flags |= SLUICE_LAMBDA_IF_ABSENT, *this; }
-    const sluice_lambda_write &raw() const { return raw_; }
+    /* Adds one label, or all of an event's. */
+    options &label(std::string_view name, std::string_view value)
+    {
+        const std::string line = std::string(name) + '=' + std::string(value);
+        if (line.find('=') != name.size() || line.find('\n') != line.npos || line.find('\0') != line.npos)
+            throw error(SLUICE_LAMBDA_INVALID, "a label has no control characters, and its name no '='");
+        return labels_ += line + '\n', *this;
+    }
+    options &labels_of(const event &source) { return labels_ += source.labels(), *this; }
+    /* Borrows the labels. */
+    sluice_lambda_write raw() const
+    {
+        sluice_lambda_write raw = raw_;
+        raw.labels = labels_.empty() ? nullptr : labels_.c_str();
+        return raw;
+    }
 
   private:
     sluice_lambda_write raw_{};
+    std::string labels_;
 };
 
 /* The lambda's durable state; see state_get in sluice_lambda.h. Values are bytes, or have a codec:
@@ -876,6 +906,14 @@ class context
     template <class T> void trigger(const std::string &key, const T &value, const char *content_type = nullptr)
     {
         write(host_->trigger, "trigger", key, value, content_type);
+    }
+    /* The same with labels or an event time. */
+    template <class T>
+    void trigger(const std::string &key, const T &value, const options &with, const char *content_type = nullptr)
+    {
+        sluice_lambda_write raw = with.raw();
+        raw.flags |= SLUICE_LAMBDA_TRIGGER;
+        write(writer(raw), "trigger", key, value, content_type);
     }
 
     /* One line of the lambda's log: texts and numbers, side by side. */

@@ -9,6 +9,7 @@
 
 #include "core/lambda/delivery__.h"
 #include "core/lambda/values__.h"
+#include "protocol/stored_type.h"
 
 /* May it be one of several events of a run of `lambda`? */
 static bool may_join(const struct lambda__event *event, const struct lambda *lambda)
@@ -56,6 +57,7 @@ static char *member_fill(struct lambda__member *self, const struct lambda__event
     self->view.attempt = 1;
     self->view.object.key = memcpy(text, event->text, text_size(event));
     self->view.object.content_type = text + event->key_size + 1;
+    self->view.labels = stored_type_labels(self->view.object.content_type, event->content_type_size);
     self->owner = event->owner == NULL ? NULL : buf_ref(event->owner);
     self->content_type_size = event->content_type_size;
     text += text_size(event);

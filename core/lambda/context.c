@@ -12,6 +12,7 @@
 #include "core/lambda/query__.h"
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/values__.h"
+#include "protocol/stored_type.h"
 #include "protocol/wire.h"
 
 int lambda__code_of(enum sluice_status status)
@@ -353,7 +354,32 @@ static bool options_good(const struct lambda__effect *effect)
            (!effect->trigger || (effect->codec == 0 && (effect->flags & conditions) == 0));
 }
 
-int lambda__effect_add(struct sluice_context *self, const struct lambda__effect *given)
+/* The content type with its labels and a NUL, in the outbox. NULL: no memory. */
+static char *labeled_type(struct lambda__outbox *outbox, const struct stored_type *type, size_t *size)
+{
+    *size = stored_type_size(type);
+    char *field = lambda__arena_take(&outbox->arena, *size + 1);
+    if (field != NULL) {
+        stored_type_put(type, field);
+        field[*size] = '\0';
+    }
+    return field;
+}
+
+static bool labels_good(struct sluice_context *self, const struct lambda__effect *given, const struct stored_type *type)
+{
+    struct sluice_labels checked;
+    const char *why =
+        given->remove ? "a remove carries no labels" : sluice_labels_read(type->labels, type->labels_size, &checked);
+    /* A sandboxed process has no host: its node checks the effect again. */
+    if (why == NULL && self->host != NULL && atomic_load(&self->host->level) < WIRE_LABELS_LEVEL)
+        why = STORED_TYPE_LEVEL_ERROR;
+    if (why != NULL)
+        snprintf(self->error, sizeof(self->error), "write %.200s: %s", given->key, why);
+    return why == NULL;
+}
+
+int lambda__effect_add(struct sluice_context *self, const struct lambda__effect *given, const char *labels)
 {
     struct lambda__outbox *outbox = &self->outbox;
     const char *key = given->key, *content_type = given->content_type;
@@ -377,12 +403,19 @@ int lambda__effect_add(struct sluice_context *self, const struct lambda__effect 
     type_size = strlen(content_type);
     if (type_size > WIRE_CONTENT_TYPE_BYTES_MAX || outbox->count == LAMBDA_EFFECTS_MAX)
         return SLUICE_LAMBDA_INVALID;
+    const struct stored_type type = {.type = content_type,
+                                     .type_size = type_size,
+                                     .labels = labels,
+                                     .labels_size = labels != NULL && labels[0] != '\0' ? strlen(labels) : 0};
+    if (type.labels_size > 0 && !labels_good(self, given, &type))
+        return SLUICE_LAMBDA_INVALID;
     if (outbox->arena.bytes + given->value_size > LAMBDA_RUN_BYTES_MAX)
         return SLUICE_LAMBDA_MEMORY;
 
     struct lambda__effect *effect = lambda__arena_take(&outbox->arena, sizeof(*effect));
     char *own_key = lambda__arena_text(&outbox->arena, key, key_size);
-    char *own_type = lambda__arena_text(&outbox->arena, content_type, type_size);
+    char *own_type = type.labels_size > 0 ? labeled_type(outbox, &type, &type_size)
+                                          : lambda__arena_text(&outbox->arena, content_type, type_size);
     struct lambda__value *shared = lambda__value_for_effect(self, given->value, given->value_size);
     void *own_value = shared != NULL ? shared->buf->data : lambda__arena_take(&outbox->arena, given->value_size);
     if (effect == NULL || own_key == NULL || own_type == NULL || own_value == NULL)
@@ -412,20 +445,23 @@ static int context_put(struct sluice_context *self, const char *key, const void 
                        const char *content_type)
 {
     return lambda__effect_add(
-        self, &(struct lambda__effect){.key = key, .value = value, .value_size = size, .content_type = content_type});
+        self, &(struct lambda__effect){.key = key, .value = value, .value_size = size, .content_type = content_type},
+        NULL);
 }
 
 static int context_remove(struct sluice_context *self, const char *key)
 {
-    return lambda__effect_add(self, &(struct lambda__effect){.key = key, .remove = true});
+    return lambda__effect_add(self, &(struct lambda__effect){.key = key, .remove = true}, NULL);
 }
 
 static int context_trigger(struct sluice_context *self, const char *key, const void *value, uint64_t size,
                            const char *content_type)
 {
     return lambda__effect_add(
-        self, &(struct lambda__effect){
-                  .key = key, .value = value, .value_size = size, .content_type = content_type, .trigger = true});
+        self,
+        &(struct lambda__effect){
+            .key = key, .value = value, .value_size = size, .content_type = content_type, .trigger = true},
+        NULL);
 }
 
 static int context_write(struct sluice_context *self, const struct sluice_lambda_write *write)
@@ -433,7 +469,8 @@ static int context_write(struct sluice_context *self, const struct sluice_lambda
     _Static_assert(SLUICE_LAMBDA_APPEND == WIRE_CODEC_APPEND && SLUICE_LAMBDA_MERGE == WIRE_CODEC_MERGE &&
                        SLUICE_LAMBDA_ZSTD == WIRE_CODEC_ZSTD && SLUICE_LAMBDA_CUSTOM == WIRE_CODEC_LAMBDA,
                    "the same numbers");
-    const uint32_t known = SLUICE_LAMBDA_IF_ABSENT | SLUICE_LAMBDA_IF_PRESENT | SLUICE_LAMBDA_REMOVE;
+    const uint32_t known =
+        SLUICE_LAMBDA_IF_ABSENT | SLUICE_LAMBDA_IF_PRESENT | SLUICE_LAMBDA_REMOVE | SLUICE_LAMBDA_TRIGGER;
     if (write == NULL || (write->flags & ~known) != 0 || write->patch > SLUICE_LAMBDA_CUSTOM)
         return SLUICE_LAMBDA_INVALID;
     if ((write->flags & SLUICE_LAMBDA_IF_ABSENT) != 0 &&
@@ -445,6 +482,7 @@ static int context_write(struct sluice_context *self, const struct sluice_lambda
         .value_size = write->size,
         .content_type = write->content_type,
         .remove = (write->flags & SLUICE_LAMBDA_REMOVE) != 0,
+        .trigger = (write->flags & SLUICE_LAMBDA_TRIGGER) != 0,
         .codec = (uint8_t)write->patch,
         .flags = (uint8_t)((write->if_version != 0 ? WIRE_IF_VERSION : 0) |
                            ((write->flags & SLUICE_LAMBDA_IF_ABSENT) != 0 ? WIRE_IF_ABSENT : 0) |
@@ -453,7 +491,7 @@ static int context_write(struct sluice_context *self, const struct sluice_lambda
         .if_version = write->if_version,
         .object_time = write->object_time_ns,
     };
-    return lambda__effect_add(self, &effect);
+    return lambda__effect_add(self, &effect, write->labels);
 }
 
 static void context_log(struct sluice_context *self, const char *format, ...)

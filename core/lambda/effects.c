@@ -5,6 +5,7 @@
 #include "core/lambda/channel__.h"
 #include "core/lambda/effects__.h"
 #include "core/lambda/values__.h"
+#include "protocol/stored_type.h"
 
 static uint8_t *append(uint8_t *at, const void *bytes, size_t size)
 {
@@ -95,7 +96,7 @@ int lambda__effect_take(struct sluice_context *context, const uint8_t *at, uint6
     }
     head.key_size &= ~(WIRE_EFFECT_MORE | CHANNEL_EFFECT_LOAN);
     if (head.key_size > (more.state ? LAMBDA__STATE_NAME_BYTES_MAX : WIRE_KEY_BYTES_MAX) ||
-        head.content_type_size > WIRE_CONTENT_TYPE_BYTES_MAX || head.value_size > WIRE_VALUE_BYTES_MAX)
+        head.content_type_size > WIRE_STORED_TYPE_BYTES_MAX || head.value_size > WIRE_VALUE_BYTES_MAX)
         return SLUICE_LAMBDA_INVALID;
     uint64_t bytes = head.key_size + head.content_type_size + head.value_size;
     if (bytes > size - head_size)
@@ -122,5 +123,8 @@ int lambda__effect_take(struct sluice_context *context, const uint8_t *at, uint6
     };
     if (effect.key == NULL || effect.content_type == NULL)
         return SLUICE_LAMBDA_MEMORY;
-    return more.state ? state_take(context, &effect) : lambda__effect_add(context, &effect);
+    if (more.state)
+        return head.content_type_size <= WIRE_CONTENT_TYPE_BYTES_MAX ? state_take(context, &effect)
+                                                                     : SLUICE_LAMBDA_INVALID;
+    return lambda__effect_add(context, &effect, stored_type_labels(effect.content_type, head.content_type_size));
 }

@@ -85,8 +85,9 @@ void lambda__state_cache_free(struct lambda_host *host);
 
 /* context.c */
 int lambda__code_of(enum sluice_status status);
-/* Adds a copy of `effect` to the run's outbox, if a lambda may write that. `key` and `content_type` end with NUL. */
-int lambda__effect_add(struct sluice_context *context, const struct lambda__effect *effect);
+/* Adds a copy of `effect` to the run's outbox, if a lambda may write that. `key`, `content_type` and `labels` (or NULL)
+ * end with NUL. The copy's content type includes the labels, as in protocol/stored_type.h. */
+int lambda__effect_add(struct sluice_context *context, const struct lambda__effect *effect, const char *labels);
 /* Marks the puts of the run that overwrite a key that it has read. */
 void lambda__effects_match_reads(struct sluice_context *context);
 

@@ -8,6 +8,7 @@
 #include "core/base/crc.h"
 #include "core/base/shared.h"
 #include "core/lambda/lambda__.h"
+#include "protocol/stored_type.h"
 
 #define SPARE_BYTES 512u  /* of an event with such memory; larger ones are allocated */
 #define SPARE_MAX   1024u /* events */
@@ -127,6 +128,7 @@ struct sluice_event lambda__event_view(const struct lambda__event *event)
         .origin_time_ns = event->origin.time,
         .origin_object_time_ns = event->origin.object_time,
         .hops = event->origin.hops,
+        .labels = stored_type_labels(lambda__event_content_type(event), event->content_type_size),
     };
 }
 

@@ -688,7 +688,7 @@ bool lambda__outbox_finish(struct lambda__event *event) SLUICE_MUST_CHECK;
 /* The version that was parked, for a run of `event` that replays it; the context reads as of its time from now on.
  * False: context->error says why it can't be had. */
 bool lambda__replay_open(struct sluice_context *context, const struct lambda__event *event,
-                         struct sluice_lambda_object *out) SLUICE_MUST_CHECK;
+                         struct sluice_event *out) SLUICE_MUST_CHECK;
 /* The trace context that the parked event had. False: none. */
 bool lambda__replay_trace(const struct lambda__event *event, struct sluice_trace *out);
 

@@ -13,6 +13,7 @@
 #include "core/lambda/origin__.h"
 #include "core/lambda/timed__.h"
 #include "protocol/parked.h"
+#include "protocol/stored_type.h"
 
 #define NOTE_KEY_BYTES (sizeof(PARKED_PREFIX) + LAMBDA_NAME_BYTES_MAX + 80)
 
@@ -124,6 +125,9 @@ bool lambda__park(const struct lambda__event *event, const char *error, struct l
         (void)json_object_set_new(note, "traceparent",
                                   json_string(traceparent)); /* without memory the next one fails */
     }
+    const char *labels = stored_type_labels(lambda__event_content_type(event), event->content_type_size);
+    if (labels[0] != '\0')
+        (void)json_object_set_new(note, "labels", json_string(labels));
     if (atomic_load(&feed->host->level) >= RUN_LEVEL)
         (void)json_object_set_new(note, "origin", lambda__origin_json(&event->origin));
     bool noted = lambda__timer_park(event, note, out) && json_object_set_new(note, "error", json_string(words)) == 0;
@@ -195,8 +199,7 @@ static bool fetch(struct sluice_context *context, const char *key, uint64_t vers
     return false;
 }
 
-bool lambda__replay_open(struct sluice_context *context, const struct lambda__event *event,
-                         struct sluice_lambda_object *out)
+bool lambda__replay_open(struct sluice_context *context, const struct lambda__event *event, struct sluice_event *out)
 {
     json_t *note = note_read(event->value, event->value_size);
     const char *key = json_string_value(json_object_get(note, "key"));
@@ -210,8 +213,13 @@ bool lambda__replay_open(struct sluice_context *context, const struct lambda__ev
         snprintf(context->error, sizeof(context->error), "this version of the lambda does not watch %s", key);
     else
         good = fetch(context, key, (uint64_t)version, (uint64_t)time, &object);
+    const char *labels = json_string_value(json_object_get(note, "labels"));
+    if (good && labels != NULL && (out->labels = lambda__arena_text(&context->arena, labels, strlen(labels))) == NULL) {
+        snprintf(context->error, sizeof(context->error), "no memory for its labels");
+        good = false;
+    }
     if (good)
-        *out = object;
+        out->object = object;
     json_decref(note);
     return good;
 }

@@ -160,7 +160,7 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
     struct lambda__timer fired;
     const struct lambda__timer *timer =
         (event->timer || event->replays) && lambda__timer_open(context, event, &fired, &view) ? &fired : NULL;
-    if (event->replays && timer == NULL && !lambda__replay_open(context, event, &view.object))
+    if (event->replays && timer == NULL && !lambda__replay_open(context, event, &view))
         return false;
     lambda__origin_cut(&context->call, event);
     if ((event->replays || lambda__event_trace(event) != NULL) && !lambda__trace_begin(context, event, &view))

@@ -116,14 +116,16 @@ static bool give_timed(struct serving *self, const struct sluice_event *event, s
 
 static bool give_event(struct serving *self, const struct sluice_event *event, uint64_t *address)
 {
-    uint64_t trace, own_trace;
+    uint64_t trace, own_trace, labels;
     struct sluice_event *place = room(self->process, sizeof(*place), address);
     if (place == NULL || !give_text(self->process, event->traceparent, &trace) ||
-        !give_text(self->process, event->run_traceparent, &own_trace))
+        !give_text(self->process, event->run_traceparent, &own_trace) ||
+        !give_text(self->process, event->labels, &labels))
         return false;
     *place = *event;
     place->traceparent = (const char *)(uintptr_t)trace;
     place->run_traceparent = (const char *)(uintptr_t)own_trace;
+    place->labels = (const char *)(uintptr_t)labels;
     return give_object(self, &event->object, true, &place->object) && give_timed(self, event, place);
 }
 

@@ -60,6 +60,8 @@ struct object {
     uint32_t attempt;
     unsigned long long origin_time_ns, origin_object_time_ns, hops;
     PyObject *traceparent, *run_traceparent; /* NULL: none */
+    bool is_event;
+    PyObject *labels; /* of an event; NULL: it has none */
 };
 
 PyObject *python_object_create(const struct sluice_lambda_object *object, uint32_t attempt, struct memory *memory)
@@ -73,7 +75,8 @@ PyObject *python_object_create(const struct sluice_lambda_object *object, uint32
     self->block = NULL;
     self->attempt = attempt;
     self->origin_time_ns = self->origin_object_time_ns = self->hops = 0;
-    self->traceparent = self->run_traceparent = NULL;
+    self->traceparent = self->run_traceparent = self->labels = NULL;
+    self->is_event = false;
     self->key = PyUnicode_FromString(object->key);
     self->content_type =
         PyUnicode_DecodeUTF8(object->content_type, (Py_ssize_t)strlen(object->content_type), "replace");
@@ -100,6 +103,11 @@ PyObject *python_event_create(const struct sluice_event *event, struct memory *m
         self->origin_object_time_ns = event->origin_object_time_ns;
         self->hops = event->hops;
     }
+    if (object != NULL)
+        self->is_event = true;
+    if (object != NULL && event->size > offsetof(struct sluice_event, labels) && event->labels != NULL &&
+        event->labels[0] != '\0' && (self->labels = python_labels_create(event->labels)) == NULL)
+        Py_CLEAR(object);
     if (object == NULL || event->size <= offsetof(struct sluice_event, run_traceparent) || event->traceparent == NULL)
         return object;
     self->traceparent = PyUnicode_FromString(event->traceparent);
@@ -117,6 +125,7 @@ static void object_free(PyObject *object)
     Py_XDECREF(self->content_type);
     Py_XDECREF(self->traceparent);
     Py_XDECREF(self->run_traceparent);
+    Py_XDECREF(self->labels);
     free(self->block);
     memory_unref(self->memory);
     PyObject_Free(self);
@@ -193,6 +202,15 @@ static PyObject *object_deleted(PyObject *object, void *closure)
     return PyBool_FromLong(((const struct object *)object)->raw.deleted != 0);
 }
 
+static PyObject *object_labels(PyObject *object, void *closure)
+{
+    const struct object *self = (const struct object *)object;
+    (void)closure;
+    if (!self->is_event)
+        Py_RETURN_NONE;
+    return self->labels != NULL ? PyDict_Copy(self->labels) : PyDict_New();
+}
+
 static PyObject *object_repr(PyObject *object)
 {
     const struct object *self = (const struct object *)object;
@@ -243,6 +261,7 @@ static PyGetSetDef object_getters[] = {
     {"value", object_value, NULL, "the bytes in place, as a memoryview; None if it is deleted, or was only listed",
      NULL},
     {"deleted", object_deleted, NULL, NULL, NULL},
+    {"labels", object_labels, NULL, "of an event: its labels as a dict; None for an object that was read", NULL},
     {0},
 };
 static PyBufferProcs object_buffer = {object_view, object_unview};
@@ -297,7 +316,7 @@ PyObject *python_refuse(int result, const char *call, const char *key)
         const char *words;
     } refusals[] = {
         {SLUICE_LAMBDA_INVALID, &PyExc_ValueError,
-         "a bad key, time or content type, a value over 64 MiB, or too much for one run"},
+         "a bad key, time, content type or label, a value over 64 MiB, or too much for one run"},
         {SLUICE_LAMBDA_UNAVAILABLE, &PyExc_ConnectionError, "the store can't answer now"},
         {SLUICE_LAMBDA_DEADLINE, &PyExc_TimeoutError, "the deadline has passed"},
         {SLUICE_LAMBDA_MEMORY, &PyExc_MemoryError, "more than a run may hold in memory"},
@@ -508,12 +527,15 @@ static PyMethodDef context_methods[] = {
     {"snapshot", WITH_NAMES(context_snapshot),
      "snapshot(keys, *, at=0 or event_time): an object for each key, at one instant; None where there is none."},
     {"put", WITH_NAMES(python_put),
-     "put(key, value, content_type=None, *, event_time=None, if_version=None, if_absent=False): text, bytes, anything "
+     "put(key, value, content_type=None, *, event_time=None, if_version=None, if_absent=False, labels=None): text, "
+     "bytes, anything "
      "that has a buffer, or a value with a codec."},
     {"patch", WITH_NAMES(python_patch),
-     "patch(key, patch, format, *, event_time=None, if_version=None): the format is append, merge, zstd or custom."},
+     "patch(key, patch, format, *, event_time=None, if_version=None, labels=None): the format is append, merge, zstd "
+     "or custom."},
     {"remove", WITH_NAMES(python_remove), "remove(key, *, if_version=None)"},
-    {"trigger", WITH_NAMES(python_trigger), "trigger(key, value, content_type=None): like put, for a trigger pool."},
+    {"trigger", WITH_NAMES(python_trigger),
+     "trigger(key, value, content_type=None, *, labels=None): like put, for a trigger pool."},
     {"_page", python_query_page, METH_VARARGS, NULL},
     {"_cut_ns", python_cut, METH_NOARGS, NULL},
     {"_timer_change", python_timer_change, METH_VARARGS, NULL},

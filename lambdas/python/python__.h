@@ -98,6 +98,9 @@ PyObject *python_array(PyObject *context, PyObject *arguments, PyObject *names);
 /* --- writes.c, state.c: methods of Context -------------------------------------------------------------------------
  */
 
+/* `name=value` lines as a dict, and back as bytes. NULL: an exception is set. */
+PyObject *python_labels_create(const char *text);
+PyObject *python_labels_text(PyObject *labels);
 PyObject *python_put(PyObject *context, PyObject *arguments, PyObject *names);
 PyObject *python_patch(PyObject *context, PyObject *arguments, PyObject *names);
 PyObject *python_remove(PyObject *context, PyObject *arguments, PyObject *names);

@@ -44,8 +44,8 @@ static int send(const struct context *self, const struct sluice_lambda_write *wr
 {
     const struct sluice_host *host = self->host;
     /* A host that a test provides need not have `write`. */
-    bool plain = write->object_time_ns == 0 && write->if_version == 0 && write->patch == 0;
-    if (triggers || (plain && write->flags == 0))
+    bool plain = write->object_time_ns == 0 && write->if_version == 0 && write->patch == 0 && write->labels == NULL;
+    if (plain && (triggers || write->flags == 0))
         return (triggers ? host->trigger : host->put)(self->raw, write->key, write->value, write->size,
                                                       write->content_type);
     return plain && write->flags == SLUICE_LAMBDA_REMOVE ? host->remove(self->raw, write->key)
@@ -99,50 +99,67 @@ static PyObject *write_value(PyObject *context, struct sluice_lambda_write *writ
     return result;
 }
 
+/* The same, with a mapping of labels or None. */
+static PyObject *write_labeled(PyObject *context, struct sluice_lambda_write *write, PyObject *value, PyObject *labels,
+                               const char *call)
+{
+    if (labels == Py_None)
+        return write_value(context, write, value, call);
+    PyObject *text = python_labels_text(labels);
+    if (text == NULL)
+        return NULL;
+    write->labels = PyBytes_AS_STRING(text);
+    PyObject *result = write_value(context, write, value, call);
+    Py_DECREF(text);
+    return result;
+}
+
 PyObject *python_put(PyObject *context, PyObject *arguments, PyObject *names)
 {
-    static char *keywords[] = {"key", "value", "content_type", "event_time", "if_version", "if_absent", NULL};
+    static char *keywords[] = {"key", "value", "content_type", "event_time", "if_version", "if_absent", "labels", NULL};
     struct sluice_lambda_write write = {0};
-    PyObject *value;
+    PyObject *value, *labels = Py_None;
     int if_absent = 0;
-    if (!PyArg_ParseTupleAndKeywords(arguments, names, "sO|z$O&O&p", keywords, &write.key, &value, &write.content_type,
-                                     event_time, &write.object_time_ns, version, &write.if_version, &if_absent))
+    if (!PyArg_ParseTupleAndKeywords(arguments, names, "sO|z$O&O&pO", keywords, &write.key, &value, &write.content_type,
+                                     event_time, &write.object_time_ns, version, &write.if_version, &if_absent,
+                                     &labels))
         return NULL;
     if (if_absent && write.if_version != 0)
         return PyErr_Format(PyExc_ValueError, "put %s: if_version and if_absent exclude each other", write.key);
     write.flags = if_absent ? SLUICE_LAMBDA_IF_ABSENT : 0;
-    return write_value(context, &write, value, "put");
+    return write_labeled(context, &write, value, labels, "put");
 }
 
 PyObject *python_trigger(PyObject *context, PyObject *arguments, PyObject *names)
 {
-    static char *keywords[] = {"key", "value", "content_type", NULL};
-    struct sluice_lambda_write write = {0};
-    PyObject *value;
-    if (!PyArg_ParseTupleAndKeywords(arguments, names, "sO|z", keywords, &write.key, &value, &write.content_type))
+    static char *keywords[] = {"key", "value", "content_type", "labels", NULL};
+    struct sluice_lambda_write write = {.flags = SLUICE_LAMBDA_TRIGGER};
+    PyObject *value, *labels = Py_None;
+    if (!PyArg_ParseTupleAndKeywords(arguments, names, "sO|z$O", keywords, &write.key, &value, &write.content_type,
+                                     &labels))
         return NULL;
-    return write_value(context, &write, value, "trigger");
+    return write_labeled(context, &write, value, labels, "trigger");
 }
 
 PyObject *python_patch(PyObject *context, PyObject *arguments, PyObject *names)
 {
-    static char *keywords[] = {"key", "patch", "format", "event_time", "if_version", NULL};
+    static char *keywords[] = {"key", "patch", "format", "event_time", "if_version", "labels", NULL};
     static const char *const formats[] = {[SLUICE_LAMBDA_APPEND] = "append",
                                           [SLUICE_LAMBDA_MERGE] = "merge",
                                           [SLUICE_LAMBDA_ZSTD] = "zstd",
                                           [SLUICE_LAMBDA_CUSTOM] = "custom"};
     struct sluice_lambda_write write = {.patch = SLUICE_LAMBDA_CUSTOM};
-    PyObject *value;
+    PyObject *value, *labels = Py_None;
     const char *format;
-    if (!PyArg_ParseTupleAndKeywords(arguments, names, "sOs|$O&O&", keywords, &write.key, &value, &format, event_time,
-                                     &write.object_time_ns, version, &write.if_version))
+    if (!PyArg_ParseTupleAndKeywords(arguments, names, "sOs|$O&O&O", keywords, &write.key, &value, &format, event_time,
+                                     &write.object_time_ns, version, &write.if_version, &labels))
         return NULL;
     while (write.patch > 0 && strcmp(formats[write.patch], format) != 0)
         write.patch--;
     if (write.patch == 0)
         return PyErr_Format(PyExc_ValueError, "patch %s: the format is append, merge, zstd or custom, not %s",
                             write.key, format);
-    return write_value(context, &write, value, "patch");
+    return write_labeled(context, &write, value, labels, "patch");
 }
 
 PyObject *python_remove(PyObject *context, PyObject *arguments, PyObject *names)

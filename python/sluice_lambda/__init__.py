@@ -7,7 +7,7 @@ lambda's file and call its helpers. To run the handlers, use `sluice.testing`.
 from __future__ import annotations
 
 import builtins
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Generic, Literal, Protocol, TypeAlias, TypeVar, overload
 
@@ -49,6 +49,8 @@ class Object(Protocol):
     """Of an event: the number of lambda runs since that write."""
     traceparent: str | None
     run_traceparent: str | None
+    labels: dict[str, str]
+    """Of an event. It is None for an object that was read."""
 
     def holds(self, codec: type[Any], /) -> bool:
         """Whether the content type is that of the codec."""
@@ -106,15 +108,15 @@ class Context(Protocol):
     def query(self, prefix: str, kind: type[_T], *, at: Time | None = None, event_time: Time | None = None) -> sluice.Query[sluice.Row[_T]]: ...
 
     def put(self, key: str, value: Any, content_type: str | None = None, *, event_time: int | None = None,
-            if_version: int | None = None, if_absent: bool = False) -> None:
+            if_version: int | None = None, if_absent: bool = False, labels: Mapping[str, str | int] | None = None) -> None:
         """Writes text, any buffer, or an instance of a codec. For other values, pass `*sluice.encode(value)`."""
 
     def patch(self, key: str, patch: Any, format: Literal["append", "merge", "zstd", "custom"], *, event_time: int | None = None,
-              if_version: int | None = None) -> None: ...
+              if_version: int | None = None, labels: Mapping[str, str | int] | None = None) -> None: ...
 
     def remove(self, key: str, *, if_version: int | None = None) -> None: ...
 
-    def trigger(self, key: str, value: Any, content_type: str | None = None) -> None:
+    def trigger(self, key: str, value: Any, content_type: str | None = None, *, labels: Mapping[str, str | int] | None = None) -> None:
         """Sends an event to a trigger pool."""
 
     def buffer(self, size: int, /) -> memoryview:
