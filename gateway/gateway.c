@@ -23,7 +23,9 @@
 #include "gateway/http/http.h"
 #include "gateway/http/listener.h"
 #include "gateway/loop.h"
+#include "gateway/service/audit.h"
 #include "gateway/service/certificate.h"
+#include "gateway/service/token_feed.h"
 
 #define CONNECTIONS_DEFAULT 20000u
 #define MEMORY_DEFAULT      (UINT64_C(1) << 30)
@@ -42,6 +44,8 @@ struct gateway {
     struct gateway_options options; /* its value_bytes_max is that of one write: at most SERVICE_VALUE_BYTES_MAX */
     uint64_t object_bytes_max;      /* of a value that goes in chunks */
     struct auth *auth;
+    struct audit *audit;
+    struct token_feed *token_feed;
     struct service_shared shared;
     struct worker *workers;
     size_t worker_count; /* that were begun */
@@ -101,6 +105,8 @@ static enum sluice_status take_options(struct gateway *self, const struct gatewa
     options->listen = copy(from->listen != NULL ? from->listen : "127.0.0.1:8080", &failed);
     options->grpc_listen = copy(from->grpc_listen, &failed);
     options->tokens_path = copy(from->tokens_path, &failed);
+    options->audit_log_path = copy(from->audit_log_path, &failed);
+    options->access_log_path = copy(from->access_log_path, &failed);
     options->tls_certificate_path = copy(from->tls_certificate_path, &failed);
     options->tls_key_path = copy(from->tls_key_path, &failed);
     options->core_tls_ca = copy(from->core_tls_ca, &failed);
@@ -165,6 +171,8 @@ static enum sluice_status start_shared(struct gateway *self, char *error, size_t
     if (options->tokens_path != NULL)
         status = auth_create_from_file(options->tokens_path, &self->auth, error, error_size);
     if (status == SLUICE_OK)
+        status = audit_create(options, &self->audit, error, error_size);
+    if (status == SLUICE_OK)
         status = certificate_create(options->tls_certificate_path, options->tls_key_path, &self->shared.certificate,
                                     error, error_size);
     return status;
@@ -184,6 +192,11 @@ static enum sluice_status add_worker(struct gateway *self, char *error, size_t e
     service->transport_metrics = transport_metrics;
     service->transport_arg = self;
     service_join(service, &self->shared);
+    service->audit = self->audit;
+    if (service->index == 0 && (self->token_feed = token_feed_create(service)) == NULL) {
+        snprintf(error, error_size, "no memory");
+        return SLUICE_MEMORY;
+    }
     status = loop_init(loop, self->stop_fd, error, error_size);
     if (status == SLUICE_OK && service->index == 0) {
         status = listener_create(service, loop->epoll_fd, &self->listener, error, error_size);
@@ -404,6 +417,7 @@ static void destroy_loops(struct gateway *self)
         /* Whatever still waits for the store is answered here, so that no connection is left suspended. */
         service_close(&each->loop.service);
     }
+    token_feed_destroy(self->token_feed);
     if (self->grpc != NULL)
         gateway_grpc_stop(self->grpc);
     for (struct worker *each = self->workers; each < end; each++)
@@ -429,10 +443,13 @@ void gateway_destroy(struct gateway *self)
     certificate_destroy(self->shared.certificate);
     if (self->stop_fd >= 0)
         close(self->stop_fd);
+    audit_destroy(self->audit);
     auth_destroy(self->auth);
     free((char *)(uintptr_t)self->options.listen);
     free((char *)(uintptr_t)self->options.grpc_listen);
     free((char *)(uintptr_t)self->options.tokens_path);
+    free((char *)(uintptr_t)self->options.audit_log_path);
+    free((char *)(uintptr_t)self->options.access_log_path);
     free((char *)(uintptr_t)self->options.tls_certificate_path);
     free((char *)(uintptr_t)self->options.core_tls_ca);
     free((char *)(uintptr_t)self->options.core_tls_certificate);

@@ -111,6 +111,7 @@ struct rpc_shared {
     struct rpc *started; /* and not finished */
     struct rpc *health_watchers;
     struct service_timer health_timer;
+    struct service_timer lapse_timer; /* checks the credentials of the started calls */
 
     pthread_mutex_t lock;
     /* Under `lock`. */
@@ -141,6 +142,7 @@ struct rpc {
 
     /* The loop's thread's. */
     bool has_started;
+    bool lapsed; /* its credential has ended since it began; `call` says how */
     struct rpc *previous, *next;
 
     /* Under shared->lock. */

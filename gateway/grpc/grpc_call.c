@@ -10,6 +10,7 @@
 #include "core/base/clock.h"
 #include "core/base/panic.h"
 #include "gateway/grpc/grpc__core.h"
+#include "gateway/text/parse.h"
 
 #define CALLS_MAX 16384
 
@@ -270,9 +271,13 @@ static void outcome_keep(struct call *self, const struct rpc_outcome *outcome)
 void rpc_finish(struct rpc *rpc, const struct rpc_outcome *outcome, struct rpc_message *message)
 {
     struct call *self = call_of(rpc);
+    const struct rpc_outcome lapse = {.status = rpc->call.status, .detail = rpc->call.why};
+    if (rpc->lapsed && outcome->status != SLUICE_OK)
+        outcome = &lapse;
     /* Before the caller learns of it, who may ask for the figures next. */
     atomic_fetch_add_explicit(&rpc->figures->ended[sluice_status_grpc(outcome->status)], 1, memory_order_relaxed);
-    rpc->call.status = outcome->status;
+    service_outcome(&rpc->call, outcome->status, outcome->detail);
+    audit_call(&rpc->call); /* service_end comes only when the client has read the response */
     pthread_mutex_lock(&self->lock);
     ASSERT(!self->rpc.over);
     if (message != NULL)
@@ -480,8 +485,23 @@ static void deadline_read(struct call *self, gpr_timespec deadline)
     self->rpc.deadline_ns = clock_monotonic_ns() + (left_ms > 0 ? (uint64_t)left_ms * NS_PER_MS : 0);
 }
 
+static void note_facts(struct call *self)
+{
+    struct audit_facts *facts = &self->rpc.call.facts;
+    char *peer = grpc_call_get_peer(self->call); /* a URI, such as ipv6:%5B::1%5D:4711 */
+    const char *address = strchr(peer, ':') != NULL ? strchr(peer, ':') + 1 : peer;
+    size_t size;
+    *facts = (struct audit_facts){.transport = "grpc", .started_ns = clock_monotonic_ns(), .peer = strdup(address)};
+    if (facts->peer != NULL && parse_percent(address, strlen(address), facts->peer, &size))
+        facts->peer[size] = '\0';
+    gpr_free(peer);
+}
+
 static void call_begin(struct call *self, const struct slot *slot)
 {
+    self->rpc.call.service = self->rpc.shared->service;
+    if (self->rpc.call.service->audit != NULL)
+        note_facts(self);
     grpc_op operation = {.op = GRPC_OP_RECV_CLOSE_ON_SERVER,
                          .data.recv_close_on_server.cancelled = &self->was_cancelled};
     pthread_mutex_lock(&self->lock);

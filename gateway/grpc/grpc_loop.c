@@ -9,6 +9,21 @@
 #define CALL_TIMEOUT_MS_MAX 60000u
 #define RETRY_MS            100u
 
+/* Ends the streams whose credential is no longer valid. Other calls are waiting for the store, and end soon. */
+static void end_lapsed(struct service_timer *timer)
+{
+    struct rpc_shared *shared = (struct rpc_shared *)(void *)((char *)timer - offsetof(struct rpc_shared, lapse_timer));
+    for (struct rpc *rpc = shared->started, *next; rpc != NULL; rpc = next) {
+        next = rpc->next;
+        if (rpc->method->gone != NULL && !rpc->lapsed && !service_recheck(&rpc->call)) {
+            rpc->lapsed = true;
+            rpc->method->gone(rpc);
+        }
+    }
+    if (shared->started != NULL)
+        service_timer_set(shared->service, timer, shared->service->now_ns + SERVICE_RECHECK_NS);
+}
+
 static void link_started(struct rpc *self)
 {
     struct rpc_shared *shared = self->shared;
@@ -17,6 +32,9 @@ static void link_started(struct rpc *self)
     if (self->next != NULL)
         self->next->previous = self;
     shared->started = self;
+    shared->lapse_timer.run = end_lapsed;
+    if (!shared->lapse_timer.armed && !auth_is_open(shared->service->auth))
+        service_timer_set(shared->service, &shared->lapse_timer, shared->service->now_ns + SERVICE_RECHECK_NS);
 }
 
 void rpc__unlink(struct rpc *self)
@@ -52,6 +70,9 @@ static void attend_one(struct rpc *self, unsigned attention)
             return;
         }
         ASSERT(attention & RPC_ATTEND_START);
+        /* A client can take any time to send a stream. */
+        if (method->takes_stream && !rpc_passed(self, service_recheck(&self->call)))
+            return;
         link_started(self);
         method->start(self);
         return;
@@ -116,6 +137,8 @@ void rpc__attend(struct rpc *self, enum rpc_attention attention)
 
 void rpc__gone_all(struct rpc_shared *shared)
 {
+    if (shared->cutting)
+        service_timer_clear(shared->service, &shared->lapse_timer);
     for (struct rpc *rpc = shared->started, *next; rpc != NULL; rpc = next) {
         next = rpc->next; /* a handler finishes no call but its own */
         if (rpc->method->gone != NULL && must_end(rpc))

@@ -113,6 +113,7 @@ struct request {
     bool paused;    /* suspended in the middle of a body, its own or the response's */
     bool replied;
     bool http_1_0;
+    bool lapsed;                     /* its credential has ended since it began; `call` says how */
     bool unframed;                   /* where its body ends is in doubt, so nothing more is read from the connection */
     bool broken;                     /* no memory for an answer: the connection is closed */
     struct request *previous, *next; /* of server.in_flight */
@@ -167,7 +168,7 @@ struct http_server {
     bool resumed;                        /* connections wait for libmicrohttpd's next turn */
     struct peer *waiting, *waiting_last; /* for a request, the longest first */
     struct peer *uploading, *uploading_last;
-    struct service_timer waiting_timer, uploading_timer, stream_timer;
+    struct service_timer waiting_timer, uploading_timer, stream_timer, lapse_timer;
     struct stream *streams;
     struct stream *wakes, *wakes_last;   /* that have something for a client that waits, the first come first */
     struct certificate_pair *first_pair; /* that libmicrohttpd was started with; NULL: no TLS */
@@ -209,6 +210,11 @@ bool collect__reserve(struct collect *self, uint64_t extra, uint64_t limit);
 bool collect__append(struct collect *self, const void *data, size_t size, uint64_t limit);
 const char *collect__data(const struct collect *self);
 void collect__free(struct collect *self);
+
+/* --- lapse.c --- */
+
+/* Checks the credentials of the requests in flight, until there are none. */
+void lapse__watch(struct http_server *server);
 
 /* --- origin.c ----------------------------------------------------------------------------------------------------- */
 
@@ -273,6 +279,10 @@ void snapshot__run(struct request *request);
 void batch__run(struct request *request);
 bool watch__check(struct request *request);
 void watch__run(struct request *request);
+/* Is the request a watch or a lambda's log that has started? */
+bool watch__is_running(const struct request *request);
+/* Ends it with the status of its call. */
+void watch__lapse(struct request *request);
 /* Answers a browser's EventSource with a stream in place of a transient problem. False: it has not replied. */
 bool watch__ask_to_reconnect(struct request *request, enum sluice_status status, const char *detail);
 void lambda__log(struct request *request);

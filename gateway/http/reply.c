@@ -55,6 +55,9 @@ void reply__response(struct request *request, unsigned status, struct MHD_Respon
         request->broken = true;
     else if (request->call.service->options->origin_count > 0)
         add_origin_headers(request, response);
+    /* Without an Authorization header, a shared cache could serve it after the ticket has expired. */
+    if (response != NULL && request->call.subject != NULL && auth_subject_is_ticket(request->call.subject))
+        reply__header(response, "Cache-Control", "private");
     if (response != NULL && request->closed != NULL)
         reply__header(response, "Sluice-Closed", request->closed);
     if (response != NULL && (request->unframed || request->call.service->draining))
@@ -173,7 +176,7 @@ static void reply_problem(struct request *request, enum sluice_status status, un
 {
     char detail[512];
     vsnprintf(detail, sizeof(detail), format, arguments);
-    request->call.status = status;
+    service_outcome(&request->call, status, detail);
     if (!watch__ask_to_reconnect(request, status, detail))
         reply__response(request, http, problem_response(status, http, detail, NULL, 0));
 }
@@ -213,7 +216,7 @@ void reply__answer_problem(struct request *request, const struct sluice_answer *
 {
     if (answer->status == SLUICE_NOT_FOUND || answer->status == SLUICE_DELETED)
         reply__closed(request, answer);
-    request->call.status = answer->status;
+    service_outcome(&request->call, answer->status, answer->detail);
     if (watch__ask_to_reconnect(request, answer->status, answer->detail))
         return;
     unsigned http = (unsigned)sluice_status_http(answer->status);

@@ -1,4 +1,5 @@
 /* From bytes to a request: target, headers, query, key, rights. */
+#include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,6 +10,8 @@
 #include "core/base/text.h"
 #include "gateway/http/large.h"
 #include "gateway/text/media.h"
+
+#define TICKET_PARAMETER "ticket="
 
 struct request *request__create(struct http_server *server, struct MHD_Connection *connection, const char *target)
 {
@@ -32,6 +35,25 @@ struct request *request__create(struct http_server *server, struct MHD_Connectio
     return request;
 }
 
+static void note_facts(struct request *request)
+{
+    struct audit_facts *facts = &request->call.facts;
+    char host[INET6_ADDRSTRLEN + 16], port[8];
+    const struct sockaddr *address =
+        MHD_get_connection_info(request->connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
+    bool six = address->sa_family == AF_INET6;
+    if (getnameinfo(address, six ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_in), host, sizeof(host), port,
+                    sizeof(port), NI_NUMERICHOST | NI_NUMERICSERV) != 0 ||
+        asprintf(&facts->peer, six ? "[%s]:%s" : "%s:%s", host, port) < 0)
+        facts->peer = NULL;
+    facts->transport = "http";
+    facts->started_ns = request->started_ns;
+    facts->path = request->target.path;
+    facts->path_size = request->target.path_size;
+    facts->http_status = request->status;
+    facts->aborted = !request->replied;
+}
+
 void request__destroy(struct request *request)
 {
     struct http_server *server = request->server;
@@ -39,6 +61,8 @@ void request__destroy(struct request *request)
         request->release(request);
     upload__close(request);
     download__close(request);
+    if (server->service->audit != NULL)
+        note_facts(request);
     service_end(&request->call);
     if (request->held != NULL)
         MHD_destroy_response(request->held);
@@ -390,11 +414,35 @@ static bool check_representation(struct request *request)
     return false;
 }
 
+/* The value of `ticket=` in the query, or NULL. A ticket needs no percent-encoding. */
+static const char *find_ticket(const struct parse_target *target, size_t *size)
+{
+    for (size_t at = 0, part; at < target->query_size; at += part + 1) {
+        const char *start = target->query + at, *ampersand = memchr(start, '&', target->query_size - at);
+        part = ampersand != NULL ? (size_t)(ampersand - start) : target->query_size - at;
+        if (part >= strlen(TICKET_PARAMETER) && memcmp(start, TICKET_PARAMETER, strlen(TICKET_PARAMETER)) == 0) {
+            *size = part - strlen(TICKET_PARAMETER);
+            return start + strlen(TICKET_PARAMETER);
+        }
+    }
+    return NULL;
+}
+
 static bool admit(struct request *request)
 {
-    const char *authorization = request->headers.authorization;
-    return request__passed(
-        request, service_admit(&request->call, authorization, authorization != NULL ? strlen(authorization) : 0));
+    struct service_call *call = &request->call;
+    size_t size = 0;
+    const char *authorization = request->headers.authorization, *ticket = find_ticket(&request->target, &size);
+    bool admitted = ticket != NULL
+                        ? service_admit_ticket(call, ticket, size)
+                        : service_admit(call, authorization, authorization != NULL ? strlen(authorization) : 0);
+    /* What reads the target from here on sees only separators. */
+    if (ticket != NULL)
+        memset(request->storage + (ticket - request->storage) - strlen(TICKET_PARAMETER), '&',
+               strlen(TICKET_PARAMETER) + size);
+    if (admitted)
+        lapse__watch(request->server);
+    return request__passed(request, admitted);
 }
 
 bool request__open(struct request *request)

@@ -263,6 +263,7 @@ static void interrupt_body(struct request *request, enum sluice_status status, c
     if (!problem.failed && !out.failed)
         send_directly(request, &out.out);
     request->status = http;
+    service_outcome(&request->call, status, detail);
     request->replied = true;
     emit_free(&problem);
     emit_free(&out);
@@ -405,7 +406,7 @@ static enum MHD_Result on_complete(struct request *request)
     if (request->held != NULL) {
         queue_held(request);
     } else {
-        if (in_time(request))
+        if (request__passed(request, !request->lapsed) && in_time(request))
             request->endpoint->run(request);
         if (!request->replied) {
             MHD_suspend_connection(request->connection);

@@ -198,6 +198,20 @@ static void release_stream(struct request *request)
     free(self);
 }
 
+bool watch__is_running(const struct request *request)
+{
+    const struct event_stream *self = request->state;
+    return request->release == release_stream && self->stream.request != NULL &&
+           (self->watcher.opened || !request->replied);
+}
+
+void watch__lapse(struct request *request)
+{
+    struct event_stream *self = request->state;
+    watch_stop(&self->watcher);
+    sink_end(&self->watcher, request->call.status, request->call.why);
+}
+
 /* The request owns it. NULL: it has replied. */
 static struct event_stream *event_stream_create(struct request *request, const struct watch_sink *sink)
 {

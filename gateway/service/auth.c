@@ -130,6 +130,21 @@ const char *auth__grant_read(const char *role, const char *prefix, struct auth_g
     return out->prefix_size > 0 ? text_key_error(out->prefix, out->prefix_size) : NULL;
 }
 
+const char *auth__grant_parse(const char *text, struct auth_grant *out)
+{
+    char role[sizeof("metrics")] = "";
+    size_t length = strcspn(text, ":");
+    if (length < sizeof(role))
+        memcpy(role, text, length);
+    const char *prefix = text[length] == ':' ? text + length + 1 : NULL;
+    /* An empty shell variable must not grant everything. */
+    if (prefix != NULL && (prefix[0] == '\0' || strcmp(prefix, "//") == 0))
+        return "the prefix is empty; to cover all keys, give only the role";
+    if (prefix != NULL && prefix[strlen(prefix) - 1] == '*')
+        return "a prefix is not a pattern; leave out the *";
+    return auth__grant_read(role, prefix, out);
+}
+
 /* --- Subjects --- */
 
 struct auth_subject *auth__subject_create(struct auth *auth, enum auth_kind kind, const char *label)

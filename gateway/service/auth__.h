@@ -79,6 +79,8 @@ struct auth_subject *auth__subject_create(struct auth *auth, enum auth_kind kind
 bool auth__subject_grant(struct auth_subject *subject, const struct auth_grant *grant);
 /* Reads a grant as people write it; `prefix` may be NULL, and is borrowed. Returns NULL, or what is wrong. */
 const char *auth__grant_read(const char *role, const char *prefix, struct auth_grant *out);
+/* The same from "ROLE" or "ROLE:PREFIX". */
+const char *auth__grant_parse(const char *text, struct auth_grant *out);
 bool auth__hex_read(const char *hex, uint8_t out[AUTH_DIGEST_BYTES]);
 /* Writes 2 * size digits and a zero byte. */
 void auth__hex_write(const uint8_t *data, size_t size, char *out);

@@ -197,7 +197,7 @@ static void on_change(void *arg, const char *const *paths)
     if (replace_from_file(arg, paths[0], error, sizeof(error)) == SLUICE_OK)
         LOG_INFO("gateway", "reloaded the token file %s", paths[0]);
     else
-        LOG_ERROR("gateway", "keeping the previous tokens, because %s is not usable: %s", paths[0], error);
+        LOG_WARN("gateway", "keeping the previous tokens, because %s is not usable: %s", paths[0], error);
 }
 
 static enum sluice_status hand_over(struct auth *self, enum sluice_status status, struct auth **out)

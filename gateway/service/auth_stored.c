@@ -1,6 +1,6 @@
 /* The gateway's copy of the tokens that are stored in the cluster. token_feed.c keeps it current.
  *
- * A token is the object _sluice/tokens/ID: {"format": 1, "subject", "grants": [{"role", "prefix"}], "verifier",
+ * A token is the object _sluice/tokens/ID: {"format": 1, "subject", "grants": ["ROLE:PREFIX"], "verifier",
  * "created_by", "parent"?, "expires_ns"?}. Revoking it deletes the object. A token is valid only while its parent is,
  * so revoking a whole tree is one write, although its objects lie in different shards. */
 #include <inttypes.h>
@@ -257,8 +257,9 @@ static json_t *describe(const struct row *row, uint64_t now_ns)
     json_t *grants = json_array();
     for (size_t i = 0; i < subject->grant_count; i++) {
         const struct auth_grant *grant = &subject->grants[i];
-        if (json_array_append_new(grants, json_pack("{s:s, s:s+}", "role", auth_role_name(grant->role), "prefix",
-                                                    grant->prefix, grant->prefix_size > 0 ? "/" : "")) != 0) {
+        const char *role = auth_role_name(grant->role);
+        json_t *text = grant->prefix_size > 0 ? json_sprintf("%s:%s/", role, grant->prefix) : json_string(role);
+        if (json_array_append_new(grants, text) != 0) {
             json_decref(grants);
             return NULL;
         }
@@ -351,10 +352,9 @@ static enum sluice_status read_record(struct auth *self, json_t *record, struct 
     memcpy(token->subject->id, token->id, sizeof(token->id));
     snprintf(token->subject->scope, sizeof(token->subject->scope), TOKEN_KEY_PREFIX "%s", token->id);
     for (size_t i = 0; i < json_array_size(grants); i++) {
-        const char *role, *prefix;
+        const char *text = json_string_value(json_array_get(grants, i));
         struct auth_grant grant;
-        if (json_unpack(json_array_get(grants, i), "{s:s, s:s!}", "role", &role, "prefix", &prefix) != 0 ||
-            auth__grant_read(role, prefix, &grant) != NULL)
+        if (text == NULL || auth__grant_parse(text, &grant) != NULL)
             return SLUICE_INVALID;
         if (!auth__subject_grant(token->subject, &grant))
             return SLUICE_MEMORY;

@@ -36,13 +36,16 @@ void service_succeed(struct service_call *self, const char *json)
     self->done(self->arg, &(struct sluice_answer){.status = SLUICE_OK, .detail = "", .json = json});
 }
 
-bool service_admit(struct service_call *self, const char *authorization, size_t size)
+typedef enum sluice_status login_fn(const struct auth *, const char *, size_t, const struct auth_subject **,
+                                    const char **);
+
+static bool admit(struct service_call *self, login_fn *login, const char *credential, size_t size)
 {
     const struct operation *operation = self->operation;
     const char *why = NULL;
     if (operation->scope == SCOPE_PUBLIC)
         return true;
-    enum sluice_status status = auth_login(self->service->auth, authorization, size, &self->subject, &why);
+    enum sluice_status status = login(self->service->auth, credential, size, &self->subject, &why);
     if (status == SLUICE_OK && operation->scope == SCOPE_EVERYTHING) {
         status = auth_everything(self->subject, operation->role, &why);
         self->store.admin = operation->role == AUTH_ADMIN;
@@ -52,6 +55,30 @@ bool service_admit(struct service_call *self, const char *authorization, size_t 
     return status == SLUICE_OK || service_refuse(self, status, "%s", why);
 }
 
+bool service_admit(struct service_call *self, const char *authorization, size_t size)
+{
+    return admit(self, auth_login, authorization, size);
+}
+
+bool service_admit_ticket(struct service_call *self, const char *ticket, size_t size)
+{
+    return admit(self, auth_login_ticket, ticket, size);
+}
+
+bool service_recheck(struct service_call *self)
+{
+    const char *why = NULL;
+    enum sluice_status status = self->subject != NULL ? auth_check(self->subject, &why) : SLUICE_OK;
+    return status == SLUICE_OK || service_refuse(self, status, "%s", why);
+}
+
+void service_outcome(struct service_call *self, enum sluice_status status, const char *detail)
+{
+    self->status = status;
+    if (detail != NULL && (status == SLUICE_UNAUTHENTICATED || status == SLUICE_FORBIDDEN))
+        (void)service_refuse(self, status, "%s", detail); /* for the audit log */
+}
+
 bool service_authorize(struct service_call *self, enum parameter_type type, const char *name, size_t size)
 {
     const enum auth_role role = self->operation->role;
@@ -59,6 +86,7 @@ bool service_authorize(struct service_call *self, enum parameter_type type, cons
     enum sluice_status status = type == PARAMETER_KEY    ? auth_key(self->subject, role, name, size, &why)
                                 : type == PARAMETER_POOL ? auth_pool(self->subject, role, name, size, &why)
                                                          : auth_prefix(self->subject, role, name, size, &why);
+    audit_target(self, name, size, status != SLUICE_OK);
     if (status != SLUICE_OK)
         return service_refuse(self, status, "%s", why);
     self->store.admin |= auth_internal(name, size);
@@ -111,6 +139,7 @@ void service_run(struct service_call *self, sluice_done done, void *arg)
 
 void service_end(struct service_call *self)
 {
+    audit_call(self);
     json_decref(self->arguments);
     auth_subject_release(self->subject);
     self->arguments = NULL;

@@ -11,10 +11,12 @@
 
 #include <jansson.h>
 
+#include "gateway/service/audit.h"
 #include "gateway/service/operations.h"
 #include "gateway/service/service.h"
 
-#define SERVICE_WHY_BYTES 384u
+#define SERVICE_WHY_BYTES  384u
+#define SERVICE_RECHECK_NS UINT64_C(200000000) /* how often a transport calls service_recheck */
 
 struct service_call {
     struct service *service;
@@ -29,6 +31,7 @@ struct service_call {
     uint8_t charged[32];       /* a bit for each quota toward whose rate the call has counted */
     enum sluice_status status; /* how the call was refused, or how it ended */
     char why[SERVICE_WHY_BYTES];
+    struct audit_facts facts;
 };
 
 /* --- For transports --- */
@@ -36,6 +39,12 @@ struct service_call {
 /* Logs in with the value of the Authorization header (NULL: none), and checks a role that does not depend on the
  * arguments. */
 bool service_admit(struct service_call *self, const char *authorization, size_t size);
+/* The same with a ticket from a URL. */
+bool service_admit_ticket(struct service_call *self, const char *ticket, size_t size);
+/* Is the credential of an admitted call still valid? */
+bool service_recheck(struct service_call *self);
+/* Records the outcome that the client is told. */
+void service_outcome(struct service_call *self, enum sluice_status status, const char *detail);
 /* Checks and keeps one argument, whose reference it takes. NULL stands for a failed allocation. */
 bool service_argument(struct service_call *self, const struct parameter *parameter, json_t *value);
 /* The same from the text of a path or a query. */

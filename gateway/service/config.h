@@ -26,6 +26,7 @@ struct gateway_options {
     bool large_uploads;                              /* larger buffers for HTTP connections */
     bool embedded;                                   /* a node runs in this process, and needs open files too */
     const char *tokens_path;                         /* JSON (see README.md); NULL: no tokens, everything is allowed */
+    const char *audit_log_path, *access_log_path;    /* NULL: off; "-": standard output */
     const char *tls_certificate_path, *tls_key_path; /* PEM; both or neither */
     bool insecure;                                   /* listen beyond loopback without tokens or without TLS */
     const char *const *hosts;                        /* further names that a request's Host may have */

@@ -5,6 +5,7 @@
 #include "api/sluice_group.h"
 #include "core/base/clock.h"
 #include "core/base/queue.h"
+#include "gateway/service/audit.h"
 
 #define JOBS_MAX 65536u
 
@@ -113,6 +114,7 @@ void service_emit_metrics(struct service *self, struct emit *out)
         metrics_merge(&total, &self->shared->services[i]->metrics);
     metrics_emit(&total, sluice_ready(self->client), out);
     metrics_deinit(&total);
+    audit_emit_metrics(self->audit, out);
     self->transport_metrics(self->transport_arg, out);
 }
 

@@ -29,6 +29,7 @@ struct service {
     const struct gateway_options *options; /* its value_bytes_max is the limit of one write */
     uint64_t object_bytes_max;             /* the limit of a value that is sent in chunks */
     const struct auth *auth;
+    struct audit *audit; /* NULL: neither the audit log nor the access log is on */
     struct sluice_client *client;
     struct queue *jobs;
     struct service_timer *timers; /* sorted by due_ns */

@@ -50,9 +50,9 @@ def cli(port, *arguments, check=True):
 class Watch:
     """A stream of server-sent events. `cursor` is the last id that was read."""
 
-    def __init__(self, port, query, cursor=None):
+    def __init__(self, port, query, cursor=None, headers=None):
         self.connection = http.client.HTTPConnection("127.0.0.1", port, timeout=20)
-        self.connection.request("GET", f"/v1/watch?{query}", headers={"Last-Event-ID": cursor} if cursor else {})
+        self.connection.request("GET", f"/v1/watch?{query}", headers={**({"Last-Event-ID": cursor} if cursor else {}), **(headers or {})})
         self.response = self.connection.getresponse()
         self.status, self.cursor = self.response.status, cursor
         self.problem = None if self.status == 200 else json.load(self.response)
