@@ -42,7 +42,7 @@ extern "C" {
 #define SLUICE_LAMBDA_DEADLINE    (-4)
 #define SLUICE_LAMBDA_MEMORY      (-5)
 #define SLUICE_LAMBDA_GONE        (-6)
-#define SLUICE_LAMBDA_FORBIDDEN   (-7) /* put and remove where the lambda runs on every replica */
+#define SLUICE_LAMBDA_FORBIDDEN   (-7) /* outside its permissions; or put and remove with the placement "all" */
 
 /* One version of one object. Memory belongs to the store and is valid until the callback returns. */
 struct sluice_lambda_object {

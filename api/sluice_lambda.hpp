@@ -150,7 +150,7 @@ inline void check(int result, const char *call, const std::string &key)
         "the deadline has passed",
         "more than a run may hold in memory",
         "no longer kept",
-        "not for lambdas with the placement \"all\": each replica would do it",
+        "the lambda's permissions do not allow it, or its placement is \"all\" and each replica would do it",
     };
     if (result == SLUICE_LAMBDA_MEMORY)
         throw std::bad_alloc();

@@ -30,6 +30,9 @@ enum {
     OPTION_FROM,
     OPTION_NO_WAIT,
     OPTION_ENVIRONMENT,
+    OPTION_READ,
+    OPTION_WRITE,
+    OPTION_OWNER,
     OPTION_TABLE /* and the following ones: the rows of lambda_option_table */
 };
 
@@ -53,7 +56,8 @@ struct lambda {
     struct lambda_options options;
     json_t *given; /* those of the options that are on the command line, or NULL */
     json_t *config;
-    double canary; /* --canary, or 0 */
+    json_t *permissions; /* --read, --write and --owner, or NULL */
+    double canary;       /* --canary, or 0 */
     bool for_graphs, force, no_wait;
 };
 
@@ -178,6 +182,13 @@ static const struct argp_option put_options[] = {
     {"version", OPTION_VERSION, "N", 0, "With --object: take this version (default: the latest)", 0},
     {"sha256", OPTION_SHA256, "HASH", 0, "With --object: refuse an object with another SHA-256; --sign needs it", 0},
     {"config", OPTION_CONFIG, "JSON", 0, "Configuration passed to the lambda; @FILE reads it from a file", 0},
+    {"read", OPTION_READ, "PREFIX", 0,
+     "Let the lambda watch and read only below PREFIX and its --write prefixes; repeatable (default: what your token "
+     "may)",
+     0},
+    {"write", OPTION_WRITE, "PREFIX", 0, "Let the lambda read and write below PREFIX; repeatable", 0},
+    {"owner", OPTION_OWNER, "PREFIX", 0,
+     "Let the admins of PREFIX manage the lambda (default: the prefix of your token)", 0},
     {"isolation", OPTION_ISOLATION, "process|inprocess", 0,
      "Run in a sandboxed process, or in the node's process, which is faster but only for trusted code (default: "
      "inprocess if the nodes allow it)",
@@ -288,6 +299,21 @@ static void read_option(const struct argp_state *state, struct lambda *self, con
     self->given = object;
 }
 
+static void read_permission(const struct argp_state *state, struct lambda *self, const char *member, const char *arg)
+{
+    json_t *prefix = json_string(arg);
+    /* An unset shell variable must not stand for all keys. */
+    if (prefix == NULL || arg[0] == '\0')
+        argp_error(state, "--%s needs a prefix in UTF-8, such as farm/, or / for all keys", member);
+    if (self->permissions == NULL)
+        self->permissions = cli_must(json_object());
+    bool single = strcmp(member, "owner") == 0;
+    if (single || json_object_get(self->permissions, member) == NULL)
+        json_object_set_new(self->permissions, member, single ? prefix : cli_must(json_array()));
+    if (!single)
+        json_array_append_new(json_object_get(self->permissions, member), prefix);
+}
+
 static error_t parse_put(int key, char *arg, struct argp_state *state)
 {
     struct lambda *self = state->input;
@@ -296,6 +322,11 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
         return 0;
     }
     switch (key) {
+    case OPTION_READ:
+    case OPTION_WRITE:
+    case OPTION_OWNER:
+        read_permission(state, self, key == OPTION_READ ? "read" : key == OPTION_WRITE ? "write" : "owner", arg);
+        return 0;
     case OPTION_NO_WAIT:
         self->no_wait = true;
         return 0;
@@ -409,6 +440,8 @@ static int upload(const struct lambda *self, const char *name, struct bytes *fil
     bytes_free(&signature);
     if (self->config != NULL)
         json_object_set(manifest, "config", self->config);
+    if (self->permissions != NULL)
+        json_object_set(manifest, "permissions", self->permissions);
     if (self->isolation != NULL)
         json_object_set_new(manifest, "isolation", json_string(self->isolation));
     if (self->placement != NULL)
@@ -528,6 +561,7 @@ static int lambda_put(int argc, char **argv)
     if (code == CLI_OK)
         code = upload(&self, name, &file);
     json_decref(self.given);
+    json_decref(self.permissions);
     json_decref(self.config);
     bytes_free(&file);
     free(name);

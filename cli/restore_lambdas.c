@@ -7,6 +7,7 @@
 #include "cli/http.h"
 #include "cli/restore.h"
 #include "protocol/map.h"
+#include "protocol/permissions.h"
 
 struct installer {
     const struct cli_common *common;
@@ -96,7 +97,8 @@ static bool same_options(const json_t *lambda, const json_t *other)
 static bool same_code(const json_t *lambda, const json_t *other)
 {
     return same_text(lambda, other, "sha256") && same_text(lambda, other, "placement") &&
-           same_text(lambda, other, "isolation") && same_text(lambda, other, "order") && same_options(lambda, other);
+           same_text(lambda, other, "isolation") && same_text(lambda, other, "order") && same_options(lambda, other) &&
+           permissions_equal(json_object_get(lambda, "permissions"), json_object_get(other, "permissions"));
 }
 
 static bool same_config(const json_t *lambda, const json_t *status)
@@ -120,9 +122,10 @@ static bool matches(const json_t *lambda, const json_t *status)
 static json_t *manifest_of(const json_t *lambda, const char *name, bool for_graphs)
 {
     json_int_t share = json_integer_value(json_object_get(lambda, "share"));
-    json_t *manifest = cli_must(
-        json_pack("{s:s, s:o*, s:s, s:O*}", "name", name, "config", json_loads(backup_text(lambda, "config"), 0, NULL),
-                  "isolation", backup_text(lambda, "isolation"), "signature", json_object_get(lambda, "signature")));
+    json_t *manifest = cli_must(json_pack(
+        "{s:s, s:o*, s:s, s:O*, s:O*}", "name", name, "config", json_loads(backup_text(lambda, "config"), 0, NULL),
+        "isolation", backup_text(lambda, "isolation"), "signature", json_object_get(lambda, "signature"), "permissions",
+        json_object_get(lambda, "permissions")));
     struct lambda_options options = options_of(lambda);
     if (!lambda_options_write(&options, false, manifest))
         cli_must(NULL);

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/client__.h"
+#include "client/grants__.h"
 
 struct canary_job {
     struct job job;
@@ -87,6 +87,8 @@ void canary__show(void *document, const struct gather *gather, const struct map_
     json_object_update(trial, more);
     json_decref(more);
     (void)lambda_options_write(&canary->options, true, trial);
+    if (canary->permissions != NULL)
+        json_object_set(trial, "permissions", canary->permissions);
     json_object_set_new(document, "canary", trial);
     json_object_set_new(document, "beside_canary", trial_json(gather, lambda->name, "beside_canary", lambda->version));
 }
@@ -122,7 +124,7 @@ static void changed(struct ask *ask, const struct reply *reply)
 static void canary_go(struct job *job)
 {
     struct canary_job *self = (struct canary_job *)job;
-    if (change__renew(&self->change, job, canary_go))
+    if (change__renew(&self->change, job, canary_go) || !grants__admit(job, &self->change, canary_go))
         return;
     const struct map_lambda *lambda = map_lambda_find(job->client->map, self->job.name);
     uint64_t version = lambda == NULL || lambda->canary == NULL ? 0 : lambda->canary->version;

@@ -20,7 +20,8 @@ bool change__send(struct change *self, struct job *job, void *document,
                   void (*done)(struct ask *ask, const struct reply *reply))
 {
     change__deinit(self);
-    self->text = document == NULL ? NULL : json_dumps(document, JSON_COMPACT);
+    bool good = document != NULL && (job->grants == NULL || json_object_set(document, "by", job->grants) == 0);
+    self->text = !good ? NULL : json_dumps(document, JSON_COMPACT);
     json_decref(document);
     if (self->text == NULL)
         return false;

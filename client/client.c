@@ -1,4 +1,5 @@
 /* Opening, closing, and the turn of the wheel. */
+#include <jansson.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -146,6 +147,7 @@ void sluice_close(struct sluice_client *client)
     run_feeds__drop(client);
     link__close_all(client);
     fabric_destroy(client->fabric);
+    json_decref(client->grants);
     free(client->slots);
     free(client);
 }

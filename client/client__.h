@@ -142,6 +142,7 @@ struct sluice_client {
     bool trust_verbs_network;
     bool processing;
     bool closing;
+    struct json_t *grants; /* of the calls that start now, see sluice_act_for; NULL: unrestricted */
 
     struct seed *seeds;
     size_t seed_count;
@@ -371,9 +372,10 @@ struct job {
     uint64_t deadline_ns;
     uint64_t after;
     bool admin;
-    bool whole_values;    /* the caller expects the value of every object in the answer */
-    char *name;           /* of what the call is about, where it has one */
-    struct timer verdict; /* answers with `status` at the next occasion */
+    struct json_t *grants; /* as the client had them when it started */
+    bool whole_values;     /* the caller expects the value of every object in the answer */
+    char *name;            /* of what the call is about, where it has one */
+    struct timer verdict;  /* answers with `status` at the next occasion */
     enum sluice_status status;
     char detail[CLIENT_DETAIL_BYTES];
     struct map_waiter waiter;
@@ -640,7 +642,7 @@ void image__deinit(struct image *self);
 /* Tries the file of lambda `image` with another configuration and keeps it as that of lambda `name`, without naming it
  * in the map: the answer's json is the change that would. Whoever loses interest sets `done` to job__nothing. NULL: it
  * could not be started, and `done` is not called. The members of `overrides` replace those of the image's manifest. */
-struct job *lambda__prepare(struct sluice_client *client, const struct sluice_call *call, const char *image,
+struct job *lambda__prepare(const struct job *graph, const struct sluice_call *call, const char *image,
                             const char *name, const char *config, struct json_t *overrides, sluice_done done,
                             void *arg);
 /* Adds "backfill" to a lambda's status, from the cursors in it. */
@@ -652,7 +654,8 @@ bool lambda__read_from(const struct json_t *value, uint64_t *out);
 struct job *parked__list(struct job *job, const char *lambda, uint32_t timeout_ms, const char *cursor, sluice_done done,
                          void *arg);
 /* Adds to the document of a lambda (a json_t *) what of the answer is about it. */
-void parked__show(void *document, const struct map_lambda *lambda, const struct sluice_answer *answer);
+void parked__show(void *document, const struct job *job, const struct map_lambda *lambda,
+                  const struct sluice_answer *answer);
 /* What the nodes say of a lambda, put together: a json_t *, or NULL without memory. */
 void *lambda__json(const struct gather *gather, const struct map_lambda *lambda);
 /* Parts of it, JSON too: its configuration, its watches; and what one node says of it (borrowed; NULL: nothing). */

@@ -6,6 +6,7 @@
 
 #include "client/client__.h"
 #include "protocol/hex.h"
+#include "protocol/permissions.h"
 
 #define NODES_MAX 64
 
@@ -261,7 +262,8 @@ static void told(struct gather *gather)
     for (size_t i = 0; i < map->node_count; i++)
         json_array_append_new(nodes, node_json(&map->nodes[i], self));
     for (size_t i = 0; i < map->shard_count; i++)
-        json_array_append_new(shards, shard_json(map, &map->shards[i], self));
+        if (permissions_allow_pool(self->job.grants, map->pools[map->shards[i].pool].prefix, true))
+            json_array_append_new(shards, shard_json(map, &map->shards[i], self));
     json_t *document =
         json_pack("{s:s, s:I, s:i, s:i, s:o, s:o, s:o}", "cluster", cluster, "map_epoch", (json_int_t)map->epoch,
                   "level", (int)map->level, "map_leader", (int)leader_of(self, MAP_GROUP, &entry), "map_group",

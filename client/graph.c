@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/client__.h"
+#include "client/grants__.h"
 #include "protocol/graph.h"
 #include "protocol/graph_time.h"
 
@@ -189,7 +189,7 @@ static void statuses_known(struct gather *gather)
     struct graph_job *self = LIST__OF(gather, struct graph_job, gather);
     const struct map *map = self->job.client->map;
     if (self->job.name != NULL) {
-        const struct map_graph *graph = map_graph_find(map, self->job.name);
+        const struct map_graph *graph = grants__graph(&self->job, self->job.name);
         if (graph == NULL)
             job__fail(&self->job, SLUICE_NOT_FOUND, "there is no such graph");
         else
@@ -198,7 +198,8 @@ static void statuses_known(struct gather *gather)
     }
     json_t *list = json_array();
     for (size_t i = 0; i < map->graph_count; i++)
-        json_array_append_new(list, graph_json(gather, map, &map->graphs[i]));
+        if (grants_own_graph(self->job.grants, map, map->graphs[i].name))
+            json_array_append_new(list, graph_json(gather, map, &map->graphs[i]));
     job__answer_document(&self->job, json_pack("{s:o}", "graphs", list));
 }
 
@@ -212,7 +213,7 @@ static void gather_statuses(struct graph_job *self, void (*done)(struct gather *
 static void get_go(struct job *job)
 {
     struct graph_job *self = (struct graph_job *)job;
-    bool missing = self->job.name != NULL && map_graph_find(job->client->map, self->job.name) == NULL;
+    bool missing = self->job.name != NULL && grants__graph(job, self->job.name) == NULL;
     if (missing && change__renew(&self->change, job, get_go))
         return;
     if (missing)
@@ -236,8 +237,11 @@ void sluice_graph_get(struct sluice_client *client, const struct sluice_call *ca
 static void delete_go(struct job *job)
 {
     struct graph_job *self = (struct graph_job *)job;
-    bool there = map_graph_find(job->client->map, self->job.name) != NULL;
-    change__delete(&self->change, job, "graph_delete", self->job.name, there, delete_go);
+    bool there = grants__graph(job, self->job.name) != NULL;
+    if (there || job->grants == NULL)
+        change__delete(&self->change, job, "graph_delete", self->job.name, there, delete_go);
+    else if (!change__renew(&self->change, job, delete_go))
+        job__fail(job, SLUICE_NOT_FOUND, "there is no such graph");
 }
 
 void sluice_graph_delete(struct sluice_client *client, const struct sluice_call *call, const char *name,
@@ -396,7 +400,7 @@ static bool runs(const struct map_lambda *stage, const struct map_lambda *image,
     return stage != NULL && stage->image != NULL && strcmp(stage->image, vertex->lambda) == 0 &&
            strcmp(stage->sha256, image->sha256) == 0 && strcmp(stage->config, vertex->config) == 0 &&
            strcmp(stage->placement, image->placement) == 0 && strcmp(stage->isolation, image->isolation) == 0 &&
-           has_overrides(stage, overrides);
+           permissions_equal(stage->permissions, image->permissions) && has_overrides(stage, overrides);
 }
 
 /* Fails the job if a batch feeds a fan-in. All writes of a batch have one origin, so only one event would be joined. */
@@ -441,7 +445,8 @@ static void next_stage(struct graph_job *self)
         if (vertex->lambda == NULL)
             continue;
         graph_stage_name(self->job.name, vertex->name, name);
-        const struct map_lambda *image = map_lambda_find(map, vertex->lambda), *stage = map_lambda_find(map, name);
+        const struct map_lambda *image = grants__lambda(&self->job, vertex->lambda),
+                                *stage = map_lambda_find(map, name);
         if (image == NULL || image->image != NULL) {
             snprintf(words, sizeof(words),
                      image == NULL ? "vertices[%zu].lambda: there is no lambda \"%.48s\"; upload it first"
@@ -464,8 +469,8 @@ static void next_stage(struct graph_job *self)
             uint64_t left_ms = self->job.deadline_ns > now ? (self->job.deadline_ns - now) / NS_PER_MS : 0;
             const struct sluice_call call = {.timeout_ms = left_ms == 0 ? 1 : (uint32_t)left_ms, .admin = true};
             self->job.deadline_ns += lambda_options_upload_ns(&options);
-            self->preparing = lambda__prepare(self->job.client, &call, vertex->lambda, name, vertex->config, overrides,
-                                              prepared, self);
+            self->preparing =
+                lambda__prepare(&self->job, &call, vertex->lambda, name, vertex->config, overrides, prepared, self);
             json_decref(overrides);
             if (self->preparing == NULL)
                 job__fail(&self->job, SLUICE_BUSY, "too much is in flight; nothing was changed, try again");
@@ -482,13 +487,29 @@ static void next_stage(struct graph_job *self)
         send_put(self);
 }
 
+static bool has_lambda(const struct graph *graph)
+{
+    for (size_t i = 0; i < graph->vertex_count; i++)
+        if (graph->vertices[i].lambda != NULL)
+            return true;
+    return false;
+}
+
 static void put_go(struct job *job)
 {
     struct graph_job *self = (struct graph_job *)job;
     char words[256];
     if (change__renew(&self->change, job, put_go))
         return;
-    if (map_option_admit(job->client->map, self->graph->needs_options, words, sizeof(words)) == SLUICE_OK)
+    if (job->grants != NULL && job->client->map->level < PERMISSIONS_LEVEL)
+        job__fail(job, SLUICE_FORBIDDEN, "below cluster level 4, graphs need the role admin for all keys");
+    else if (grants__graph(job, job->name) != map_graph_find(job->client->map, job->name))
+        job__fail(
+            job, SLUICE_CONFLICT,
+            "a graph that this token does not own has this name; names are shared by all teams, so choose another");
+    else if (job->grants != NULL && !has_lambda(self->graph))
+        job__fail(job, SLUICE_UNPROCESSABLE, "a graph belongs to the owner of its lambdas, so it needs at least one");
+    else if (map_option_admit(job->client->map, self->graph->needs_options, words, sizeof(words)) == SLUICE_OK)
         next_stage(self);
     else if (!change__await_nodes(job, put_go))
         job__fail(job, SLUICE_UNPROCESSABLE, words);

@@ -32,6 +32,7 @@ void *job__create(struct sluice_client *client, size_t size, const struct sluice
     self->deadline_ns = clock_monotonic_ns() + timeout_ms * NS_PER_MS;
     self->after = call->after_ns > client->restored_time ? call->after_ns : client->restored_time;
     self->admin = call->admin;
+    self->grants = json_incref(client->grants);
     self->deinit = deinit;
     self->verdict.fire = say_verdict;
     list__init(&self->waiter.link);
@@ -155,6 +156,7 @@ void job__answer(struct job *self, const struct sluice_answer *answer)
     self->done(self->arg, answer);
     if (self->deinit != NULL)
         self->deinit(self);
+    json_decref(self->grants);
     free(self->name);
     free(self);
 }

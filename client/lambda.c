@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/grants__.h"
 #include "client/lambda_job__.h"
 #include "client/lambda_object__.h"
 #include "client/lambda_status__.h"
@@ -31,6 +32,7 @@ static void lambda_deinit(struct job *job)
     json_decref(self->config);
     json_decref(self->watches);
     json_decref(self->overrides);
+    json_decref(self->permissions);
     json_decref(self->warning);
     sluice_value_unref(self->file);
     sluice_value_unref(self->former);
@@ -57,7 +59,9 @@ static json_t *whole_json(const struct lambda_job *self, const struct map_lambda
 {
     json_t *document = lambda__json(&self->gather, lambda);
     if (document != NULL && notes->status == SLUICE_OK)
-        parked__show(document, lambda, notes);
+        parked__show(document, &self->job, lambda, notes);
+    if (document != NULL && self->job.grants != NULL)
+        lambda_status__hide_shards(document, self->job.client->map, lambda);
     return document;
 }
 
@@ -67,7 +71,7 @@ static void notes_known(void *arg, const struct sluice_answer *notes)
     self->notes = NULL;
     const struct map *map = self->job.client->map;
     if (self->job.name != NULL) {
-        const struct map_lambda *lambda = map_lambda_find(map, self->job.name);
+        const struct map_lambda *lambda = grants__lambda(&self->job, self->job.name);
         if (lambda == NULL)
             job__fail(&self->job, SLUICE_NOT_FOUND, "there is no such lambda");
         else
@@ -76,7 +80,8 @@ static void notes_known(void *arg, const struct sluice_answer *notes)
     }
     json_t *list = json_array();
     for (size_t i = 0; i < map->lambda_count; i++)
-        json_array_append_new(list, whole_json(self, &map->lambdas[i], notes));
+        if (grants_own_lambda(self->job.grants, &map->lambdas[i]))
+            json_array_append_new(list, whole_json(self, &map->lambdas[i], notes));
     job__answer_document(&self->job, json_pack("{s:o}", "lambdas", list));
 }
 
@@ -103,7 +108,7 @@ static void gather_statuses(struct lambda_job *self, void (*done)(struct gather 
 static void get_go(struct job *job)
 {
     struct lambda_job *self = (struct lambda_job *)job;
-    bool missing = self->job.name != NULL && map_lambda_find(job->client->map, self->job.name) == NULL;
+    bool missing = self->job.name != NULL && grants__lambda(job, self->job.name) == NULL;
     if (missing && change__renew(&self->change, job, get_go))
         return;
     if (missing)
@@ -152,6 +157,8 @@ static void send_change(struct lambda_job *self, json_t *document)
 static void delete_lambda(struct job *job, bool force, void (*go)(struct job *job))
 {
     struct lambda_job *self = (struct lambda_job *)job;
+    if (!grants__admit(job, &self->change, go))
+        return;
     self->change.there = map_lambda_find(job->client->map, job->name) != NULL;
     if (self->change.there || !change__renew(&self->change, job, go))
         send_change(self, json_pack("{s:s, s:s, s:o*}", "change", "lambda_delete", "name", job->name, "force",
@@ -179,13 +186,17 @@ void sluice_lambda_delete(struct sluice_client *client, const struct sluice_call
 static void enable_go(struct job *job)
 {
     struct lambda_job *self = (struct lambda_job *)job;
-    send_change(self, json_pack("{s:s, s:s, s:b}", "change", "lambda_enable", "name", self->job.name, "enabled", 1));
+    if (grants__admit(job, &self->change, enable_go))
+        send_change(self,
+                    json_pack("{s:s, s:s, s:b}", "change", "lambda_enable", "name", self->job.name, "enabled", 1));
 }
 
 static void disable_go(struct job *job)
 {
     struct lambda_job *self = (struct lambda_job *)job;
-    send_change(self, json_pack("{s:s, s:s, s:b}", "change", "lambda_enable", "name", self->job.name, "enabled", 0));
+    if (grants__admit(job, &self->change, disable_go))
+        send_change(self,
+                    json_pack("{s:s, s:s, s:b}", "change", "lambda_enable", "name", self->job.name, "enabled", 0));
 }
 
 static void crashed_go(struct job *job)
@@ -322,6 +333,7 @@ static void kept(void *arg, const struct sluice_answer *answer)
     if (json_object_set(document, "config", self->config) != 0 ||
         json_object_set(document, "watches", self->watches) != 0 ||
         !lambda_options_write(&self->options, again, document) ||
+        json_object_set(document, "permissions", self->permissions != NULL ? self->permissions : json_null()) != 0 ||
         (self->from_ns != 0 &&
          json_object_set_new(document, "from", json_sprintf("%llu", (unsigned long long)self->from_ns)) != 0) ||
         (self->identity[0] != '\0' && json_object_set_new(document, "identity", json_string(self->identity)) != 0) ||
@@ -456,7 +468,8 @@ static void checked(struct ask *ask, const struct reply *reply)
         snprintf(self->isolation, sizeof(self->isolation), apart ? "process" : "inprocess");
     if (self->watches == NULL)
         job__fail(&self->job, SLUICE_INTERNAL, "the node's answer cannot be read");
-    else if (is_ahead(self) && change__await_nodes(&self->job, upload_go))
+    else if (!lambda_job__watches_permitted(self) || !lambda_job__name_permitted(self) ||
+             (is_ahead(self) && change__await_nodes(&self->job, upload_go)))
         return;
     else if (is_ahead(self))
         job__fail(&self->job, SLUICE_UNPROCESSABLE, is_ahead(self));
@@ -491,6 +504,7 @@ static void check_at(struct lambda_job *self, uint16_t node)
     job__ask(&self->job, &self->check, WIRE_LAMBDA_CHECK, checked);
     self->check.flags |= WIRE_FLAG_ADMIN | (strcmp(self->isolation, "process") == 0 ? WIRE_FLAG_ISOLATED : 0) |
                          (self->signature[0] != '\0' ? WIRE_FLAG_SIGNED : 0) |
+                         (permissions_owner(self->permissions) != NULL ? WIRE_FLAG_OWNED : 0) |
                          (lambda_job__has_limits(self) ? WIRE_FLAG_LIMITS : 0);
     self->checked_ns = clock_monotonic_ns();
     self->check.target = node == 0 ? ASK_ANY : ASK_NODE;
@@ -535,11 +549,16 @@ void lambda_job__validate(struct lambda_job *self)
     struct signature_claim claim;
     char words[256];
     const char *why = words;
+    /* The file is stored under the name before the map judges the change. */
+    if ((self->job.grants != NULL && change__renew(&self->change, &self->job, upload_go)) ||
+        !lambda_job__name_permitted(self))
+        return;
     enum sluice_status status =
         map_upload_admit(self->job.client->map, self->job.name, self->share != 0, words, sizeof(words));
     if (status == SLUICE_OK && self->order[0] != '\0')
         status = map_order_admit(self->job.client->map, self->order, words, sizeof(words));
-    const char *used = self->from_ns != 0          ? "from"
+    const char *used = self->permissions != NULL   ? "a lambda with permissions"
+                       : self->from_ns != 0        ? "from"
                        : self->identity[0] != '\0' ? "identity"
                        : is_bundle(self)           ? "a bundle"
                                                    : lambda_options_used(&self->options);

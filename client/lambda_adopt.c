@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/grants__.h"
 #include "client/lambda_job__.h"
 #include "protocol/bom.h"
 
@@ -35,9 +36,9 @@ static json_t *adopted_manifest(const struct lambda_job *self, const struct map_
 {
     *version = lambda->version;
     if (self->reconfig != NULL) {
-        json_t *same = json_pack("{s:o, s:s, s:s, s:s*, s:s*}", "config", json_loads(self->reconfig, 0, NULL),
+        json_t *same = json_pack("{s:o, s:s, s:s, s:s*, s:s*, s:O*}", "config", json_loads(self->reconfig, 0, NULL),
                                  "placement", lambda->placement, "isolation", lambda->isolation, "signature",
-                                 lambda->signature, "order", lambda->order);
+                                 lambda->signature, "order", lambda->order, "permissions", lambda->permissions);
         if (lambda_options_write(&lambda->options, true, same) &&
             (self->overrides == NULL || json_object_update(same, self->overrides) == 0))
             return same;
@@ -47,11 +48,11 @@ static json_t *adopted_manifest(const struct lambda_job *self, const struct map_
     json_t *before = lambda->before == NULL ? NULL : json_loads(lambda->before, 0, NULL);
     *version = (uint64_t)json_integer_value(json_object_get(before, "version"));
     json_t *manifest =
-        json_pack("{s:o, s:O, s:O, s:O, s:O*, s:O*}", "config",
+        json_pack("{s:o, s:O, s:O, s:O, s:O*, s:O*, s:O*}", "config",
                   json_loads(before == NULL ? "" : json_string_value(json_object_get(before, "config")), 0, NULL),
                   "placement", json_object_get(before, "placement"), "isolation", json_object_get(before, "isolation"),
                   "enabled", json_object_get(before, "enabled"), "signature", json_object_get(before, "signature"),
-                  "order", json_object_get(before, "order"));
+                  "order", json_object_get(before, "order"), "permissions", json_object_get(before, "permissions"));
     struct lambda_options options = {0};
     bool good = lambda_options_read(&options, before, NULL, 0) && lambda_options_write(&options, true, manifest);
     json_decref(before);
@@ -66,7 +67,7 @@ static void adopt_go(struct job *job)
     struct lambda_job *self = (struct lambda_job *)job;
     if (change__renew(&self->change, job, adopt_go))
         return;
-    const struct map_lambda *lambda = map_lambda_find(job->client->map, self->made_of);
+    const struct map_lambda *lambda = grants__lambda(job, self->made_of);
     if (lambda == NULL) {
         job__fail(job, SLUICE_NOT_FOUND, "there is no such lambda");
         return;
@@ -124,12 +125,14 @@ void sluice_lambda_configure(struct sluice_client *client, const struct sluice_c
     json_decref(config);
 }
 
-struct job *lambda__prepare(struct sluice_client *client, const struct sluice_call *call, const char *image,
+struct job *lambda__prepare(const struct job *graph, const struct sluice_call *call, const char *image,
                             const char *name, const char *config, json_t *overrides, sluice_done done, void *arg)
 {
-    struct lambda_job *self = lambda_job__create(client, call, name, job__nothing, NULL);
+    struct lambda_job *self = lambda_job__create(graph->client, call, name, job__nothing, NULL);
     if (self == NULL)
         return NULL;
+    json_decref(self->job.grants);
+    self->job.grants = json_incref(graph->grants);
     self->unnamed = true;
     self->overrides = json_incref(overrides);
     if (!adopt(self, image, config)) {

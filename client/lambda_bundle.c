@@ -36,6 +36,14 @@ bool lambda_bundle__complete(struct job *job, const void *file, size_t size, jso
         job__refuse(job, SLUICE_UNPROCESSABLE, "%s", error);
         return false;
     }
+    /* All teams share the stored wheels, and a hash would be enough to read one. */
+    if (job->grants != NULL && bundle.wheel_count > 0) {
+        bundle_close(&bundle);
+        job__refuse(job, SLUICE_FORBIDDEN,
+                    "a bundle with wheels needs the role admin for all keys; copy the packages into the bundle, or "
+                    "use an installed environment");
+        return false;
+    }
     const char *why = bundle_inprocess_error(bundle.python, bundle.libraries);
     bool good = !wanted || add_defaults(&bundle, manifest);
     bundle_close(&bundle);

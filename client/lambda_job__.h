@@ -19,7 +19,8 @@ struct lambda_job {
     char *check_body; /* u32 size of the configuration, the configuration, the signature, the limits */
     json_t *config;   /* its text */
     json_t *watches;
-    json_t *overrides; /* of the manifest of `made_of`; NULL: none */
+    json_t *overrides;   /* of the manifest of `made_of`; NULL: none */
+    json_t *permissions; /* NULL: unrestricted */
     struct lambda_options options;
     uint64_t from_ns;  /* 0: no backfill */
     char identity[24]; /* in decimal, from a backup; "": the map chooses it */
@@ -56,6 +57,12 @@ void lambda_job__validate(struct lambda_job *self);
 bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_json);
 const char *lambda_job__signed_as(const struct lambda_job *self);
 bool lambda_job__has_limits(const struct lambda_job *self);
+
+/* lambda_permissions.c. False: the call has been refused. */
+bool lambda_job__take_permissions(struct lambda_job *self, const json_t *manifest);
+/* False: the job has failed, and is gone. */
+bool lambda_job__name_permitted(struct lambda_job *self);
+bool lambda_job__watches_permitted(struct lambda_job *self);
 
 /* lambda_adopt.c */
 void lambda_job__roll_back(struct lambda_job *self);

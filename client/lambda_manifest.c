@@ -169,8 +169,8 @@ static bool take_limits(struct lambda_job *self)
 
 bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_json)
 {
-    static const char *const known[] = {"name",    "config",    "placement", "isolation", "order",
-                                        "enabled", "signature", "canary",    "from",      "identity"};
+    static const char *const known[] = {"name",      "config", "placement", "isolation", "order",      "enabled",
+                                        "signature", "canary", "from",      "identity",  "permissions"};
     json_error_t where;
     const char *name;
     json_t *value;
@@ -191,7 +191,7 @@ bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_jso
         if (good && i == sizeof(known) / sizeof(known[0]) && lambda_option_find(name) == NULL) {
             job__refuse(&self->job, SLUICE_UNPROCESSABLE,
                         "this release knows no \"%.32s\" in a manifest; known are name, config, placement, isolation, "
-                        "order, enabled, signature, canary, object, from, " LAMBDA_OPTION_NAMES "%s",
+                        "order, enabled, signature, canary, object, from, permissions, " LAMBDA_OPTION_NAMES "%s",
                         name,
                         self->file != NULL && bundle_is(sluice_value_data(self->file), self->file_size)
                             ? "; and in " BUNDLE_MANIFEST ", entry, exclude, environment and platform"
@@ -210,8 +210,8 @@ bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_jso
                      sizeof(self->placement)) &&
            take_text(self, manifest, "isolation", "", self->isolation, sizeof(self->isolation)) &&
            take_text(self, manifest, "order", self->share == 0 ? "key" : "", self->order, sizeof(self->order)) &&
-           take_options(self, manifest) && take_limits(self) && take_signature(self, manifest) &&
-           take_config(self, manifest);
+           take_options(self, manifest) && take_limits(self) && lambda_job__take_permissions(self, manifest) &&
+           take_signature(self, manifest) && take_config(self, manifest);
     json_decref(manifest);
     return good;
 }

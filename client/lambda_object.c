@@ -14,6 +14,7 @@
 #include "client/client__.h"
 #include "protocol/bom.h"
 #include "protocol/hex.h"
+#include "protocol/permissions.h"
 
 #define SHA256_DIGITS 64u
 
@@ -26,6 +27,7 @@ struct source {
     void *arg;
     char *name;
     json_t *manifest; /* without "object" */
+    json_t *grants;   /* under which the call began */
     json_t *object;   /* owns `key` and `sha256` */
     const char *key;
     const char *sha256; /* NULL: any */
@@ -36,6 +38,7 @@ static void source_free(struct source *self)
 {
     json_decref(self->manifest);
     json_decref(self->object);
+    json_decref(self->grants);
     free(self->name);
     free(self);
 }
@@ -87,7 +90,12 @@ static void upload(struct source *self, const struct sluice_object *object)
         source_fail(self, SLUICE_MEMORY, 0, "no memory for a copy");
     } else {
         memcpy(sluice_value_data(request.file), object->data, object->data_size);
-        sluice_lambda_upload(self->client, &request, uploaded, self);
+        struct sluice_client *client = self->client; /* `self` may be gone after the call */
+        json_t *grants = client->grants;
+        client->grants = json_incref(self->grants);
+        sluice_lambda_upload(client, &request, uploaded, self);
+        json_decref(client->grants);
+        client->grants = grants;
     }
     sluice_value_unref(request.file);
     free(manifest);
@@ -191,13 +199,19 @@ bool lambda_object__upload(struct sluice_client *client, const struct sluice_lam
                             .arg = arg,
                             .name = strdup(request->name == NULL ? "" : request->name),
                             .manifest = manifest,
+                            .grants = json_incref(client->grants),
                             .object = json_incref(object)};
     (void)json_object_del(manifest, "object");
     const char *why = self->name == NULL        ? "no memory for the request"
                       : request->file_size != 0 ? "an upload has a file or an \"object\" in its manifest, not both"
                                                 : read_object(self);
+    enum sluice_status status = self->name == NULL ? SLUICE_MEMORY : SLUICE_INVALID;
+    if (why == NULL && !permissions_allow(self->grants, PERMISSION_READ, self->key, strlen(self->key))) {
+        status = SLUICE_FORBIDDEN;
+        why = "this token may not read the manifest's \"object\"";
+    }
     if (why != NULL) {
-        refuse(client, &request->call, self->name == NULL ? SLUICE_MEMORY : SLUICE_INVALID, why, done, arg);
+        refuse(client, &request->call, status, why, done, arg);
         source_free(self);
         return true;
     }

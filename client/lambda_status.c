@@ -5,6 +5,7 @@
 
 #include "client/client__.h"
 #include "client/lambda_status__.h"
+#include "protocol/permissions.h"
 
 const void *lambda__entry(const struct gather_node *node, const char *name)
 {
@@ -42,12 +43,12 @@ const char *lambda__worse_state(const char *a, const char *b)
     return b;
 }
 
-static const char *const summed[] = {"events",        "runs",           "failures",         "crashes",
-                                     "parked",        "effects",        "refused",          "skipped",
-                                     "queued",        "overdue",        "run_ns",           "conflicts",
-                                     "stale_writes",  "stalled",        "superseded",       "throttled",
-                                     "resource_hits", "resource_loads", "resource_load_ns", "resource_evictions",
-                                     "resource_bytes"};
+static const char *const summed[] = {"events",         "runs",           "failures",         "crashes",
+                                     "parked",         "effects",        "refused",          "skipped",
+                                     "queued",         "overdue",        "run_ns",           "conflicts",
+                                     "stale_writes",   "stalled",        "superseded",       "throttled",
+                                     "resource_hits",  "resource_loads", "resource_load_ns", "resource_evictions",
+                                     "resource_bytes", "denied"};
 
 /* Adds one node's numbers to the document; returns the state that it reports. */
 static const char *add_node(json_t *document, const struct gather_node *node, const json_t *entry, uint64_t version)
@@ -159,6 +160,17 @@ static bool lacks_nodes(json_t *document, const struct gather *gather, const str
     return true;
 }
 
+void lambda_status__hide_shards(void *document, const struct map *map, const struct map_lambda *lambda)
+{
+    json_t *cursors = json_object_get(document, "cursors");
+    for (size_t i = json_array_size(cursors); i > 0; i--) {
+        json_int_t id = json_integer_value(json_object_get(json_array_get(cursors, i - 1), "shard"));
+        const struct map_shard *shard = map_shard_find(map, (uint32_t)id);
+        if (shard == NULL || !permissions_allow_pool(lambda->permissions, map->pools[shard->pool].prefix, true))
+            json_array_remove(cursors, i - 1);
+    }
+}
+
 void *lambda__json(const struct gather *gather, const struct map_lambda *lambda)
 {
     json_t *document =
@@ -171,6 +183,8 @@ void *lambda__json(const struct gather *gather, const struct map_lambda *lambda)
         return NULL;
     (void)lambda_options_write(&lambda->options, true, document);
     json_object_set_new(document, "identity", json_sprintf("%llu", (unsigned long long)lambda->identity));
+    if (lambda->permissions != NULL)
+        json_object_set(document, "permissions", lambda->permissions);
     json_object_set_new(document, "timers", timers_json(lambda));
     json_t *deltas = deltas_json(lambda);
     if (deltas != NULL)

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/client__.h"
+#include "client/grants__.h"
 #include "protocol/parked.h"
 
 #define SHOWN_MAX   1000u  /* with what they say: for one lambda */
@@ -32,6 +32,12 @@ static bool replaying(const struct sluice_object *note, const struct map_lambda 
     return note->content_type_size == strlen(PARKED_REPLAY_TYPE) &&
            memcmp(note->content_type, PARKED_REPLAY_TYPE, note->content_type_size) == 0 &&
            note->time_ns > lambda->registered_ns;
+}
+
+/* Notes outlast their lambda, so an older one may be another team's. */
+static bool visible(const struct job *job, const struct sluice_object *note, const struct map_lambda *lambda)
+{
+    return job->grants == NULL || note->time_ns > lambda->registered_ns;
 }
 
 static json_t *event_json(const struct sluice_object *note, const struct map_lambda *lambda)
@@ -64,7 +70,8 @@ static bool cut_short(const struct map_lambda *lambda, const struct sluice_answe
     return memcmp(last->key, prefix, last->key_size < size ? last->key_size : size) <= 0;
 }
 
-void parked__show(void *document, const struct map_lambda *lambda, const struct sluice_answer *answer)
+void parked__show(void *document, const struct job *job, const struct map_lambda *lambda,
+                  const struct sluice_answer *answer)
 {
     size_t name_size = strlen(lambda->name), at = strlen(PARKED_PREFIX);
     json_t *events = json_array();
@@ -73,7 +80,7 @@ void parked__show(void *document, const struct map_lambda *lambda, const struct 
     for (size_t i = 0; i < answer->object_count; i++) {
         const struct sluice_object *note = &answer->objects[i];
         if (note->key_size <= at + name_size || memcmp(note->key + at, lambda->name, name_size) != 0 ||
-            note->key[at + name_size] != '/')
+            note->key[at + name_size] != '/' || !visible(job, note, lambda))
             continue;
         count++;
         values = values || note->data != NULL;
@@ -241,7 +248,7 @@ static void page_read(void *arg, const struct sluice_answer *answer)
         job__fail(&self->job, answer->status, answer->detail);
         return;
     }
-    const struct map_lambda *lambda = map_lambda_find(self->job.client->map, self->job.name);
+    const struct map_lambda *lambda = grants__lambda(&self->job, self->job.name);
     if (lambda == NULL) {
         job__fail(&self->job, SLUICE_NOT_FOUND, "there is no such lambda");
         return;
@@ -252,7 +259,7 @@ static void page_read(void *arg, const struct sluice_answer *answer)
     self->notes = calloc(answer->object_count + 1, sizeof(*self->notes));
     bool good = self->notes != NULL && (answer->cursor == NULL) == (self->cursor == NULL);
     for (size_t i = 0; good && i < answer->object_count; i++)
-        if (chosen(self, &answer->objects[i], lambda))
+        if (visible(&self->job, &answer->objects[i], lambda) && chosen(self, &answer->objects[i], lambda))
             good = note_take(self, &answer->objects[i]);
     if (good)
         go_on(self);
@@ -285,7 +292,7 @@ static void go_on(struct parked_job *self)
 static void parked_go(struct job *job)
 {
     struct parked_job *self = (struct parked_job *)job;
-    bool missing = map_lambda_find(job->client->map, self->job.name) == NULL;
+    bool missing = grants__lambda(job, self->job.name) == NULL;
     if (missing && change__renew(&self->change, job, parked_go))
         return;
     if (missing)

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/client__.h"
+#include "client/grants__.h"
 #include "core/base/text.h"
 
 struct pool_job {
@@ -408,7 +408,8 @@ static void get_go(struct job *job)
     }
     json_t *pools = json_array();
     for (size_t i = 0; i < map->pool_count; i++)
-        if (!run_is_internal_pool(map->pools[i].prefix))
+        if (!run_is_internal_pool(map->pools[i].prefix) &&
+            permissions_allow_pool(job->grants, map->pools[i].prefix, false))
             json_array_append_new(pools, pool_json(map, &map->pools[i]));
     job__answer_document(job, json_pack("{s:o}", "pools", pools));
 }

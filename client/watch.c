@@ -3,12 +3,14 @@
  * A watch begins at a time that all its shards have passed, or where a cursor left off. Each shard's stream then runs
  * by itself. What is closed on all of them is closed for the watch; a cursor is that time, and the positions of the
  * shards that are ahead of it. */
+#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "client/watch__.h"
 #include "core/base/panic.h"
+#include "protocol/permissions.h"
 #include "protocol/stored_type.h"
 
 #define PROGRESS_MS_DEFAULT  1000u
@@ -27,6 +29,7 @@ static void watch_free(struct sluice_watch *self)
     ASSERT(list__empty(&self->chunks));
     free(self->feeds);
     pattern_destroy(self->compiled);
+    json_decref(self->grants);
     free(self->pattern);
     free((char *)self->filter.content_type);
     free((char *)self->filter.labels);
@@ -174,15 +177,21 @@ static void subscribe(struct sluice_watch *self, const uint32_t *shards, size_t 
     self->begun = true;
 }
 
+static bool lambda_visible(const struct map *map, const json_t *grants, const char *name)
+{
+    const struct map_lambda *lambda = map == NULL ? NULL : map_lambda_find(map, name);
+    return lambda != NULL && grants_own_lambda(grants, lambda);
+}
+
 bool watch__lambda_known(const struct sluice_watch *self)
 {
-    return self->client->map != NULL && map_lambda_find(self->client->map, self->pattern) != NULL;
+    return lambda_visible(self->client->map, self->grants, self->pattern);
 }
 
 static void subscribe_logs(struct sluice_watch *self)
 {
     const struct map *map = self->client->map;
-    if (self->ready && !watch__lambda_known(self)) {
+    if ((self->ready || self->grants != NULL) && !watch__lambda_known(self)) {
         watch__end(self, SLUICE_NOT_FOUND, "the lambda was removed");
         return;
     }
@@ -502,10 +511,13 @@ enum sluice_status sluice_lambda_log(struct sluice_client *client, const char *n
         return size == 0 ? SLUICE_INVALID : SLUICE_NOT_FOUND;
     if (client->closing)
         return SLUICE_UNAVAILABLE;
+    if (client->grants != NULL && client->map != NULL && !lambda_visible(client->map, client->grants, name))
+        return SLUICE_NOT_FOUND;
     struct sluice_watch *self = watch_create(client, name, size, handler, arg);
     if (self == NULL)
         return SLUICE_MEMORY;
     self->log = true;
+    self->grants = json_incref(client->grants);
     self->admin = true;
     *out = self;
     begin(self);

@@ -68,7 +68,8 @@ struct sluice_watch {
     size_t pattern_size;
     struct slice prefix; /* what all matching keys begin with; points into `compiled` or `pattern` */
     struct pattern *compiled;
-    bool log; /* of a lambda, whose name is `pattern` */
+    bool log;              /* of a lambda, whose name is `pattern` */
+    struct json_t *grants; /* of who follows a log, see sluice_act_for */
     bool values, admin;
     struct sluice_filter filter; /* its content type is the watch's own */
     uint32_t progress_ms;

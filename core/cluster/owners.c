@@ -19,7 +19,7 @@ void change__check_owner(struct edit *edit)
                            "a graph belongs to this token only if it runs lambdas, and the token owns all of them");
         return;
     }
-    const struct map_lambda *lambda = map_lambda_find(map, name);
+    const struct map_lambda *lambda = strncmp(change, "lambda_", 7) == 0 ? map_lambda_find(map, name) : NULL;
     if (lambda != NULL && !grants_own_lambda(grants, lambda))
         change__refuse(edit, SLUICE_FORBIDDEN, "this token does not own the lambda %s", name);
 }

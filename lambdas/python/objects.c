@@ -322,7 +322,7 @@ PyObject *python_refuse(int result, const char *call, const char *key)
         {SLUICE_LAMBDA_MEMORY, &PyExc_MemoryError, "more than a run may hold in memory"},
         {SLUICE_LAMBDA_GONE, &PyExc_LookupError, "no longer kept"},
         {SLUICE_LAMBDA_FORBIDDEN, &PyExc_PermissionError,
-         "not for lambdas with the placement \"all\": each replica would do it"},
+         "the lambda's permissions do not allow it, or its placement is \"all\" and each replica would do it"},
     };
     for (size_t i = 0; i < sizeof(refusals) / sizeof(refusals[0]); i++)
         if (refusals[i].result == result)
