@@ -71,7 +71,7 @@ def main() -> None:
         client = cluster.http()
         # A volatile pool keeps the disk out of the measurement.
         assert client.call("PUT", "/v1/pools/bench", b'{"kind": "volatile"}', Content_Type="application/json").status == 200
-        assert all(client.put(f"bench/{key}", bytes(VALUE_BYTES)).status == 201 for key in range(KEYS))
+        assert all(client.put(f"bench/{key:06}", bytes(VALUE_BYTES)).status == 201 for key in range(KEYS))
         gateways = [("released", stack.enter_context(gateway(cluster, released)))]
         gateways += [(f"--threads {count}", stack.enter_context(gateway(cluster, BUILD, "--threads", count))) for count in options.threads]
         for method, clients in LOADS:
