@@ -8,7 +8,6 @@
 #include "gateway/text/media.h"
 
 #define CONTENT_TYPE_BYTES_MAX 255
-#define CURSOR_BYTES_MAX       512
 
 /* Field numbers that are written here by hand, since a value follows them or there may be many. */
 enum {
@@ -29,18 +28,6 @@ static const char *name_of(const char *text, size_t *size)
         text++;
     *size = strlen(text);
     return text;
-}
-
-static const char *key_of(const char *text, const char **key, size_t *size)
-{
-    *key = name_of(text, size);
-    return text_key_error(*key, *size);
-}
-
-static const char *prefix_of(const char *text, const char **prefix, size_t *size)
-{
-    *prefix = name_of(text, size);
-    return *size > KEY_BYTES_MAX ? "a prefix is at most 1,024 bytes long" : NULL;
 }
 
 static const char *time_of(int64_t nanoseconds, uint64_t *out)
@@ -256,32 +243,27 @@ static const char *convert_filter(const Sluice__V1__WatchRequest *in, struct slu
         .content_type = in->content_type[0] != '\0' ? in->content_type : NULL,
         .content_type_size = strlen(in->content_type),
     };
-    return sluice_filter_error(out);
+    return NULL;
 }
 
 const char *convert_watch(const Sluice__V1__WatchRequest *in, struct sluice_watch_options *out)
 {
     *out = (struct sluice_watch_options){
         .kind = (int)in->pattern_case, .cursor = in->from[0] != '\0' ? in->from : NULL, .values = in->data};
-    if (strlen(in->from) > CURSOR_BYTES_MAX)
-        return "a cursor is at most 512 bytes long";
-    const char *wrong = convert_filter(in, &out->filter);
-    if (wrong != NULL)
-        return wrong;
     switch (in->pattern_case) {
     case SLUICE__V1__WATCH_REQUEST__PATTERN_KEY:
-        return key_of(in->key, &out->pattern, &out->pattern_size);
     case SLUICE__V1__WATCH_REQUEST__PATTERN_PREFIX:
-        return prefix_of(in->prefix, &out->pattern, &out->pattern_size);
     case SLUICE__V1__WATCH_REQUEST__PATTERN_GLOB:
-        return prefix_of(in->glob, &out->pattern, &out->pattern_size);
+        out->pattern = name_of(in->key, &out->pattern_size); /* the patterns share a union */
+        break;
     case SLUICE__V1__WATCH_REQUEST__PATTERN_REGEX:
         out->pattern = in->regex;
         out->pattern_size = strlen(in->regex);
-        return out->pattern_size > KEY_BYTES_MAX ? "a regular expression is at most 1,024 bytes long" : NULL;
+        break;
     default:
         return "expected one of key, prefix, glob and regex";
     }
+    return convert_filter(in, &out->filter);
 }
 _Static_assert(SLUICE__V1__WATCH_REQUEST__PATTERN_KEY == 1 && SLUICE__V1__WATCH_REQUEST__PATTERN_PREFIX == 2 &&
                    SLUICE__V1__WATCH_REQUEST__PATTERN_GLOB == 3 && SLUICE__V1__WATCH_REQUEST__PATTERN_REGEX == 4,

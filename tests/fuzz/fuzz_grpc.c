@@ -89,7 +89,7 @@ static void try_watch(const ProtobufCMessage *message)
 {
     struct sluice_watch_options options;
     if (convert_watch((const Sluice__V1__WatchRequest *)message, &options) == NULL)
-        ASSERT(options.kind >= 1 && options.kind <= 4 && options.pattern_size <= 1024);
+        ASSERT(options.kind >= 1 && options.kind <= 4 && options.pattern_size == strlen(options.pattern));
 }
 
 static void try_reflection(const ProtobufCMessage *message)

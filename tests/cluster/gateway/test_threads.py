@@ -1,19 +1,24 @@
 """A gateway with several threads behaves as one. Connections that are opened one after another go to different threads."""
 
 import contextlib
+import itertools
 import json
+import os
 import pathlib
 import re
 import select
 import signal
+import struct
 import subprocess
+import time
 
 import grpc
 import pytest
 from gateway_tools import Watch, connect, gateway, read_to_end
-from harness import BUILD, Cluster, Http
+from harness import BUILD, Cluster, Empty, Http
 
 THREADS = 3
+RECORDS_BLOCK = 2
 wait_for = Cluster.wait_for
 
 
@@ -45,11 +50,10 @@ def threaded(shared_store):
 
 def test_connections_and_calls_spread_evenly(threaded, stubs):
     """Each thread that has a watcher holds one subscription at the store."""
-    with contextlib.closing(connect(threaded.port)):
-        observer = Http(threaded.port)
-        wait_for(lambda: metric(observer, "sluice_http_connections") == 2, 20, "earlier connections stay open")
-        watches = [Watch(threaded.port, "key=spread/rest") for _ in range(2 * THREADS - 2)]
-        assert metric(observer, "sluice_watches_upstream") == THREADS
+    observer = Http(threaded.port)
+    wait_for(lambda: metric(observer, "sluice_http_connections") == 1, 20, "earlier connections stay open")
+    watches = [Watch(threaded.port, "key=spread/rest") for _ in range(2 * THREADS)]
+    assert metric(observer, "sluice_watches_upstream") == THREADS
     client = stubs.Client(f"127.0.0.1:{threaded.grpc_port}")
     calls = [client.store.Watch(stubs.pb.WatchRequest(key="spread/grpc"), timeout=20) for _ in range(THREADS)]
     for call in calls:
@@ -91,6 +95,36 @@ def test_a_request_reflects_the_responses_of_other_threads(threaded):
         assert second.call("DELETE", f"/v1/pools/threads{turn}?force=true").status in (200, 204)
     for client in clients:
         client.connection.close()
+
+
+def test_an_upload_continues_on_other_threads(threaded):
+    clients, value = one_client_per_thread(threaded.port), os.urandom((8 << 20) + 5)
+    upload = clients[0].call("POST", "/v1/uploads/threads/large").json["upload"]
+    assert clients[1].call("PATCH", f"/v1/uploads/threads/large?upload={upload}&offset=0", value[:8 << 20]).status == 200
+    assert int(clients[0].call("GET", f"/v1/uploads/threads/large?upload={upload}").json["offset"]) == 8 << 20
+    assert clients[2].put(f"threads/large?upload={upload}&offset={8 << 20}", value[8 << 20:]).status == 201
+    assert clients[1].get("threads/large").body == value
+    for client in clients:
+        client.connection.close()
+
+
+@pytest.mark.deep
+def test_the_steps_of_a_restore_may_come_to_different_threads():
+    with Cluster(nodes=1) as source:
+        assert all(source.http().put(f"farm/{i}", b"moo").status == 201 for i in range(20))
+        stream = source.http().call("GET", "/v1/backup?history=true").body
+    with Empty(nodes=1) as target, gateway(target, "--threads", THREADS) as process:
+        clients = itertools.cycle(one_client_per_thread(process.port))
+        backup = f"backup={stream[16:32].hex()}"
+        run = f"until={time.time_ns()}&{backup}"
+        assert next(clients).call("POST", f"/v1/restore?step=begin&{run}").status == 200
+        while stream:
+            (kind,), (size,) = struct.unpack_from("<H", stream, 6), struct.unpack_from("<I", stream, 32)
+            block, stream = stream[:64 + size], stream[64 + size:]
+            if kind == RECORDS_BLOCK:
+                assert next(clients).call("POST", f"/v1/restore?cut=0&{backup}", block).status == 200
+        assert next(clients).call("POST", f"/v1/restore?step=end&{run}").status == 200
+        assert [len(next(clients).call("GET", "/v1/objects?prefix=farm/").json["objects"]) for _ in range(THREADS)] == [20] * THREADS
 
 
 def test_a_second_process_on_the_same_ports_is_refused(shared_store, threaded):

@@ -2,6 +2,7 @@
 
 import json
 import time
+import urllib.parse
 
 import grpc
 import pytest
@@ -12,11 +13,14 @@ BROWSER = {"Accept": "text/event-stream", "Cache-Control": "no-cache"}
 H2_SETTINGS, H2_PING, H2_GOAWAY, H2_ACK = 4, 6, 7, 1
 
 
-@pytest.mark.parametrize("key", ["a//b", "a/", "a/../b", ""])
-def test_both_transports_refuse_a_malformed_key_in_the_same_words(shared_store, stubs, key):
-    rest = Watch(shared_store.http_port, f"key={key}")
+@pytest.mark.parametrize("fields", [
+    {"key": "a//b"}, {"key": "a/"}, {"key": "a/../b"}, {"key": ""}, {"prefix": "a" * 1025}, {"regex": "("}, {"key": "a", "from": "x" * 513},
+    {"key": "a", "content_type": "image"}, {"key": "a", "min_size": 2, "max_size": 1},
+], ids=lambda fields: urllib.parse.urlencode(fields)[:30])
+def test_both_transports_refuse_a_malformed_watch_in_the_same_words(shared_store, stubs, fields):
+    rest = Watch(shared_store.http_port, urllib.parse.urlencode(fields))
     with pytest.raises(grpc.RpcError) as refusal:
-        next(stubs.Client(f"127.0.0.1:{shared_store.grpc_port}").store.Watch(stubs.pb.WatchRequest(key=key), timeout=20))
+        next(stubs.Client(f"127.0.0.1:{shared_store.grpc_port}").store.Watch(stubs.pb.WatchRequest(**fields), timeout=20))
     assert (rest.status, refusal.value.code()) == (400, grpc.StatusCode.INVALID_ARGUMENT)
     assert rest.problem["detail"] == refusal.value.details()
 

@@ -247,11 +247,6 @@ Test(convert, a_watch_may_leave_changes_out)
     cr_assert_null(convert_watch(&watch, &out));
     cr_assert(out.filter.no_deletes && !out.filter.no_puts && out.filter.size_min == 2 && out.filter.size_end == 4);
     cr_assert_eq(out.filter.content_type_size, 7);
-    watch.content_type = TEXT("image");
-    cr_assert_not_null(convert_watch(&watch, &out));
-    watch.content_type = TEXT("");
-    watch.max_size = 1;
-    cr_assert_not_null(convert_watch(&watch, &out));
     watch.max_size = -1;
     cr_assert_not_null(convert_watch(&watch, &out));
 }
