@@ -157,7 +157,7 @@ struct sluice_operation {
      * changed. */
     enum sluice_codec codec;
     /* `name=value` lines, see sluice_labels.h. A patch without labels keeps the object's, and one with labels replaces
-     * them all. A delete has none. CONFLICT below cluster level 4, as is a read with a label filter. */
+     * them all. A delete has none. INVALID below cluster level 4, as is a read with a label filter. */
     const char *labels;
     size_t labels_size;
 };

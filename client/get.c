@@ -366,7 +366,7 @@ static void history_filtered(struct job *job)
     if (client__labels(job->client))
         ask__start(&((struct history_job *)job)->ask);
     else
-        job__refuse(job, SLUICE_CONFLICT, STORED_TYPE_LEVEL_ERROR);
+        job__refuse(job, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
 }
 
 void sluice_history(struct sluice_client *client, const struct sluice_history *request, sluice_done done, void *arg)

@@ -52,6 +52,7 @@ static json_t *event_json(const struct sluice_object *note, const struct map_lam
     snprintf(ns, sizeof(ns), "%llu", (unsigned long long)note->time_ns);
     json_object_del(event, "time_ns");
     json_object_del(event, "origin");
+    json_object_del(event, "labels");
     json_object_del(event, "timer_record");
     json_object_set_new(event, "at", json_string(when));
     json_object_set_new(event, "at_ns", json_string(ns));

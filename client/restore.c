@@ -238,7 +238,7 @@ static void go(struct job *job)
             return;
         }
         if (self->versions[i].labels_size > 0 && !client__labels(job->client)) {
-            job__refuse(job, SLUICE_CONFLICT, STORED_TYPE_LEVEL_ERROR);
+            job__refuse(job, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
             return;
         }
         struct part *part = part_of(self, route->id);

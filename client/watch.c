@@ -258,7 +258,7 @@ static void begin(struct sluice_watch *self)
         return;
     }
     if (self->filter.labels_size > 0 && !client__labels(self->client)) {
-        watch__end(self, SLUICE_CONFLICT, STORED_TYPE_LEVEL_ERROR);
+        watch__end(self, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
         return;
     }
     if (!self->in_history && !has_come(self->client, self->from.time)) {
@@ -462,7 +462,7 @@ enum sluice_status sluice_watch_start(struct sluice_client *client, const struct
     }
     if (options->filter.labels_size > 0 && client->map != NULL && !client__labels(client)) {
         snprintf(error, 256, STORED_TYPE_LEVEL_ERROR);
-        return SLUICE_CONFLICT;
+        return SLUICE_INVALID;
     }
     enum sluice_status status =
         pattern_compile(options->kind, options->pattern, options->pattern_size, &compiled, error, 256);

@@ -509,7 +509,7 @@ static void go(struct job *job)
         return;
     }
     if (self->labeled && !client__labels(client)) {
-        job__fail(job, SLUICE_CONFLICT, STORED_TYPE_LEVEL_ERROR);
+        job__fail(job, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
         return;
     }
     if (!follow_pools(self) || !pool_takes(self))

@@ -95,7 +95,8 @@ struct headers {
     const char *accept, *range, *if_range, *if_match, *if_none_match, *if_modified_since, *if_unmodified_since;
     const char *accept_datetime, *last_event_id, *idempotency_key, *object_time, *timeout, *after;
     const char *traceparent, *content_encoding, *content_range, *processing_timeout;
-    const char *request_method; /* Access-Control-Request-Method */
+    const char *labels, *digest; /* the first of several: see labels.c and integrity.c */
+    const char *request_method;  /* Access-Control-Request-Method */
 };
 
 enum stage { STAGE_NEW, STAGE_BODY, STAGE_RUNNING };
@@ -133,10 +134,12 @@ struct request {
     bool body_refused;   /* an answer waits for the end of the body */
     bool over_limit;     /* that answer is a 413 */
     struct collect body;
-    struct upload *upload;     /* NULL: the body is collected */
-    struct download *download; /* NULL: no large value is being sent */
-    struct MHD_Response *held; /* an answer that waits */
-    uint64_t memory;           /* what it has taken of service.memory */
+    struct digest *digest;        /* NULL: the request has none */
+    struct sluice_labels *labels; /* of a write, or the filter of a read; NULL: none */
+    struct upload *upload;        /* NULL: the body is collected */
+    struct download *download;    /* NULL: no large value is being sent */
+    struct MHD_Response *held;    /* an answer that waits */
+    uint64_t memory;              /* what it has taken of service.memory */
 
     void *state; /* the handler's, freed by release */
     void (*release)(struct request *request);

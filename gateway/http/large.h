@@ -15,6 +15,8 @@ bool upload__open(struct request *request);
 enum sluice_status upload__take(struct request *request, const char *data, size_t size, const char **why);
 /* The body has ended. Goes on with `stored` when the store has all of it, or replies with a problem. */
 void upload__flush(struct request *request, void (*stored)(struct request *request));
+/* The body is not what its digest says. True: the client's upload has stored part of it, and will be aborted. */
+bool upload__reject(struct request *request);
 /* sluice_write, with the upload as the value of its put. */
 void upload__commit(struct request *request, const struct sluice_write *write, sluice_done done);
 /* Does nothing to a request without an upload. */

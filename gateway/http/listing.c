@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/base/random.h"
+#include "gateway/http/labels.h"
 #include "gateway/http/stream.h"
 #include "gateway/service/rules.h"
 #include "gateway/service/sample.h"
@@ -77,6 +78,7 @@ void list__run(struct request *request)
                                .cursor = service_text(call, "cursor"),
                                .at_ns = service_number(call, "at"),
                                .by_object_time = request->object_clock};
+    list.label_filter = labels__text(request, &list.label_filter_size);
     if (valid(request, rules_delimiter(service_text(call, "delimiter"), &list.delimiter)))
         service_list(call, &list, on_list, request);
 }
@@ -131,6 +133,7 @@ static bool read_history(struct request *request, struct sluice_history *out)
                                    .descending = service_chose(call, "order", "desc"),
                                    .by_object_time = request->object_clock,
                                    .truncate = service_flag(call, "truncate")};
+    out->label_filter = labels__text(request, &out->label_filter_size);
     return read_bound(request, "from", &out->version_from, &out->time_from_ns) &&
            read_bound(request, "to", &out->version_to, &out->time_to_ns);
 }
@@ -139,13 +142,15 @@ static bool read_history(struct request *request, struct sluice_history *out)
 static struct sluice_range read_range(const struct request *request)
 {
     const struct service_call *call = &request->call;
-    return (struct sluice_range){.prefix = list_prefix(request),
+    struct sluice_range range = {.prefix = list_prefix(request),
                                  .prefix_size = strlen(list_prefix(request)),
                                  .time_from_ns = service_number(call, "from"),
                                  .time_to_ns = service_number(call, "to"),
                                  .limit = (uint32_t)service_number(call, "limit"),
                                  .cursor = service_text(call, "cursor"),
                                  .truncate = service_flag(call, "truncate")};
+    range.label_filter = labels__text(request, &range.label_filter_size);
+    return range;
 }
 
 static enum format wanted_format(const struct request *request)
@@ -239,6 +244,12 @@ static void emit_part(struct emit *out, const struct sluice_object *object, cons
         sluice_trace_text(object->trace, trace);
         emit_text(out, "\r\ntraceparent: ");
         emit_text(out, trace);
+    }
+    if (object->labels_size > 0) {
+        char labels[LABELS_HEADER_BYTES];
+        labels_to_header(object->labels, object->labels_size, labels);
+        emit_text(out, "\r\n" LABELS_HEADER ": ");
+        emit_text(out, labels);
     }
     emit_text(out, object->deleted ? "\r\nSluice-Deleted: true\r\n" : "\r\n");
     if (object->large != NULL)

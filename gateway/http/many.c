@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "gateway/http/http__.h"
+#include "gateway/text/labels.h"
 #include "gateway/text/media.h"
 
 /* False: it has replied, naming the member. */
@@ -172,6 +173,7 @@ struct batch {
     struct sluice_operation operations[LIMIT_BATCH_OPERATIONS];
     struct sluice_value *values[LIMIT_BATCH_OPERATIONS];
     char *media[LIMIT_BATCH_OPERATIONS]; /* content types that have an encoding added */
+    char *labels[LIMIT_BATCH_OPERATIONS];
     size_t count;
 };
 
@@ -276,10 +278,30 @@ static bool read_encoding(struct request *request, size_t i, const json_t *json,
     return error == NULL;
 }
 
+static bool read_labels(struct request *request, size_t i, const json_t *json, struct batch *out)
+{
+    const json_t *given = json_object_get(json, "labels");
+    struct sluice_labels labels;
+    labels.size = 0;
+    const char *why = given != NULL ? labels_from_json(given, &labels) : NULL;
+    if (why != NULL) {
+        reply__problem(request, SLUICE_INVALID, "operations[%zu]: labels: %s", i, why);
+        return false;
+    }
+    if (labels.size == 0)
+        return true;
+    out->operations[i].labels = out->labels[i] = strdup(labels.text);
+    out->operations[i].labels_size = labels.size;
+    if (out->labels[i] == NULL)
+        reply__problem(request, SLUICE_MEMORY, "there is no memory for this request now; try again");
+    return out->labels[i] != NULL;
+}
+
 static bool read_operation(struct request *request, size_t i, const json_t *json, struct batch *out)
 {
     static const char *const known[] = {
-        "op", "key", "data", "content_type", "if_match", "if_none_match", "object_time", "content_encoding", NULL};
+        "op",     "key", "data", "content_type", "if_match", "if_none_match", "object_time", "content_encoding",
+        "labels", NULL};
     struct sluice_operation *operation = &out->operations[i];
     if (!json_is_object(json)) {
         reply__problem(request, SLUICE_INVALID, "operations[%zu] is no object", i);
@@ -304,7 +326,7 @@ static bool read_operation(struct request *request, size_t i, const json_t *json
         !request__passed(request, service_time(&request->call, "object_time", time, &operation->object_time_ns)))
         return false;
     return read_condition(request, i, json, operation) && read_data(request, i, json, out) &&
-           read_encoding(request, i, json, out);
+           read_encoding(request, i, json, out) && read_labels(request, i, json, out);
 }
 
 static bool read_batch(struct request *request, const json_t *json, struct batch *out)
@@ -365,6 +387,7 @@ void batch__run(struct request *request)
         if (batch->values[i] != NULL)
             sluice_value_unref(batch->values[i]);
         free(batch->media[i]);
+        free(batch->labels[i]);
     }
     free(batch);
     json_decref(json);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/base/panic.h"
+#include "gateway/http/labels.h"
 #include "gateway/http/large.h"
 #include "gateway/text/media.h"
 
@@ -159,6 +160,7 @@ static void reply_dispatched(struct request *request, const struct sluice_object
     emit_u64(&json, event->shard);
     emit_char(&json, ',');
     emit_times(&json, "time", event->time_ns);
+    labels_emit(&json, event->labels, event->labels_size);
     emit_char(&json, '}');
     struct MHD_Response *response = reply__json_response(&json, "application/json");
     if (response != NULL) {
@@ -189,6 +191,7 @@ static void send_write(struct request *request, enum plan plan, uint64_t version
         .if_present = plan == PLAN_PRESENT,
     };
     char media[MEDIA_BYTES_MAX + 1];
+    operation.labels = labels__text(request, &operation.labels_size);
     if (put)
         (void)set_media(headers, &operation, media); /* checked before the body was read */
     if (patch)
@@ -438,6 +441,7 @@ static void value_headers(const struct request *request, struct MHD_Response *re
         reply__header(response, "Content-Encoding", text);
     }
     reply__object_headers(response, object);
+    labels__reply(response, object);
     if (object->patch)
         reply__header(response, "Sluice-Since", request__parameter(request, "since", NULL));
     if (object->object_time_ns != object->time_ns) {

@@ -28,7 +28,7 @@ static void add_origin_headers(struct request *request, struct MHD_Response *res
     reply__header(response, "Access-Control-Expose-Headers",
                   "ETag, Sluice-Version, Sluice-Revision, Sluice-Time, Sluice-Object-Time, Sluice-Closed, "
                   "Sluice-Since, Memento-Datetime, Idempotency-Replayed, Content-Range, Retry-After, traceparent, "
-                  "Content-Encoding");
+                  "Content-Encoding, Sluice-Labels");
     reply__header(response, "Vary", "Origin");
 }
 

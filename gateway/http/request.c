@@ -8,6 +8,8 @@
 #include "core/base/panic.h"
 #include "core/base/shared.h"
 #include "core/base/text.h"
+#include "gateway/http/integrity.h"
+#include "gateway/http/labels.h"
 #include "gateway/http/large.h"
 #include "gateway/text/media.h"
 
@@ -66,6 +68,8 @@ void request__destroy(struct request *request)
     service_end(&request->call);
     if (request->held != NULL)
         MHD_destroy_response(request->held);
+    digest_destroy(request->digest);
+    free(request->labels);
     collect__free(&request->body);
     ASSERT(server->service->metrics.in_flight > 0);
     service_refund(server->service, request->memory);
@@ -110,6 +114,10 @@ static const struct known_header {
     H("Sluice-Processing-Timeout", processing_timeout),
     H("Sluice-After", after),
     H("traceparent", traceparent),
+    H(LABELS_HEADER, labels),
+    H("Content-MD5", digest),
+    H("Content-Digest", digest),
+    H("Trailer", digest),
     H("Access-Control-Request-Method", request_method),
 };
 #undef H
@@ -121,6 +129,12 @@ struct header_pass {
     bool zero;         /* a value with a zero byte in it */
     bool malformed;    /* a name that is no token, a folded line, or a bare carriage return */
 };
+
+static bool may_repeat(const struct known_header *known)
+{
+    return known->offset == offsetof(struct headers, accept) || known->offset == offsetof(struct headers, labels) ||
+           known->offset == offsetof(struct headers, digest);
+}
 
 static enum MHD_Result on_header(void *arg, enum MHD_ValueKind kind, const char *name, size_t name_size,
                                  const char *value, size_t value_size)
@@ -145,7 +159,7 @@ static enum MHD_Result on_header(void *arg, enum MHD_ValueKind kind, const char 
          * context that came twice says nothing, and is no error. */
         if (*slot != NULL && known->offset == offsetof(struct headers, traceparent))
             *slot = "";
-        else if (*slot != NULL && known->offset != offsetof(struct headers, accept))
+        else if (*slot != NULL && !may_repeat(known))
             pass->twice = known->name;
         else if (*slot == NULL)
             *slot = value;
@@ -249,7 +263,9 @@ static bool read_query(struct request *request, char *storage)
     for (size_t i = 0; i < request->query.count; i++) {
         const struct parse_parameter *given = &request->query.parameters[i];
         const struct parameter *parameter = operation_parameter(call->operation, given->name);
-        if (!request__passed(request, service_argument_text(call, parameter, given->value, given->value_size)))
+        if (strcmp(given->name, PARSE_REPEATABLE) == 0
+                ? !labels__read_filter(request)
+                : !request__passed(request, service_argument_text(call, parameter, given->value, given->value_size)))
             return false;
     }
     request->object_clock = service_chose(call, "clock", "object");
@@ -305,10 +321,11 @@ static bool reply_preflight(struct request *request)
     struct MHD_Response *response = MHD_create_response_from_buffer(0, (void *)(uintptr_t) "", MHD_RESPMEM_PERSISTENT);
     if (response != NULL) {
         reply__header(response, "Access-Control-Allow-Methods", "GET, HEAD, PUT, PATCH, POST, DELETE");
-        reply__header(response, "Access-Control-Allow-Headers",
-                      "Authorization, Content-Type, If-Match, If-None-Match, Idempotency-Key, Range, Last-Event-ID, "
-                      "Accept-Datetime, Sluice-Object-Time, Sluice-Timeout, Sluice-After, traceparent, "
-                      "Content-Encoding, If-Range, Sluice-Processing-Timeout");
+        reply__header(
+            response, "Access-Control-Allow-Headers",
+            "Authorization, Content-Type, If-Match, If-None-Match, Idempotency-Key, Range, Last-Event-ID, "
+            "Accept-Datetime, Sluice-Object-Time, Sluice-Timeout, Sluice-After, traceparent, "
+            "Content-Encoding, If-Range, Sluice-Processing-Timeout, Sluice-Labels, Content-MD5, Content-Digest");
         reply__header(response, "Access-Control-Max-Age", "600");
     }
     reply__response(request, 204, response);
@@ -472,8 +489,8 @@ bool request__open(struct request *request)
         return false;
     return admit(request) && read_tail(request, tail, tail_size) &&
            read_query(request, request->storage + request->storage_size + 1 + tail_size + 1) && read_timing(request) &&
-           check_representation(request) && (request->endpoint->check == NULL || request->endpoint->check(request)) &&
-           check_length(request);
+           check_representation(request) && labels__read_header(request) && integrity__open(request) &&
+           (request->endpoint->check == NULL || request->endpoint->check(request)) && check_length(request);
 }
 
 bool request__passed(struct request *request, bool passed)

@@ -10,6 +10,7 @@
 #include "api/sluice_group.h"
 #include "core/base/log.h"
 #include "core/base/panic.h"
+#include "gateway/http/integrity.h"
 #include "gateway/http/large.h"
 #include "gateway/http/linger.h"
 #include "gateway/http/listener.h"
@@ -304,6 +305,8 @@ static bool take_body(struct request *request, const char *data, size_t size)
     }
     if (request->endpoint->body == BODY_NONE)
         return true; /* means nothing for this method */
+    if (request->digest != NULL)
+        digest_update(request->digest, data, size);
     if (request->upload != NULL ||
         (request->endpoint->body == BODY_VALUE && request->body_bytes > SERVICE_VALUE_BYTES_MAX))
         return take_chunks(request, data, size);
@@ -406,7 +409,7 @@ static enum MHD_Result on_complete(struct request *request)
     if (request->held != NULL) {
         queue_held(request);
     } else {
-        if (request__passed(request, !request->lapsed) && in_time(request))
+        if (request__passed(request, !request->lapsed) && integrity__check(request) && in_time(request))
             request->endpoint->run(request);
         if (!request->replied) {
             MHD_suspend_connection(request->connection);

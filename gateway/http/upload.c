@@ -8,6 +8,10 @@
 #include <string.h>
 
 #include "gateway/service/rules.h"
+#include "gateway/text/digest.h"
+
+/* A stored chunk cannot be replaced, so a body with a digest waits in memory until it is checked, up to this size. */
+#define HELD_PARTS_MAX (SERVICE_VALUE_BYTES_MAX / SLUICE_CHUNK_BYTES)
 
 struct part {
     struct part *next;
@@ -22,6 +26,8 @@ struct upload {
     char id[SLUICE_UPLOAD_ID_BYTES];
     bool hidden; /* begun by a plain put, whose client cannot resume it */
     bool busy;
+    bool unchecked;  /* the body has a digest, and is not known to match it */
+    bool appended;   /* part of the body has gone to the store */
     uint64_t offset; /* of `first` */
     struct part *first, *last;
     unsigned parts;
@@ -94,6 +100,8 @@ static void advance(struct upload *self)
     struct request *request = self->request;
     const struct sluice_upload upload = named(request, self->id);
     bool ended = self->stored != NULL, failed = self->status != SLUICE_OK;
+    if (self->unchecked && !self->hidden && !self->appended && self->parts <= HELD_PARTS_MAX)
+        return;
     if (!ended)
         server__pause_body(request, !failed && self->parts > 2);
     if (self->busy || (failed && !ended))
@@ -104,7 +112,7 @@ static void advance(struct upload *self)
         self->busy = true;
         sluice_upload_begin(self->server->service->client, &upload, on_step, self);
     } else if (self->first != NULL && (ended || self->first->size == SLUICE_CHUNK_BYTES)) {
-        self->busy = true;
+        self->busy = self->appended = true;
         sluice_upload_append(self->server->service->client, &upload, self->offset, self->first->data, self->first->size,
                              on_step, self);
     } else if (ended) {
@@ -156,6 +164,7 @@ bool upload__open(struct request *request)
     *self = (struct upload){
         .server = request->server, .request = request, .hidden = id == NULL, .offset = upload__offset(request)};
     (void)snprintf(self->id, sizeof(self->id), "%s", id != NULL ? id : "");
+    self->unchecked = request->digest != NULL && digest_active(request->digest);
     request->upload = self;
     service_refund(request->call.service, request->memory);
     request->memory = 0;
@@ -175,8 +184,16 @@ enum sluice_status upload__take(struct request *request, const char *data, size_
 
 void upload__flush(struct request *request, void (*stored)(struct request *request))
 {
+    request->upload->unchecked = false;
     request->upload->stored = stored;
     advance(request->upload);
+}
+
+bool upload__reject(struct request *request)
+{
+    struct upload *self = request->upload;
+    self->unchecked = true;
+    return !self->hidden && self->appended;
 }
 
 void upload__commit(struct request *request, const struct sluice_write *write, sluice_done done)
@@ -201,7 +218,7 @@ void upload__close(struct request *request)
     if (self == NULL)
         return;
     const struct sluice_upload upload = named(request, self->id);
-    if (self->hidden && self->id[0] != '\0' && !self->server->service->closing)
+    if ((self->hidden || (self->unchecked && self->appended)) && self->id[0] != '\0' && !self->server->service->closing)
         sluice_upload_abort(self->server->service->client, &upload, ignore, NULL);
     server__pause_body(request, false);
     request->upload = NULL;

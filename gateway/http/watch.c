@@ -6,6 +6,7 @@
 #include <sys/socket.h>
 
 #include "api/sluice_large.h"
+#include "gateway/http/labels.h"
 #include "gateway/http/stream.h"
 
 #define WATCH_VALUE_MAX   (1u << 20) /* larger ones are left out */
@@ -259,6 +260,7 @@ static void read_filter(const struct request *request, struct sluice_filter *out
     out->no_deletes = service_chose(call, "events", "put");
     out->no_puts = service_chose(call, "events", "delete");
     out->content_type = request__parameter(request, "content_type", &out->content_type_size);
+    out->labels = labels__text(request, &out->labels_size);
     out->size_min = service_number(call, "min_size");
     out->size_end = request__parameter(request, "max_size", NULL) != NULL ? service_number(call, "max_size") + 1 : 0;
 }

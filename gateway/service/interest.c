@@ -25,7 +25,8 @@ void interest_of(const struct sluice_watch_options *options, struct interest *ou
         .kind = (uint8_t)options->kind,
         .flags = (uint8_t)(options->values | options->admin << 1 | filter->no_puts << 2 | filter->no_deletes << 3),
     };
-    ASSERT(options->pattern_size <= PATTERN_BYTES_MAX && filter->content_type_size < 256);
+    ASSERT(options->pattern_size <= PATTERN_BYTES_MAX && filter->content_type_size < 256 &&
+           filter->labels_size <= SLUICE_LABELS_BYTES_MAX);
     memcpy(out->name, &head, sizeof(head));
     out->size = sizeof(head);
     if (options->pattern_size > 0)
@@ -34,6 +35,9 @@ void interest_of(const struct sluice_watch_options *options, struct interest *ou
     if (filter->content_type_size > 0)
         memcpy(out->name + out->size, filter->content_type, filter->content_type_size);
     out->size += filter->content_type_size;
+    if (filter->labels_size > 0)
+        memcpy(out->name + out->size, filter->labels, filter->labels_size);
+    out->size += filter->labels_size;
 }
 
 void interest_settle(struct sluice_watch_options *options, const char *name)
@@ -42,4 +46,6 @@ void interest_settle(struct sluice_watch_options *options, const char *name)
     options->pattern = name + INTEREST_HEAD_BYTES;
     if (options->filter.content_type != NULL)
         options->filter.content_type = options->pattern + options->pattern_size;
+    if (options->filter.labels != NULL)
+        options->filter.labels = options->pattern + options->pattern_size + options->filter.content_type_size;
 }

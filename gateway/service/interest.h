@@ -6,7 +6,7 @@
 #include "core/base/pattern.h"
 
 #define INTEREST_HEAD_BYTES 32u
-#define INTEREST_BYTES_MAX  (INTEREST_HEAD_BYTES + PATTERN_BYTES_MAX + 256u)
+#define INTEREST_BYTES_MAX  (INTEREST_HEAD_BYTES + PATTERN_BYTES_MAX + 256u + SLUICE_LABELS_BYTES_MAX)
 
 struct interest {
     size_t size;
@@ -14,7 +14,7 @@ struct interest {
 };
 /* Of options that have been checked: the cursor and how often progress comes are no part of it. */
 void interest_of(const struct sluice_watch_options *options, struct interest *out);
-/* Lets pattern and content type point into a copy of the name, which lives as long as the hub. */
+/* Lets pattern, content type and label filter point into a copy of the name, which lives as long as the hub. */
 void interest_settle(struct sluice_watch_options *options, const char *name);
 
 #endif

@@ -54,6 +54,8 @@ const char *sample_init(struct sample *self, const struct sluice_history *histor
         return NULL;
     if (history->descending || history->cursor != NULL)
         return "step and versions cannot be combined with order=desc or cursor";
+    if (history->label_filter_size > 0)
+        return "step and versions cannot be combined with label";
     return versions != NULL ? check_versions(self, history, has_from) : check_step(self, history, has_from);
 }
 

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/base/clock.h"
+#include "gateway/text/labels.h"
 #include "gateway/text/media.h"
 
 _Static_assert(EMIT_TIME_BYTES == CLOCK_TEXT_BYTES, "the same text");
@@ -228,6 +229,7 @@ void emit_object(struct emit *self, const struct sluice_object *object, unsigned
         emit_text(self, text);
         emit_char(self, '"');
     }
+    labels_emit(self, object->labels, object->labels_size);
     if ((what & EMIT_DELETED) != 0)
         emit_text(self, object->deleted ? ",\"deleted\":true" : ",\"deleted\":false");
     if ((what & EMIT_DATA) != 0 && object->large != NULL) {

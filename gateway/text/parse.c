@@ -78,6 +78,8 @@ static enum sluice_status take_parameter(const char *text, size_t size, const ch
         return SLUICE_INVALID;
     }
     if (parse_query_find(out, name) != NULL) {
+        if (strcmp(name, PARSE_REPEATABLE) == 0)
+            return SLUICE_OK;
         snprintf(error, error_size, "the query parameter \"%s\" is given twice", name);
         return SLUICE_INVALID;
     }
@@ -115,6 +117,22 @@ enum sluice_status parse_query(const char *text, size_t size, const char *const 
         size -= used;
     }
     return SLUICE_OK;
+}
+
+bool parse_query_next(struct slice *query, const char *name, struct slice *value)
+{
+    size_t name_size = strlen(name);
+    while (query->size > 0) {
+        const char *text = query->data, *ampersand = memchr(text, '&', query->size);
+        size_t part = ampersand != NULL ? (size_t)(ampersand - text) : query->size, used = part + (ampersand != NULL);
+        *query = (struct slice){text + used, query->size - used};
+        if (part >= name_size && memcmp(text, name, name_size) == 0 && (part == name_size || text[name_size] == '=')) {
+            size_t at = name_size + (part > name_size);
+            *value = (struct slice){text + at, part - at};
+            return true;
+        }
+    }
+    return false;
 }
 
 const struct parse_parameter *parse_query_find(const struct parse_query *self, const char *name)

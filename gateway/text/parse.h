@@ -39,6 +39,11 @@ struct parse_query {
  */
 enum sluice_status parse_query(const char *text, size_t size, const char *const *known, char *storage,
                                struct parse_query *out, char *error, size_t error_size) SLUICE_MUST_CHECK;
+/* The one parameter that may be given several times. parse_query keeps the first. */
+#define PARSE_REPEATABLE "label"
+/* Takes parameters off the front of `query` up to the next one of that name, whose value is still encoded. False at the
+ * end. */
+bool parse_query_next(struct slice *query, const char *name, struct slice *value);
 /* NULL where it was not given. */
 const struct parse_parameter *parse_query_find(const struct parse_query *self, const char *name);
 

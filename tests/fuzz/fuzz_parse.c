@@ -53,6 +53,9 @@ static void try_target(const char *text, size_t size)
     char error[160];
     char *storage = malloc(target.query_size + 1);
     ASSERT(storage != NULL);
+    struct slice rest = {target.query, target.query_size}, repeated;
+    while (parse_query_next(&rest, PARSE_REPEATABLE, &repeated))
+        ASSERT(repeated.size + rest.size < target.query_size && memchr(repeated.data, '&', repeated.size) == NULL);
     if (parse_query(target.query, target.query_size, known, storage, &query, error, sizeof(error)) == SLUICE_OK) {
         ASSERT(query.count <= sizeof(known) / sizeof(known[0]) - 1);
         for (size_t i = 0; i < query.count; i++)
