@@ -147,7 +147,7 @@ static void log_begin(struct rpc *rpc)
 {
     struct watcher *watcher = watcher_create(rpc, &log_sink);
     if (watcher != NULL && rpc_passed(rpc, rpc__arguments(rpc) && service_check(&rpc->call)))
-        watch_start_log(watcher, service_text(&rpc->call, "name"), 0);
+        watch_start_log(watcher, &rpc->call, service_text(&rpc->call, "name"), 0);
 }
 
 const struct rpc_method rpc_watch_methods[] = {

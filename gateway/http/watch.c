@@ -296,5 +296,5 @@ void lambda__log(struct request *request)
     if (self == NULL)
         return;
     stream__open(&self->stream, request);
-    watch_start_log(&self->watcher, request->key, request->call.store.timeout_ms);
+    watch_start_log(&self->watcher, &request->call, request->key, request->call.store.timeout_ms);
 }

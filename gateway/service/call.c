@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "gateway/service/grants.h"
 #include "gateway/service/quotas.h"
 
 bool service_refuse(struct service_call *self, enum sluice_status status, const char *format, ...)
@@ -131,10 +132,13 @@ void service_run(struct service_call *self, sluice_done done, void *arg)
 {
     self->done = done;
     self->arg = arg;
-    if (service_check(self))
+    struct sluice_client *client = self->service->client; /* the handler may end the call */
+    if (service_check(self) && grants_enter(self)) {
         self->operation->run(self);
-    else
+        grants_leave(client);
+    } else {
         service_fail(self, done, arg);
+    }
 }
 
 void service_end(struct service_call *self)

@@ -399,6 +399,7 @@ void metrics_emit_lambdas(const char *lambdas_json, struct emit *out)
         {"stale_writes", "stale_writes_total", "counter", "Puts over a newer version than their run had read."},
         {"stalled", "stalled", "gauge", "Events that have been unable to proceed for over 3 seconds."},
         {"refused", "refused_total", "counter", "Puts and deletes that their target refused."},
+        {"denied", "denied_total", "counter", "Calls that its permissions do not allow."},
         {"resource_hits", "resource_hits_total", "counter", "Resources that a run found in the cache."},
         {"resource_loads", "resource_loads_total", "counter", "Resources that were loaded."},
         {"resource_load_ns", "resource_load_seconds_total", "counter", "Time spent reading and loading resources."},

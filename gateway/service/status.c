@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "api/sluice_quota.h"
+#include "gateway/service/grants.h"
 #include "gateway/service/handlers__.h"
 #include "gateway/service/quotas.h"
 
@@ -70,12 +71,26 @@ static void on_graphs(void *arg, const struct sluice_answer *answer)
     free(self);
 }
 
+/* Asks for the lambdas or the graphs that the token may see. */
+static void ask_visible(struct scrape *self,
+                        void (*get)(struct sluice_client *, const struct sluice_call *, const char *, sluice_done,
+                                    void *),
+                        sluice_done done)
+{
+    struct sluice_client *client = self->call->service->client;
+    if (grants_enter(self->call))
+        get(HANDLER_CLIENT(self->call), NULL, done, self);
+    else
+        done(self, &(struct sluice_answer){.status = SLUICE_MEMORY});
+    grants_leave(client);
+}
+
 static void on_lambdas(void *arg, const struct sluice_answer *answer)
 {
     struct scrape *self = arg;
     if (answer->status == SLUICE_OK)
         metrics_emit_lambdas(answer->json, &self->cluster);
-    sluice_graph_get(HANDLER_CLIENT(self->call), NULL, on_graphs, self);
+    ask_visible(self, sluice_graph_get, on_graphs);
 }
 
 static void on_quotas(void *arg, const struct sluice_answer *answer)
@@ -83,7 +98,7 @@ static void on_quotas(void *arg, const struct sluice_answer *answer)
     struct scrape *self = arg;
     if (answer->status == SLUICE_OK)
         quotas__emit_metrics(self->call, answer->json, &self->cluster);
-    sluice_lambda_get(HANDLER_CLIENT(self->call), NULL, on_lambdas, self);
+    ask_visible(self, sluice_lambda_get, on_lambdas);
 }
 
 static void on_nodes(void *arg, const struct sluice_answer *answer)

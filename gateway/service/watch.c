@@ -13,6 +13,7 @@
 #include "core/base/panic.h"
 #include "core/base/pattern.h"
 #include "core/base/text.h"
+#include "gateway/service/grants.h"
 #include "gateway/service/interest.h"
 
 #define READY_DEFAULT_MS 5000u
@@ -328,10 +329,13 @@ static void on_line(void *arg, const struct sluice_watch_event *event)
         end(self, SLUICE_BUSY, "lines came faster than they were read; some are lost, connect again");
 }
 
-void watch_start_log(struct watcher *self, const char *lambda, uint32_t timeout_ms)
+void watch_start_log(struct watcher *self, struct service_call *call, const char *lambda, uint32_t timeout_ms)
 {
     await_ready(self, timeout_ms);
-    enum sluice_status status = sluice_lambda_log(self->service->client, lambda, on_line, self, &self->own);
+    struct sluice_client *client = self->service->client;
+    enum sluice_status status =
+        grants_enter(call) ? sluice_lambda_log(client, lambda, on_line, self, &self->own) : call->status;
+    grants_leave(client);
     if (status != SLUICE_OK)
         end(self, status, NULL);
 }

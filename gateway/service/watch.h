@@ -48,8 +48,9 @@ bool watch_check(struct service_call *call, struct sluice_watch_options *options
 /* After watch_check. It ends with UNAVAILABLE unless it reaches all shards within `timeout_ms` (0: 5 s). The sink may
  * be called before this returns. */
 void watch_start(struct watcher *self, uint32_t timeout_ms);
-/* The same for the lines that a lambda prints, which are PUT events. It ignores `options`, and checks no permission. */
-void watch_start_log(struct watcher *self, const char *lambda, uint32_t timeout_ms);
+/* The same for the lines that a lambda prints, which are PUT events. It ignores `options`. The caller must own the
+ * lambda. */
+void watch_start_log(struct watcher *self, struct service_call *call, const char *lambda, uint32_t timeout_ms);
 /* The client's queue has room again. */
 void watch_drained(struct watcher *self);
 /* Stops it without calling the sink. Allowed at any time, also twice. */
