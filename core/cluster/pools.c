@@ -7,6 +7,7 @@
 #include "core/base/text.h"
 #include "core/cluster/changes__.h"
 #include "core/cluster/cluster.h"
+#include "core/cluster/quotas__.h"
 #include "protocol/large.h"
 #include "protocol/run.h"
 
@@ -330,7 +331,8 @@ enum sluice_status change__pool_begin(struct edit *edit)
                        map->shard_count);
         return SLUICE_OK;
     }
-    if (!selector_suffices(edit, policy.selector, policy.replicas))
+    if (!change__quota_admits_pool(edit, prefix, policy.shards) ||
+        !selector_suffices(edit, policy.selector, policy.replicas))
         return SLUICE_OK;
     struct map_pool *pools = reallocarray(map->pools, map->pool_count + 1, sizeof(*pools));
     if (pools == NULL)

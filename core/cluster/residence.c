@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/cluster/participant__.h"
+#include "core/shard/quota.h"
 #include "protocol/generation.h"
 #include "protocol/large.h"
 
@@ -342,7 +343,8 @@ void participant_follow(struct participant *self)
     host_set_level(self->host, map->level);
     host_clock_members(self->host, nodes_with_clocks(map));
     struct leftovers *leftovers = calloc(1, sizeof(*leftovers));
-    if (leftovers == NULL) {
+    if (leftovers == NULL || quota_follow(self->host, map) != SLUICE_OK) {
+        free(leftovers);
         participant__fail(self, SLUICE_MEMORY, "no memory to follow the cluster map");
         return;
     }

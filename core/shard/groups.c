@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/shard/host__.h"
+#include "core/shard/quota.h"
 
 /* Records of a promise under a group's number with this bit, with the placement where an epoch is otherwise, say from
  * which replica (its instance) on the node's vote is good again: it had lost something, or begins without what its node
@@ -324,6 +325,7 @@ void group__destroy(struct replica *self)
     repair__drop_all(self);
     send__drop_late(self);
     retain__deinit(self);
+    quota__follows(self);
     watch__drop_all(self);
     for (uint32_t i = 0; self->log != NULL && i < self->host->options.window; i++)
         buf_unref(self->log[i].body);

@@ -5,6 +5,7 @@
 
 #include "core/base/crc.h"
 #include "core/shard/host__.h"
+#include "core/shard/quota.h"
 #include "core/shard/unfinished.h"
 
 #define TICK_ALL_NS (250 * NS_PER_MS)
@@ -185,6 +186,7 @@ void host_destroy(struct host *self)
     }
     trash_release_some(&self->trash, INT64_MAX);
     direct__destroy(self);
+    quota__destroy(self);
     bytes_free(&self->relay_own);
     free(self->table);
     free(self);
@@ -461,6 +463,8 @@ void host_flush(struct host *self)
         else
             *at = replica->busy_next;
     }
+    if (self->quotas != NULL)
+        quota__turn(self, now);
     trash_release_some(&self->trash, HOST__TRASH_STEPS);
 }
 
@@ -469,6 +473,8 @@ uint64_t host_next_ns(const struct host *self)
     uint64_t next = trash_is_empty(&self->trash) ? self->next_tick_ns : 0;
     if (unfinished__next_ns(self) < next)
         next = unfinished__next_ns(self);
+    if (self->quotas != NULL && quota__next_ns(self) < next)
+        next = quota__next_ns(self);
     for (const struct replica *replica = self->busy; replica != NULL; replica = replica->busy_next) {
         uint64_t watch = watch__next_ns(replica), snapshot = snapshot__next_ns(replica);
         if (replica->install.asker != 0)

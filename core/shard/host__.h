@@ -174,6 +174,7 @@ struct replica {
     bool lateness_told;                 /* by a cluster map, in this process */
     uint64_t lateness;                  /* of the pool, as that map says it */
     uint64_t budget_bytes;              /* its part of host.budget.own.bytes */
+    uint64_t led_ns;                    /* monotonic: when it last began to lead */
     uint64_t dedup_asked_ns;            /* when it last queued a WIRE_COMMAND_DEDUP; 0: never */
     uint64_t clock_said_ns;             /* leader: its log accounts for the timeline's gaps up to this time */
     bool ahead_seen, ahead_said;        /* leader: a write has a future object time; its log tracks those per key */
@@ -268,6 +269,7 @@ struct host {
     uint64_t map_epoch;
     uint32_t level; /* see host_set_level */
     struct host__budget budget;
+    struct host__quotas *quotas; /* see quota.h */
     bool started;
     struct {
         uint64_t origin;        /* the earliest at the last look; 0: none */

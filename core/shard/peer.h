@@ -34,6 +34,7 @@ enum peer_kind {
     PEER_REPAIR = 7,       /* struct peer_repair, then the entry with its header */
     PEER_RELAY = 8,        /* struct peer_relay, then what is to be passed on */
     PEER_MEMORY = 9,       /* struct peer_memory; from cluster level 4 */
+    PEER_QUOTA = 10,       /* one or more struct peer_quota; from cluster level 4 */
     PEER_KIND_NODE = 64,
     PEER_KIND_REACH = 96, /* core/node/ready.c; the kinds below it are core/cluster's */
 };
@@ -164,6 +165,16 @@ struct peer_memory {
     uint64_t needed_from; /* the earliest origin of its unfinished lambda events; 0: it has none */
 };
 _Static_assert(sizeof(struct peer_memory) == 24, "frozen layout");
+
+/* What a shard that the sender leads stores below a quota's prefix. */
+struct peer_quota {
+    uint64_t quota; /* its ID */
+    uint64_t epoch; /* the shard's */
+    uint64_t bytes, objects;
+    uint32_t shard;
+    uint32_t counted; /* 0: the first count has not ended, and these are lower bounds */
+};
+_Static_assert(sizeof(struct peer_quota) == 40, "frozen layout");
 
 struct peer_repair {
     uint64_t epoch;

@@ -3,6 +3,7 @@
 
 #include "core/base/crc.h"
 #include "core/shard/host__.h"
+#include "core/shard/quota.h"
 
 static void persist_ceiling(struct host *self, const struct pairs_effect *effect)
 {
@@ -265,6 +266,8 @@ static void receive(struct host *self, uint16_t from, const void *data, size_t s
         receive_for_group(self, from, &header, bytes, size, payload);
     else if (header.kind == PEER_MEMORY)
         budget__heard(self, from, bytes, size);
+    else if (header.kind == PEER_QUOTA)
+        quota__heard(self, from, bytes, size);
     else if (header.kind == PEER_MAP_CHANGE)
         host_map_change(self, (const char *)bytes, size);
     else

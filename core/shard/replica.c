@@ -3,6 +3,7 @@
 
 #include "core/base/crc.h"
 #include "core/shard/host__.h"
+#include "core/shard/quota.h"
 
 #define CAUGHT_UP_EVERY_NS (100 * NS_PER_MS)
 #define BUSY_TICK_NS       (5 * NS_PER_MS) /* a leader with work is ticked at least so often */
@@ -296,6 +297,7 @@ static void effect_following(struct replica *self)
             serve__lost(self, &who);
         }
     patch__drop_all(self);
+    quota__follows(self);
     self->leave_ns = 0;
     self->clock_said_ns = 0;
     self->ahead_said = false;
@@ -334,6 +336,7 @@ static void carry_out(struct replica *self, const struct paxos_effect *effect, s
         self->leading = true;
         lateness__leads(self);
         clock__leads(self);
+        quota__leads(self);
         self->host->env.role(self->host->env.arg, self->group, self->epoch, true);
         break;
     case PAXOS_EFFECT_FOLLOWING:

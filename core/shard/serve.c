@@ -9,7 +9,9 @@
 #include "core/shard/host__.h"
 #include "core/shard/idempotency.h"
 #include "core/shard/machine_runs.h"
+#include "core/shard/quota.h"
 #include "core/versions/delta.h"
+#include "protocol/quota.h"
 #include "protocol/stored_type.h"
 
 void serve__send(struct host *self, void *link, const struct wire_header *header, const struct slice *parts,
@@ -462,6 +464,8 @@ static void serve_write(struct replica *self, void *link, const struct wire_head
         serve__text(host, link, header, status, why);
         return;
     }
+    if (host->quotas != NULL && quota__refuses(self, link, header, command))
+        return;
     clock__note_write(self, command);
     struct buf *copy = keep(self->host, body, header->body_size);
     const struct host__pending who = {
@@ -547,6 +551,9 @@ void serve__message(struct host *self, void *link, const struct wire_header *hea
         /* Its answer is what a new client sets its deadlines by, and this clock may have stood still for long. */
         (void)hlc_now(&self->clock, host__turn_wall(self));
         self->env.control(self->env.arg, link, header, body);
+        return;
+    case WIRE_QUOTA_USAGE:
+        quota__serve(self, link, header);
         return;
     case WIRE_STATUS:
     case WIRE_TRANSFER:

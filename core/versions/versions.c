@@ -5,6 +5,7 @@
 #include "core/base/log.h"
 #include "core/base/panic.h"
 #include "core/versions/memory.h"
+#include "core/versions/meter.h"
 #include "core/versions/versions__.h"
 
 void version_release(struct version *version)
@@ -160,6 +161,8 @@ enum sluice_status versions_apply(struct versions *self, const struct entry *ent
         if (status != SLUICE_OK)
             return status;
     }
+    if (self->meters != NULL)
+        meter__note(self, made, made_count);
     status = hot_apply(&self->hot, entry, made, made_count);
     if (status != SLUICE_OK) {
         store__item_destroy(item);

@@ -62,6 +62,7 @@ struct versions {
     uint64_t hot_bytes_max;
     struct versions_cache *cache; /* NULL: hot_bytes_max holds */
     struct trash *trash;
+    struct meter *meters;           /* see meter.h */
     struct versions_search *search; /* see versions_search_with; NULL: none */
     uint64_t cached;                /* what of it this shard is known to have */
     uint64_t epoch;

@@ -179,7 +179,7 @@ static void check_temporal_read(struct versions *versions, const struct sim_oper
 {
     struct version version;
     char key[16];
-    size_t size = (size_t)snprintf(key, sizeof(key), "key%u", read->key);
+    size_t size = sim_key_name(read->key, key);
     enum sluice_status status = versions_by_time(versions, (struct slice){key, size}, read->at, false, &version);
     if (status == SLUICE_GONE && sim.retains && read->at != sim.hold_time)
         return; /* retention may drop it, and never shows another one */
@@ -195,7 +195,7 @@ static void check_written(struct versions *versions, const struct sim_operation 
 {
     struct version version;
     char key[16];
-    size_t size = (size_t)snprintf(key, sizeof(key), "key%u", write->key);
+    size_t size = sim_key_name(write->key, key);
     enum sluice_status status =
         versions_by_version(versions, (struct slice){key, size}, write->version, true, &version);
     if (status == SLUICE_GONE && sim.retains)

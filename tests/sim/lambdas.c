@@ -68,7 +68,7 @@ static const struct pattern *pattern(void *arg, size_t number)
     char error[256];
     (void)arg;
     if (handled == NULL &&
-        pattern_compile(WIRE_PATTERN_REGEX, "key[01]", 7, &handled, error, sizeof(error)) != SLUICE_OK)
+        pattern_compile(WIRE_PATTERN_REGEX, "key/?[01]", 9, &handled, error, sizeof(error)) != SLUICE_OK)
         sim_fail("%s", error);
     return number == 0 ? handled : NULL;
 }

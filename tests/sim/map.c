@@ -5,6 +5,7 @@
 
 #include "core/base/crc.h"
 #include "tests/sim/expiry.h"
+#include "tests/sim/quotas.h"
 #include "tests/sim/sim.h"
 
 const char *sim_address(uint32_t node)
@@ -72,6 +73,8 @@ void sim_map_make(void)
     const struct map map = {.cluster = SIM_CLUSTER,
                             .holds = &hold,
                             .hold_count = sim.hold_time != 0,
+                            .quotas = &sim_quota,
+                            .quota_count = sim_has_quota(),
                             .next_shard = sim.group_count + 1,
                             .nodes = nodes,
                             .node_count = sim.node_count,

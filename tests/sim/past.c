@@ -189,8 +189,8 @@ static void came(void *arg, const struct sluice_answer *answer)
             sim_fail("a range shows version %llu of %.*s out of its order", (unsigned long long)object->version,
                      (int)object->key_size, object->key);
         self->last = object->time_ns;
-        add(&self->now.shown, (uint32_t)(object->key[3] - '0'), object->version, object->time_ns, object->deleted,
-            crc32c(object->data, object->data_size));
+        add(&self->now.shown, (uint32_t)(object->key[object->key_size - 1] - '0'), object->version, object->time_ns,
+            object->deleted, crc32c(object->data, object->data_size));
     }
     sim.totals.ranged += answer->object_count;
     if (answer->cursor != NULL) {

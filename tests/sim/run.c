@@ -4,6 +4,7 @@
 
 #include "tests/sim/clocks.h"
 #include "tests/sim/expiry.h"
+#include "tests/sim/quotas.h"
 #include "tests/sim/sim.h"
 
 #define FAULT_TICK_NS (10 * NS_PER_MS)
@@ -367,6 +368,9 @@ void sim_run_seed(uint64_t seed, uint64_t steps)
         run_in_peace(2 * NS_PER_S);
     (void)sim_check_lambdas(true);
     sim_expiry_check_end();
+    for (uint32_t more = 0; more < 200 && !sim_quota_agrees(false); more++)
+        run_in_peace(100 * NS_PER_MS);
+    (void)sim_quota_agrees(true);
     for (uint32_t more = 0; more < 200 && !sim_at_rest(); more++)
         run_in_peace(100 * NS_PER_MS);
 }

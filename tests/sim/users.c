@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/quotas.h"
 #include "tests/sim/sim.h"
 
 #define CALL_MS     1500u
@@ -12,14 +13,15 @@ static void send_now(struct sim_user *user);
 
 size_t sim_key_name(uint32_t key, char out[16])
 {
-    return (size_t)snprintf(out, 16, "key%u", key);
+    return (size_t)snprintf(out, 16, "key%s%u", sim_has_quota() ? "/" : "", key);
 }
 
 /* The number of a key of ours; SIM_KEYS: it is none. */
 uint32_t sim_key_number(const char *key, size_t size)
 {
-    return size == 4 && memcmp(key, "key", 3) == 0 && key[3] >= '0' && key[3] < '0' + SIM_KEYS
-               ? (uint32_t)(key[3] - '0')
+    size_t at = sim_has_quota() ? 4 : 3;
+    return size == at + 1 && memcmp(key, "key/", at) == 0 && key[at] >= '0' && key[at] < '0' + SIM_KEYS
+               ? (uint32_t)(key[at] - '0')
                : SIM_KEYS;
 }
 

@@ -1,0 +1,10 @@
+import pytest
+from harness import Cluster
+
+
+@pytest.fixture(scope="session")
+def quota_store():
+    """One node whose retention keeps little history. Each test uses a prefix of its own."""
+    with Cluster(nodes=1, sluiced_options=("--history-ms-min", 300)) as cluster:
+        Cluster.wait_for(lambda: cluster.status()["level"] >= 4, 20, "the cluster level does not rise")
+        yield cluster
