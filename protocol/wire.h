@@ -166,12 +166,14 @@ enum wire_command_kind {
 struct wire_retain {
     uint8_t version; /* 1 */
     uint8_t kind;    /* enum wire_retain_kind */
-    uint16_t reserved;
+    uint16_t flags;  /* WIRE_RETAIN_TOMBSTONES */
     uint16_t rule_count;
     uint16_t hold_count;
     uint64_t map_epoch; /* of the cluster map that names these holds */
 };
 _Static_assert(sizeof(struct wire_retain) == 16, "frozen layout");
+/* From cluster level 4: there are new tombstones to drop, even if none has a higher number than those before. */
+#define WIRE_RETAIN_TOMBSTONES 1u
 enum wire_retain_kind {
     WIRE_RETAIN_RULES = 1, /* further rules; the holds are all that the map names: others that it could know go */
     WIRE_RETAIN_HOLD = 2   /* one more hold, no rules */

@@ -115,6 +115,8 @@ bool machine_count_live(struct machine *self, uint32_t keys_max);
 bool machine_live_bytes(const struct machine *self, uint64_t *out);
 /* Are there tombstones that can go some time? */
 bool machine_purges(const struct machine *self);
+/* May there be some that retention has not counted in yet? Replicas can differ in this. */
+bool machine_new_tombstones(const struct machine *self);
 bool machine_prefix_closed(const struct machine *self, const char *key, size_t size);
 
 /* The time of the latest WIRE_COMMAND_CLOCK that reported a step; 0: none. */

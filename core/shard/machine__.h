@@ -99,8 +99,9 @@ struct machine {
     struct versions *versions;
     struct retention_fact retention;
     bool retention_changed;
-    uint64_t tombstone;  /* the highest number that one has had */
-    uint64_t superseded; /* bytes */
+    uint64_t tombstone;      /* the highest number that one has had */
+    uint64_t tombstone_time; /* none is later. Not replicated: after a start it is only a bound */
+    uint64_t superseded;     /* bytes */
     struct samples_fact samples;
     struct machine_live *live; /* NULL: nobody has asked for the size of the objects */
     struct answer *answers;

@@ -31,6 +31,12 @@ bool machine_purges(const struct machine *self)
     return self->tombstone > self->retention.state.purged_version || self->retention.closing_time != 0;
 }
 
+bool machine_new_tombstones(const struct machine *self)
+{
+    const struct retention_fact *fact = &self->retention;
+    return self->tombstone_time > fact->state.purged_time && self->tombstone_time > fact->closing_time;
+}
+
 uint64_t machine__first_number(const struct machine *self)
 {
     return self->retention.state.purged_version + 1;
@@ -103,6 +109,8 @@ void machine__note_made(struct machine *self, const struct version *made, uint32
         }
         if (!(made[i].flags & VERSION_TOMBSTONE))
             continue;
+        if (made[i].time > self->tombstone_time)
+            self->tombstone_time = made[i].time;
         highest = made[i].version > highest ? made[i].version : highest;
         /* One that comes back from a backup may have gone at once. */
         if (made[i].time <= state->purged_time && made[i].version > state->purged_version) {
@@ -173,7 +181,7 @@ static void take_holds(struct machine *self, const struct wire_retain *retain, c
 
 /* Tombstones go by generations: of all that there were when one was closed, the highest number is known; once the rules
  * have passed that time, whatever of them is still an object's latest version can go. */
-static void close_tombstones(struct machine *self, struct retention_fact *fact, uint64_t now)
+static void close_tombstones(struct machine *self, struct retention_fact *fact, uint64_t now, bool asked)
 {
     struct versions_retention *state = &fact->state;
     uint64_t passed = state->rule_count > 0 && state->rules[0].keep == 1 ? state->rules[0].time : 0;
@@ -182,7 +190,7 @@ static void close_tombstones(struct machine *self, struct retention_fact *fact, 
         state->purged_version = fact->closing_version;
         fact->closing_time = 0;
     }
-    if (fact->closing_time == 0 && self->tombstone > state->purged_version) {
+    if (fact->closing_time == 0 && (asked || self->tombstone > state->purged_version)) {
         fact->closing_time = now;
         fact->closing_version = self->tombstone;
     }
@@ -217,7 +225,7 @@ enum sluice_status machine__apply_retain(struct machine *self, const struct entr
         for (uint32_t i = 0; i < retain.rule_count; i++)
             if (rules[i].time < entry->time)
                 versions_retention_rule(&fact->state, rules[i].time, rules[i].keep);
-        close_tombstones(self, fact, entry->time);
+        close_tombstones(self, fact, entry->time, (retain.flags & WIRE_RETAIN_TOMBSTONES) != 0);
     }
     keep_decision(self, facts);
     return SLUICE_OK;
@@ -263,5 +271,7 @@ bool machine__load_retention(struct machine *self, struct slice name, struct sli
     /* What came after the last sample is forgotten: a bounded part, and no put has to carry the count. */
     else if (out == &self->samples && self->samples.count > 0)
         self->superseded = self->samples.samples[self->samples.count - 1].bytes;
+    else if (out == &self->tombstone)
+        (void)versions_applied(self->versions, &self->tombstone_time);
     return true;
 }

@@ -251,13 +251,18 @@ static uint64_t time_of_bytes(const struct replica *self, uint64_t most)
     return retain->sample_count == 0 ? 0 : retain->samples[retain->sample_count - 1].time;
 }
 
-/* How much history the pool's limits allow; UINT64_MAX: any. It gets what the objects leave of the size limit. */
-static uint64_t bytes_allowed(const struct replica *self)
+/* History before this time exceeds the pool's limits in bytes. It gets what the objects leave of the size limit. */
+static uint64_t time_of_size(const struct replica *self, uint64_t now)
 {
-    uint64_t most = self->retain->bytes == 0 ? UINT64_MAX : self->retain->bytes, size = self->retain->expiry.max_bytes;
-    uint64_t live = 0;
+    const struct host__retain *retain = self->retain;
+    uint64_t most = retain->bytes == 0 ? UINT64_MAX : retain->bytes, size = retain->expiry.max_bytes, live = 0;
+    if (size == 0)
+        return time_of_bytes(self, most);
     (void)machine_live_bytes(self->machine, &live);
-    return size == 0 ? most : lower(most, size - lower(size, live));
+    uint64_t time = time_of_bytes(self, lower(most, size - lower(size, live)));
+    const struct sample *last = &retain->samples[retain->sample_count - 1];
+    /* If no history is left, a later cutoff costs none, and lets the last tombstones go. */
+    return time == last->time && last->bytes == machine_superseded(self->machine) ? now : time;
 }
 
 /* Superseded, and not said to go yet, as far as that is known. */
@@ -351,13 +356,18 @@ static bool passes(const struct versions_retention *state, uint64_t time, uint64
     return time > 0;
 }
 
+static bool reports_tombstones(const struct replica *self)
+{
+    return self->host->level >= MAP_LEVEL_EXPIRY && machine_new_tombstones(self->machine);
+}
+
 static uint32_t choose_rules(struct replica *self, const struct versions_retention *state,
                              struct wire_retain_rule rules[2])
 {
     const struct host__retain *retain = self->retain;
     uint64_t now = host_time(self->host), kept = self->host->options.retain_kept_ns;
     uint64_t age = retain->age_ns == 0 || clock__skewed(self->host) ? 0 : clock__before(self->host, retain->age_ns);
-    uint64_t bytes = time_of_bytes(self, bytes_allowed(self));
+    uint64_t bytes = time_of_size(self, now);
     uint64_t limit = time_of_minimum(self), memory = time_of_memory(self);
     if (memory != 0)
         memory = lower(memory, time_of_readers(self, kept / VOLATILE_SHARE));
@@ -367,7 +377,7 @@ static uint32_t choose_rules(struct replica *self, const struct versions_retenti
     /* Where nothing was superseded since the last word, another one would drop nothing; but tombstones may wait for it,
      * and what was superseded before this process had the shard is not known. */
     if (state->rule_count > 0 && last != 0 && last + retain->step < state->rules[0].time &&
-        (state->rules[0].keep > 1 || !machine_purges(self->machine)))
+        (state->rules[0].keep > 1 || (!machine_purges(self->machine) && !reports_tombstones(self))))
         return 0;
     if (!passes(state, all, 1) && (retain->count == 0 || !passes(state, limit, retain->count)))
         return 0;
@@ -404,6 +414,7 @@ static void decide(struct replica *self)
         return;
     const struct wire_retain head = {.version = 1,
                                      .kind = WIRE_RETAIN_RULES,
+                                     .flags = reports_tombstones(self) ? WIRE_RETAIN_TOMBSTONES : 0,
                                      .rule_count = (uint16_t)count,
                                      .hold_count = (uint16_t)retain->hold_count,
                                      .map_epoch = retain->map_epoch};
