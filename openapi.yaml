@@ -450,6 +450,42 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
 
+  /v1/delete-prefix:
+    post:
+      tags: [objects]
+      operationId: deletePrefix
+      summary: Takes one step of deleting all objects under a prefix.
+      description: Deletes the next keys in key order, in all pools, each by itself. Repeat it with `after` set to `next` while `more` is true. Any step may be repeated. A step that meets an error after it has deleted a key still succeeds, and the next step tries the failed keys again.
+      parameters:
+        - {name: prefix, in: query, required: true, description: The keys start with these bytes. It must not be empty or `/`., schema: {type: string, minLength: 1, maxLength: 1024}, example: farm/monday/}
+        - {name: after, in: query, description: Only keys after this one., schema: {type: string, maxLength: 1024}}
+        - {name: limit, in: query, description: Maximum number of keys of this step., schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}}
+        - {name: dry_run, in: query, description: "Delete nothing, and name the keys that would be deleted.", schema: {type: boolean, default: false}}
+        - $ref: "#/components/parameters/Timeout"
+      responses:
+        "200":
+          description: What this step did.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [deleted, changed, more]
+                properties:
+                  deleted: {type: array, items: {type: string}}
+                  changed: {description: "Keys that were written after the step listed them, and that it did not delete.", type: array, items: {type: string}}
+                  more: {type: boolean}
+                  next: {description: "With `more`, the `after` of the next step; absent if that starts at the first key.", type: string}
+              example: {deleted: [farm/monday/1, farm/monday/2], changed: [], more: true, next: farm/monday/2}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "410": {$ref: "#/components/responses/Gone"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+        "507": {$ref: "#/components/responses/StorageFull"}
+
   /v1/history/{key}:
     get:
       tags: [objects]
@@ -491,6 +527,39 @@ paths:
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
+
+  /v1/purge/{key}:
+    post:
+      tags: [objects]
+      operationId: purgeObject
+      summary: Deletes an object together with all of its versions, for good.
+      description: Leaves one tombstone; reads of earlier versions then return 410. Needs the admin role for the key, and cluster level 4. Returns 409 while a hold keeps one of the key's values, or if the shard remembers 32,768 purged keys.
+      parameters:
+        - $ref: "#/components/parameters/Key"
+        - $ref: "#/components/parameters/Timeout"
+      responses:
+        "200":
+          description: The tombstone.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [key, version, time_ns]
+                properties:
+                  key: {type: string}
+                  version: {type: integer}
+                  time_ns: {$ref: "#/components/schemas/Nanoseconds"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "405": {$ref: "#/components/responses/TriggerPool"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+        "507": {$ref: "#/components/responses/StorageFull"}
 
   /v1/history:
     get:
@@ -1792,7 +1861,7 @@ components:
     NotFound: {description: "It does not exist (`not_found`), or it is deleted (`deleted`, with the tombstone's Sluice-Version).", headers: {Sluice-Version: {$ref: "#/components/headers/Version"}, Sluice-Time: {$ref: "#/components/headers/CutTime"}, Sluice-Closed: {$ref: "#/components/headers/Closed"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     TriggerPool: {description: "The key is in a trigger pool, which stores nothing (`trigger_pool`).", headers: {Allow: {$ref: "#/components/headers/Allow"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     Conflict: {description: "The request conflicts with the current state. For a batch that spans shards, the error lists each key's shard.", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
-    Gone: {description: "Removed by retention, or a cursor from before a restore or a pool removal (`gone`); or from a lost epoch of a volatile pool (`epoch_lost`).", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
+    Gone: {description: "Removed by retention or a purge, or a cursor from before a restore or a pool removal (`gone`); or from a lost epoch of a volatile pool (`epoch_lost`).", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     ConditionFailed: {description: "The condition does not hold; nothing was changed.", headers: {ETag: {$ref: "#/components/headers/ETag"}, Sluice-Version: {$ref: "#/components/headers/Version"}, Sluice-Time: {$ref: "#/components/headers/CutTime"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     TooLarge: {description: The request exceeds the limit that `detail` names., content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     TargetTooLong: {description: The path and query exceed 6 KiB., content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
@@ -2010,6 +2079,8 @@ components:
             count: {description: Keep this many versions of each object., type: [string, integer]}
             age: {description: "Remove a version once its successor is this old: nanoseconds, or a number with ms, s, m, h or d.", type: [string, integer]}
             bytes: {description: The maximum total size of the pool's superseded versions., type: [string, integer]}
+            ttl: {description: "Delete each object this long after its latest write: nanoseconds, or a number with ms, s, m, h or d; at least 100 ms. It is also the default of `age`. Needs cluster level 4.", type: [string, integer], examples: [7d]}
+            max_bytes: {description: "Delete the least recently written objects while the pool holds more than this: bytes, or a size with a unit; at least 1,000. Needs cluster level 4.", type: [string, integer], examples: [20GB]}
         lateness: {description: "How far an event time may lag, in nanoseconds. With 0, no version is late and no read by event time is final. A change applies to later writes.", type: [string, integer], examples: ["500000000"]}
         deltas:
           description: The accepted patch formats, and the longest chain of patches between two full values.

@@ -11,6 +11,11 @@
 extern "C" {
 #endif
 
+/* As sluice_list, but a key whose version at that time was purged is left out, instead of making the page GONE. */
+void sluice_backup_list(struct sluice_client *client, const struct sluice_list *request, sluice_done done, void *arg);
+/* As sluice_range, but versions that were purged by the end of the range are left out. */
+void sluice_backup_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done, void *arg);
+
 struct sluice_backup_state {
     struct sluice_call call;
     uint64_t since_ns;      /* not 0: the time of a backup that an incremental backup is to continue */

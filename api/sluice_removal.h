@@ -23,7 +23,7 @@ struct sluice_delete_prefix {
  * it is written after the step has listed it. The JSON answer has
  *   "deleted": the keys that this step deleted,
  *   "changed": the keys that it left because they were written meanwhile,
- *   "next": if there may be more keys, the `after` of the next step.
+ *   "more": whether another step is needed, and then in "next" its `after`, unless that is the first key again.
  * A step that meets an error after it has deleted a key succeeds, and its "next" leads to the keys that failed. Any
  * step may be repeated. */
 void sluice_delete_prefix(struct sluice_client *client, const struct sluice_delete_prefix *request, sluice_done done,

@@ -3,6 +3,7 @@
 
 #include "cli/http.h"
 #include "cli/quota.h"
+#include "cli/removal.h"
 #include "core/node/node.h"
 
 static int version(int argc, char **argv)
@@ -21,7 +22,8 @@ static const struct cli_command commands[] = {
     {"put", "write an object", cli_put},
     {"patch", "change part of an object", cli_patch},
     {"get", "read an object, now or in the past", cli_get},
-    {"rm", "delete an object; its versions stay", cli_rm},
+    {"rm", "delete an object, or all under a prefix; their versions stay", cli_rm},
+    {"purge", "delete an object with all of its versions", cli_purge},
     {"ls", "list objects", cli_ls},
     {"history", "list an object's versions", cli_history},
     {"watch", "follow changes as they happen", cli_watch},

@@ -8,6 +8,7 @@
 
 #include "cli/large.h"
 #include "cli/partial.h"
+#include "cli/removal.h"
 
 #define VERSION_MAX UINT64_C(18446744073709551615)
 
@@ -228,10 +229,13 @@ int cli_put(int argc, char **argv)
 
 struct rm {
     struct cli_common common;
-    const char *key, *if_match, *idempotency;
+    const char *key, *if_match, *idempotency, *prefix;
+    bool dry_run;
 };
 
 static const struct argp_option rm_options[] = {
+    {"prefix", 'p', "PREFIX", 0, "Delete every object whose key starts with PREFIX, and print the keys", 0},
+    {"dry-run", 'n', NULL, 0, "With --prefix: only print the keys", 0},
     {"if-match", OPTION_IF_MATCH, "V", 0, "Only if the latest version is V", 0},
     {"idempotency-key", OPTION_IDEMPOTENCY, "K", 0,
      "A retry with the same K is applied once and gets the first response", 0},
@@ -245,6 +249,14 @@ static error_t parse_rm(int key, char *arg, struct argp_state *state)
     case ARGP_KEY_INIT:
         state->child_inputs[0] = &self->common;
         return 0;
+    case 'p':
+        if (self->prefix != NULL || arg[strspn(arg, "/")] == '\0')
+            argp_error(state, "--prefix: expected one prefix that is neither empty nor /");
+        self->prefix = arg;
+        return 0;
+    case 'n':
+        self->dry_run = true;
+        return 0;
     case OPTION_IF_MATCH:
         self->if_match = arg;
         return 0;
@@ -254,8 +266,12 @@ static error_t parse_rm(int key, char *arg, struct argp_state *state)
     case ARGP_KEY_ARG:
         return one_key(state, &self->key, arg);
     case ARGP_KEY_END:
-        if (self->key == NULL)
+        if (self->key == NULL && self->prefix == NULL)
             argp_error(state, "a KEY was expected");
+        if (self->prefix != NULL && (self->key != NULL || self->if_match != NULL || self->idempotency != NULL))
+            argp_error(state, "--prefix takes no KEY, --if-match or --idempotency-key");
+        if (self->dry_run && self->prefix == NULL)
+            argp_error(state, "--dry-run needs --prefix");
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
@@ -267,14 +283,17 @@ int cli_rm(int argc, char **argv)
     static const struct argp argp = {.options = rm_options,
                                      .parser = parse_rm,
                                      .children = cli_common_child,
-                                     .args_doc = "KEY",
+                                     .args_doc = "KEY\n--prefix PREFIX",
                                      .doc =
                                          "Deletes an object. Its older versions stay readable by number and by time.\v"
                                          "Examples:\n"
                                          "  sluice rm farm/cow2716/photo\n"
+                                         "  sluice rm --prefix farm/cow2716/ --dry-run\n"
                                          "  sluice get farm/cow2716/photo --at -1h   (still readable)\n" CLI_EXIT_DOC};
     struct rm self = {0};
     cli_parse(&argp, argc, argv, &self);
+    if (self.prefix != NULL)
+        return cli_rm_prefix(&self.common, self.prefix, self.dry_run);
 
     struct bytes path = {0};
     struct http_answer answer = {0};

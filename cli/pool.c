@@ -15,6 +15,9 @@ enum {
     OPTION_AFFINITY,
     OPTION_SELECTOR,
     OPTION_LATENESS,
+    OPTION_TTL,
+    OPTION_MAX_BYTES,
+    OPTION_HISTORY_AGE,
     OPTION_POLICY,
     OPTION_FORCE
 };
@@ -23,6 +26,7 @@ struct pool {
     struct cli_common common;
     const char *prefix;
     json_t *policy;
+    json_t *retention; /* the members that options give */
     bool force;
 };
 
@@ -125,6 +129,40 @@ static void show_selector(const json_t *pool)
     putchar('\n');
 }
 
+/* In the largest unit that divides it. */
+static void print_duration(uint64_t ns)
+{
+    static const struct {
+        const char *name;
+        uint64_t ms;
+    } units[] = {{"d", 86400000}, {"h", 3600000}, {"m", 60000}, {"s", 1000}, {"ms", 1}};
+    size_t i = 0;
+    while (units[i].ms > 1 && ns / 1000000 % units[i].ms != 0)
+        i++;
+    printf("%llu%s", (unsigned long long)(ns / 1000000 / units[i].ms), units[i].name);
+}
+
+static void show_expiry(const json_t *pool)
+{
+    char size[CLI_NUMBER_BYTES];
+    const json_t *retention = json_object_get(pool, "retention");
+    const char *ttl = json_string_value(json_object_get(retention, "ttl"));
+    const char *prefix = json_string_value(json_object_get(pool, "prefix"));
+    bool sized = json_object_get(retention, "max_bytes") != NULL;
+    if (prefix == NULL || (ttl == NULL && !sized))
+        return;
+    printf("pool %s deletes ", *prefix == '\0' ? "/" : prefix);
+    if (ttl != NULL) {
+        printf("objects after ");
+        print_duration(strtoull(ttl, NULL, 10));
+    }
+    if (sized) {
+        cli_member_size(retention, "max_bytes", size);
+        printf("%sits oldest objects beyond %s", ttl != NULL ? ", and " : "", size);
+    }
+    putchar('\n');
+}
+
 static void show_pools(const json_t *pools)
 {
     static const char *const heading[] = {"PREFIX", "KIND", "SHARDS", "REPLICAS", "AFFINITY", "LATENESS", "STATE"};
@@ -139,6 +177,8 @@ static void show_pools(const json_t *pools)
     cli_table_print(&table);
     show_selector(pools);
     json_array_foreach(pools, i, pool) show_selector(pool);
+    show_expiry(pools);
+    json_array_foreach(pools, i, pool) show_expiry(pool);
 }
 
 static int show_answer(const struct pool *self, const char *path)
@@ -202,6 +242,12 @@ static const struct argp_option put_options[] = {
      "does not move the chunks of values over 64 MiB",
      0},
     {"lateness", OPTION_LATENESS, "SECONDS", 0, "How far an event time may lag before the version is marked late", 0},
+    {"ttl", OPTION_TTL, "DURATION", 0, "Delete each object this long after its latest write, such as 90s, 12h or 30d",
+     0},
+    {"max-bytes", OPTION_MAX_BYTES, "SIZE", 0,
+     "Delete the oldest objects while the pool holds more than this, such as 500MB or 20GiB", 0},
+    {"history-age", OPTION_HISTORY_AGE, "DURATION", 0,
+     "Keep a version this long after it is overwritten or deleted (default: the TTL, or forever)", 0},
     {"policy", OPTION_POLICY, "JSON", 0, "The policy as in the REST API; other options are added to it", 0},
     {0},
 };
@@ -215,6 +261,25 @@ static json_t *lateness_of(const struct argp_state *state, const char *text)
         argp_error(state, "--lateness: seconds were expected; came: %s", text);
     snprintf(ns, sizeof(ns), "%.0f", seconds * 1e9);
     return json_string(ns);
+}
+
+/* The store would take a bare number for nanoseconds. */
+static json_t *duration_of(const struct argp_state *state, const char *option, const char *text)
+{
+    size_t digits = strspn(text, "0123456789"), letters = strspn(text + digits, "smhd");
+    if (strcmp(text, "0") != 0 && (digits == 0 || letters == 0 || text[digits + letters] != '\0'))
+        argp_error(state, "%s: expected a whole number with the unit ms, s, m, h or d, but got: %s", option, text);
+    return json_string(text);
+}
+
+static void add_retention(const struct argp_state *state, struct pool *self)
+{
+    json_t *given = json_object_get(self->policy, "retention");
+    if (json_object_size(self->retention) == 0)
+        return;
+    if (given != NULL && !json_is_null(given) && json_object_update_missing(self->retention, given) != 0)
+        argp_error(state, "--policy: \"retention\" must be an object");
+    json_object_set(self->policy, "retention", self->retention);
 }
 
 static error_t parse_put(int key, char *arg, struct argp_state *state)
@@ -246,6 +311,19 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
     case OPTION_LATENESS:
         json_object_set_new(self->policy, "lateness", lateness_of(state, arg));
         return 0;
+    case OPTION_TTL:
+        json_object_set_new(self->retention, "ttl", duration_of(state, "--ttl", arg));
+        return 0;
+    case OPTION_MAX_BYTES:
+        if (json_object_set_new(self->retention, "max_bytes", json_string(arg)) != 0)
+            argp_error(state, "--max-bytes: expected a size such as 500MB or 20GiB");
+        return 0;
+    case OPTION_HISTORY_AGE:
+        json_object_set_new(self->retention, "age", duration_of(state, "--history-age", arg));
+        return 0;
+    case ARGP_KEY_SUCCESS:
+        add_retention(state, self);
+        return 0;
     case OPTION_POLICY:
         policy = json_loads(arg, JSON_REJECT_DUPLICATES, &error);
         if (!json_is_object(policy))
@@ -272,10 +350,11 @@ static int pool_put(int argc, char **argv)
             "versions yet. A selector stays until you give another one, which moves the replicas.\n"
             "Examples:\n"
             "  sluice pool put farm/frames --kind volatile --shards 4\n"
+            "  sluice pool put farm/camera --shards 1 --ttl 7d --max-bytes 20GB\n"
             "  sluice pool put farm/recent --selector disk=ssd\n"
             "  sluice pool put bell --kind trigger --shards 1\n"
             "  sluice pool put farm/herd --affinity 'farm/herd/(cow[0-9]+)/.*'\n" CLI_EXIT_DOC};
-    struct pool self = {.policy = cli_must(json_object())};
+    struct pool self = {.policy = cli_must(json_object()), .retention = cli_must(json_object())};
     struct bytes path = {0};
     struct http_answer answer = {0};
     cli_parse(&argp, argc, argv, &self);
@@ -295,6 +374,7 @@ static int pool_put(int argc, char **argv)
     }
     json_decref(json);
     json_decref(self.policy);
+    json_decref(self.retention);
     free(body);
     http_answer_free(&answer);
     bytes_free(&path);

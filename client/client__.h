@@ -373,6 +373,7 @@ struct job {
     uint64_t after;
     bool admin;
     struct json_t *grants; /* as the client had them when it started */
+    bool skips_purged;     /* see sluice_backup_list */
     bool whole_values;     /* the caller expects the value of every object in the answer */
     char *name;            /* of what the call is about, where it has one */
     struct timer verdict;  /* answers with `status` at the next occasion */
@@ -460,6 +461,11 @@ enum sluice_status pages__take(struct pages *self, const void *bytes, size_t siz
  * started, and `done` is not called. */
 struct job *write__start(struct sluice_client *client, const struct sluice_write *request, sluice_done done, void *arg);
 /* The same for sluice_list. */
+/* WIRE_QUERY_SKIP_PURGED or 0. */
+static inline uint16_t job__purged_flag(const struct job *self)
+{
+    return self->skips_purged && self->client->map->level >= MAP_LEVEL_EXPIRY ? WIRE_QUERY_SKIP_PURGED : 0;
+}
 struct job *list__start(struct sluice_client *client, const struct sluice_list *request, sluice_done done, void *arg);
 /* sluice_write under another identity than the client's own: whoever repeats it under that identity, in whatever
  * process, has it applied once. */

@@ -34,7 +34,7 @@ struct delete_job {
     bool dry_run, more;
     enum sluice_status failure; /* of the first delete that failed; job.detail has its message */
     size_t prefix_size, after_size;
-    char prefix[WIRE_KEY_BYTES_MAX], after[WIRE_KEY_BYTES_MAX];
+    char prefix[WIRE_KEY_BYTES_MAX], after[WIRE_KEY_BYTES_MAX + 1];
 };
 
 static void delete_deinit(struct job *job)
@@ -82,17 +82,11 @@ static void answer(struct delete_job *self)
         job__fail(&self->job, self->failure, self->job.detail);
         return;
     }
-    json_t *document =
-        json_pack("{s:o, s:o}", "deleted", keys_with(self, FATE_DELETED), "changed", keys_with(self, FATE_CHANGED));
-    const struct target *last = settled == 0 ? NULL : &self->targets[settled - 1];
-    if ((self->more || settled < self->count) &&
-        json_object_set_new(document, "next",
-                            last == NULL ? json_stringn(self->after, self->after_size)
-                                         : json_stringn(last->key, last->key_size)) != 0) {
-        json_decref(document);
-        document = NULL;
-    }
-    job__answer_document(&self->job, document);
+    bool more = self->more || settled < self->count;
+    const char *next = settled == 0 ? self->after : self->targets[settled - 1].key;
+    job__answer_document(&self->job, json_pack("{s:o, s:o, s:b, s:s*}", "deleted", keys_with(self, FATE_DELETED),
+                                               "changed", keys_with(self, FATE_CHANGED), "more", more, "next",
+                                               more && next[0] != '\0' ? next : NULL));
 }
 
 /* --- Deleting --- */

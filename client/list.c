@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/sluice_backup.h"
 #include "client/client__.h"
 #include "client/reads.h"
 #include "protocol/stored_type.h"
@@ -321,6 +322,15 @@ void sluice__list_known(struct sluice_client *client, const struct sluice_list *
     if (self == NULL)
         return;
     self->known = known;
+    list_begin(self, request);
+}
+
+void sluice_backup_list(struct sluice_client *client, const struct sluice_list *request, sluice_done done, void *arg)
+{
+    struct list_job *self = job__create(client, sizeof(*self), &request->call, done, arg, list_deinit);
+    if (self == NULL)
+        return;
+    self->job.skips_purged = true;
     list_begin(self, request);
 }
 

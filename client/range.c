@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/sluice_backup.h"
 #include "client/client__.h"
 #include "client/reads.h"
 #include "protocol/stored_type.h"
@@ -302,6 +303,7 @@ static bool run_init(struct range_job *self, struct run *run, uint32_t shard, bo
         return false;
     run->query->flags = (uint16_t)(WIRE_QUERY_RANGE | WIRE_QUERY_AT | (self->values ? WIRE_QUERY_VALUES : 0u) |
                                    (restored ? WIRE_QUERY_RESTORED : 0u));
+    run->query->flags |= job__purged_flag(&self->job);
     run->query->at = run->query->time_to = self->to;
     run->query->time_from = self->last.time > self->from ? self->last.time : self->from;
     run->query->limit = self->limit + 1;
@@ -364,17 +366,8 @@ static void go(struct job *job)
         job__refuse(job, SLUICE_MEMORY, "no memory for the request");
 }
 
-void sluice_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done, void *arg)
+static void range_begin(struct range_job *self, const struct sluice_range *request, const struct read_cut *cut)
 {
-    sluice__range_in(client, request, &(struct read_cut){0}, done, arg);
-}
-
-void sluice__range_in(struct sluice_client *client, const struct sluice_range *request, const struct read_cut *cut,
-                      sluice_done done, void *arg)
-{
-    struct range_job *self = job__create(client, sizeof(*self), &request->call, done, arg, range_deinit);
-    if (self == NULL)
-        return;
     const char *why = query__prefix_error(request->prefix, request->prefix_size);
     if (why == NULL)
         why = sluice_label_filter_error(request->label_filter, request->label_filter_size);
@@ -405,4 +398,26 @@ void sluice__range_in(struct sluice_client *client, const struct sluice_range *r
         return;
     }
     job__when_mapped(&self->job, NULL, go);
+}
+
+void sluice_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done, void *arg)
+{
+    sluice__range_in(client, request, &(struct read_cut){0}, done, arg);
+}
+
+void sluice__range_in(struct sluice_client *client, const struct sluice_range *request, const struct read_cut *cut,
+                      sluice_done done, void *arg)
+{
+    struct range_job *self = job__create(client, sizeof(*self), &request->call, done, arg, range_deinit);
+    if (self != NULL)
+        range_begin(self, request, cut);
+}
+
+void sluice_backup_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done, void *arg)
+{
+    struct range_job *self = job__create(client, sizeof(*self), &request->call, done, arg, range_deinit);
+    if (self == NULL)
+        return;
+    self->job.skips_purged = true;
+    range_begin(self, request, &(struct read_cut){0});
 }

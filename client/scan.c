@@ -160,6 +160,7 @@ bool scan__start(struct scan *self, struct job *job, const uint32_t *shards, siz
             return false;
         shard->query->flags = (uint16_t)(WIRE_QUERY_AT | (self->values ? WIRE_QUERY_VALUES : 0u) |
                                          (self->tombstones ? WIRE_QUERY_TOMBSTONES : 0u));
+        shard->query->flags |= job__purged_flag(job);
         shard->query->at = at;
         if (self->known != 0) {
             shard->query->flags |= WIRE_QUERY_OBJECT_CLOCK;

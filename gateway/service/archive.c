@@ -508,6 +508,13 @@ static void on_pool(void *arg, const struct sluice_answer *answer)
     ask_page(self);
 }
 
+/* A full backup leaves purged versions out. An incremental one cannot: its chain would have a gap. */
+static void ask_range(struct archive_writer *self, const struct sluice_range *range, sluice_done done)
+{
+    bool incremental = self->plan.cut == 0 && self->plan.after != 0;
+    (incremental ? sluice_range : sluice_backup_range)(self->client, range, done, self);
+}
+
 static void ask_page(struct archive_writer *self)
 {
     const struct plan *plan = &self->plan;
@@ -515,7 +522,7 @@ static void ask_page(struct archive_writer *self)
     if (plan->phase == PHASE_POOL) {
         const struct sluice_range all = {
             .call = self->call, .prefix = "", .time_to_ns = plan->at, .limit = 1, .pool = plan->pool};
-        sluice_range(self->client, &all, on_pool, self);
+        ask_range(self, &all, on_pool);
         return;
     }
     if (plan->phase == PHASE_CUT) {
@@ -528,7 +535,7 @@ static void ask_page(struct archive_writer *self)
                                          .truncate = true,
                                          .deleted = true,
                                          .pool = plan->pool};
-        sluice_list(self->client, &list, on_page, self);
+        sluice_backup_list(self->client, &list, on_page, self);
         return;
     }
     const struct sluice_range range = {.call = self->call,
@@ -540,7 +547,7 @@ static void ask_page(struct archive_writer *self)
                                        .values = true,
                                        .truncate = true,
                                        .pool = plan->pool};
-    sluice_range(self->client, &range, on_page, self);
+    ask_range(self, &range, on_page);
 }
 
 /* --- Lambdas: their files, then their parked events, then their state, then their wheels --- */
@@ -750,8 +757,12 @@ static uint64_t margin(uint64_t kept)
 /* Where something of the history is missing, a cut stands before the rest. */
 static void on_beginning(void *arg, const struct sluice_answer *answer)
 {
+    static const struct sluice_answer overtaken = {
+        .status = SLUICE_GONE,
+        .detail = "a later purge, or retention, has removed history up to that time; back up the present"};
     struct archive_writer *self = arg;
-    if (over(self, answer))
+    if (over(self,
+             answer->status == SLUICE_OK && self->history && answer->from_ns > self->plan.at + 1 ? &overtaken : answer))
         return;
     if (self->history && answer->from_ns > 1) {
         uint64_t whole = answer->from_ns - 1;
@@ -771,7 +782,7 @@ static void ask_beginning(struct archive_writer *self)
                                        .time_to_ns = self->plan.at,
                                        .limit = 1};
     self->asking = true;
-    sluice_range(self->client, &range, on_beginning, self);
+    ask_range(self, &range, on_beginning);
 }
 
 static void on_base(void *arg, const struct sluice_answer *answer)
@@ -837,7 +848,7 @@ static void on_founded(void *arg, const struct sluice_answer *answer)
     if (self->given_up)
         writer_free(self);
     else
-        sluice_list(self->client, &list, on_time, self);
+        sluice_backup_list(self->client, &list, on_time, self);
 }
 
 /* A new cluster gets its history when its last initial member registers, and a backup from before that cannot be

@@ -9,6 +9,9 @@
 #define HANDLER_CLIENT(call) (call)->service->client, &(call)->store
 #define HANDLER_DONE(call)   (call)->done, (call)->arg
 
+void removal__delete_prefix(struct service_call *call);
+void removal__purge(struct service_call *call);
+
 void upload__create(struct service_call *call);
 void upload__get(struct service_call *call);
 void upload__add_chunk(struct service_call *call);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "api/sluice_large.h"
+#include "api/sluice_removal.h"
 #include "gateway/service/handlers__.h"
 #include "gateway/service/quotas.h"
 
@@ -79,6 +80,15 @@ const struct operation operation_table[] = {
                          {QUERY("events", CHOICE), .choices = {"put", "delete"}},
                          {QUERY("min_size", NUMBER), RANGE(0, SLUICE_LARGE_BYTES_MAX)},
                          {QUERY("max_size", NUMBER), RANGE(0, SLUICE_LARGE_BYTES_MAX)}, {QUERY("content_type", TEXT)})},
+
+    /* Removal. These have paths of their own, so that no DELETE with a mistyped or empty key becomes one. */
+    {"deletePrefix", "POST", "/v1/delete-prefix", "/sluice.v1.Store/DeletePrefix",
+     .role = AUTH_WRITE, .scope = SCOPE_TARGET, .run = removal__delete_prefix,
+     .parameters = TAKES({QUERY("prefix", PREFIX), .required = true, .hint = "what the keys to delete start with"},
+                         {QUERY("after", TEXT)}, {QUERY("limit", NUMBER), RANGE(1, SLUICE_DELETE_PREFIX_LIMIT)},
+                         {QUERY("dry_run", FLAG)})},
+    {"purgeObject", "POST", "/v1/purge/{key}", "/sluice.v1.Store/Purge",
+     .role = AUTH_ADMIN, .scope = SCOPE_TARGET, .run = removal__purge, .parameters = TAKES(KEY)},
 
     /* Resumable uploads */
     {"getUpload", "GET", "/v1/uploads/{key}", "/sluice.v1.Uploads/Get",

@@ -126,6 +126,8 @@ class AsyncClient:
     put = _coroutine(Client.put)
     patch = _coroutine(Client.patch)
     delete = _coroutine(Client.delete)
+    delete_prefix = _coroutine(Client.delete_prefix)
+    purge = _coroutine(Client.purge)
     trigger = _coroutine(Client.trigger)
     batch = _coroutine(Client.batch)
     get = _coroutine(Client.get)

@@ -91,6 +91,25 @@ class Client:
         """Writes a tombstone. Older versions stay readable."""
         return self._write("DELETE", Delete(key, event_time=event_time, if_match=if_match), idempotency_key)
 
+    def delete_prefix(self, prefix: str, *, dry_run: bool = False, each: Callable[[str], object] | None = None) -> int:
+        """Deletes every object whose key starts with `prefix`, and returns their number. `each` gets each key.
+
+        An object that is written during the call may stay. After an error, call it again.
+        """
+        count = 0
+        step: dict[str, Any] = {"more": True}
+        while step["more"]:
+            step = self.request("POST", "/v1/delete-prefix", query={"prefix": prefix, "after": step.get("next"), "dry_run": dry_run})
+            count += len(step["deleted"])
+            if each is not None:
+                for key in step["deleted"]:
+                    each(key)
+        return count
+
+    def purge(self, key: str) -> None:
+        """Deletes an object together with all of its versions, for good. Needs the admin role for the key."""
+        self.request("POST", _http.path("purge", key))
+
     def trigger(self, key: str, value: Any, content_type: str | None = None, *, event_time: Time | None = None) -> Object:
         """Sends an event to a trigger pool, at most once."""
         return self._write("POST", Put(key, value, content_type, event_time=event_time), None)
@@ -222,7 +241,7 @@ class Client:
         return self._transport.call(request, _http.read_json)
 
     def put_pool(self, prefix: str, **policy: Any) -> dict[str, Any]:
-        """Creates a pool or changes its policy. `lateness` and a retention's `age` can be timedeltas."""
+        """Creates a pool or changes its policy. `lateness` and a retention's `age` and `ttl` can be timedeltas."""
         return dict(self.request("PUT", _http.path("pools", prefix.rstrip("/") or "/"), json=_nanoseconds(policy)))
 
     def put_quota(self, prefix: str, **limits: int | str | None) -> dict[str, Any]:

@@ -381,6 +381,20 @@ def quotas(port):
     call(port, "PUT", path, 409, b"{}", JSON)
 
 
+def removal(port):
+    call(port, "PUT", "/v1/objects/old/a", 201, b"x")
+    call(port, "PUT", "/v1/holds/old", 200, b"{}", JSON)
+    call(port, "POST", "/v1/delete-prefix?prefix=old/", 200)
+    call(port, "POST", "/v1/delete-prefix?prefix=", 400)
+    call(port, "POST", "/v1/purge/old/a", 409)
+    call(port, "DELETE", "/v1/holds/old", 200)
+    call(port, "POST", "/v1/purge/old/a", 200)
+    call(port, "POST", "/v1/purge/old/none", 404)
+    call(port, "POST", "/v1/purge/old//a", 400)
+    call(port, "PUT", "/v1/pools/old/bell", 200, b'{"kind":"trigger","shards":1}', JSON)
+    call(port, "POST", "/v1/purge/old/bell/a", 405)
+
+
 def holds(port):
     call(port, "PUT", "/v1/holds/audit", 200, b"{}", JSON)
     call(port, "GET", "/v1/holds", 200)
@@ -683,7 +697,7 @@ def missing():
 
 def main():
     with Cluster(nodes=1) as cluster:
-        for part in (objects, patches, sensors, many, backups, uploads, pools, triggers, holds, keys, lambdas, graphs, members, service, quotas, long_targets):
+        for part in (objects, patches, sensors, many, backups, uploads, pools, triggers, holds, removal, keys, lambdas, graphs, members, service, quotas, long_targets):
             part(cluster.http_port)
         with guarded(cluster) as port:
             refusals(port, cluster.http_port)

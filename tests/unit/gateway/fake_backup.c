@@ -21,3 +21,13 @@ void sluice_restore_record(struct sluice_client *client, const struct sluice_res
     (void)arg;
     ASSERT(!"a cluster below level 4 refuses this change");
 }
+
+void sluice_backup_list(struct sluice_client *client, const struct sluice_list *request, sluice_done done, void *arg)
+{
+    sluice_list(client, request, done, arg);
+}
+
+void sluice_backup_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done, void *arg)
+{
+    sluice_range(client, request, done, arg);
+}
