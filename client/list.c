@@ -261,7 +261,7 @@ static void go(struct job *job)
     }
     self->history = history__stamp(job->client->map);
     if (self->filter != NULL && !client__labels(job->client))
-        job__refuse(job, SLUICE_CONFLICT, STORED_TYPE_LEVEL_ERROR);
+        job__refuse(job, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
     else if (!route__shards_of_pool(job->client, self->pool, self->prefix, self->prefix_size, &self->shards,
                                     &self->shard_count))
         job__refuse(job, SLUICE_MEMORY, "no memory for the request");

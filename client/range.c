@@ -351,7 +351,7 @@ static void go(struct job *job)
     char detail[HISTORY_DETAIL_BYTES];
     const struct history_scope scope = {.text = self->pool == 0 ? self->prefix : NULL, .size = self->prefix_size};
     if (self->filter != NULL && !client__labels(job->client))
-        job__refuse(job, SLUICE_CONFLICT, STORED_TYPE_LEVEL_ERROR);
+        job__refuse(job, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
     else if (self->checked && !history__continues(job->client->map, self->history, self->to, scope, detail))
         job__refuse(job, SLUICE_GONE, "%s", detail);
     else if (!route__shards_of_pool(job->client, self->pool, self->prefix, self->prefix_size, &self->shards,

@@ -207,7 +207,8 @@ static void put_record(const struct sluice_object *object, uint8_t flags, struct
         .record = {.key_size = (uint16_t)object->key_size,
                    .content_type_size = (uint8_t)type_size,
                    .flags = (uint8_t)((object->deleted ? BACKUP_DELETED : 0) | (object->late ? BACKUP_LATE : 0) |
-                                      (object->trace != NULL ? BACKUP_TRACED : 0) | flags),
+                                      (object->trace != NULL ? BACKUP_TRACED : 0) |
+                                      (object->labels_size > 0 ? BACKUP_LABELED : 0) | flags),
                    .value_size = (uint32_t)object->data_size,
                    .version = object->version,
                    .time = object->time_ns,
@@ -215,6 +216,8 @@ static void put_record(const struct sluice_object *object, uint8_t flags, struct
         .key = object->key,
         .content_type = object->large != NULL ? type : object->content_type,
         .trace = object->trace,
+        .labels = object->labels,
+        .labels_size = (uint16_t)object->labels_size,
         .value = object->data,
     };
     out->failed = out->failed || backup_record_append(&out->out, &view) != SLUICE_OK;
@@ -935,7 +938,9 @@ enum sluice_status archive_versions(const struct backup_block *block, const void
                                                     .cut_ns = of_cut ? cut_ns : 0,
                                                     .deleted = (view.record.flags & BACKUP_DELETED) != 0,
                                                     .late = (view.record.flags & BACKUP_LATE) != 0,
-                                                    .trace = view.trace};
+                                                    .trace = view.trace,
+                                                    .labels = view.labels,
+                                                    .labels_size = view.labels_size};
     }
     ASSERT(count == records); /* the body was checked */
     *out = versions;
