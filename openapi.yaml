@@ -28,17 +28,20 @@ info:
     KiB together, gets a plain-text error.
 
     **Security.** Without tokens, every request is allowed, except that a foreign `Host` or `Origin` gets 403. With
-    tokens, each token has a role (`read`, `write` or `admin`) for a prefix.
+    tokens, each token has a role (`metrics`, `read`, `write` or `admin`) for a prefix. Any operation that needs a
+    token can return 503 if the gateway cannot check a stored one.
 servers:
   - url: http://127.0.0.1:8080
 security:
   - {}
   - bearer: []
+  - ticket: []
 tags:
   - name: objects
   - name: watches
   - name: pools
   - name: lambdas
+  - name: tokens
   - name: operation
 
 paths:
@@ -1506,6 +1509,134 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
 
+  /v1/tokens:
+    get:
+      tags: [tokens]
+      operationId: listTokens
+      summary: Lists the stored tokens for all of whose prefixes the caller is admin.
+      description: A gateway without a token file responds to all operations on tokens with 409.
+      responses:
+        "200":
+          description: The tokens, oldest first.
+          content: {application/json: {schema: {type: object, required: [tokens], properties: {tokens: {type: array, items: {$ref: "#/components/schemas/Token"}}}}}}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+    post:
+      tags: [tokens]
+      operationId: createToken
+      summary: Creates a token. The caller must be admin for each of its prefixes.
+      description: If the caller's token is a stored one, the new token ends when that expires or is revoked.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [subject, grants]
+              additionalProperties: false
+              properties:
+                subject: {description: The name of its holder., type: string, minLength: 1, maxLength: 255}
+                grants: {type: array, minItems: 1, maxItems: 64, items: {$ref: "#/components/schemas/TokenGrant"}}
+                expires_in: {$ref: "#/components/schemas/Lifetime"}
+                expires_at: {description: A time instead of `expires_in`., type: [string, integer]}
+            example: {subject: barn, grants: ["write:farm/"], expires_in: 90d}
+      responses:
+        "201": {description: "The token. Only this response has the member `token`.", content: {application/json: {schema: {$ref: "#/components/schemas/Token"}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "415": {$ref: "#/components/responses/UnsupportedMedia"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+        "507": {$ref: "#/components/responses/StorageFull"}
+  /v1/tokens/{id}:
+    parameters:
+      - {name: id, in: path, required: true, description: The token's ID., schema: {type: string, pattern: "^[0-9a-f]{20}$"}, example: 1a2f6c0de419b7e05c3d}
+    delete:
+      tags: [tokens]
+      operationId: revokeToken
+      summary: Revokes a token, its tickets and the tokens that were created with it, and ends their streams.
+      responses:
+        "200": {description: The token as it was., content: {application/json: {schema: {$ref: "#/components/schemas/Token"}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+        "507": {$ref: "#/components/responses/StorageFull"}
+  /v1/tokens/{id}/expire:
+    parameters:
+      - {name: id, in: path, required: true, description: The token's ID., schema: {type: string, pattern: "^[0-9a-f]{20}$"}, example: 1a2f6c0de419b7e05c3d}
+    post:
+      tags: [tokens]
+      operationId: expireToken
+      summary: Makes a token expire at the given time, by default now, unless it expires earlier.
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                expires_in: {$ref: "#/components/schemas/Lifetime"}
+                expires_at: {description: A time instead of `expires_in`., type: [string, integer]}
+            example: {expires_in: 1h}
+      responses:
+        "200": {description: The token., content: {application/json: {schema: {$ref: "#/components/schemas/Token"}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "415": {$ref: "#/components/responses/UnsupportedMedia"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+        "507": {$ref: "#/components/responses/StorageFull"}
+  /v1/tickets:
+    post:
+      tags: [tokens]
+      operationId: createTicket
+      summary: Creates a short-lived, read-only credential that can be sent as `?ticket=`.
+      description: Give either `key` or `prefix`. The ticket lasts 10 minutes by default and an hour at most, and ends with the caller's token.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                key: {type: string, minLength: 1}
+                prefix: {description: "Whole path segments; `/` is all keys.", type: string, minLength: 1}
+                expires_in: {$ref: "#/components/schemas/Lifetime"}
+            example: {prefix: farm/, expires_in: 5m}
+      responses:
+        "201":
+          description: The ticket.
+          content: {application/json: {schema: {type: object, required: [ticket, expires_at], properties: {ticket: {type: string}, expires_at: {type: string, format: date-time}}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "415": {$ref: "#/components/responses/UnsupportedMedia"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
   /v1/cluster:
     get:
       tags: [operation]
@@ -1806,6 +1937,7 @@ paths:
 components:
   securitySchemes:
     bearer: {type: http, scheme: bearer}
+    ticket: {type: apiKey, in: query, name: ticket, description: "From `POST /v1/tickets`. It can only read objects, and overrides `Authorization`."}
 
   parameters:
     Key: {name: key, in: path, required: true, description: The key. Slashes may be sent as they are or as %2F., schema: {type: string, minLength: 1, maxLength: 1024}, example: farm/cow2716}
@@ -1874,6 +2006,21 @@ components:
     StorageFull: {description: "The disk, or the memory for volatile pools, is full (`storage_full`), or the write would exceed a quota (`quota_exceeded`). Nothing was applied.", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
 
   schemas:
+    Lifetime: {description: How long from now., type: string, pattern: "^[0-9]+(ms|s|m|h|d)$"}
+    TokenGrant: {description: "A role for all keys, or ROLE:PREFIX.", type: string, pattern: "^(metrics|read|write|admin)(:.+)?$"}
+    Token:
+      type: object
+      required: [id, subject, grants, created_at, created_by, expired]
+      properties:
+        id: {type: string}
+        subject: {type: string}
+        grants: {type: array, items: {$ref: "#/components/schemas/TokenGrant"}}
+        created_at: {type: string, format: date-time}
+        created_by: {description: The subject of the token that created it., type: string}
+        parent: {description: "The ID of that token, if it is a stored one.", type: string}
+        expires_at: {description: Absent if it never expires., type: string, format: date-time}
+        expired: {type: boolean}
+        token: {description: The secret to send as a bearer token., type: string}
     Upload:
       type: object
       required: [upload, offset, chunk_size]

@@ -142,6 +142,7 @@ int cli_backup(int argc, char **argv);
 int cli_restore(int argc, char **argv);
 int cli_pool(int argc, char **argv);
 int cli_hold(int argc, char **argv);
+int cli_token(int argc, char **argv);
 int cli_lambda(int argc, char **argv);
 int cli_lambda_new(int argc, char **argv);
 int cli_lambda_key(int argc, char **argv);

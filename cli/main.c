@@ -36,6 +36,7 @@ static const struct cli_command commands[] = {
     {"hold", "keep timestamps readable despite retention", cli_hold},
     {"lambda", "manage code that runs when objects change", cli_lambda},
     {"graph", "manage pipelines of lambdas", cli_graph},
+    {"token", "manage tokens, and tickets for browsers", cli_token},
     {"cluster", "show and change nodes, shards and leaders", cli_cluster},
     {"version", "print this program's version", version},
     {0},

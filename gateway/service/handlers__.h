@@ -47,6 +47,12 @@ void graph__get(struct service_call *call);
 void graph__put(struct service_call *call);
 void graph__delete(struct service_call *call);
 
+void token__create(struct service_call *call);
+void token__list(struct service_call *call);
+void token__expire(struct service_call *call);
+void token__revoke(struct service_call *call);
+void ticket__create(struct service_call *call);
+
 void nodes__add(struct service_call *call);
 void nodes__remove(struct service_call *call);
 void nodes__replace(struct service_call *call);

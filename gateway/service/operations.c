@@ -34,6 +34,8 @@
 #define UPLOAD     {QUERY("upload", TEXT), .required = true, .hint = "the ID that POST /v1/uploads/KEY returned"}
 #define OFFSET     {QUERY("offset", NUMBER), RANGE(0, SLUICE_LARGE_BYTES_MAX)}
 #define PARKED     NAME, {QUERY("key", KEY)}, {QUERY("version", NUMBER), RANGE(1, INT64_MAX)}
+#define TOKEN      {PATH("id", NAME)}
+#define EXPIRY     {MEMBER("expires_in", TEXT)}, {MEMBER("expires_at", TIME)}
 #define ADDRESSES  {MEMBER("addresses", TEXTS)}
 
 /* REST tries the paths in this order, so one with a suffix comes before the same one without. */
@@ -103,7 +105,7 @@ const struct operation operation_table[] = {
 
     /* Backups. REST restores one block per request, and gRPC takes the whole stream. */
     {"backup", "GET", "/v1/backup", "/sluice.v1.Store/Backup",
-     .role = AUTH_READ, .scope = SCOPE_EVERYTHING,
+     .role = AUTH_READ, .scope = SCOPE_EVERYTHING, .audited = true,
      .parameters = TAKES(AT, {QUERY("history", FLAG)}, {QUERY("since", TEXT)}, CURSOR, {QUERY("lambdas", FLAG)})},
     {"restore", "POST", "/v1/restore", "/sluice.v1.Store/Restore",
      .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING,
@@ -200,6 +202,21 @@ const struct operation operation_table[] = {
      .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = graph__delete, .parameters = TAKES(NAME)},
     {"listGraphs", "GET", "/v1/graphs", "/sluice.v1.Graphs/List",
      .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = graph__get},
+
+    /* Tokens and tickets */
+    {"expireToken", "POST", "/v1/tokens/{id}/expire", "/sluice.v1.Tokens/Expire",
+     .role = AUTH_ADMIN, .scope = SCOPE_ANYWHERE, .run = token__expire, .parameters = TAKES(TOKEN, EXPIRY)},
+    {"revokeToken", "DELETE", "/v1/tokens/{id}", "/sluice.v1.Tokens/Revoke",
+     .role = AUTH_ADMIN, .scope = SCOPE_ANYWHERE, .run = token__revoke, .parameters = TAKES(TOKEN)},
+    {"listTokens", "GET", "/v1/tokens", "/sluice.v1.Tokens/List",
+     .role = AUTH_ADMIN, .scope = SCOPE_ANYWHERE, .run = token__list},
+    {"createToken", "POST", "/v1/tokens", "/sluice.v1.Tokens/Create",
+     .role = AUTH_ADMIN, .scope = SCOPE_ANYWHERE, .run = token__create, .creates = true,
+     .parameters = TAKES({MEMBER("subject", TEXT), .required = true, .hint = "the name of the token's holder"},
+                         {MEMBER("grants", TEXTS), .required = true, .hint = "for example [\"write:farm/\"]"}, EXPIRY)},
+    {"createTicket", "POST", "/v1/tickets", "/sluice.v1.Tokens/CreateTicket",
+     .role = AUTH_READ, .scope = SCOPE_ANYWHERE, .run = ticket__create, .creates = true, .audited = true,
+     .parameters = TAKES({MEMBER("key", KEY)}, {MEMBER("prefix", TEXT)}, {MEMBER("expires_in", TEXT)})},
 
     /* The cluster */
     {"replaceNode", "POST", "/v1/cluster/nodes/{id}/replace", "/sluice.v1.Cluster/ReplaceNode",

@@ -299,6 +299,31 @@ class Client:
     def delete_lambda(self, name: str, *, force: bool = False) -> None:
         self.request("DELETE", _http.path("lambdas", name), query={"force": force})
 
+    def create_token(self, subject: str, grants: str | Iterable[str], *, expires_in: str | timedelta | None = None,
+                     expires_at: Time | None = None) -> dict[str, Any]:
+        """Grants look like "write:farm/". The result has the `id`, and the `token`, which cannot be read again."""
+        body = {"subject": subject, "grants": [grants] if isinstance(grants, str) else [*grants], **_expiry(expires_in, expires_at)}
+        return dict(self.request("POST", "/v1/tokens", json=body))
+
+    def list_tokens(self) -> builtins.list[dict[str, Any]]:
+        return [*self.request("GET", "/v1/tokens")["tokens"]]
+
+    def expire_token(self, token_id: str, *, expires_in: str | timedelta | None = None, expires_at: Time | None = None) -> dict[str, Any]:
+        """Makes a token expire then, by default now, unless it expires earlier."""
+        return dict(self.request("POST", _token_path(token_id) + "/expire", json=_expiry(expires_in, expires_at)))
+
+    def revoke_token(self, token_id: str) -> None:
+        """Also ends its streams, its tickets and the tokens that were created with it."""
+        self.request("DELETE", _token_path(token_id))
+
+    def create_ticket(self, prefix: str | None = None, *, key: str | None = None, expires_in: str | timedelta | None = None) -> str:
+        """A short-lived, read-only credential that a browser sends as `?ticket=`."""
+        if (prefix is None) == (key is None):
+            raise TypeError("create_ticket takes either a prefix or a key")
+        body = {**({"prefix": prefix} if key is None else {"key": key}), **_expiry(expires_in, None)}
+        request = Request("POST", "/v1/tickets", {}, {"Content-Type": _values.JSON}, json_module.dumps(body).encode())
+        return str(self._transport.call(request, _http.read_json)["ticket"])
+
 
 def _from_headers(key: str, response: _http.Response, value: bytes | None = None) -> Object:
     headers = response.headers
@@ -308,6 +333,20 @@ def _from_headers(key: str, response: _http.Response, value: bytes | None = None
     return Object(key.removeprefix("/"), int(headers["Sluice-Version"]), time_ns, _time.parse(event_time) if event_time else time_ns,
                   int(headers["Content-Length"]) if value is None else len(value), headers.get("Content-Type", _values.BYTES), value, False,
                   int(headers["Sluice-Revision"]), headers["ETag"], headers["Content-Encoding"])
+
+
+def _token_path(token_id: str) -> str:
+    """A whole token stands for its ID, so that its secret never gets into a URL."""
+    return _http.path("tokens", token_id.removeprefix("sluice_").partition("_")[0])
+
+
+def _expiry(expires_in: str | timedelta | None, expires_at: Time | None) -> dict[str, str]:
+    members = {}
+    if expires_in is not None:
+        members["expires_in"] = expires_in if isinstance(expires_in, str) else f"{_time.duration_ns(expires_in, 'expires_in') // 10**6}ms"
+    if expires_at is not None:
+        members["expires_at"] = _time.to_text(_time.time_ns(expires_at, "commit"))
+    return members
 
 
 def _nanoseconds(policy: Any) -> Any:

@@ -630,6 +630,26 @@ def service(port):
             problems.append("the gateway serves another openapi.yaml than the tree holds")
 
 
+def tokens(port, open_port):
+    admin = ("Authorization: Bearer admin-token-0123456789",)
+    new = b'{"subject":"barn","grants":["write:farm/"],"expires_in":"1h"}'
+    Cluster.wait_for(lambda: Http(port).call("GET", "/v1/tokens", Authorization="Bearer admin-token-0123456789").status == 200, 20, "the tokens are not read")
+    call(port, "POST", "/v1/tokens", 201, new, admin + JSON)
+    known = "/v1/tokens/" + Http(port).call("GET", "/v1/tokens", Authorization="Bearer admin-token-0123456789").json["tokens"][0]["id"]
+    call(port, "GET", "/v1/tokens", 200, None, admin)
+    call(port, "POST", "/v1/tickets", 201, b'{"prefix":"farm/"}', admin + JSON)
+    for path in ("/v1/tokens", f"{known}/expire", "/v1/tickets"):
+        call(port, "POST", path, 400, b"[]", admin + JSON)
+        call(port, "POST", path, 413, b" " * (2 << 20), admin + JSON)
+        call(port, "POST", path, 415, b"{}", (*admin, "Content-Type: text/plain"))
+    call(port, "DELETE", "/v1/tokens/x", 400, None, admin)
+    for status in (200, 404):
+        call(port, "POST", f"{known}/expire", status, b"{}", admin + JSON)
+        call(port, "DELETE", known, status, None, admin)
+    for method, path, body in (("GET", "/v1/tokens", None), ("POST", "/v1/tokens", new), ("POST", f"{known}/expire", b"{}"), ("DELETE", known, None)):
+        call(open_port, method, path, 409, body, JSON if body else ())
+
+
 def refusals(port, foreign):
     """Every operation without a token, with a foreign origin, and with a token that may not."""
     for template, item in DOCUMENT["paths"].items():
@@ -650,7 +670,8 @@ def guarded(cluster):
     """A second gateway of the same cluster that asks for tokens."""
     port, grpc = free_ports(2)
     tokens = cluster.directory / "tokens.json"
-    tokens.write_text(json.dumps({"tokens": [{"token": "reader-token-0123456789", "role": "read", "prefix": "farm/", "subject": "reader"}]}))
+    tokens.write_text(json.dumps({"tokens": [{"token": "reader-token-0123456789", "role": "read", "prefix": "farm/", "subject": "reader"},
+                                             {"token": "admin-token-0123456789", "role": "admin"}]}))
     os.chmod(tokens, 0o600)
     process = Process("guarded", [BUILD / "sluice-gateway", "--listen", f"127.0.0.1:{port}", "--grpc", f"127.0.0.1:{grpc}", "--nodes", ",".join(cluster.addresses.values()),
                                   "--tokens", tokens], cluster.directory / "guarded.log").start()
@@ -701,6 +722,7 @@ def main():
             part(cluster.http_port)
         with guarded(cluster) as port:
             refusals(port, cluster.http_port)
+            tokens(port, cluster.http_port)
     recovery()
     missing()
     for problem in problems:

@@ -10,6 +10,8 @@ BY_OPERATION = {
     "putPool": {"policy": {"kind": "volatile", "shards": 1}},
     "uploadLambda": {"name": "sample", "manifest": {"object": f"{KEY}/missing"}},
     "addNode": {"id": 1},
+    "expireToken": {"id": "0" * 20},
+    "revokeToken": {"id": "0" * 20},
     "transferLead": {"from": 63},
 }
 

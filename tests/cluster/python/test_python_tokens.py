@@ -1,0 +1,40 @@
+"""Tokens and tickets through the Python client."""
+
+import json
+from datetime import UTC, datetime, timedelta
+
+import pytest
+import sluice
+from harness import Cluster, Http, Process, free_ports
+
+ROOT = "root-token-0123456789"
+
+
+@pytest.fixture
+def url(tmp_path):
+    (tmp_path / "tokens.json").write_text(json.dumps({"tokens": [{"token": ROOT, "role": "admin"}]}))
+    with Cluster(nodes=1) as cluster:
+        port = free_ports(1)[0]
+        command = [cluster.gateway.command[0], "--listen", f"127.0.0.1:{port}", "--nodes", cluster.addresses[1], "--tokens", tmp_path / "tokens.json"]
+        gateway = Process("gateway", command, tmp_path / "gateway.log").start()
+        try:
+            cluster.wait_for(lambda: Http(port).call("GET", "/readyz").status == 200, 20, "the gateway is not ready")
+            yield f"127.0.0.1:{port}"
+        finally:
+            gateway.kill()
+
+
+def test_a_token_from_its_creation_to_its_revocation(url):
+    with sluice.Client(url, token=ROOT, timeout=30) as root:
+        made = root.create_token("barn", "write:farm/", expires_at=datetime(2099, 1, 1, tzinfo=UTC))
+        assert [token["expires_at"][:10] for token in root.list_tokens()] == ["2099-01-01"]
+        assert root.expire_token(made["id"], expires_in=timedelta(hours=1))["expires_at"] < "2099"
+        with sluice.Client(url, token=made["token"], timeout=30) as barn, barn.watch("farm/") as watch:
+            barn.put("farm/cow", b"moo")
+            assert next(watch).key == "farm/cow"
+            with sluice.Client(url, token=barn.create_ticket(key="farm/cow", expires_in="5m")) as page:
+                assert page.get("farm/cow").value == b"moo"
+            root.revoke_token(made["token"])
+            with pytest.raises(sluice.Unauthenticated, match="revoked"):
+                next(watch)
+        assert root.list_tokens() == []
