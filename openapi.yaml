@@ -9,7 +9,7 @@ info:
 
     **Keys** are percent-decoded once, so `%2F` is `/`. One leading slash is ignored. A trailing slash, an empty
     segment, `.`, `..` and control characters are refused. In a query, `+` is a literal plus. Unknown and repeated query
-    parameters are refused.
+    parameters are refused, except that `label` can be repeated.
 
     **Times** are RFC 3339 with a zone and up to nine decimals, or nanoseconds since 1970 (UTC). Responses give both, as
     `time` and `time_ns`. Numbers that can exceed 2^53 are strings.
@@ -20,6 +20,9 @@ info:
     arrives later than its pool's `lateness` allows is marked `late` and is ignored by such reads. Their result is
     therefore final (`Sluice-Closed: true`) once the lateness has passed, and never in a pool without a lateness. If you
     cannot wait, read at the current time and read again later for the final result.
+
+    **Digests.** Any request body can have a `Content-Digest` or a `Content-MD5`. If the body differs, the response is
+    400 and nothing is written.
 
     **Errors** are `application/problem+json` (RFC 9457), with a stable `code` and a message in `detail`. After 412, 429
     or 503, the write was not applied. After 504 or a broken connection it may have been, so retry with the same
@@ -78,6 +81,7 @@ paths:
             Sluice-Time: {$ref: "#/components/headers/Time"}
             Sluice-Object-Time: {$ref: "#/components/headers/ObjectTime"}
             Sluice-Closed: {$ref: "#/components/headers/Closed"}
+            Sluice-Labels: {$ref: "#/components/headers/Labels"}
             Sluice-Since: {$ref: "#/components/headers/Since"}
             Last-Modified: {$ref: "#/components/headers/LastModified"}
             Memento-Datetime: {$ref: "#/components/headers/MementoDatetime"}
@@ -98,6 +102,7 @@ paths:
             Sluice-Time: {$ref: "#/components/headers/Time"}
             Sluice-Object-Time: {$ref: "#/components/headers/ObjectTime"}
             Sluice-Closed: {$ref: "#/components/headers/Closed"}
+            Sluice-Labels: {$ref: "#/components/headers/Labels"}
             Last-Modified: {$ref: "#/components/headers/LastModified"}
             Memento-Datetime: {$ref: "#/components/headers/MementoDatetime"}
             Link: {$ref: "#/components/headers/Link"}
@@ -169,6 +174,9 @@ paths:
         - $ref: "#/components/parameters/Traceparent"
         - {name: upload, in: query, description: "Commit this upload: the value is its bytes up to `offset`, followed by the body. A repetition makes no second version.", schema: {type: string}}
         - $ref: "#/components/parameters/Offset"
+        - $ref: "#/components/parameters/Labels"
+        - $ref: "#/components/parameters/ContentDigest"
+        - $ref: "#/components/parameters/ContentMD5"
       requestBody:
         description: >-
           The whole value, at most 16 GiB; over 64 MiB it needs a persistent pool. Content-Range returns 400. Its
@@ -232,6 +240,9 @@ paths:
         - $ref: "#/components/parameters/Ack"
         - $ref: "#/components/parameters/ObjectTime"
         - $ref: "#/components/parameters/Traceparent"
+        - $ref: "#/components/parameters/Labels"
+        - $ref: "#/components/parameters/ContentDigest"
+        - $ref: "#/components/parameters/ContentMD5"
       requestBody:
         description: The event's value, at most 1 MiB.
         content:
@@ -270,6 +281,9 @@ paths:
         - $ref: "#/components/parameters/IdempotencyKey"
         - $ref: "#/components/parameters/ObjectTime"
         - $ref: "#/components/parameters/Traceparent"
+        - $ref: "#/components/parameters/Labels"
+        - $ref: "#/components/parameters/ContentDigest"
+        - $ref: "#/components/parameters/ContentMD5"
       requestBody:
         required: true
         content:
@@ -381,6 +395,8 @@ paths:
       parameters:
         - *upload_id
         - $ref: "#/components/parameters/Offset"
+        - $ref: "#/components/parameters/ContentDigest"
+        - $ref: "#/components/parameters/ContentMD5"
       requestBody:
         content:
           "*/*":
@@ -429,6 +445,7 @@ paths:
         - $ref: "#/components/parameters/Clock"
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/After"
+        - $ref: "#/components/parameters/Label"
       responses:
         "200":
           description: A page.
@@ -508,6 +525,7 @@ paths:
         - {name: truncate, in: query, description: "Leave out values over 64 MiB. Without it, a stream of values that reaches one gets 413, or breaks off if it has begun.", schema: {type: boolean, default: false}}
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/After"
+        - $ref: "#/components/parameters/Label"
       responses:
         "200":
           description: A page or a stream. A stream without its last chunk or closing boundary is incomplete.
@@ -582,6 +600,7 @@ paths:
         - {name: truncate, in: query, description: "Leave out values over 64 MiB. Without it, a stream of values that reaches one gets 413, or breaks off if it has begun.", schema: {type: boolean, default: false}}
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/After"
+        - $ref: "#/components/parameters/Label"
       responses:
         "200":
           description: A page or a stream. A stream without its last chunk or closing boundary is incomplete.
@@ -726,6 +745,8 @@ paths:
         - $ref: "#/components/parameters/Traceparent"
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/After"
+        - $ref: "#/components/parameters/ContentDigest"
+        - $ref: "#/components/parameters/ContentMD5"
       requestBody:
         required: true
         content:
@@ -793,6 +814,7 @@ paths:
         - {name: content_type, in: query, description: Only puts of this media type or wildcard (`image/*`). Parameters and case are ignored., schema: {type: string, maxLength: 255}, example: image/jpeg}
         - {name: Last-Event-ID, in: header, description: "Like `from`, and overrides it. Browsers send it when they reconnect.", schema: {type: string, maxLength: 512}}
         - $ref: "#/components/parameters/Timeout"
+        - $ref: "#/components/parameters/Label"
       responses:
         "200":
           description: The stream.
@@ -1966,6 +1988,10 @@ components:
     IfUnmodifiedSince: {name: If-Unmodified-Since, in: header, schema: {type: string}}
     IdempotencyKey: {name: Idempotency-Key, in: header, description: "A retry with the same key is applied once and gets the first response. Keys are remembered for at least 15 minutes. Reusing a key for a different request returns 422. With this header, a condition must be one entity tag or `*`.", schema: {type: string, minLength: 1, maxLength: 255}}
     ObjectTime: {name: Sluice-Object-Time, in: header, description: "The event time, such as when a sensor took the reading.", schema: {$ref: "#/components/schemas/TimeText"}}
+    Labels: {name: Sluice-Labels, in: header, description: "The version's labels, as `name=value` pairs between commas with percent-encoded values. The limits are those of the schema `Labels`. A patch without this header keeps the object's labels, and one with it replaces them all.", schema: {type: string}, example: "cow=2716, name=Zo%C3%AB"}
+    Label: {name: label, in: query, description: "Only versions whose labels meet all of these requirements: `name=value`, `name!=value`, `name` or `!name`. At most 1,024 bytes in all. A watch still sends every delete. A page can be empty and have a cursor. Needs cluster level 4.", schema: {type: array, maxItems: 32, items: {type: string}}, example: [cow=2716]}
+    ContentDigest: {name: Content-Digest, in: header, description: "Digests of the body (RFC 9530), such as `sha-256=:BASE64:`. The gateway checks `sha-256`, `sha-512` and `md5`, and ignores other algorithms.", schema: {type: string}}
+    ContentMD5: {name: Content-MD5, in: header, description: The MD5 of the body in base64 (RFC 1864)., schema: {type: string}}
     Traceparent: {name: traceparent, in: header, description: "A W3C trace context. It is stored with the version, sent to watchers and inherited by lambdas' writes. It is ignored if it is malformed or repeated, if the content type is longer than 229 bytes, or below cluster level 3.", schema: {type: string}, example: 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01}
 
   headers:
@@ -1984,6 +2010,7 @@ components:
     RetryAfter: {description: Seconds., schema: {type: integer, minimum: 1}}
     Allow: {schema: {type: string}}
     IdempotencyReplayed: {description: This repeats the response to an earlier request with the same Idempotency-Key., schema: {const: "true"}}
+    Labels: {description: "The version's labels, if it has any: `name=value` pairs between commas, with percent-encoded values.", schema: {type: string}}
     Traceparent: {description: The trace context that was stored with the version., schema: {$ref: "#/components/schemas/Traceparent"}}
 
   responses:
@@ -2108,6 +2135,14 @@ components:
         code: {description: A stable identifier for programs., enum: [invalid_argument, unauthenticated, forbidden, not_found, deleted, method_not_allowed, conflict, gone, epoch_lost, condition_failed, too_large, unsupported_media_type, range_not_satisfiable, unprocessable, idempotency_mismatch, busy, unavailable, deadline_exceeded, outcome_unknown, storage_full, trigger_pool, quota_exceeded, rate_limited, not_leader, stale_map, again, closed, corrupt, io_error, out_of_memory, version_unsupported, internal]}
         detail: {description: The error message., type: string}
         version: {description: The version that caused the error., type: integer}
+    Labels:
+      description: >-
+        User metadata of a version; left out if it has none. Names and values have at most 1,024 bytes in all, counting
+        two more for each label. Values have no control characters. Labels need cluster level 4.
+      type: object
+      maxProperties: 32
+      propertyNames: {pattern: "^[A-Za-z0-9][A-Za-z0-9._/-]{0,62}$"}
+      additionalProperties: {type: string}
     Facts:
       type: object
       required: [key, version, revision, shard, size, time, time_ns]
@@ -2126,6 +2161,7 @@ components:
         object_time_ns: {$ref: "#/components/schemas/Nanoseconds"}
         late: {description: "The event time exceeded the pool's lateness, so reads by event time ignore this version.", const: true}
         traceparent: {$ref: "#/components/schemas/Traceparent", description: "The trace context of the write, if it had one."}
+        labels: {$ref: "#/components/schemas/Labels"}
         deleted: {type: boolean}
         data: {description: The value in base64., type: string, contentEncoding: base64}
     Written:
@@ -2139,6 +2175,7 @@ components:
       additionalProperties: false
       properties:
         key: {type: string}
+        labels: {$ref: "#/components/schemas/Labels"}
         shard: {type: integer}
         time: {$ref: "#/components/schemas/Time"}
         time_ns: {$ref: "#/components/schemas/Nanoseconds"}
@@ -2201,6 +2238,7 @@ components:
               content_encoding: {description: "For a put, how the value is encoded, such as `gzip`.", type: string}
               if_match: {description: "An entity tag, a version number of any epoch, or `*`.", type: [integer, string]}
               if_none_match: {const: "*"}
+              labels: {$ref: "#/components/schemas/Labels", description: "For a put or a patch, as in Sluice-Labels."}
               object_time: {$ref: "#/components/schemas/TimeText"}
     Batch:
       type: object

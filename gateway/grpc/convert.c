@@ -3,6 +3,7 @@
 #include "core/base/panic.h"
 #include "core/base/text.h"
 #include "gateway/grpc/convert.h"
+#include "gateway/grpc/labels.h"
 #include "gateway/grpc/protowire.h"
 #include "gateway/service/rules.h"
 #include "gateway/text/media.h"
@@ -284,6 +285,7 @@ struct names {
     char content_type[CONTENT_TYPE_BYTES_MAX + 1];
     char content_encoding[CONTENT_TYPE_BYTES_MAX + 1];
     char trace[SLUICE_TRACE_TEXT_BYTES];
+    struct rpc_labels labels;
 };
 
 static char *copy(char *out, size_t out_max, const char *text, size_t size)
@@ -323,6 +325,8 @@ static Sluice__V1__Object facts_of(const struct sluice_object *object, struct na
     out.patch = object->patch;
     out.truncated = object->large != NULL && object->data_size == 0;
     show_trace(object, names, &out.traceparent);
+    out.n_labels = rpc_labels_show(object, &sluice__v1__object__labels_entry__descriptor, &names->labels);
+    out.labels = (void *)names->labels.pointers;
     return out;
 }
 
@@ -402,6 +406,8 @@ static Sluice__V1__Written written_of(const struct sluice_answer *answer, const 
     out.replayed = answer->replayed;
     out.durable = answer->durable;
     show_trace(object, names, &out.traceparent);
+    out.n_labels = rpc_labels_show(object, &sluice__v1__written__labels_entry__descriptor, &names->labels);
+    out.labels = (void *)names->labels.pointers;
     return out;
 }
 

@@ -11,7 +11,7 @@
 #define CONVERT_WATCH_VALUE_MAX (1u << 20) /* larger values are left out of watch events */
 
 /* Requests. NULL, or a static sentence that says what is wrong. What `out` points to is borrowed from the request. The
- * call, the subject and the value (`data_size` bytes, NULL: none) are the caller's to fill. */
+ * call, the subject, labels and the value (`data_size` bytes, NULL: none) are the caller's to fill. */
 const char *convert_put(const Sluice__V1__PutRequest *in, struct sluice_operation *operation, struct sluice_write *out);
 const char *convert_patch(const Sluice__V1__PatchRequest *in, struct sluice_operation *operation,
                           struct sluice_write *out);

@@ -3,12 +3,14 @@
 
 #include "gateway/grpc/convert.h"
 #include "gateway/grpc/grpc__.h"
+#include "gateway/grpc/labels.h"
 #include "gateway/grpc/protowire.h"
 #include "gateway/service/watch.h"
 
 struct watch {
     struct watcher watcher; /* first, so that the watcher is the object */
     struct rpc *rpc;
+    struct sluice_labels filter[]; /* one, if the request has a label filter */
 };
 
 static struct rpc *rpc_of(struct watcher *watcher)
@@ -119,9 +121,9 @@ static void watch_gone(struct rpc *rpc)
 }
 
 /* NULL: the call is finished. */
-static struct watcher *watcher_create(struct rpc *rpc, const struct watch_sink *to)
+static struct watcher *watcher_create(struct rpc *rpc, const struct watch_sink *to, bool filtered)
 {
-    struct watch *self = malloc(sizeof(*self));
+    struct watch *self = malloc(sizeof(*self) + (filtered ? sizeof(*self->filter) : 0));
     if (self == NULL) {
         rpc_fail(rpc, SLUICE_MEMORY, NULL);
         return NULL;
@@ -133,10 +135,15 @@ static struct watcher *watcher_create(struct rpc *rpc, const struct watch_sink *
 
 static void watch_begin(struct rpc *rpc)
 {
-    struct watcher *watcher = watcher_create(rpc, &sink);
+    const Sluice__V1__WatchRequest *request = (const Sluice__V1__WatchRequest *)rpc->request;
+    struct watcher *watcher = watcher_create(rpc, &sink, request->n_label > 0);
     if (watcher == NULL)
         return;
-    const char *wrong = convert_watch((const Sluice__V1__WatchRequest *)rpc->request, &watcher->options);
+    const char *wrong = convert_watch(request, &watcher->options);
+    struct sluice_filter *filter = &watcher->options.filter;
+    if (wrong == NULL && request->n_label > 0)
+        wrong = rpc_label_filter_read(request->label, request->n_label, ((struct watch *)watcher)->filter,
+                                      &filter->labels, &filter->labels_size);
     if (wrong != NULL)
         rpc_fail(rpc, SLUICE_INVALID, wrong);
     else if (rpc_passed(rpc, watch_check(&rpc->call, &watcher->options)))
@@ -145,7 +152,7 @@ static void watch_begin(struct rpc *rpc)
 
 static void log_begin(struct rpc *rpc)
 {
-    struct watcher *watcher = watcher_create(rpc, &log_sink);
+    struct watcher *watcher = watcher_create(rpc, &log_sink, false);
     if (watcher != NULL && rpc_passed(rpc, rpc__arguments(rpc) && service_check(&rpc->call)))
         watch_start_log(watcher, &rpc->call, service_text(&rpc->call, "name"), 0);
 }

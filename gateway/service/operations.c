@@ -25,6 +25,7 @@
 #define PREFIX     {QUERY("prefix", PREFIX)}
 #define AT         {QUERY("at", TIME)}
 #define CURSOR     {QUERY("cursor", TEXT)}
+#define LABEL      {QUERY("label", TEXTS)}
 #define FORCE      {QUERY("force", FLAG)}
 #define LIMIT      {QUERY("limit", NUMBER), RANGE(1, LIMIT_PAGE_RECORDS)}
 #define ACK        {QUERY("ack", CHOICE), .choices = {"persisted", "delivered"}}
@@ -56,18 +57,18 @@ const struct operation operation_table[] = {
      .role = AUTH_WRITE, .scope = SCOPE_TARGET, .parameters = TAKES(KEY, ACK)},
     {"listObjects", "GET", "/v1/objects", "/sluice.v1.Store/List",
      .role = AUTH_READ, .scope = SCOPE_TARGET,
-     .parameters = TAKES(PREFIX, {QUERY("delimiter", TEXT)}, LIMIT, CURSOR, AT, CLOCK)},
+     .parameters = TAKES(PREFIX, {QUERY("delimiter", TEXT)}, LIMIT, CURSOR, AT, CLOCK, LABEL)},
     {"getHistory", "GET", "/v1/history/{key}", "/sluice.v1.Store/History",
      .role = AUTH_READ, .scope = SCOPE_TARGET,
      .parameters = TAKES(KEY, {QUERY("from", TEXT), .field = "time_from_ns"},
                          {QUERY("to", TEXT), .field = "time_to_ns"}, CLOCK, LIMIT,
                          {QUERY("order", CHOICE), .choices = {"asc", "desc"}, .field = "descending"},
-                         {QUERY("cursor", TEXT), .field = ""}, VALUES,
+                         {QUERY("cursor", TEXT), .field = ""}, VALUES, LABEL,
                          {QUERY("step", NUMBER), RANGE(1, INT64_MAX), .field = "step_ns"}, {QUERY("versions", TEXT)})},
     {"getRange", "GET", "/v1/history", "/sluice.v1.Store/Range",
      .role = AUTH_READ, .scope = SCOPE_TARGET,
      .parameters = TAKES(PREFIX, {QUERY("from", TIME), .field = "time_from_ns"},
-                         {QUERY("to", TIME), .field = "time_to_ns"}, LIMIT, CURSOR, VALUES)},
+                         {QUERY("to", TIME), .field = "time_to_ns"}, LIMIT, CURSOR, VALUES, LABEL)},
     {"snapshot", "POST", "/v1/snapshot", "/sluice.v1.Store/Snapshot",
      .role = AUTH_READ, .scope = SCOPE_EACH,
      .parameters = TAKES({MEMBER("keys", TEXTS)}, {MEMBER("prefixes", TEXTS)}, {MEMBER("at", TIME)},
@@ -79,7 +80,7 @@ const struct operation operation_table[] = {
      .role = AUTH_READ, .scope = SCOPE_EACH,
      .parameters = TAKES({QUERY("key", TEXT)}, {QUERY("prefix", TEXT)}, {QUERY("glob", TEXT)},
                          {QUERY("regex", TEXT)}, {QUERY("from", TEXT)}, {QUERY("data", FLAG)},
-                         {QUERY("events", CHOICE), .choices = {"put", "delete"}},
+                         {QUERY("events", CHOICE), .choices = {"put", "delete"}}, LABEL,
                          {QUERY("min_size", NUMBER), RANGE(0, SLUICE_LARGE_BYTES_MAX)},
                          {QUERY("max_size", NUMBER), RANGE(0, SLUICE_LARGE_BYTES_MAX)}, {QUERY("content_type", TEXT)})},
 
