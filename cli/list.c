@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/http.h"
+#include "cli/labels.h"
 
 #define PAGE_MAX  1000u
 #define LIMIT_MAX (UINT64_C(1) << 53)
@@ -15,6 +15,8 @@ enum {
     OPTION_TO,
     OPTION_DESC,
     OPTION_CLOCK,
+    OPTION_LABEL,
+    OPTION_SHOW_LABELS,
     OPTION_PREFIX
 };
 
@@ -79,7 +81,8 @@ struct ls {
     struct cli_common common;
     const char *prefix, *delimiter, *clock;
     uint64_t limit;
-    bool timed, facts;
+    bool timed, facts, labels;
+    struct sluice_labels filter;
     char at[CLI_TIME_BYTES];
 };
 
@@ -89,6 +92,8 @@ static const struct argp_option ls_options[] = {
     {"at", OPTION_AT, "TIME", 0, "List the objects as of this time", 0},
     {"clock", OPTION_CLOCK, "CLOCK", 0,
      "Clock of --at: platform (commit timestamp, the default) or object (event time)", 0},
+    {"label", OPTION_LABEL, "FILTER", 0, CLI_LABEL_FILTER_DOC, 0},
+    {"show-labels", OPTION_SHOW_LABELS, NULL, 0, "Also show the labels, in the last column", 0},
     {"long", 'l', NULL, 0, "Also show version, size, content type and timestamp", 0},
     {0},
 };
@@ -102,6 +107,12 @@ static error_t parse_ls(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_DELIMITER:
         self->delimiter = arg;
+        return 0;
+    case OPTION_LABEL:
+        cli_label_filter_option(state, arg, &self->filter);
+        return 0;
+    case OPTION_SHOW_LABELS:
+        self->labels = true;
         return 0;
     case OPTION_LIMIT:
         self->limit = cli_number(state, "--limit", arg, 1, LIMIT_MAX);
@@ -129,6 +140,11 @@ static error_t parse_ls(int key, char *arg, struct argp_state *state)
 static void show_name(const struct ls *self, struct cli_table *table, const char *name, const json_t *object)
 {
     char scratch[CLI_NUMBER_BYTES];
+    if (!self->facts && self->labels) {
+        cli_table_cell(table, name);
+        cli_labels_cell(table, object);
+        return;
+    }
     if (!self->facts) {
         cli_print_text(stdout, name, strlen(name));
         putchar('\n');
@@ -141,6 +157,8 @@ static void show_name(const struct ls *self, struct cli_table *table, const char
     cli_table_cell(table, object != NULL ? cli_member(object, "content_type", scratch) : "-");
     cli_table_cell(table, object != NULL ? cli_member(object, "time", scratch) : "-");
     cli_table_cell(table, name);
+    if (self->labels)
+        cli_labels_cell(table, object);
 }
 
 /* Objects and prefixes come as two sorted lists; they are shown as one. */
@@ -149,7 +167,7 @@ static uint64_t show_ls(void *arg, const json_t *page)
     struct ls *self = arg;
     const json_t *objects = json_object_get(page, "objects"), *prefixes = json_object_get(page, "prefixes");
     size_t object_count = json_array_size(objects), prefix_count = json_array_size(prefixes), i = 0, k = 0;
-    struct cli_table table = {.columns = 5};
+    struct cli_table table = {.columns = (self->facts ? 5u : 1u) + self->labels};
     while (i < object_count || k < prefix_count) {
         const json_t *object = json_array_get(objects, i), *prefix = json_array_get(prefixes, k);
         const char *key = json_string_value(json_object_get(object, "key")), *folder = json_string_value(prefix);
@@ -184,6 +202,7 @@ int cli_ls(int argc, char **argv)
                "Examples:\n"
                "  sluice ls farm/ -l\n"
                "  sluice ls farm/ --delimiter /        (like folders)\n"
+               "  sluice ls farm/ --label cow=2716 --show-labels\n"
                "  sluice ls farm/ --at -1d --json | jq .key\n"
                "  sluice ls cams/ --at -1s --clock object -l\n" CLI_CLOCK_DOC CLI_TIME_DOC CLI_EXIT_DOC};
     struct ls self = {0};
@@ -195,6 +214,7 @@ int cli_ls(int argc, char **argv)
     cli_query(&path, "delimiter", self.delimiter);
     cli_query(&path, "at", self.timed ? self.at : NULL);
     cli_query(&path, "clock", self.clock);
+    cli_label_filter_query(&path, &self.filter);
     int code = follow_pages(&self.common, &path, self.prefix, self.limit, show_ls, &self);
     bytes_free(&path);
     return code;
@@ -206,7 +226,8 @@ struct history {
     struct cli_common common;
     const char *key, *clock;
     uint64_t limit;
-    bool from_set, to_set, descending, headed;
+    bool from_set, to_set, descending, headed, labels;
+    struct sluice_labels filter;
     char from[CLI_TIME_BYTES], to[CLI_TIME_BYTES];
 };
 
@@ -216,6 +237,8 @@ static const struct argp_option history_options[] = {
     {"clock", OPTION_CLOCK, "CLOCK", 0,
      "Clock of --from and --to: platform (commit timestamp, the default) or object (event time)", 0},
     {"limit", OPTION_LIMIT, "N", 0, "Print at most N versions", 0},
+    {"label", OPTION_LABEL, "FILTER", 0, CLI_LABEL_FILTER_DOC, 0},
+    {"show-labels", OPTION_SHOW_LABELS, NULL, 0, "Also show the labels, in the last column", 0},
     {"desc", OPTION_DESC, NULL, 0, "List the newest version first", 0},
     {0},
 };
@@ -237,6 +260,12 @@ static error_t parse_history(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_CLOCK:
         self->clock = cli_clock(state, arg);
+        return 0;
+    case OPTION_LABEL:
+        cli_label_filter_option(state, arg, &self->filter);
+        return 0;
+    case OPTION_SHOW_LABELS:
+        self->labels = true;
         return 0;
     case OPTION_LIMIT:
         self->limit = cli_number(state, "--limit", arg, 1, LIMIT_MAX);
@@ -261,13 +290,13 @@ static error_t parse_history(int key, char *arg, struct argp_state *state)
 static uint64_t show_history(void *arg, const json_t *page)
 {
     struct history *self = arg;
-    struct cli_table table = {.columns = 5};
+    struct cli_table table = {.columns = 5u + self->labels};
     char scratch[CLI_NUMBER_BYTES];
     size_t i;
     const json_t *version;
     if (!self->common.json && !self->headed) {
-        static const char *const heading[] = {"VERSION", "WHAT", "SIZE", "TYPE", "TIME"};
-        for (size_t k = 0; k < 5; k++)
+        static const char *const heading[] = {"VERSION", "WHAT", "SIZE", "TYPE", "TIME", "LABELS"};
+        for (size_t k = 0; k < table.columns; k++)
             cli_table_cell(&table, heading[k]);
         self->headed = true;
     }
@@ -284,6 +313,8 @@ static uint64_t show_history(void *arg, const json_t *page)
         cli_table_cell(&table, deleted ? "-" : scratch);
         cli_table_cell(&table, deleted ? "-" : cli_member(version, "content_type", scratch));
         cli_table_cell(&table, cli_member(version, "time", scratch));
+        if (self->labels)
+            cli_labels_cell(&table, version);
     }
     cli_table_print(&table);
     return json_array_size(json_object_get(page, "versions"));
@@ -311,6 +342,7 @@ int cli_history(int argc, char **argv)
     cli_query(&path, "to", self.to_set ? self.to : NULL);
     cli_query(&path, "clock", self.clock);
     cli_query(&path, "order", self.descending ? "desc" : NULL);
+    cli_label_filter_query(&path, &self.filter);
     int code = follow_pages(&self.common, &path, self.key, self.limit, show_history, &self);
     bytes_free(&path);
     return code;

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cli/labels.h"
 #include "cli/large.h"
 #include "cli/partial.h"
 #include "cli/removal.h"
@@ -69,6 +70,7 @@ struct put {
     struct cli_common common;
     const char *key, *file, *content_type, *content_encoding, *if_match, *idempotency, *ack, *traceparent;
     bool absent, timed, once;
+    struct sluice_labels labels;
     char object_time[CLI_TIME_BYTES];
 };
 
@@ -82,6 +84,7 @@ enum {
     OPTION_ONCE,
     OPTION_ENCODING,
     OPTION_TRACEPARENT,
+    OPTION_LABEL,
     OPTION_SINCE,
     OPTION_FROM
 };
@@ -102,6 +105,7 @@ static const struct argp_option put_options[] = {
      "persisted or delivered. Both wait for a quorum's disks, except in a volatile pool, where persisted prints a "
      "warning",
      0},
+    {"label", OPTION_LABEL, "NAME=VALUE", 0, "A label to store with the version; may be repeated", 0},
     {"traceparent", OPTION_TRACEPARENT, "CONTEXT", 0, "W3C trace context to store with the version", 0},
     {"once", OPTION_ONCE, NULL, 0, "Do not retry if the response is lost; in a trigger pool, a retry is a second event",
      0},
@@ -114,6 +118,9 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
     switch (key) {
     case OPTION_ENCODING:
         self->content_encoding = arg;
+        return 0;
+    case OPTION_LABEL:
+        cli_label_option(state, arg, &self->labels);
         return 0;
     case OPTION_ONCE:
         self->once = true;
@@ -185,7 +192,7 @@ int cli_put(int argc, char **argv)
                "disk on a quorum of replicas. A value can have up to 16 GiB; over 64 MiB it is sent in parts, and the "
                "upload continues after a broken connection.\n"
                "Examples:\n"
-               "  sluice put farm/cow2716/photo cow.jpg\n"
+               "  sluice put farm/cow2716/photo cow.jpg --label cow=2716\n"
                "  echo 38.5 | sluice put farm/cow2716/temperature --content-type text/plain\n"
                "  sluice put config/feeding plan.json --if-match 3\n"
                "  sluice put locks/gate - --if-none-match </dev/null   (the first writer wins)\n" CLI_TIME_DOC
@@ -210,11 +217,12 @@ int cli_put(int argc, char **argv)
         http_add(&self.common, &request, "If-None-Match", self.absent ? "*" : NULL);
         http_add(&self.common, &request, "Sluice-Object-Time", self.timed ? self.object_time : NULL);
         http_add(&self.common, &request, "traceparent", self.traceparent);
+        cli_labels_send(&self.common, &request, &self.labels);
         if (!self.once)
             http_add_idempotency(&self.common, &request, self.idempotency);
         code = large_put(&self.common, self.key, file, self.file, &request, &answer);
         if (code == CLI_OK)
-            code = http_show_written(&self.common, &answer, "written");
+            code = cli_labels_show_written(&self.common, &answer, &self.labels);
         if (code == CLI_OK && self.ack != NULL && strcmp(self.ack, "persisted") == 0)
             warn_if_volatile(&self, &answer);
     }
@@ -493,6 +501,8 @@ static void show_facts(const struct get *self, struct http_answer *answer)
             json_object_set_new(json, patched && strcmp(known[i].name, "content_type") == 0 ? "patch" : known[i].name,
                                 numeric ? json_integer(number) : json_string(value));
     }
+    if (http_header(answer, "Sluice-Labels") != NULL)
+        json_object_set_new(json, "labels", cli_labels_json(http_header(answer, "Sluice-Labels")));
     if (closed != NULL)
         json_object_set_new(json, "closed", json_boolean(strcmp(closed, "true") == 0));
     if (answer->status == 304)

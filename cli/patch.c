@@ -4,13 +4,14 @@
 
 #include <zstd.h>
 
-#include "cli/http.h"
+#include "cli/labels.h"
 
-enum { OPTION_IF_MATCH = 256, OPTION_APPEND, OPTION_DELTA, OPTION_ZSTD, OPTION_FROM, OPTION_IDEMPOTENCY };
+enum { OPTION_IF_MATCH = 256, OPTION_APPEND, OPTION_DELTA, OPTION_ZSTD, OPTION_FROM, OPTION_IDEMPOTENCY, OPTION_LABEL };
 
 struct patch {
     struct cli_common common;
     const char *key, *file, *if_match, *idempotency, *type, *from;
+    struct sluice_labels labels;
 };
 
 static const struct argp_option options[] = {
@@ -18,6 +19,8 @@ static const struct argp_option options[] = {
     {"delta", OPTION_DELTA, NULL, 0, "FILE is a patch for the pool's delta codec", 0},
     {"from", OPTION_FROM, "OLD", 0, "Send the difference between OLD (the current value) and FILE (the new value)", 0},
     {"zstd", OPTION_ZSTD, NULL, 0, "FILE is the output of zstd --patch-from=OLD NEW", 0},
+    {"label", OPTION_LABEL, "NAME=VALUE", 0,
+     "Replace all of the object's labels, which it otherwise keeps; may be repeated", 0},
     {"if-match", OPTION_IF_MATCH, "V", 0, "Only if the latest version is V", 0},
     {"idempotency-key", OPTION_IDEMPOTENCY, "K", 0,
      "A retry with the same K is applied once and gets the first response", 0},
@@ -48,6 +51,9 @@ static error_t parse(int key, char *arg, struct argp_state *state)
         return take_type(self, state, "application/zstd");
     case OPTION_ZSTD:
         return take_type(self, state, "application/zstd");
+    case OPTION_LABEL:
+        cli_label_option(state, arg, &self->labels);
+        return 0;
     case OPTION_IF_MATCH:
         self->if_match = arg;
         return 0;
@@ -128,11 +134,12 @@ int cli_patch(int argc, char **argv)
                                        .body_size = value.size};
         http_add(&self.common, &request, "Content-Type",
                  self.type != NULL ? self.type : "application/merge-patch+json");
+        cli_labels_send(&self.common, &request, &self.labels);
         http_add_if_match(&self.common, &request, self.if_match);
         http_add_idempotency(&self.common, &request, self.idempotency);
         code = http_call(&self.common, &request, &answer);
         if (code == CLI_OK)
-            code = http_show_written(&self.common, &answer, "written");
+            code = cli_labels_show_written(&self.common, &answer, &self.labels);
     }
     http_answer_free(&answer);
     bytes_free(&path);

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "cli/labels.h"
 #include "cli/large.h"
 #include "core/base/clock.h"
 #include "core/base/timestamp.h"
@@ -217,6 +218,12 @@ static int put(const struct replay *self, const json_t *event, bool deleted)
     char time_text[CLI_TIME_BYTES];
     struct http_request request = {
         .method = deleted ? "DELETE" : "PUT", .path = cli_text(&path), .what = cli_text(&name)};
+    if (!cli_labels_resend(&self->common, &request, event)) {
+        bytes_free(&path);
+        bytes_free(&name);
+        bytes_free(&value);
+        return CLI_ERROR;
+    }
     if (!deleted) {
         request.body = value.data;
         request.body_size = value.size;

@@ -1,7 +1,7 @@
 /* watch: changes as they happen, from a cursor or from now on, through lost connections. */
 #include <string.h>
 
-#include "cli/http.h"
+#include "cli/labels.h"
 #include "core/base/text.h"
 
 #define COUNT_MAX (UINT64_C(1) << 53)
@@ -20,11 +20,13 @@ enum {
     OPTION_DELETES,
     OPTION_MIN_SIZE,
     OPTION_MAX_SIZE,
+    OPTION_LABEL,
     OPTION_TYPE
 };
 
 struct watch {
     struct cli_common common;
+    struct sluice_labels filter;
     const char *pattern, *kind, *from, *events, *min_size, *max_size, *type;
     char since[CLI_TIME_BYTES]; /* what --from is where it was an age */
     bool data, progress;
@@ -42,6 +44,7 @@ static const struct argp_option watch_options[] = {
     {"deletes", OPTION_DELETES, NULL, 0, "Show only deletes", 0},
     {"min-size", OPTION_MIN_SIZE, "BYTES", 0, "Skip puts of smaller values", 0},
     {"max-size", OPTION_MAX_SIZE, "BYTES", 0, "Skip puts of larger values", 0},
+    {"label", OPTION_LABEL, "FILTER", 0, CLI_LABEL_FILTER_DOC, 0},
     {"type", OPTION_TYPE, "TYPE", 0, "Skip puts of other content types; TYPE is like image/jpeg or image/*", 0},
     {"progress", OPTION_PROGRESS, NULL, 0, "Also print the time up to which all changes have been delivered", 0},
     {"count", 'n', "N", 0, "Exit after N changes", 0},
@@ -110,6 +113,9 @@ static error_t parse_watch(int key, char *arg, struct argp_state *state)
         (void)cli_number(state, "--max-size", arg, 0, COUNT_MAX);
         self->max_size = arg;
         return 0;
+    case OPTION_LABEL:
+        cli_label_filter_option(state, arg, &self->filter);
+        return 0;
     case OPTION_TYPE:
         self->type = arg;
         return 0;
@@ -173,10 +179,14 @@ static void show_event(const struct watch *self, const struct http_event *event,
     bool deleted = strcmp(event->type, "delete") == 0;
     cli_member_size(json, "size", size);
     const char *trace = json_string_value(json_object_get(json, "traceparent"));
-    cli_must_status(bytes_printf(&line, "%s  %-6s  %s  version %s%s%s%s%s\n", cli_member(json, "time", scratch),
+    cli_must_status(bytes_printf(&line, "%s  %-6s  %s  version %s%s%s%s%s", cli_member(json, "time", scratch),
                                  event->type, cli_member(json, "key", scratch), cli_member(json, "version", version),
                                  deleted ? "" : "  ", deleted ? "" : size, trace == NULL ? "" : "  trace ",
                                  trace == NULL ? "" : trace));
+    if (json_object_get(json, "labels") != NULL)
+        cli_must_status(bytes_printf(&line, "  labels "));
+    cli_labels_text(json, &line);
+    cli_must_status(bytes_printf(&line, "\n"));
     cli_print_text(stdout, cli_text(&line), line.size);
     bytes_free(&line);
     if (self->data)
@@ -239,6 +249,7 @@ int cli_watch(int argc, char **argv)
     cli_query(&path, "min_size", self.min_size);
     cli_query(&path, "max_size", self.max_size);
     cli_query(&path, "content_type", self.type);
+    cli_label_filter_query(&path, &self.filter);
     int code = http_follow(&self.common, cli_text(&path), self.pattern, SILENCE_SECONDS, on_event, &self);
     bytes_free(&path);
     return code;
