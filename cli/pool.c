@@ -3,7 +3,9 @@
 #include <string.h>
 
 #include "cli/http.h"
+#include "protocol/bom.h"
 #include "protocol/labels.h"
+#include "protocol/time_unit.h"
 
 #define SHARDS_MAX   1024
 #define REPLICAS_MAX 7
@@ -18,6 +20,7 @@ enum {
     OPTION_TTL,
     OPTION_MAX_BYTES,
     OPTION_HISTORY_AGE,
+    OPTION_EVENT_TIME_UNIT,
     OPTION_POLICY,
     OPTION_FORCE
 };
@@ -248,6 +251,8 @@ static const struct argp_option put_options[] = {
      "Delete the oldest objects while the pool holds more than this, such as 500MB or 20GiB", 0},
     {"history-age", OPTION_HISTORY_AGE, "DURATION", 0,
      "Keep a version this long after it is overwritten or deleted (default: the TTL, or forever)", 0},
+    {"event-time-unit", OPTION_EVENT_TIME_UNIT, "s|ms|us|ns", 0,
+     "Unit of event times that are whole numbers without one. It stays until you change it; '' removes it", 0},
     {"policy", OPTION_POLICY, "JSON", 0, "The policy as in the REST API; other options are added to it", 0},
     {0},
 };
@@ -311,6 +316,11 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
     case OPTION_LATENESS:
         json_object_set_new(self->policy, "lateness", lateness_of(state, arg));
         return 0;
+    case OPTION_EVENT_TIME_UNIT:
+        if (*arg != '\0' && time_unit_parse(arg, strlen(arg)) == 0)
+            argp_error(state, "--event-time-unit: " TIME_UNIT_NAMES " was expected; came: %s", arg);
+        json_object_set_new(self->policy, "event_time_unit", json_string(arg));
+        return 0;
     case OPTION_TTL:
         json_object_set_new(self->retention, "ttl", duration_of(state, "--ttl", arg));
         return 0;
@@ -325,7 +335,7 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
         add_retention(state, self);
         return 0;
     case OPTION_POLICY:
-        policy = json_loads(arg, JSON_REJECT_DUPLICATES, &error);
+        policy = bom_json_load(arg, strlen(arg), JSON_REJECT_DUPLICATES, &error);
         if (!json_is_object(policy))
             argp_error(state, "--policy: a JSON object was expected: %s",
                        policy == NULL ? error.text : "this is another value");

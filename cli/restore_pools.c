@@ -6,9 +6,9 @@
 #include "cli/http.h"
 #include "cli/restore.h"
 
-static const char *const created_with[] = {"kind",     "shards",   "replicas", "affinity",
-                                           "selector", "lateness", "deltas",   NULL};
-static const char *const policy_members[] = {"retention", "lateness", "deltas", NULL};
+static const char *const created_with[] = {"kind",     "shards", "replicas",        "affinity", "selector",
+                                           "lateness", "deltas", "event_time_unit", NULL};
+static const char *const policy_members[] = {"retention", "lateness", "deltas", "event_time_unit", NULL};
 
 static int put_pool(const struct cli_common *common, const json_t *pool, const char *const *members)
 {

@@ -8,6 +8,7 @@
 
 #include "client/grants__.h"
 #include "core/base/text.h"
+#include "protocol/time_unit.h"
 
 struct pool_job {
     struct job job;
@@ -79,6 +80,7 @@ static json_t *pool_json(const struct map *map, const struct map_pool *pool)
                   map_pool_kind_name(pool->kind), "state", map_pool_state_name(pool->state), "shards",
                   (json_int_t)pool->shard_count, "replicas", (json_int_t)pool->replicas, "affinity", pool->affinity,
                   "retention", retention, "lateness", number_text(pool->lateness_ns), "deltas", map_deltas_json(pool));
+    (void)time_unit_write(document, pool->event_time_unit_ns);
     if (pool->selector[0] != '\0')
         add_selector(map, pool, document);
     return document;

@@ -99,6 +99,7 @@ struct map_pool {
     /* What patches may be written in: 0: in any; else 1, and 1 << codec for each of those that are named. */
     uint32_t delta_codecs;
     char *delta_lambda;            /* whose format it takes beside them; NULL: none */
+    uint32_t event_time_unit_ns;   /* of event times that come without a unit; 0: none. From MAP_LEVEL_IDENTITY on */
     uint32_t delta_chain;          /* deltas that may build on one another; 0: the nodes' own bound */
     void *affinity_compiled;       /* the router's */
     char selector[SELECTOR_BYTES]; /* of the nodes that are to hold its replicas; "": any storage node */

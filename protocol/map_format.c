@@ -5,6 +5,7 @@
 #include "protocol/hex.h"
 #include "protocol/map__.h"
 #include "protocol/signature.h"
+#include "protocol/time_unit.h"
 #include "protocol/wire.h"
 
 static json_t *number_text(uint64_t number)
@@ -107,6 +108,7 @@ static json_t *format_pools(const struct map *self)
                                         pool->affinity, "shards", shards, "retention", format_retention(pool),
                                         "lateness", number_text(pool->lateness_ns), "deltas", map_deltas_json(pool),
                                         "selector", pool->selector[0] == '\0' ? NULL : pool->selector));
+        good = good && time_unit_write(json_array_get(array, i), pool->event_time_unit_ns);
         json_decref(shards);
     }
     if (good)

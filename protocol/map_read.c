@@ -7,6 +7,7 @@
 #include "protocol/generation.h"
 #include "protocol/hex.h"
 #include "protocol/map__.h"
+#include "protocol/time_unit.h"
 #include "protocol/wire.h"
 
 #define ERROR_BYTES       256
@@ -300,6 +301,8 @@ static enum sluice_status read_policy(const struct map__reading *reading, const 
         status = optional_number(reading, item, "a pool", "lateness", &pool->lateness_ns);
     if (status == SLUICE_OK)
         status = read_deltas(reading, json_object_get(item, "deltas"), pool);
+    if (status == SLUICE_OK && !time_unit_read(json_object_get(item, "event_time_unit"), &pool->event_time_unit_ns))
+        status = map__refuse(reading, "cluster map: a pool's event_time_unit must be " TIME_UNIT_NAMES);
     char error[LABEL_ERROR_BYTES];
     const json_t *selector = json_object_get(item, "selector");
     if (status == SLUICE_OK && selector != NULL && !selector_read(selector, pool->selector, error))

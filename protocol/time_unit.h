@@ -2,6 +2,8 @@
 #ifndef PROTOCOL_TIME_UNIT_H
 #define PROTOCOL_TIME_UNIT_H
 
+#include <jansson.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -11,5 +13,10 @@
 uint64_t time_unit_parse(const char *text, size_t size);
 /* NULL for any other number, such as 0. */
 const char *time_unit_name(uint64_t unit_ns);
+
+/* Reads a pool's "event_time_unit". `value` may be NULL; that, null and "" give 0. */
+bool time_unit_read(const json_t *value, uint32_t *out_ns);
+/* Adds that member to a pool's document, unless `unit_ns` is 0. False if memory runs out. */
+bool time_unit_write(json_t *pool, uint32_t unit_ns);
 
 #endif

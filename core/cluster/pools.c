@@ -10,6 +10,7 @@
 #include "core/cluster/quotas__.h"
 #include "protocol/large.h"
 #include "protocol/run.h"
+#include "protocol/time_unit.h"
 
 enum sluice_status change__add_shards(struct map *map, struct map_pool *pool, size_t pool_index, size_t count)
 {
@@ -38,6 +39,8 @@ struct policy {
     uint32_t delta_codecs; /* as in struct map_pool */
     const char *delta_lambda;
     char selector[SELECTOR_BYTES];
+    uint32_t event_time_unit_ns;
+    bool has_event_time_unit;
     bool has_kind, has_shards, has_affinity, has_replicas, has_selector;
 };
 
@@ -141,6 +144,20 @@ static bool policy_selector(struct edit *edit, const json_t *object, struct poli
     return false;
 }
 
+static bool policy_event_time_unit(struct edit *edit, const json_t *object, struct policy *out)
+{
+    const json_t *value = json_object_get(object, "event_time_unit");
+    out->has_event_time_unit = value != NULL && !json_is_null(value);
+    if (value != NULL && edit->next->level < MAP_LEVEL_IDENTITY)
+        change__refuse(edit, SLUICE_INVALID, "\"event_time_unit\" needs cluster level %u; finish upgrading the nodes",
+                       MAP_LEVEL_IDENTITY);
+    else if (!time_unit_read(value, &out->event_time_unit_ns))
+        change__refuse(edit, SLUICE_INVALID, "\"event_time_unit\" must be " TIME_UNIT_NAMES ", or empty for none");
+    else
+        return true;
+    return false;
+}
+
 /* A pool without a selector gets as many replicas as there are nodes. One with a selector gets all that it asks for. */
 static bool selector_suffices(struct edit *edit, const char *selector, uint64_t replicas)
 {
@@ -157,7 +174,7 @@ static bool selector_suffices(struct edit *edit, const char *selector, uint64_t 
 static bool policy_read(struct edit *edit, struct policy *out)
 {
     static const char *const known[] = {
-        "kind",   "shards", "replicas", "affinity", "retention",          "lateness",
+        "kind",   "shards", "replicas", "affinity", "retention",          "lateness",        "event_time_unit",
         "prefix", "state",  "deltas",   "selector", "misplaced_replicas", "missing_replicas"};
     /* Older releases refuse the last three, so this one does too while they may be in the cluster. */
     const size_t known_count = sizeof(known) / sizeof(known[0]) - (edit->next->level < MAP_LEVEL_LABELS ? 3 : 0);
@@ -178,14 +195,14 @@ static bool policy_read(struct edit *edit, struct policy *out)
             change__refuse(edit, SLUICE_INVALID,
                            "a pool has no \"%s\"; known are kind, shards, replicas, affinity, retention, lateness, "
                            "deltas%s",
-                           name, edit->next->level < MAP_LEVEL_LABELS ? "" : ", selector");
+                           name, edit->next->level < MAP_LEVEL_LABELS ? "" : ", selector, event_time_unit");
             return false;
         }
     }
     const json_t *shards = json_object_get(object, "shards");
     bool counted = !json_is_array(shards); /* GET answers with the list of shards; PUT of that answer is no change */
     return policy_kind(edit, object, out) && policy_affinity(edit, object, out) && policy_deltas(edit, object, out) &&
-           policy_selector(edit, object, out) &&
+           policy_selector(edit, object, out) && policy_event_time_unit(edit, object, out) &&
            (!counted ||
             policy_number(edit, object, "shards", 1, CLUSTER_POOL_SHARDS_MAX, &out->shards, &out->has_shards)) &&
            policy_number(edit, object, "replicas", 1, MAP_REPLICAS_MAX, &out->replicas, &out->has_replicas) &&
@@ -238,7 +255,7 @@ static enum sluice_status pool_reply(struct edit *edit, const struct map_pool *p
 static bool keeps_internal_policy(const struct map_pool *pool, const struct policy *policy)
 {
     const struct change_retention *retention = &policy->retention;
-    return (retention->count == 0 || retention->count == pool->retention_count) &&
+    return policy->event_time_unit_ns == 0 && (retention->count == 0 || retention->count == pool->retention_count) &&
            (retention->age_ns == 0 || retention->age_ns == pool->retention_age_ns) &&
            (retention->bytes == 0 || retention->bytes == pool->retention_bytes) && retention->ttl_ns == 0 &&
            retention->max_bytes == 0 && policy->lateness_ns == 0 && policy->delta_codecs == 0 &&
@@ -250,6 +267,8 @@ static enum sluice_status set_policy(struct edit *edit, struct map_pool *pool, c
     change__history_pool_policy(edit, pool);
     pool->lateness_ns = policy->lateness_ns;
     pool->delta_codecs = policy->delta_codecs;
+    if (policy->has_event_time_unit) /* if it were dropped by accident, later writes would be misread */
+        pool->event_time_unit_ns = policy->event_time_unit_ns;
     pool->delta_chain = (uint32_t)policy->delta_chain;
     set_retention(pool, &policy->retention);
     return set_lambda(pool, policy->delta_lambda);
@@ -354,6 +373,7 @@ enum sluice_status change__pool_begin(struct edit *edit)
         .replicas = (uint32_t)policy.replicas,
         .affinity = policy.affinity == NULL ? NULL : strdup(policy.affinity),
         .lateness_ns = policy.lateness_ns,
+        .event_time_unit_ns = policy.event_time_unit_ns,
         .delta_codecs = policy.delta_codecs,
         .delta_chain = (uint32_t)policy.delta_chain,
     };
