@@ -11,8 +11,11 @@ info:
     segment, `.`, `..` and control characters are refused. In a query, `+` is a literal plus. Unknown and repeated query
     parameters are refused, except that `label` can be repeated.
 
-    **Times** are RFC 3339 with a zone and up to nine decimals, or nanoseconds since 1970 (UTC). Responses give both, as
-    `time` and `time_ns`. Numbers that can exceed 2^53 are strings.
+    **Times** are a date and time with a zone (`2026-11-23T02:40:00.5Z`, `2026-11-23 03:40+0100`), or Unix time: with a
+    unit (`1795401600s`; also `ms`, `us`, `ns`), as decimal seconds, or as whole nanoseconds. A commit time that looks
+    like seconds, milliseconds or microseconds without a unit is refused. Such an event time is read in the pool's
+    `event_time_unit`; without one it is nanoseconds, and the response has a `Sluice-Warning` header. Responses give
+    RFC 3339 and nanoseconds, as `time` and `time_ns`. Numbers that can exceed 2^53 are strings.
 
     **Two clocks.** Each version has a commit timestamp (*platform time*) and an event time (*object time*). A client
     sets the event time with `Sluice-Object-Time`; it defaults to the commit timestamp. With `clock=object`, a read
@@ -806,7 +809,7 @@ paths:
         - {name: prefix, in: query, description: Keys that start with these bytes; empty for all keys., schema: {type: string}}
         - {name: glob, in: query, description: "`*` matches within a path segment, and `**` across segments.", schema: {type: string}}
         - {name: regex, in: query, description: An RE2 expression that must match the whole key., schema: {type: string}}
-        - {name: from, in: query, description: "Start after this cursor or time (RFC 3339, or nanoseconds since 1970). The default is now.", schema: {type: string, maxLength: 512}}
+        - {name: from, in: query, description: "Start after this cursor or time. The default is now.", schema: {type: string, maxLength: 512}}
         - {name: data, in: query, description: Include the values., schema: {type: boolean, default: false}}
         - {name: events, in: query, description: Send only puts or only deletes. The default is both., schema: {type: string, enum: [put, delete]}}
         - {name: min_size, in: query, description: "Skip puts of smaller values. Like `max_size` and `content_type`, this does not filter deletes.", schema: {type: integer, format: int64, minimum: 0, maximum: 17179869184}}
@@ -2119,9 +2122,10 @@ components:
         shards_moving: {description: The number of shards that are being reconfigured., type: integer}
         replaces: {$ref: "#/components/schemas/NodeId"}
     TimeText:
-      description: RFC 3339 with up to nine decimals and a zone, or decimal nanoseconds since 1970 (UTC).
+      description: "A date and time with a zone; or Unix time with a unit (s, ms, us, ns), as decimal seconds, or as whole nanoseconds."
       type: string
-      examples: ["2026-11-23T02:40:00.5Z", "1795401600500000000"]
+      examples: ["2026-11-23T02:40:00.5Z", "2026-11-23 03:40+0100", "1795401600500ms", "1795401600500000000"]
+    Warning: {description: "The write was applied, but its event time may have the wrong unit. The same as the Sluice-Warning header.", type: string}
     Time: {type: string, format: date-time, pattern: "^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}\\.[0-9]{9}Z$"}
     Nanoseconds: {type: string, pattern: "^[0-9]+$"}
     Traceparent: {description: "W3C trace context: version, trace, parent, flags.", type: string, pattern: "^00-[0-9a-f]{32}-[0-9a-f]{16}-0[0-3]$"}
@@ -2169,11 +2173,13 @@ components:
       required: [object_time, object_time_ns]
       properties:
         durable: {description: "Present only if the write is not on disk, as in a volatile pool.", const: false}
+        warning: {$ref: "#/components/schemas/Warning"}
     Dispatched:
       type: object
       required: [key, shard, time, time_ns]
       additionalProperties: false
       properties:
+        warning: {$ref: "#/components/schemas/Warning"}
         key: {type: string}
         labels: {$ref: "#/components/schemas/Labels"}
         shard: {type: integer}
@@ -2249,6 +2255,7 @@ components:
         time: {$ref: "#/components/schemas/Time"}
         time_ns: {$ref: "#/components/schemas/Nanoseconds"}
         durable: {const: false}
+        warning: {$ref: "#/components/schemas/Warning"}
         results: {type: array, items: {$ref: "#/components/schemas/Facts"}}
     Policy:
       type: object
@@ -2266,6 +2273,7 @@ components:
             bytes: {description: The maximum total size of the pool's superseded versions., type: [string, integer]}
             ttl: {description: "Delete each object this long after its latest write: nanoseconds, or a number with ms, s, m, h or d; at least 100 ms. It is also the default of `age`. Needs cluster level 4.", type: [string, integer], examples: [7d]}
             max_bytes: {description: "Delete the least recently written objects while the pool holds more than this: bytes, or a size with a unit; at least 1,000. Needs cluster level 4.", type: [string, integer], examples: [20GB]}
+        event_time_unit: {description: "The unit of event times that are whole numbers below 10^16 without one. It stays until another is given, and the empty string removes it. Needs cluster level 4.", enum: [s, ms, us, ns, ""]}
         lateness: {description: "How far an event time may lag, in nanoseconds. With 0, no version is late and no read by event time is final. A change applies to later writes.", type: [string, integer], examples: ["500000000"]}
         deltas:
           description: The accepted patch formats, and the longest chain of patches between two full values.
@@ -2344,7 +2352,7 @@ components:
         placement: {description: "Which nodes run it. `leader`: the leader of the key's shard. `spread`: one replica of the shard, chosen by key; writes are still applied exactly once. `all`: every replica, with a cursor that is lost on restart; it cannot put or remove.", type: string, examples: [leader, spread, all], default: leader}
         isolation: {description: "`inprocess`: in the node's process, for trusted code. `process`: in a sandboxed process that cannot use the network, start programs or write files. The default is `inprocess` if the nodes allow it.", type: string, examples: [process, inprocess]}
         order: {description: "`key`: the events of a key run one at a time, in order. `shard`: all events of a shard run in revision order, and a retry blocks later events. `free`: events run concurrently, in any order. `latest`: like `key`, but a waiting event is skipped when a newer one of its key arrives. A canary has the order of the current version.", type: string, examples: [key, shard, free, latest], default: key}
-        from: {description: "Backfill: handle the changes since this commit timestamp (RFC 3339 or nanoseconds), then continue with new ones. Each upload that has it starts the lambda's subscription again.", type: [string, integer]}
+        from: {description: "Backfill: handle the changes since this commit timestamp, then continue with new ones. Each upload that has it starts the lambda's subscription again.", type: [string, number]}
         identity: {description: "For restores: the identity under which the lambda's state is filed. By default the name keeps the one it has, or gets a new one.", type: string, pattern: "^[0-9]{1,20}$"}
         canary: {description: "Run as a canary for this share of the keys. While a canary exists, only another canary can be uploaded; other uploads, configuration changes and rollbacks return 409.", allOf: [{$ref: "#/components/schemas/Share"}]}
         signature: {description: "The Ed25519 signature, in base64, of three newline-terminated lines: `sluice-lambda-1`, the name, and the file's SHA-256 in lower-case hexadecimal. Required while the cluster has a signing key.", type: string, minLength: 88, maxLength: 88}

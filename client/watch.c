@@ -10,6 +10,7 @@
 
 #include "client/watch__.h"
 #include "core/base/panic.h"
+#include "core/base/timestamp.h"
 #include "protocol/permissions.h"
 #include "protocol/stored_type.h"
 
@@ -430,13 +431,23 @@ static bool take_filter(struct sluice_watch *self, const struct sluice_filter *f
 }
 
 /* Where an event stood, or a time, with which all cursors begin. */
-static bool read_from(const char *text, struct watch_cursor *out, bool *is_cursor)
+static bool read_from(const struct sluice_client *client, const char *text, struct watch_cursor *out, bool *is_cursor,
+                      char *error)
 {
+    char why[TIMESTAMP_ERROR_BYTES];
     *is_cursor = position__read(text, out);
     if (*is_cursor)
         return true;
     *out = (struct watch_cursor){0};
-    return clock_parse(text, strlen(text), &out->time) && out->time != 0;
+    bool is_time = timestamp_parse_commit(text, strlen(text), &out->time, why);
+    /* Until a node has responded, the client does not know the time; begin() checks it then. */
+    if (is_time && out->time != 0 && (client->map == NULL || has_come(client, out->time)))
+        return true;
+    if (!is_time && text[0] >= '0' && text[0] <= '9') /* no cursor begins with a digit */
+        snprintf(error, 256, "the watch's start: %s", why);
+    else
+        snprintf(error, 256, "%s", no_start);
+    return false;
 }
 
 enum sluice_status sluice_watch_start(struct sluice_client *client, const struct sluice_watch_options *options,
@@ -449,12 +460,8 @@ enum sluice_status sluice_watch_start(struct sluice_client *client, const struct
         snprintf(error, 256, "the client is being closed");
         return SLUICE_UNAVAILABLE;
     }
-    /* Until a node has responded, the client does not know the time; begin() checks it then. */
-    if (options->cursor != NULL && (!read_from(options->cursor, &from, &is_cursor) ||
-                                    (!is_cursor && client->map != NULL && !has_come(client, from.time)))) {
-        snprintf(error, 256, "%s", no_start);
+    if (options->cursor != NULL && !read_from(client, options->cursor, &from, &is_cursor, error))
         return SLUICE_INVALID;
-    }
     const char *wrong = sluice_filter_error(&options->filter);
     if (wrong != NULL) {
         snprintf(error, 256, "%s", wrong);

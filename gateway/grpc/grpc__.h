@@ -173,6 +173,8 @@ void rpc_fail_answer(struct rpc *self, const struct sluice_answer *answer);
 void rpc_done(void *arg, const struct sluice_answer *answer);
 /* Takes the result of a step of the service. False: the call is finished with the refusal. */
 bool rpc_passed(struct rpc *self, bool passed);
+/* Converts the time of a request's field to nanoseconds in place; see service/times.h. False: the call has failed. */
+bool rpc_time(struct rpc *self, const char *name, bool is_event_time, const char *key, size_t size, uint64_t *time);
 /* The call for the service, with the time that is left as its timeout. */
 struct service_call *rpc_call(struct rpc *self);
 
@@ -201,7 +203,7 @@ void rpc__keep(struct rpc *self, size_t kept);
 void rpc__request_free(struct rpc *self);
 
 /* How an outcome is spelled: the status's words, cut where they are long, and the trailers. */
-#define RPC_TRAILERS_MAX 4
+#define RPC_TRAILERS_MAX 5
 struct rpc_trailer {
     const char *name, *value;
     char number[24];

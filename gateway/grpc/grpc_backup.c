@@ -102,16 +102,17 @@ static const char *given(const char *text)
 static void backup_start(struct rpc *rpc)
 {
     const Sluice__V1__BackupRequest *request = (const Sluice__V1__BackupRequest *)rpc->request;
-    const struct archive_wanted wanted = {.at_ns = (uint64_t)request->at_ns,
-                                          .history = request->history,
-                                          .since = given(request->since),
-                                          .cursor = given(request->cursor),
-                                          .lambdas = request->lambdas};
+    struct archive_wanted wanted = {.at_ns = (uint64_t)request->at_ns,
+                                    .history = request->history,
+                                    .since = given(request->since),
+                                    .cursor = given(request->cursor),
+                                    .lambdas = request->lambdas};
     if (request->at_ns < 0) {
         rpc_fail(rpc, SLUICE_INVALID, "times are nanoseconds since 1970 and not negative");
         return;
     }
-    if (!rpc_passed(rpc, service_allow_backup(&rpc->call, &wanted)))
+    if (!rpc_time(rpc, "at_ns", false, NULL, 0, &wanted.at_ns) ||
+        !rpc_passed(rpc, service_allow_backup(&rpc->call, &wanted)))
         return;
     const struct sluice_call call = rpc_call(rpc)->store;
     struct backup *self = calloc(1, sizeof(*self));

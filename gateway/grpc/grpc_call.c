@@ -256,12 +256,15 @@ static void outcome_keep(struct call *self, const struct rpc_outcome *outcome)
 {
     struct rpc_trailer trailers[RPC_TRAILERS_MAX];
     self->status = (grpc_status_code)sluice_status_grpc(outcome->status);
-    if (outcome->status == SLUICE_OK)
-        return;
-    const char *detail;
-    size_t size = rpc__detail(outcome, &detail);
-    self->detail = grpc_slice_from_copied_buffer(detail, size);
-    self->trailer_count = rpc__trailers(outcome, trailers);
+    if (outcome->status != SLUICE_OK) {
+        const char *detail;
+        size_t size = rpc__detail(outcome, &detail);
+        self->detail = grpc_slice_from_copied_buffer(detail, size);
+        self->trailer_count = rpc__trailers(outcome, trailers);
+    }
+    if (self->rpc.call.warning != NULL)
+        trailers[self->trailer_count++] =
+            (struct rpc_trailer){.name = "sluice-warning", .value = self->rpc.call.warning};
     for (size_t i = 0; i < self->trailer_count; i++) {
         self->trailers[i].key = grpc_slice_from_static_string(trailers[i].name);
         self->trailers[i].value = grpc_slice_from_copied_string(trailers[i].value);

@@ -139,6 +139,12 @@ static void history_start(struct rpc *rpc)
     const Sluice__V1__HistoryRequest *message = (const Sluice__V1__HistoryRequest *)rpc->request;
     struct history from = {.values = message->data};
     const char *error = convert_history(message, &from.request);
+    struct sluice_history *request = &from.request;
+    if (error == NULL &&
+        !(rpc_time(rpc, "time_from_ns", request->by_object_time, request->key, request->key_size,
+                   &request->time_from_ns) &&
+          rpc_time(rpc, "time_to_ns", request->by_object_time, request->key, request->key_size, &request->time_to_ns)))
+        return;
     if (error == NULL && message->step_ns > INT64_MAX)
         error = "step_ns is a number from 1 to 9223372036854775807";
     /* A step that starts in 1970 cannot be told from one without a start. */
@@ -157,6 +163,9 @@ static void range_start(struct rpc *rpc)
     const Sluice__V1__RangeRequest *message = (const Sluice__V1__RangeRequest *)rpc->request;
     struct history from = {.many = true, .values = message->data};
     const char *error = convert_range(message, &from.range);
+    if (error == NULL && !(rpc_time(rpc, "time_from_ns", false, NULL, 0, &from.range.time_from_ns) &&
+                           rpc_time(rpc, "time_to_ns", false, NULL, 0, &from.range.time_to_ns)))
+        return;
     if (error != NULL)
         rpc_fail(rpc, SLUICE_INVALID, error);
     else if (from.range.cursor != NULL && (from.cursor = strdup(from.range.cursor)) == NULL)

@@ -6,6 +6,7 @@
 #include "core/base/panic.h"
 #include "gateway/grpc/grpc__.h"
 #include "gateway/grpc/protowire.h"
+#include "gateway/service/times.h"
 
 #define DETAIL_BYTES_MAX 1024
 #define DETAIL_JSON_MAX  4096
@@ -20,8 +21,13 @@ void rpc__metadata(struct rpc *self, struct slice name, struct slice value)
     if (equals(name, "authorization")) {
         self->authorization = value;
     } else if (equals(name, "sluice-after")) {
-        if (!clock_parse(value.data, value.size, &self->call.store.after_ns))
-            self->metadata_error = "the metadata `sluice-after` is a time: RFC 3339 or nanoseconds since 1970";
+        struct timestamp time = {0};
+        const char *why = timestamp_parse(value.data, value.size, &time);
+        self->call.store.after_ns = time.ns;
+        if (why != NULL)
+            (void)service_refuse(&self->call, SLUICE_INVALID, "the metadata `sluice-after` is a time: %s", why);
+        if (why != NULL || !times_commit(&self->call, "sluice-after", time, &self->call.store.after_ns))
+            self->metadata_error = self->call.why;
     } else if (equals(name, "traceparent")) {
         /* One that came twice says nothing. */
         self->traced = self->trace_count++ == 0 && sluice_trace_read(value.data, value.size, &self->trace);
@@ -99,6 +105,12 @@ enum sluice_status rpc__decode(struct rpc *self, const struct slice *pieces, siz
     return status;
 }
 
+bool rpc_time(struct rpc *self, const char *name, bool is_event_time, const char *key, size_t size, uint64_t *time)
+{
+    return *time == 0 ||
+           rpc_passed(self, times_convert(&self->call, name, times_bare(*time), is_event_time, key, size, time));
+}
+
 size_t rpc__detail(const struct rpc_outcome *outcome, const char **out)
 {
     *out = outcome->detail != NULL ? outcome->detail : sluice_status_text(outcome->status);
@@ -132,7 +144,7 @@ size_t rpc__trailers(const struct rpc_outcome *outcome, struct rpc_trailer out[R
     /* Clients refuse headers that are large in all. */
     if (outcome->json != NULL && strnlen(outcome->json, DETAIL_JSON_MAX + 1) <= DETAIL_JSON_MAX)
         out[count++] = (struct rpc_trailer){.name = "sluice-detail-bin", .value = outcome->json};
-    ASSERT(count <= RPC_TRAILERS_MAX);
+    ASSERT(count < RPC_TRAILERS_MAX); /* one is left for a warning */
     return count;
 }
 

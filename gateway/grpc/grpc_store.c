@@ -4,6 +4,7 @@
 #include "gateway/grpc/convert.h"
 #include "gateway/grpc/grpc__.h"
 #include "gateway/grpc/protowire.h"
+#include "gateway/service/times.h"
 #include "gateway/text/media.h"
 
 /* Ends a call that must not go on. */
@@ -34,10 +35,20 @@ static void reply(struct rpc *self, const struct sluice_answer *answer,
 
 /* --- Writes ------------------------------------------------------------------------------------------------------*/
 
+/* Protobuf merges messages that follow each other, so a second one adds the warning. */
+static enum sluice_status pack_written(const struct rpc *self, const struct sluice_answer *answer, bool absent_before,
+                                       struct rpc_message *out)
+{
+    Sluice__V1__Written more = SLUICE__V1__WRITTEN__INIT;
+    more.warning = self->call.warning;
+    enum sluice_status status = convert_written(answer, absent_before, &out->head);
+    return status == SLUICE_OK && more.warning != NULL ? protowire_append(&out->head, &more.base) : status;
+}
+
 static enum sluice_status put_pack(const struct rpc *self, const struct sluice_answer *answer, struct rpc_message *out)
 {
     bool absent_before = ((const Sluice__V1__PutRequest *)self->request)->if_absent;
-    return convert_written(answer, absent_before, &out->head);
+    return pack_written(self, answer, absent_before, out);
 }
 
 static void put_done(void *arg, const struct sluice_answer *answer)
@@ -48,8 +59,7 @@ static void put_done(void *arg, const struct sluice_answer *answer)
 static enum sluice_status delete_pack(const struct rpc *self, const struct sluice_answer *answer,
                                       struct rpc_message *out)
 {
-    (void)self;
-    return convert_written(answer, false, &out->head);
+    return pack_written(self, answer, false, out);
 }
 
 static void delete_done(void *arg, const struct sluice_answer *answer)
@@ -57,8 +67,13 @@ static void delete_done(void *arg, const struct sluice_answer *answer)
     reply(arg, answer, delete_pack);
 }
 
-static void send_write(struct rpc *self, struct sluice_write *write, const char *upload, sluice_done done)
+/* `operations` are those of `write`. */
+static void send_write(struct rpc *self, struct sluice_write *write, struct sluice_operation *operations,
+                       const char *upload, sluice_done done)
 {
+    for (struct sluice_operation *each = operations; each < operations + write->operation_count; each++)
+        if (!rpc_time(self, "object_time_ns", true, each->key, each->key_size, &each->object_time_ns))
+            return;
     write->trace = self->traced ? &self->trace : NULL;
     service_write(rpc_call(self), write, upload, done, self);
 }
@@ -78,7 +93,7 @@ static void put_into(struct rpc *self, enum sluice_write_into into)
     operation.value = self->value;
     operation.data_size = upload != NULL ? request->offset : self->value_size;
     write.into = into;
-    send_write(self, &write, upload, put_done);
+    send_write(self, &write, &operation, upload, put_done);
 }
 
 static void put_start(struct rpc *self)
@@ -99,7 +114,7 @@ static void patch_start(struct rpc *self)
         return;
     operation.value = self->value;
     operation.data_size = self->value_size;
-    send_write(self, &write, NULL, delete_done);
+    send_write(self, &write, &operation, NULL, delete_done);
 }
 
 static void delete_start(struct rpc *self)
@@ -108,13 +123,17 @@ static void delete_start(struct rpc *self)
     struct sluice_operation operation;
     if (malformed(self, convert_delete((const Sluice__V1__DeleteRequest *)self->request, &operation, &write)))
         return;
-    send_write(self, &write, NULL, delete_done);
+    send_write(self, &write, &operation, NULL, delete_done);
 }
 
 static enum sluice_status batch_pack(const struct rpc *self, const struct sluice_answer *answer,
                                      struct rpc_message *out)
 {
-    return convert_batch_answer(answer, (const Sluice__V1__BatchRequest *)self->request, &out->head);
+    Sluice__V1__BatchResponse more = SLUICE__V1__BATCH_RESPONSE__INIT;
+    more.warning = self->call.warning;
+    enum sluice_status status =
+        convert_batch_answer(answer, (const Sluice__V1__BatchRequest *)self->request, &out->head);
+    return status == SLUICE_OK && more.warning != NULL ? protowire_append(&out->head, &more.base) : status;
 }
 
 static void batch_done(void *arg, const struct sluice_answer *answer)
@@ -144,7 +163,7 @@ static void batch_start(struct rpc *self)
             malformed(self,
                       media_add_encoding(&operations[i], request->operations[i]->put->content_encoding, media[i])))
             goto done;
-    send_write(self, &write, NULL, batch_done);
+    send_write(self, &write, operations, NULL, batch_done);
 done:
     free(operations);
 }
@@ -165,7 +184,9 @@ static void get_done(void *arg, const struct sluice_answer *answer)
 static void get_start(struct rpc *self)
 {
     struct sluice_get get;
-    if (malformed(self, convert_get((const Sluice__V1__GetRequest *)self->request, &get)))
+    if (malformed(self, convert_get((const Sluice__V1__GetRequest *)self->request, &get)) ||
+        !rpc_time(self, "at_ns", get.by_object_time, get.key, get.key_size, &get.at_ns) ||
+        !rpc_time(self, "after_ns", false, NULL, 0, &get.call.after_ns))
         return;
     if (get.call.after_ns > self->call.store.after_ns)
         self->call.store.after_ns = get.call.after_ns;
@@ -186,7 +207,8 @@ static void list_done(void *arg, const struct sluice_answer *answer)
 static void list_start(struct rpc *self)
 {
     struct sluice_list list;
-    if (!malformed(self, convert_list((const Sluice__V1__ListRequest *)self->request, &list)))
+    if (!malformed(self, convert_list((const Sluice__V1__ListRequest *)self->request, &list)) &&
+        rpc_time(self, "at_ns", list.by_object_time, list.prefix, list.prefix_size, &list.at_ns))
         service_list(rpc_call(self), &list, list_done, self);
 }
 
@@ -213,7 +235,8 @@ static void snapshot_start(struct rpc *self)
         rpc_fail(self, SLUICE_MEMORY, NULL);
         goto done;
     }
-    if (malformed(self, convert_snapshot(request, names, sizes, names + keys, sizes + keys, &snapshot)))
+    if (malformed(self, convert_snapshot(request, names, sizes, names + keys, sizes + keys, &snapshot)) ||
+        !rpc_passed(self, times_convert_snapshot(&self->call, times_bare(snapshot.at_ns), &snapshot)))
         goto done;
     service_snapshot(rpc_call(self), &snapshot, snapshot_done, self);
 done:

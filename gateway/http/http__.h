@@ -126,6 +126,7 @@ struct request {
     struct headers headers;
     bool object_clock;  /* the times asked for are of the object clock */
     const char *closed; /* then: the answer's header Sluice-Closed; NULL: not known yet */
+    uint64_t time_ns;   /* of one object: the event time of a write, or `at` of a read */
     const char *key;    /* or pool prefix, or lambda's name; decoded, ends with a zero byte */
     size_t key_size;
 
@@ -231,6 +232,8 @@ bool origin__allowed(const struct http_server *server, const char *origin);
 void reply__closed(struct request *request, const struct sluice_answer *answer);
 /* A member of a JSON answer that says the same. */
 void reply__emit_closed(const struct request *request, struct emit *out);
+/* The member "warning", after a comma, if the call has one. */
+void reply__emit_warning(const struct request *request, struct emit *out);
 /* For every response that carries stored bytes: a browser runs no script in them, and gives them no origin. */
 void reply__sandbox(struct MHD_Response *response);
 /* Takes the response. */

@@ -8,6 +8,7 @@
 #include "gateway/http/stream.h"
 #include "gateway/service/rules.h"
 #include "gateway/service/sample.h"
+#include "gateway/service/times.h"
 #include "gateway/text/media.h"
 
 #define STREAM_PAGE 64u   /* versions asked for at once while streaming */
@@ -76,10 +77,11 @@ void list__run(struct request *request)
                                .prefix_size = strlen(list_prefix(request)),
                                .limit = (uint32_t)service_number(call, "limit"),
                                .cursor = service_text(call, "cursor"),
-                               .at_ns = service_number(call, "at"),
                                .by_object_time = request->object_clock};
     list.label_filter = labels__text(request, &list.label_filter_size);
-    if (valid(request, rules_delimiter(service_text(call, "delimiter"), &list.delimiter)))
+    if (valid(request, rules_delimiter(service_text(call, "delimiter"), &list.delimiter)) &&
+        request__passed(request, times_convert(call, "at", times_at(call), list.by_object_time, list.prefix,
+                                               list.prefix_size, &list.at_ns)))
         service_list(call, &list, on_list, request);
 }
 
@@ -100,6 +102,7 @@ struct history_state {
     bool last;     /* there is no further page */
     uint64_t left; /* versions that may still be sent; UINT64_MAX: all */
     char *cursor;
+    struct sluice_history history; /* of one key, as it was requested */
     struct sample sample;
     char boundary[BOUNDARY_BYTES]; /* drawn by lot: no value can hold it on purpose */
 };
@@ -110,17 +113,20 @@ static bool read_bound(struct request *request, const char *name, uint64_t *vers
     const char *text = request__parameter(request, name, &size);
     if (text == NULL)
         return true;
-    /* A number below a second's worth of nanoseconds cannot be a time that matters: it is a version. */
+    /* A number below a second's worth of nanoseconds cannot be a commit time that matters: it is a version. */
     uint64_t number;
-    if (parse_u64(text, size, &number) && number < NS_PER_S) {
+    if (!request->object_clock && parse_u64(text, size, &number) && number < NS_PER_S) {
         *version = number;
         return true;
     }
-    if (clock_parse(text, size, time_ns))
-        return true;
-    reply__problem(request, SLUICE_INVALID,
-                   "%s is a version (1, 2, 3 …) or a time (RFC 3339 or nanoseconds since 1970)", name);
-    return false;
+    struct timestamp time = {0};
+    const char *why = timestamp_parse(text, size, &time);
+    if (why != NULL) {
+        reply__problem(request, SLUICE_INVALID, "%s is a version (1, 2, 3 …) or a time: %s", name, why);
+        return false;
+    }
+    return request__passed(request, times_convert(&request->call, name, time, request->object_clock, request->key,
+                                                  request->key_size, time_ns));
 }
 
 static bool read_history(struct request *request, struct sluice_history *out)
@@ -372,13 +378,11 @@ static void ask_range(struct history_state *self)
 
 static void ask_page(struct history_state *self)
 {
-    struct sluice_history history;
+    struct sluice_history history = self->history;
     if (self->many) {
         ask_range(self);
         return;
     }
-    if (!read_history(self->request, &history))
-        return;
     history.values = self->values;
     if (self->cursor != NULL)
         history.cursor = self->cursor;
@@ -398,8 +402,9 @@ static void release_history(struct request *request)
         free_history(self);
 }
 
-/* `sample` is NULL for the history of a prefix. */
-static void stream_history(struct request *request, enum format format, const struct sample *sample, uint32_t limit)
+/* `history` and `sample` are NULL for the history of a prefix. */
+static void stream_history(struct request *request, enum format format, const struct sluice_history *history,
+                           const struct sample *sample, uint32_t limit)
 {
     struct history_state *self = calloc(1, sizeof(*self));
     if (self == NULL) {
@@ -409,8 +414,10 @@ static void stream_history(struct request *request, enum format format, const st
     self->request = request;
     self->format = format;
     self->many = sample == NULL;
-    if (sample != NULL)
+    if (sample != NULL) {
+        self->history = *history;
         self->sample = *sample;
+    }
     snprintf(self->boundary, sizeof(self->boundary), "sluice-%016llx%016llx", (unsigned long long)random_os(),
              (unsigned long long)random_os());
     self->values = service_flag(&request->call, "data") || format == FORMAT_MULTIPART;
@@ -430,7 +437,7 @@ void history__run(struct request *request)
                                     service_text(call, "versions"))))
         return;
     if (wanted_format(request) != FORMAT_JSON)
-        stream_history(request, wanted_format(request), &sample, history.limit);
+        stream_history(request, wanted_format(request), &history, &sample, history.limit);
     else if (sample_active(&sample))
         reply__problem(request, SLUICE_INVALID,
                        "step and versions need \"Accept: multipart/mixed\" or \"Accept: application/x-ndjson\"");
@@ -444,5 +451,5 @@ void range__run(struct request *request)
     if (wanted_format(request) == FORMAT_JSON)
         service_range(&request->call, &range, on_history, request);
     else
-        stream_history(request, wanted_format(request), NULL, range.limit);
+        stream_history(request, wanted_format(request), NULL, NULL, range.limit);
 }

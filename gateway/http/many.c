@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "gateway/http/http__.h"
+#include "gateway/service/times.h"
 #include "gateway/text/labels.h"
 #include "gateway/text/media.h"
 
@@ -125,9 +126,9 @@ void snapshot__run(struct request *request)
                                            .prefixes = prefixes.texts,
                                            .prefix_sizes = prefixes.sizes,
                                            .prefix_count = prefixes.count,
-                                           .at_ns = service_number(&request->call, "at"),
                                            .by_object_time = request->object_clock};
-        service_snapshot(&request->call, &snapshot, on_snapshot, request);
+        if (request__passed(request, times_convert_snapshot(&request->call, times_at(&request->call), &snapshot)))
+            service_snapshot(&request->call, &snapshot, on_snapshot, request);
     }
     names_free(&keys);
     names_free(&prefixes);
@@ -152,6 +153,7 @@ static void on_batch(void *arg, const struct sluice_answer *answer)
     emit_times(&json, "time", answer->objects[0].time_ns);
     if (!answer->durable)
         emit_text(&json, ",\"durable\":false");
+    reply__emit_warning(request, &json);
     emit_text(&json, ",\"results\":[");
     for (size_t i = 0; i < answer->object_count; i++) {
         emit_text(&json, i > 0 ? ",{" : "{");
@@ -297,6 +299,18 @@ static bool read_labels(struct request *request, size_t i, const json_t *json, s
     return out->labels[i] != NULL;
 }
 
+static bool read_event_time(struct request *request, const json_t *json, struct sluice_operation *out)
+{
+    static const char name[] = "object_time";
+    const json_t *value = json_object_get(json, name);
+    struct timestamp time = {0};
+    out->has_object_time = value != NULL && !json_is_null(value);
+    return !out->has_object_time ||
+           request__passed(request, times_read_json(&request->call, name, value, &time) &&
+                                        times_convert(&request->call, name, time, true, out->key, out->key_size,
+                                                      &out->object_time_ns));
+}
+
 static bool read_operation(struct request *request, size_t i, const json_t *json, struct batch *out)
 {
     static const char *const known[] = {
@@ -320,13 +334,9 @@ static bool read_operation(struct request *request, size_t i, const json_t *json
         reply__problem(request, SLUICE_INVALID, "operations[%zu]: the key is malformed: it is missing", i);
         return false;
     }
-    const json_t *time = json_object_get(json, "object_time");
-    operation->has_object_time = time != NULL && !json_is_null(time);
-    if (operation->has_object_time &&
-        !request__passed(request, service_time(&request->call, "object_time", time, &operation->object_time_ns)))
-        return false;
-    return read_condition(request, i, json, operation) && read_data(request, i, json, out) &&
-           read_encoding(request, i, json, out) && read_labels(request, i, json, out);
+    return read_event_time(request, json, operation) && read_condition(request, i, json, operation) &&
+           read_data(request, i, json, out) && read_encoding(request, i, json, out) &&
+           read_labels(request, i, json, out);
 }
 
 static bool read_batch(struct request *request, const json_t *json, struct batch *out)

@@ -7,6 +7,7 @@
 #include "core/base/panic.h"
 #include "gateway/http/labels.h"
 #include "gateway/http/large.h"
+#include "gateway/service/times.h"
 #include "gateway/text/media.h"
 
 #define CONDITION_ATTEMPTS_MAX 4
@@ -52,10 +53,21 @@ static enum plan make_plan(const struct request *request, uint64_t *version, uin
     return PLAN_PLAIN;
 }
 
+static bool read_event_time(struct request *request)
+{
+    static const char name[] = "Sluice-Object-Time";
+    const char *text = request->headers.object_time;
+    struct service_call *call = &request->call;
+    struct timestamp time = {0};
+    return text == NULL || request__passed(request, times_read_text(call, name, text, strlen(text), &time) &&
+                                                        times_convert(call, name, time, true, request->key,
+                                                                      request->key_size, &request->time_ns));
+}
+
 static bool check_write(struct request *request)
 {
     const struct headers *headers = &request->headers;
-    uint64_t version, epoch, time;
+    uint64_t version, epoch;
     if (!check_etags(request, "If-Match", headers->if_match) ||
         !check_etags(request, "If-None-Match", headers->if_none_match))
         return false;
@@ -64,8 +76,7 @@ static bool check_write(struct request *request)
                        "dates are too coarse for a condition on a write; use If-Match with the ETag");
         return false;
     }
-    if (headers->object_time != NULL &&
-        !request__time(request, "Sluice-Object-Time", headers->object_time, strlen(headers->object_time), &time))
+    if (!read_event_time(request))
         return false;
     if (headers->idempotency_key != NULL && make_plan(request, &version, &epoch) == PLAN_RESOLVE) {
         reply__problem(request, SLUICE_INVALID, "with an Idempotency-Key, a condition is one entity tag or *");
@@ -138,6 +149,7 @@ static void reply_written(struct request *request, const struct sluice_answer *a
     emit_object(&json, object, EMIT_OBJECT_TIME);
     if (!answer->durable)
         emit_text(&json, ",\"durable\":false");
+    reply__emit_warning(request, &json);
     emit_char(&json, '}');
     struct MHD_Response *response = reply__json_response(&json, "application/json");
     if (response != NULL) {
@@ -161,6 +173,7 @@ static void reply_dispatched(struct request *request, const struct sluice_object
     emit_char(&json, ',');
     emit_times(&json, "time", event->time_ns);
     labels_emit(&json, event->labels, event->labels_size);
+    reply__emit_warning(request, &json);
     emit_char(&json, '}');
     struct MHD_Response *response = reply__json_response(&json, "application/json");
     if (response != NULL) {
@@ -201,9 +214,8 @@ static void send_write(struct request *request, enum plan plan, uint64_t version
         operation.data = request->body.value == NULL ? "" : NULL;
         operation.data_size = request->body.size;
     }
-    if (headers->object_time != NULL)
-        operation.has_object_time =
-            clock_parse(headers->object_time, strlen(headers->object_time), &operation.object_time_ns);
+    operation.has_object_time = headers->object_time != NULL;
+    operation.object_time_ns = request->time_ns;
     struct sluice_trace trace;
     struct sluice_write write = {
         .operations = &operation,
@@ -373,7 +385,9 @@ bool object__check_get(struct request *request)
     /* A version is the same by any clock, and Accept-Datetime speaks of the store's. */
     bool platform = request__parameter(request, "version", NULL) != NULL || request->headers.accept_datetime != NULL;
     request->object_clock = request->object_clock && (service_number(&request->call, "at") != 0 || !platform);
-    return true;
+    return request->query.count == 0 ||
+           request__passed(request, times_convert(&request->call, "at", times_at(&request->call), request->object_clock,
+                                                  request->key, request->key_size, &request->time_ns));
 }
 
 static void fill_get(const struct request *request, struct sluice_get *out)
@@ -383,7 +397,7 @@ static void fill_get(const struct request *request, struct sluice_get *out)
     if (request->query.count == 0 && request->headers.accept_datetime == NULL)
         return;
     out->version = service_number(&request->call, "version");
-    out->at_ns = service_number(&request->call, "at");
+    out->at_ns = request->time_ns;
     out->by_object_time = request->object_clock;
     if (memento_time(request, &out->at_ns) && out->at_ns >= sluice_now_ns(request->call.service->client))
         out->at_ns = 0;

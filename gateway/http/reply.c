@@ -28,7 +28,7 @@ static void add_origin_headers(struct request *request, struct MHD_Response *res
     reply__header(response, "Access-Control-Expose-Headers",
                   "ETag, Sluice-Version, Sluice-Revision, Sluice-Time, Sluice-Object-Time, Sluice-Closed, "
                   "Sluice-Since, Memento-Datetime, Idempotency-Replayed, Content-Range, Retry-After, traceparent, "
-                  "Content-Encoding, Sluice-Labels");
+                  "Content-Encoding, Sluice-Labels, Sluice-Warning");
     reply__header(response, "Vary", "Origin");
 }
 
@@ -46,6 +46,14 @@ void reply__emit_closed(const struct request *request, struct emit *out)
     emit_text(out, request->closed);
 }
 
+void reply__emit_warning(const struct request *request, struct emit *out)
+{
+    if (request->call.warning == NULL)
+        return;
+    emit_text(out, ",\"warning\":");
+    emit_string(out, request->call.warning, strlen(request->call.warning));
+}
+
 void reply__response(struct request *request, unsigned status, struct MHD_Response *response)
 {
     ASSERT(!request->replied);
@@ -60,6 +68,8 @@ void reply__response(struct request *request, unsigned status, struct MHD_Respon
         reply__header(response, "Cache-Control", "private");
     if (response != NULL && request->closed != NULL)
         reply__header(response, "Sluice-Closed", request->closed);
+    if (response != NULL && request->call.warning != NULL)
+        reply__header(response, "Sluice-Warning", request->call.warning);
     if (response != NULL && (request->unframed || request->call.service->draining))
         reply__header(response, "Connection", "close");
     if (request->stage != STAGE_RUNNING) {

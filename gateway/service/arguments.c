@@ -1,10 +1,11 @@
 /* Checks arguments against the parameters in the table of operations, and hands them to handlers. */
 #include <string.h>
 
-#include "core/base/clock.h"
 #include "core/base/text.h"
 #include "gateway/service/call.h"
+#include "gateway/service/times.h"
 #include "gateway/text/parse.h"
+#include "protocol/bom.h"
 
 #define NAME_BYTES_MAX 255u
 
@@ -68,6 +69,16 @@ static bool check_path(struct service_call *self, const struct parameter *parame
     return !slash || json_string_setn_nocheck(value, text + 1, size - 1) == 0 || service_no_memory(self);
 }
 
+/* Drops a byte order mark. */
+static bool check_document(struct service_call *self, const struct parameter *parameter, json_t *value)
+{
+    const char *text = json_string_value(value);
+    size_t size = json_string_length(value), mark = bom_size(text, size);
+    if (text == NULL || strlen(text) != size)
+        return expected(self, parameter, "a JSON object in UTF-8 (not UTF-16), without a zero byte");
+    return mark == 0 || json_string_setn_nocheck(value, text + mark, size - mark) == 0 || service_no_memory(self);
+}
+
 static bool check(struct service_call *self, const struct parameter *parameter, json_t *value)
 {
     const char *text = json_string_value(value);
@@ -96,8 +107,7 @@ static bool check(struct service_call *self, const struct parameter *parameter, 
     case PARAMETER_NUMBERS:
         return check_list(self, parameter, value);
     case PARAMETER_DOCUMENT:
-        return (text != NULL && strlen(text) == size) ||
-               expected(self, parameter, "a JSON object, without a zero byte");
+        return check_document(self, parameter, value);
     case PARAMETER_TIME:
     case PARAMETER_BYTES:
         break;
@@ -107,21 +117,20 @@ static bool check(struct service_call *self, const struct parameter *parameter, 
 
 bool service_time_text(struct service_call *self, const char *name, const char *text, size_t size, uint64_t *out)
 {
-    if (clock_parse(text, size, out) && *out > 0)
-        return true;
-    return service_refuse(self, SLUICE_INVALID,
-                          "%s is a time: RFC 3339 with a zone (2026-11-23T02:40:00.5Z) or nanoseconds since 1970",
-                          name);
+    struct timestamp time = {0};
+    return times_read_text(self, name, text, size, &time) && times_commit(self, name, time, out);
 }
 
-bool service_time(struct service_call *self, const char *name, const json_t *value, uint64_t *out)
+static bool read_time(struct service_call *self, const char *name, const json_t *value, uint64_t *out)
 {
-    char digits[EMIT_U64_BYTES] = "";
-    if (json_is_string(value))
-        return service_time_text(self, name, json_string_value(value), json_string_length(value), out);
-    if (json_integer_value(value) > 0)
-        emit_u64_text((uint64_t)json_integer_value(value), digits);
-    return service_time_text(self, name, digits, strlen(digits), out);
+    struct timestamp time = {0};
+    if (!times_read_json(self, name, value, &time))
+        return false;
+    if (strcmp(name, "at") != 0 || operation_parameter(self->operation, "clock") == NULL)
+        return times_commit(self, name, time, out);
+    self->at_form = time.form;
+    *out = time.ns;
+    return true;
 }
 
 bool service_argument(struct service_call *self, const struct parameter *parameter, json_t *value)
@@ -130,7 +139,7 @@ bool service_argument(struct service_call *self, const struct parameter *paramet
         return true;
     if (parameter->type == PARAMETER_TIME && value != NULL) {
         uint64_t time_ns = 0;
-        bool good = service_time(self, parameter->name, value, &time_ns);
+        bool good = read_time(self, parameter->name, value, &time_ns);
         json_decref(value);
         if (!good)
             return false;
@@ -179,7 +188,7 @@ bool service_chose(const struct service_call *self, const char *name, const char
 json_t *service_object(struct service_call *self, const char *what, const char *text, size_t size)
 {
     json_error_t where;
-    json_t *json = json_loadb(text, size, JSON_REJECT_DUPLICATES, &where);
+    json_t *json = bom_json_load(text, size, JSON_REJECT_DUPLICATES, &where);
     if (json_is_object(json))
         return json;
     (void)service_refuse(self, SLUICE_INVALID, "%s is no JSON object: line %d, column %d: %s", what, where.line,

@@ -2,6 +2,7 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "gateway/service/grants.h"
@@ -145,6 +146,8 @@ void service_end(struct service_call *self)
 {
     audit_call(self);
     json_decref(self->arguments);
+    free(self->warning);
+    self->warning = NULL;
     auth_subject_release(self->subject);
     self->arguments = NULL;
     self->subject = NULL;

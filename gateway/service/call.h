@@ -11,6 +11,7 @@
 
 #include <jansson.h>
 
+#include "core/base/timestamp.h"
 #include "gateway/service/audit.h"
 #include "gateway/service/operations.h"
 #include "gateway/service/service.h"
@@ -29,7 +30,9 @@ struct service_call {
     sluice_done done; /* of service_run */
     void *arg;
     uint8_t charged[32];       /* a bit for each quota toward whose rate the call has counted */
-    enum sluice_status status; /* how the call was refused, or how it ended */
+    enum timestamp_form at_form; /* see times_at */
+    char *warning;               /* for the response, whatever its status; owned; NULL: none */
+    enum sluice_status status;   /* how the call was refused, or how it ended */
     char why[SERVICE_WHY_BYTES];
     struct audit_facts facts;
 };
@@ -67,9 +70,8 @@ const char *service_text(const struct service_call *self, const char *name);
 uint64_t service_number(const struct service_call *self, const char *name); /* or a time */
 bool service_flag(const struct service_call *self, const char *name);
 bool service_chose(const struct service_call *self, const char *name, const char *choice);
-/* Reads a time from text, or from a JSON string or integer. */
+/* Reads a commit time; times.h has the other cases. */
 bool service_time_text(struct service_call *self, const char *name, const char *text, size_t size, uint64_t *out);
-bool service_time(struct service_call *self, const char *name, const json_t *value, uint64_t *out);
 /* Parses a document that must be a JSON object; `what` names it in the error. NULL: the call is refused. */
 json_t *service_object(struct service_call *self, const char *what, const char *text, size_t size);
 

@@ -125,7 +125,7 @@ class Client:
     # Reads.
 
     def _resolve(self, time: Time | None, clock: Clock, prefix: str) -> int | None:
-        return None if time is None else _time.time_ns(time, clock, lambda: self._source.now(prefix))
+        return None if time is None else _time.for_gateway(time, clock, lambda: self._source.now(prefix))
 
     def _instant(self, prefix: str, at: Time | None, event_time: Time | None) -> dict[str, object]:
         if at is not None and event_time is not None:

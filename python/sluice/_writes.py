@@ -34,7 +34,7 @@ class Write:
         elif self.if_match is not None:
             headers["If-Match"] = self.if_match if isinstance(self.if_match, str) else f'"{self.if_match}"'
         if self.event_time is not None:
-            headers["Sluice-Object-Time"] = _time.to_text(_time.time_ns(self.event_time, "event"))
+            headers["Sluice-Object-Time"] = _time.to_text(_time.for_gateway(self.event_time, "event"))
         return body, headers
 
     def _operation(self) -> dict[str, str]:

@@ -2,13 +2,9 @@
 
 import json
 import re
-import sys
 
 import pytest
 from harness import ROOT
-
-sys.path.insert(0, str(ROOT / "python"))
-
 from sluice import _time
 
 EXAMPLES = (ROOT / "tests/unit/base/timestamp_examples.h").read_text(encoding="utf-8")

@@ -1,0 +1,22 @@
+import sys
+
+import pytest
+from harness import ROOT, Cluster, Empty
+
+sys.path.insert(0, str(ROOT / "python"))
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    """One node and its gateway, at the newest cluster level. Each test uses keys of its own."""
+    with Empty(nodes=1) as started:
+        Cluster.wait_for(lambda: started.status()["level"] >= 4, 20, "the cluster level does not rise")
+        yield started
+
+
+@pytest.fixture(scope="module")
+def stubs():
+    """The gRPC test module, which has generated the stubs."""
+    import grpc_test
+
+    return grpc_test
