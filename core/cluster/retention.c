@@ -82,12 +82,13 @@ bool change__retention(struct edit *edit, const json_t *policy, struct change_re
     if (retention == NULL || json_is_null(retention))
         return true;
     bool good = json_is_object(retention);
+    bool takes_units = edit->next->level >= MAP_LEVEL_EXPIRY; /* nodes of earlier releases refuse them */
     json_object_foreach((json_t *)(uintptr_t)retention, name, value)
     {
         if (strcmp(name, "count") == 0)
             good = good && change__number(value, &out->count);
         else if (strcmp(name, "bytes") == 0)
-            good = good && change__number(value, &out->bytes);
+            good = good && (takes_units ? read_size : change__number)(value, &out->bytes);
         else if (strcmp(name, "age") == 0)
             good = good && read_duration(value, &out->age_ns);
         else if (!is_expiry_limit(name))

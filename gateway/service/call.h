@@ -29,7 +29,7 @@ struct service_call {
     size_t value_size;
     sluice_done done; /* of service_run */
     void *arg;
-    uint8_t charged[32];       /* a bit for each quota toward whose rate the call has counted */
+    uint8_t charged[32];         /* a bit for each quota toward whose rate the call has counted */
     enum timestamp_form at_form; /* see times_at */
     char *warning;               /* for the response, whatever its status; owned; NULL: none */
     enum sluice_status status;   /* how the call was refused, or how it ended */

@@ -205,6 +205,11 @@ def test_a_replay_and_a_restore_keep_small_event_times_and_the_unit(tmp_path):
         assert [each["object_time_ns"] for each in target.http().call("GET", "/v1/objects?prefix=clips/").json["objects"]] == [str(5000 * MS)] * 2
 
 
+def test_a_retention_size_may_have_a_unit(cluster):
+    cli(cluster, "pool", "put", "sized", "--shards", 1, "--policy", '{"retention": {"bytes": "1.5G"}}')
+    assert cluster.http().call("GET", "/v1/pools/sized").json["retention"]["bytes"] == str(3 << 29)
+
+
 def test_json_bodies_may_start_with_a_byte_order_mark(cluster, stubs):
     http = cluster.http()
     for method, path, document in [("PUT", "/v1/pools/marked", {"shards": 1}), ("POST", "/v1/snapshot", {"keys": ["a"]}),

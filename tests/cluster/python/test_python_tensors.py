@@ -181,7 +181,7 @@ def test_values_that_are_gone_are_an_error(store, key):
 
 def test_the_gateway_selects_versions(store, key):
     for i in range(1, 8):
-        store.put(key, i, event_time=10**9 * i)
+        store.put(key, i, event_time=f"{i}s")
     http = Http(int(store.url.rpartition(":")[2]))
 
     def get(query, accept="application/x-ndjson"):
@@ -194,7 +194,7 @@ def test_the_gateway_selects_versions(store, key):
     assert get(f"{grid}&step={2**63 - 1}") == [2] and get(grid + "&step=1&limit=2") == [2, 3]
     for query in ("versions=", "versions=0", "versions=3-2", "versions=1,", "versions=,1", "versions=1--2", "versions=1-", "versions=a", f"versions={2**64}",
                   "versions=1&from=1", "versions=1&clock=object", "versions=1&order=desc", "versions=1&step=1", "step=1", "step=1&from=1&to=5",
-                  grid + "&step=0", grid + "&step=1s", grid + "&step=1&cursor=x", "step=1&from=3000000000&to=2000000000"):
+                  grid + "&step=0", grid + "&step=1s", grid + "&step=1&cursor=x", "clock=object&step=1&from=3000000000&to=2000000000"):
         assert get(query) == 400, query
     assert get("versions=1", "application/json") == 400
 
