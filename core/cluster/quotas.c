@@ -47,8 +47,8 @@ static void delete_quota(struct edit *edit, const char *prefix)
 
 enum sluice_status change__quota(struct edit *edit, bool put)
 {
-    const char *prefix = text_of(edit, "prefix");
-    const char *why = quota_prefix_error(prefix, prefix == NULL ? 0 : strlen(prefix));
+    const char *given = text_of(edit, "prefix"), *prefix = given != NULL ? given : "";
+    const char *why = quota_prefix_error(prefix, strlen(prefix));
     if (why == NULL)
         why = text_key_error(prefix, strlen(prefix));
     if (why != NULL)

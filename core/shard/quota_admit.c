@@ -167,7 +167,7 @@ static void check_limit(struct verdict *verdict, struct quota__account *account,
                    "the quota of %s allows %llu %s; %llu are in use and this write needs %llu more; %s, or have the "
                    "quota raised",
                    account->quota.prefix, (unsigned long long)limit, quota_limit_names[kind], (unsigned long long)used,
-                   (unsigned long long)adds, bytes ? "remove data with its history" : "delete objects");
+                   (unsigned long long)adds, bytes ? "purge objects, shorten the retention" : "delete objects");
 }
 
 static void check_account(struct verdict *verdict, const struct replica *replica, struct quota__account *account)

@@ -7,6 +7,7 @@
 #include "gateway/grpc/grpc__.h"
 
 #define CALL_TIMEOUT_MS_MAX 60000u
+#define RATE_RETRY_MS       1000u
 #define RETRY_MS            100u
 
 /* Ends the streams whose credential is no longer valid. Other calls are waiting for the store, and end soon. */
@@ -159,6 +160,8 @@ void rpc_fail(struct rpc *self, enum sluice_status status, const char *detail)
     struct rpc_outcome outcome = {.status = status, .detail = detail};
     if (status == SLUICE_BUSY)
         outcome.retry_after_ms = RETRY_MS;
+    else if (status == SLUICE_RATE_LIMITED)
+        outcome.retry_after_ms = RATE_RETRY_MS;
     rpc_finish(self, &outcome, NULL);
 }
 

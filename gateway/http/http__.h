@@ -10,6 +10,7 @@
 
 #include "core/base/clock.h"
 #include "gateway/http/http.h"
+#include "gateway/http/pace.h"
 #include "gateway/service/auth.h"
 #include "gateway/service/data.h"
 #include "gateway/service/metrics.h"
@@ -110,8 +111,9 @@ struct request {
     const struct endpoint *endpoint; /* NULL: the method is not offered */
     enum method method;
     enum stage stage;
-    bool suspended; /* until it has replied */
-    bool paused;    /* suspended in the middle of a body, its own or the response's */
+    struct request *paced_next; /* see pace.h */
+    bool suspended;             /* until it has replied */
+    bool paused;                /* suspended in the middle of a body, its own or the response's */
     bool replied;
     bool http_1_0;
     bool lapsed;                     /* its credential has ended since it began; `call` says how */
@@ -154,7 +156,8 @@ struct peer {
     int fd;
     struct certificate_pair *pair; /* NULL: no TLS */
     uint64_t since_ns;
-    struct peer **list; /* the list that it is in */
+    uint64_t refused_ns; /* when a quota last refused one of its requests; 0: never */
+    struct peer **list;  /* the list that it is in */
     struct peer *previous, *next;
     struct request *request; /* while its body comes */
     bool unread;             /* it closes while the client may still be sending */
@@ -173,6 +176,7 @@ struct http_server {
     struct peer *waiting, *waiting_last; /* for a request, the longest first */
     struct peer *uploading, *uploading_last;
     struct service_timer waiting_timer, uploading_timer, stream_timer, lapse_timer;
+    struct pace pace;
     struct stream *streams;
     struct stream *wakes, *wakes_last;   /* that have something for a client that waits, the first come first */
     struct certificate_pair *first_pair; /* that libmicrohttpd was started with; NULL: no TLS */

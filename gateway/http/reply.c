@@ -77,6 +77,7 @@ void reply__response(struct request *request, unsigned status, struct MHD_Respon
         return;
     }
     if (response != NULL) {
+        pace__consider(request);
         if (MHD_queue_response(request->connection, status, response) != MHD_YES)
             request->broken = true;
         MHD_destroy_response(response);

@@ -2,6 +2,7 @@
 
 import json
 import re
+import signal
 import time
 
 import pytest
@@ -134,3 +135,24 @@ def test_quotas_are_refused_below_level_4(released):
         assert answer.status == 409
         assert "cluster level 4" in answer.json["detail"]
         assert cluster.http().call("GET", "/v1/quotas").json == {"quotas": []}
+
+
+def test_repeated_refusals_are_paced_and_do_not_hold_up_a_shutdown(quota_store):
+    set_quota(quota_store.http(), "eager", bytes=0)
+    with gateway(quota_store) as process:
+        http, began = Http(process.port), time.monotonic()
+        assert [put(http, "eager/a").status for _ in range(4)] == [507] * 4
+        assert time.monotonic() - began > 0.25
+        http.connection.request("PUT", "/v1/objects/eager/a", b"x")
+        process.kill(signal.SIGTERM)
+        assert process.child.returncode == 0
+
+
+@pytest.mark.deep
+def test_the_threads_of_a_gateway_share_one_rate(quota_store):
+    set_quota(quota_store.http(), "threads", rate=10)
+    with gateway(quota_store, "--threads", 4) as process:
+        assert Http(process.port).call("GET", "/v1/quotas/threads").status == 200
+        clients, began = [Http(process.port) for _ in range(60)], time.monotonic()
+        passed = sum(http.get("threads/a").status == 404 for http in clients)
+        assert 10 <= passed <= 10 + 10 * (time.monotonic() - began) + 1

@@ -189,3 +189,14 @@ def test_expired_objects_are_free_again(quota_store):
     make_pool(quota_store, "brief", retention={"ttl": "1s"})
     wait_for_usage(http, "brief", 0, 0)
     assert put(http, "brief/5").status == 201
+
+
+def test_a_full_prefix_can_be_deleted_and_a_purge_frees_its_bytes(quota_store):
+    http = quota_store.http()
+    set_quota(http, "purged", bytes=3000)
+    assert [put(http, f"purged/{key}").status for key in "aabc"] == [201, 200, 201, 507]
+    cli(quota_store.http_port, "rm", "--prefix", "purged/")
+    wait_for_usage(http, "purged", 3000 + 2 * OVERHEAD, 0)
+    assert http.call("POST", "/v1/purge/purged/a").status == 200
+    wait_for_usage(http, "purged", 1000 + 2 * OVERHEAD, 0)
+    assert put(http, "purged/c").status == 201

@@ -22,7 +22,7 @@ static struct map map = {.pools = &pool, .pool_count = 1, .shards = shards, .sha
 static void start(uint16_t id)
 {
     struct host_group second = {.group = 2, .epoch = 1, .replica_count = small.count};
-    for (uint16_t i = 0; i < small.count; i++)
+    for (uint16_t i = 0; i < (uint16_t)small.count; i++)
         second.replicas[i] = (uint16_t)(small.count - i);
     small_start(id);
     cr_assert_eq(quota_follow(small.nodes[id].host, &map), SLUICE_OK);
@@ -42,7 +42,7 @@ static void set_quota(size_t at, const char *prefix, uint64_t bytes, uint64_t ob
     quotas[at] = (struct map_quota){.prefix_size = strlen(prefix), .id = at + 1, .limits = {bytes, objects}};
     memcpy(quotas[at].prefix, prefix, strlen(prefix));
     map.quota_count = at + 1 > map.quota_count ? at + 1 : map.quota_count;
-    for (uint16_t id = 1; id <= small.count; id++)
+    for (uint16_t id = 1; id <= (uint16_t)small.count; id++)
         cr_assert_eq(quota_follow(small.nodes[id].host, &map), SLUICE_OK);
     small_run(100 * SMALL_MS);
 }
@@ -50,7 +50,7 @@ static void set_quota(size_t at, const char *prefix, uint64_t bytes, uint64_t ob
 static uint16_t leader_of(uint32_t shard)
 {
     for (int tries = 0; tries < 5000; tries++, small_run(SMALL_MS))
-        for (uint16_t id = 1; id <= small.count; id++)
+        for (uint16_t id = 1; id <= (uint16_t)small.count; id++)
             if (small.nodes[id].up && host__replica(small.nodes[id].host, shard)->leading)
                 return id;
     cr_assert_fail("shard %u has no leader", shard);
@@ -75,7 +75,7 @@ static enum sluice_status change(uint32_t shard, const char *key, enum wire_oper
 
 static void expect_everywhere(uint64_t bytes, uint64_t objects)
 {
-    for (uint16_t id = 1; id <= small.count; id++) {
+    for (uint16_t id = 1; id <= (uint16_t)small.count; id++) {
         struct meter_usage usage;
         if (!small.nodes[id].up)
             continue;
