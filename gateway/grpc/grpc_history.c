@@ -4,6 +4,7 @@
 
 #include "gateway/grpc/convert.h"
 #include "gateway/grpc/grpc__.h"
+#include "gateway/grpc/labels.h"
 #include "gateway/service/sample.h"
 
 /* Versions of one page: with values as many as make up about this many bytes, as far as the last page tells. */
@@ -15,6 +16,7 @@ struct history {
     struct sluice_history request;
     struct sluice_range range; /* instead, where `many` */
     struct sample sample;
+    struct sluice_labels filter;
     bool many, values;
     char *cursor;
     uint64_t left; /* UINT64_MAX: all */
@@ -128,6 +130,7 @@ static void begin(struct rpc *rpc, const struct history *from, uint64_t limit)
         return;
     }
     *self = *from;
+    self->request.label_filter = self->range.label_filter = self->filter.text;
     self->left = limit > 0 ? limit : UINT64_MAX;
     self->page = self->values ? PAGE_FIRST : PAGE_RECORDS;
     rpc->state = self;
@@ -145,6 +148,9 @@ static void history_start(struct rpc *rpc)
                    &request->time_from_ns) &&
           rpc_time(rpc, "time_to_ns", request->by_object_time, request->key, request->key_size, &request->time_to_ns)))
         return;
+    if (error == NULL)
+        error = rpc_label_filter_read(message->label, message->n_label, &from.filter, &from.request.label_filter,
+                                      &from.request.label_filter_size);
     if (error == NULL && message->step_ns > INT64_MAX)
         error = "step_ns is a number from 1 to 9223372036854775807";
     /* A step that starts in 1970 cannot be told from one without a start. */
@@ -163,6 +169,9 @@ static void range_start(struct rpc *rpc)
     const Sluice__V1__RangeRequest *message = (const Sluice__V1__RangeRequest *)rpc->request;
     struct history from = {.many = true, .values = message->data};
     const char *error = convert_range(message, &from.range);
+    if (error == NULL)
+        error = rpc_label_filter_read(message->label, message->n_label, &from.filter, &from.range.label_filter,
+                                      &from.range.label_filter_size);
     if (error == NULL && !(rpc_time(rpc, "time_from_ns", false, NULL, 0, &from.range.time_from_ns) &&
                            rpc_time(rpc, "time_to_ns", false, NULL, 0, &from.range.time_to_ns)))
         return;

@@ -3,6 +3,7 @@
 
 #include "gateway/grpc/convert.h"
 #include "gateway/grpc/grpc__.h"
+#include "gateway/grpc/labels.h"
 #include "gateway/grpc/protowire.h"
 #include "gateway/service/times.h"
 #include "gateway/text/media.h"
@@ -82,12 +83,14 @@ static void put_into(struct rpc *self, enum sluice_write_into into)
 {
     struct sluice_write write;
     struct sluice_operation operation;
+    struct sluice_labels labels;
     char media[MEDIA_BYTES_MAX + 1];
     const Sluice__V1__PutRequest *request = (const Sluice__V1__PutRequest *)self->request;
     const char *upload = request->upload[0] != '\0' ? request->upload : NULL;
     bool mixed = upload != NULL ? self->value_size > 0 || into == SLUICE_INTO_TRIGGER : request->offset != 0;
     if (malformed(self, mixed ? "a value is either data, or upload and offset in a Put" : NULL) ||
         malformed(self, convert_put(request, &operation, &write)) ||
+        malformed(self, rpc_labels_read(self->request, &labels, &operation)) ||
         malformed(self, media_add_encoding(&operation, request->content_encoding, media)))
         return;
     operation.value = self->value;
@@ -110,7 +113,9 @@ static void patch_start(struct rpc *self)
 {
     struct sluice_write write;
     struct sluice_operation operation;
-    if (malformed(self, convert_patch((const Sluice__V1__PatchRequest *)self->request, &operation, &write)))
+    struct sluice_labels labels;
+    if (malformed(self, convert_patch((const Sluice__V1__PatchRequest *)self->request, &operation, &write)) ||
+        malformed(self, rpc_labels_read(self->request, &labels, &operation)))
         return;
     operation.value = self->value;
     operation.data_size = self->value_size;
@@ -141,6 +146,33 @@ static void batch_done(void *arg, const struct sluice_answer *answer)
     reply(arg, answer, batch_pack);
 }
 
+/* The put or patch of an operation, if it has labels. */
+static const ProtobufCMessage *labeled(const Sluice__V1__Operation *operation)
+{
+    if (operation->kind_case == SLUICE__V1__OPERATION__KIND_PUT && operation->put->n_labels > 0)
+        return &operation->put->base;
+    bool patch = operation->kind_case == SLUICE__V1__OPERATION__KIND_PATCH && operation->patch->n_labels > 0;
+    return patch ? &operation->patch->base : NULL;
+}
+
+static void send_batch(struct rpc *self, struct sluice_write *write, struct sluice_operation *operations)
+{
+    const Sluice__V1__BatchRequest *request = (const Sluice__V1__BatchRequest *)self->request;
+    struct sluice_labels *labels = NULL;
+    const char *error = NULL;
+    for (size_t i = 0; error == NULL && i < request->n_operations; i++) {
+        const ProtobufCMessage *message = labeled(request->operations[i]);
+        if (message != NULL && labels == NULL && (labels = malloc(request->n_operations * sizeof(*labels))) == NULL) {
+            rpc_fail(self, SLUICE_MEMORY, NULL);
+            return;
+        }
+        error = message != NULL ? rpc_labels_read(message, &labels[i], &operations[i]) : NULL;
+    }
+    if (!malformed(self, error))
+        send_write(self, write, operations, NULL, batch_done);
+    free(labels);
+}
+
 static void batch_start(struct rpc *self)
 {
     const Sluice__V1__BatchRequest *request = (const Sluice__V1__BatchRequest *)self->request;
@@ -163,7 +195,7 @@ static void batch_start(struct rpc *self)
             malformed(self,
                       media_add_encoding(&operations[i], request->operations[i]->put->content_encoding, media[i])))
             goto done;
-    send_write(self, &write, operations, NULL, batch_done);
+    send_batch(self, &write, operations);
 done:
     free(operations);
 }
@@ -207,7 +239,11 @@ static void list_done(void *arg, const struct sluice_answer *answer)
 static void list_start(struct rpc *self)
 {
     struct sluice_list list;
-    if (!malformed(self, convert_list((const Sluice__V1__ListRequest *)self->request, &list)) &&
+    struct sluice_labels filter;
+    const Sluice__V1__ListRequest *request = (const Sluice__V1__ListRequest *)self->request;
+    if (!malformed(self, convert_list(request, &list)) &&
+        !malformed(self, rpc_label_filter_read(request->label, request->n_label, &filter, &list.label_filter,
+                                               &list.label_filter_size)) &&
         rpc_time(self, "at_ns", list.by_object_time, list.prefix, list.prefix_size, &list.at_ns))
         service_list(rpc_call(self), &list, list_done, self);
 }
