@@ -94,6 +94,7 @@ services:
       - --grpc=0.0.0.0:8081
       - --nodes=tcp:node1:7000,tcp:node2:7000,tcp:node3:7000
       - --insecure
+      - --audit-log=-
     ports:
       - 127.0.0.1:8080:8080
       - 127.0.0.1:8081:8081

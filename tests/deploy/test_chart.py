@@ -1,5 +1,6 @@
 """Fast checks of the rendered chart, and of its membership check against a real cluster."""
 
+import json
 import os
 
 import pytest
@@ -40,6 +41,15 @@ def test_a_gateway_stays_in_the_service_without_a_quorum(default):
 def test_transfers_get_the_grace_period(grace, drain):
     gateway = workload(manifests("--set", f"gateway.terminationGracePeriodSeconds={grace}"), "Deployment")
     assert variables(gateway)["SLUICE_GATEWAY_DRAIN_TIMEOUT"] == drain
+
+
+def test_the_logs_and_a_token_for_scrapers_can_be_chosen(default):
+    assert [name for name in variables(workload(default, "Deployment")) if name.endswith("_LOG")] == ["SLUICE_GATEWAY_AUDIT_LOG"]
+    assert "metrics-token" not in workload(default, "Secret")["stringData"]
+    chosen = manifests("--set", "gateway.auditLog=false,gateway.accessLog=true,gateway.tokens.metrics=true")
+    assert [name for name in variables(workload(chosen, "Deployment")) if name.endswith("_LOG")] == ["SLUICE_GATEWAY_ACCESS_LOG"]
+    secret = workload(chosen, "Secret")["stringData"]
+    assert json.loads(secret["tokens.json"])["tokens"][1] == {"token": secret["metrics-token"], "role": "metrics", "subject": "metrics"}
 
 
 def test_nodes_read_the_bootstrap_mode_from_outside_their_volume(default):

@@ -95,6 +95,9 @@ compute: {}
 gateway:
   replicas: 2 # without autoscaling
   logLevel: info
+  # JSON lines on standard output: administrative calls and denials; every request.
+  auditLog: true
+  accessLog: false
   ports:
     http: 8080
     grpc: 8081
@@ -106,6 +109,8 @@ gateway:
     # A Secret whose key tokens.json is {"tokens":[{"token":"…","role":"admin","prefix":"","subject":"…"}]}.
     # Without a name the chart makes one with a random admin token, which stays the same over upgrades.
     existingSecret: ""
+    # Adds the key metrics-token to the chart's Secret: a token that can only read /metrics.
+    metrics: false
   # Web origins whose pages may call: ["https://app.example"].
   origins: []
   # Further arguments of sluice-gateway.

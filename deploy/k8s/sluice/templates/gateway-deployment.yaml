@@ -72,6 +72,14 @@ spec:
             - {{ . | quote }}
             {{- end }}
           env:
+            {{- if .auditLog }}
+            - name: SLUICE_GATEWAY_AUDIT_LOG
+              value: "-"
+            {{- end }}
+            {{- if .accessLog }}
+            - name: SLUICE_GATEWAY_ACCESS_LOG
+              value: "-"
+            {{- end }}
             - name: SLUICE_GATEWAY_DRAIN_TIMEOUT # the grace period, less 5 s of preStop and 2 s to exit
               value: {{ max 0 (sub (int .terminationGracePeriodSeconds) 7) }}s
             {{- include "sluice.extraEnv" (dict "own" (list "SLUICE_GATEWAY_DRAIN_TIMEOUT") "extra" .extraEnv "path" "gateway.extraEnv") | nindent 12 }}

@@ -2,6 +2,8 @@
 {{- $name := include "sluice.tokensSecret" . }}
 {{- $present := (lookup "v1" "Secret" .Release.Namespace $name).data | default dict }}
 {{- $admin := ternary (index $present "admin-token" | default "" | b64dec) (randAlphaNum 40) (hasKey $present "admin-token") }}
+{{- $metrics := index $present "metrics-token" | default "" | b64dec | default (randAlphaNum 40) }}
+{{- $tokens := list (dict "token" $admin "role" "admin" "prefix" "" "subject" "admin") }}
 apiVersion: v1
 kind: Secret
 metadata:
@@ -13,5 +15,9 @@ metadata:
 type: Opaque
 stringData:
   admin-token: {{ $admin | quote }}
-  tokens.json: {{ dict "tokens" (list (dict "token" $admin "role" "admin" "prefix" "" "subject" "admin")) | toJson | quote }}
+  {{- if .Values.gateway.tokens.metrics }}
+  {{- $tokens = append $tokens (dict "token" $metrics "role" "metrics" "subject" "metrics") }}
+  metrics-token: {{ $metrics | quote }}
+  {{- end }}
+  tokens.json: {{ dict "tokens" $tokens | toJson | quote }}
 {{- end }}
