@@ -3,18 +3,30 @@
 
 #include "gateway/http/http__.h"
 
+static bool waits_for_store(const struct request *request)
+{
+    return request->stage == STAGE_RUNNING && !request->replied;
+}
+
+/* A call that the store already has may finish, and so may the document that reports it. */
+static bool can_lapse(const struct request *request)
+{
+    if (request->call.subject == NULL || request->status >= 400)
+        return false;
+    if (request->stage != STAGE_RUNNING || watch__is_running(request))
+        return true;
+    return request->replied && request->call.operation->run == NULL && request->call.operation->role == AUTH_READ;
+}
+
 static void sweep(struct service_timer *timer)
 {
     struct http_server *server = (struct http_server *)((char *)timer - offsetof(struct http_server, lapse_timer));
     for (struct request *request = server->in_flight; request != NULL; request = request->next) {
-        struct service_call *call = &request->call;
-        bool with_store = request->stage == STAGE_RUNNING && !request->replied;
         /* Since the last sweep, a watch has had time to send its error, and a short request to finish. The socket is
          * shut down because a client that does not read would otherwise keep what is queued for it. */
-        if (request->lapsed && !with_store) {
+        if (request->lapsed && !waits_for_store(request)) {
             (void)shutdown(request->peer->fd, SHUT_RDWR);
-        } else if (!request->lapsed && request->status < 400 && (!with_store || watch__is_running(request)) &&
-                   !service_recheck(call)) {
+        } else if (!request->lapsed && can_lapse(request) && !service_recheck(&request->call)) {
             request->lapsed = true;
             if (watch__is_running(request))
                 watch__lapse(request);

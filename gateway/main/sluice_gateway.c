@@ -17,7 +17,7 @@ static const char doc[] =
     "      --listen 0.0.0.0:8443 --grpc 0.0.0.0:8444 --tokens tokens.json \\\n"
     "      --tls-cert chain.pem --tls-key key.pem\n\n"
     "tokens.json: {\"tokens\":[{\"token\":\"…\",\"role\":\"write\",\"prefix\":\"farm/\",\"subject\":\"barn\"}]}. A "
-    "role is read, write or admin. An entry can give \"sha256\" instead of \"token\".\n\n"
+    "role is metrics, read, write or admin. An entry can give \"sha256\" instead of \"token\".\n\n"
     "Unlike in sluiced, the command line and the file override the environment. A SIZE is a number of bytes, or has a "
     "unit: 512M, 1.5GiB, 8GB.";
 

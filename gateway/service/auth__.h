@@ -109,8 +109,13 @@ enum sluice_status auth__stored_current(struct auth *self, const char **why) SLU
 /* The tokens that `admin` may manage, oldest first, as the API shows them; with an `id`, only that one. NULL: no
  * memory. */
 json_t *auth__stored_describe(const struct auth_subject *admin, const char *id);
-/* How many tokens there are, and how many of them `admin` may manage. */
-size_t auth__stored_count(const struct auth_subject *admin, size_t *managed);
+/* What counts toward the limits when `creator` creates a token. The tokens that descend from one prefix admin have the
+ * same owner, so that delegating does not multiply its share. */
+struct auth_usage {
+    size_t all, owned;
+    char owner[TOKEN_ID_LENGTH + 1]; /* of the new token; empty if the creator is admin of everything */
+};
+struct auth_usage auth__stored_usage(const struct auth_subject *creator);
 
 /* Takes over one version of an object under TOKEN_KEY_PREFIX, unless a later one is known. `listed_at_ns` is the time
  * of the listing that it comes from, else 0. False: no memory, so the copy is incomplete. */

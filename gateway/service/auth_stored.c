@@ -1,8 +1,8 @@
 /* The gateway's copy of the tokens that are stored in the cluster. token_feed.c keeps it current.
  *
  * A token is the object _sluice/tokens/ID: {"format": 1, "subject", "grants": ["ROLE:PREFIX"], "verifier",
- * "created_by", "parent"?, "expires_ns"?}. Revoking it deletes the object. A token is valid only while its parent is,
- * so revoking a whole tree is one write, although its objects lie in different shards. */
+ * "created_by", "parent"?, "owner"?, "expires_ns"?}. Revoking it deletes the object. A token is valid only while its
+ * parent is, so revoking a whole tree is one write, although its objects lie in different shards. */
 #include <inttypes.h>
 #include <openssl/crypto.h>
 #include <openssl/rand.h>
@@ -21,6 +21,7 @@
 struct auth_stored {
     char id[TOKEN_ID_LENGTH + 1];
     char parent[TOKEN_ID_LENGTH + 1]; /* empty: it was created with a file token */
+    char owner[TOKEN_ID_LENGTH + 1];  /* see struct auth_usage */
     uint64_t time_ns;                 /* of the version */
     uint64_t listing;                 /* the latest one that contained it */
     bool revoked;                     /* kept for a while, so that an older version cannot come back */
@@ -225,21 +226,27 @@ uint64_t auth__stored_expiry(const struct auth_subject *subject, unsigned *depth
     return lineage.expires_ns;
 }
 
-size_t auth__stored_count(const struct auth_subject *admin, size_t *managed)
+struct auth_usage auth__stored_usage(const struct auth_subject *creator)
 {
-    struct auth *self = admin->auth;
-    size_t count = 0;
-    *managed = 0;
+    struct auth *self = creator->auth;
+    struct auth_usage usage = {0};
+    const char *why;
+    if (auth_everything(creator, AUTH_ADMIN, &why) != SLUICE_OK) {
+        uint8_t digest[AUTH_DIGEST_BYTES];
+        SHA256((const unsigned char *)auth_subject_name(creator), strlen(auth_subject_name(creator)), digest);
+        auth__hex_write(digest, TOKEN_ID_LENGTH / 2, usage.owner);
+    }
     pthread_mutex_lock(&self->lock);
+    const struct auth_stored *own = creator->kind == AUTH_KIND_STORED ? find(self, creator->id) : NULL;
+    if (own != NULL && own->owner[0] != '\0')
+        memcpy(usage.owner, own->owner, sizeof(usage.owner));
     for (size_t i = 0; i < self->stored_count; i++) {
         const struct auth_stored *token = self->stored[i];
-        if (trace(self, token).standing == INTACT) {
-            count++;
-            *managed += manages(admin, token->subject);
-        }
+        usage.all += !token->revoked;
+        usage.owned += usage.owner[0] != '\0' && strcmp(token->owner, usage.owner) == 0;
     }
     pthread_mutex_unlock(&self->lock);
-    return count;
+    return usage;
 }
 
 /* What a listing shows of a token. It is copied under the lock, and encoded without it. */
@@ -332,19 +339,20 @@ static void token_destroy(struct auth_stored *token)
 
 static enum sluice_status read_record(struct auth *self, json_t *record, struct auth_stored *token)
 {
-    const char *label, *verifier, *created_by, *parent = "", *expires = NULL;
+    const char *label, *verifier, *created_by, *parent = "", *owner = "", *expires = NULL;
     int format;
     json_t *grants;
     token->expires_ns = AUTH_NEVER;
     /* An unknown member might be a restriction, so it makes the record unreadable. */
-    if (json_unpack(record, "{s:i, s:s, s:o, s:s, s:s, s?s, s?s!}", "format", &format, "subject", &label, "grants",
-                    &grants, "verifier", &verifier, "created_by", &created_by, "parent", &parent, "expires_ns",
-                    &expires) != 0 ||
+    if (json_unpack(record, "{s:i, s:s, s:o, s:s, s:s, s?s, s?s, s?s!}", "format", &format, "subject", &label, "grants",
+                    &grants, "verifier", &verifier, "created_by", &created_by, "parent", &parent, "owner", &owner,
+                    "expires_ns", &expires) != 0 ||
         format != 1 || json_array_size(grants) == 0 || !auth__hex_read(verifier, token->verifier) ||
         (parent[0] != '\0' && !auth__is_token_id(parent, strlen(parent))) ||
         (expires != NULL && !clock_parse(expires, strlen(expires), &token->expires_ns)))
         return SLUICE_INVALID;
     snprintf(token->parent, sizeof(token->parent), "%s", parent);
+    snprintf(token->owner, sizeof(token->owner), "%s", owner);
     token->created_by = strdup(created_by);
     token->subject = auth__subject_create(self, AUTH_KIND_STORED, label);
     if (token->created_by == NULL || token->subject == NULL)

@@ -10,14 +10,14 @@
 #include "gateway/service/handlers__.h"
 #include "gateway/text/parse.h"
 
-#define TOKENS_MAX            10000u
-#define TOKENS_PER_PREFIX_MAX 1000u /* so that one team cannot use up the others' */
-#define GRANTS_MAX            64u
-#define GRANTS_BYTES_MAX      4096u
-#define SUBJECT_BYTES_MAX     255u
-#define TICKET_DEFAULT_NS     (600 * NS_PER_S)
-#define TICKET_MAX_NS         (3600 * NS_PER_S)
-#define TICKET_PLACEHOLDER    TICKET_TEXT_PREFIX "not-needed"
+#define TOKENS_MAX           10000u
+#define TOKENS_PER_OWNER_MAX 1000u /* so that one team cannot use up the others' */
+#define GRANTS_MAX           64u
+#define GRANTS_BYTES_MAX     4096u
+#define SUBJECT_BYTES_MAX    255u
+#define TICKET_DEFAULT_NS    (600 * NS_PER_S)
+#define TICKET_MAX_NS        (3600 * NS_PER_S)
+#define TICKET_PLACEHOLDER   TICKET_TEXT_PREFIX "not-needed"
 
 /* A call that waits for the store. */
 struct job {
@@ -200,15 +200,15 @@ static bool check_grants(struct service_call *call)
 }
 
 /* Creations that are in flight are not counted, so the limits can be passed by that many. */
-static bool check_count(struct service_call *call)
+static bool check_count(struct service_call *call, struct auth_usage *usage)
 {
-    const char *why;
-    size_t managed, count = auth__stored_count(call->subject, &managed);
-    if (count >= TOKENS_MAX)
+    *usage = auth__stored_usage(call->subject);
+    if (usage->all >= TOKENS_MAX)
         return service_refuse(call, SLUICE_CONFLICT, "a cluster stores at most %u tokens; revoke some", TOKENS_MAX);
-    if (managed >= TOKENS_PER_PREFIX_MAX && auth_everything(call->subject, AUTH_ADMIN, &why) != SLUICE_OK)
-        return service_refuse(call, SLUICE_CONFLICT, "the admin of a prefix can have at most %u tokens; revoke some",
-                              TOKENS_PER_PREFIX_MAX);
+    if (usage->owned >= TOKENS_PER_OWNER_MAX)
+        return service_refuse(call, SLUICE_CONFLICT,
+                              "at most %u tokens can descend from one admin of a prefix; revoke some",
+                              TOKENS_PER_OWNER_MAX);
     return true;
 }
 
@@ -302,22 +302,24 @@ static void on_created(void *arg, const struct sluice_answer *answer)
 void token__create(struct service_call *call)
 {
     char id[TOKEN_ID_LENGTH + 1], verifier[2 * AUTH_DIGEST_BYTES + 1];
+    struct auth_usage usage;
     struct job *job = begin(call);
     if (job == NULL)
         return;
     uint64_t now = auth__now_ns(job->auth);
     job->expires_ns = AUTH_NEVER;
     if (!has_tokens(call) || !check_subject(call) || !check_grants(call) || !read_expiry(call, now, &job->expires_ns) ||
-        !is_current(call) || !check_lifetime(call, now, job->expires_ns) || !check_count(call) ||
+        !is_current(call) || !check_lifetime(call, now, job->expires_ns) || !check_count(call, &usage) ||
         !auth__token_generate(now, id, job->token, verifier) ||
         json_object_set_new(call->arguments, "id", json_string(id)) != 0) { /* for the audit log */
         finish(job, NULL);
         return;
     }
     memcpy(job->key + strlen(TOKEN_KEY_PREFIX), id, sizeof(id));
-    json_t *record = json_pack("{s:i, s:s, s:O, s:s, s:s, s:s*}", "format", 1, "subject", service_text(call, "subject"),
-                               "grants", json_object_get(call->arguments, "grants"), "verifier", verifier, "created_by",
-                               auth_subject_label(call->subject), "parent", auth_subject_id(call->subject));
+    json_t *record =
+        json_pack("{s:i, s:s, s:O, s:s, s:s, s:s*, s:s}", "format", 1, "subject", service_text(call, "subject"),
+                  "grants", json_object_get(call->arguments, "grants"), "verifier", verifier, "created_by",
+                  auth_subject_label(call->subject), "parent", auth_subject_id(call->subject), "owner", usage.owner);
     write_record(job, record, (struct sluice_operation){.if_absent = true}, on_created);
 }
 

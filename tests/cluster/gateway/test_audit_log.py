@@ -132,7 +132,7 @@ def test_a_log_that_cannot_be_written_does_not_stall_the_gateway(shared_store, t
             assert stranger.get("x" * 5000).status == 401
         assert dropped(server, "audit") > 0
         made = reader.create("metrics")
-        assert disk != "full" or "No space left" in server.log.read_text()
+        Cluster.wait_for(lambda: disk != "full" or "No space left" in server.log.read_text(), 20, "the error is not logged")
 
         log.unlink()
         server.kill(signal.SIGHUP)

@@ -52,6 +52,7 @@ def test_the_store_holds_no_secret_and_its_records_cannot_be_written(root):
     assert made.token not in json.dumps(root.listed())
     assert root.revoke(made).status == 200
     assert root.put(key, record).status == 403
+    assert root.call("POST", "/v1/delete-prefix?prefix=_sluice/tokens/").status == 403
     assert root.call("POST", "/v1/batch", {"operations": [{"op": "put", "key": key, "data": "e30="}]}).status == 403
 
 
@@ -267,6 +268,26 @@ def test_tokens_survive_the_loss_of_a_node_and_orphans_are_deleted():
         child.at(second).wait_for_status(401)
         kept.at(second).wait_for_status(200, never=[401])
         first.root.wait_for_status(404, f"/v1/objects/_sluice/tokens/{child.id}")
+
+
+@pytest.mark.deep
+def test_delegation_does_not_multiply_the_limit_and_the_root_pools_policy_spares_tokens():
+    with Empty(nodes=1, sluiced_options=("--history-ms-min", 500)) as cluster, secured(cluster) as server:
+        root = server.root
+        team, neighbor = root.create("admin:team/"), root.create("admin:neighbor/")
+        inner = team.create("admin:team/inner/")
+        for _ in range(999):
+            last = inner.create("read:team/inner/")
+        for admin in team, inner:
+            refused = admin.try_create("read:team/inner/")
+            assert refused.status == 409 and "at most 1000" in refused.json["detail"]
+        neighbor.create("read:neighbor/")
+
+        root.put("brief")
+        root.cli("pool", "put", "/", "--ttl", "1s", "--max-bytes", "1000", "--history-age", "1s")
+        root.wait_for_status(404, "/v1/objects/brief")
+        with secured(cluster) as fresh:  # whose listing has two pages
+            assert len(fresh.root.listed()) == 1003 and last.at(fresh).get("team/inner/x").status == 404
 
 
 @pytest.mark.deep
