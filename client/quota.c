@@ -63,12 +63,13 @@ struct usage {
 };
 
 /* `best` has a place for each shard of the map. */
-static void hear(const struct map *map, const json_t *told, const struct map_quota *quota, const json_t **best,
+static void hear(const struct quota_job *self, const json_t *told, const struct map_quota *quota, const json_t **best,
                  struct usage *usage)
 {
+    const struct map *map = self->job.client->map;
     const json_t *account = account_in(told, quota), *part;
     size_t i;
-    if (account == NULL || json_integer_value(json_object_get(told, "epoch")) < (json_int_t)map->epoch)
+    if (account == NULL || json_integer_value(json_object_get(told, "epoch")) <= (json_int_t)self->change.epoch)
         usage->enforced = false;
     usage->refused_bytes += json_integer_value(json_object_get(account, "refused_bytes"));
     usage->refused_objects += json_integer_value(json_object_get(account, "refused_objects"));
@@ -92,7 +93,7 @@ static bool measure(const struct quota_job *self, const struct map_quota *quota,
     *out = (struct usage){.counted = true, .enforced = true};
     for (size_t i = 0; i < self->gather.count; i++)
         if (self->gather.nodes[i].json != NULL)
-            hear(map, self->gather.nodes[i].json, quota, best, out);
+            hear(self, self->gather.nodes[i].json, quota, best, out);
     for (const struct map_pool *pool = map->pools; pool < map->pools + map->pool_count; pool++) {
         size_t count = quota_counts_pool(map, quota, pool) ? pool->shard_count : 0;
         for (size_t i = 0; i < count; i++) {
@@ -164,7 +165,8 @@ static void ask_nodes(struct job *job)
 {
     struct quota_job *self = (struct quota_job *)job;
     self->gather.prompt = true;
-    if (!gather__start(&self->gather, job, (enum wire_type)WIRE_QUOTA_USAGE, NULL, 0, told))
+    if (!gather__start(&self->gather, job, (enum wire_type)WIRE_QUOTA_USAGE, job->name,
+                       job->name == NULL ? 0 : strlen(job->name), told))
         job__fail(job, SLUICE_MEMORY, "no memory for the request");
 }
 

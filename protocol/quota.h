@@ -11,8 +11,9 @@
 #define QUOTA_AMOUNT_MAX       (UINT64_C(1) << 53) /* every JSON reader keeps it exact */
 #define QUOTA_RATE_MAX         1000000000u
 
-/* A type of core RPC, to any node. The reply is JSON: what the node knows of each quota's usage in each shard.
- * {"quotas": [{"id", "refused_bytes", "refused_objects", "shards": [[shard, rank, bytes, objects]]}]}
+/* A type of core RPC, to any node. The body is a quota's prefix, or empty for all quotas. The reply is JSON: the epoch
+ * of the node's map, and what the node knows of the usage in each shard.
+ * {"epoch", "quotas": [{"id", "refused_bytes", "refused_objects", "shards": [[shard, rank, bytes, objects]]}]}
  * Of several nodes' entries for a shard, the one with the highest rank is the best: see QUOTA_RANK_*. */
 #define WIRE_QUOTA_USAGE 32
 enum { QUOTA_RANK_PARTIAL, QUOTA_RANK_REPORTED, QUOTA_RANK_LEADER };

@@ -345,15 +345,21 @@ static enum sluice_status print_account(const struct quota__account *account, st
     return status != SLUICE_OK ? status : bytes_printf(out, "]}");
 }
 
-void quota__serve(struct host *host, void *link, const struct wire_header *header)
+void quota__serve(struct host *host, void *link, const struct wire_header *header, const void *prefix)
 {
+    const struct quota__account *accounts = host->quotas == NULL ? NULL : host->quotas->accounts;
+    size_t count = host->quotas == NULL ? 0 : host->quotas->count;
     struct bytes body = {0};
+    if (header->body_size > 0) {
+        accounts = quota__account_of(host->quotas, prefix, header->body_size);
+        count = accounts != NULL;
+    }
     enum sluice_status status =
         bytes_printf(&body, "{\"epoch\":%llu,\"quotas\":[", (unsigned long long)host->map_epoch);
-    for (size_t i = 0; status == SLUICE_OK && host->quotas != NULL && i < host->quotas->count; i++) {
+    for (size_t i = 0; status == SLUICE_OK && i < count; i++) {
         status = i == 0 ? SLUICE_OK : bytes_printf(&body, ",");
         if (status == SLUICE_OK)
-            status = print_account(&host->quotas->accounts[i], &body);
+            status = print_account(&accounts[i], &body);
     }
     if (status == SLUICE_OK)
         status = bytes_printf(&body, "]}");

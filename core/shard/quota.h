@@ -28,6 +28,6 @@ bool quota__refuses(struct replica *replica, void *link, const struct wire_heade
                     const struct wire_command *command);
 /* A PEER_QUOTA, and a WIRE_QUOTA_USAGE. */
 void quota__heard(struct host *host, uint16_t from, const void *data, size_t size);
-void quota__serve(struct host *host, void *link, const struct wire_header *header);
+void quota__serve(struct host *host, void *link, const struct wire_header *header, const void *prefix);
 
 #endif

@@ -553,7 +553,7 @@ void serve__message(struct host *self, void *link, const struct wire_header *hea
         self->env.control(self->env.arg, link, header, body);
         return;
     case WIRE_QUOTA_USAGE:
-        quota__serve(self, link, header);
+        quota__serve(self, link, header, body);
         return;
     case WIRE_STATUS:
     case WIRE_TRANSFER:
