@@ -2331,11 +2331,21 @@ components:
       description: "The time at which a run reads. `event`: its event's. `origin`: that of the write that started the pipeline."
       enum: [event, origin]
       default: event
+    Permissions:
+      description: "What a lambda may watch, read and write, as key prefixes; `/` means all keys. Without `read` and `write`, it gets what the uploader's token may do. An upload that asks for more than that is refused with 403. Needs cluster level 4, and selects the isolation `process`."
+      type: object
+      minProperties: 1
+      additionalProperties: false
+      properties:
+        read: {description: Prefixes that the lambda may watch and read., type: [array, string], maxItems: 32, items: {type: string}}
+        write: {description: Prefixes that it may read and write., type: [array, string], maxItems: 32, items: {type: string}}
+        owner: {description: "The prefix whose admins manage the lambda, if they have all of its permissions. To other admins of a prefix it does not exist.", type: string}
     Manifest:
       allOf: [{$ref: "#/components/schemas/LambdaOptions"}]
       type: object
       properties:
         name: {$ref: "#/components/schemas/LambdaName"}
+        permissions: {$ref: "#/components/schemas/Permissions"}
         bundle_defaults: {description: "Take the fields that this manifest lacks from the bundle's sluice.json.", type: boolean, default: true}
         object:
           description: "Take the code from this object instead of from a file. The lambda keeps a copy, so later changes to the object do not affect it. An object that is missing or has another hash is refused with 422."
@@ -2508,6 +2518,8 @@ components:
         signed_by: {description: The key that signed its file; absent if the cluster has no keys., type: string}
         stalled: {description: "Events that have been unable to proceed for over 3 seconds, for example because a target shard is unavailable. `last_error` names the cause.", type: integer}
         conflicts: {description: Runs that were repeated because another run changed their state., type: integer}
+        permissions: {description: Absent if the lambda is unrestricted., $ref: "#/components/schemas/Permissions"}
+        denied: {description: Calls that the lambda's permissions did not allow., type: integer}
         stale_writes: {description: "Puts over a newer version than their run had read. Each may have lost an update; use state instead.", type: integer}
         resource_hits: {description: Resources (such as models) that a run found in the cache., type: integer}
         resource_loads: {description: Resources that were loaded., type: integer}

@@ -80,6 +80,8 @@ static PyObject *exception_for(int result)
         return PyExc_TimeoutError;
     case SLUICE_LAMBDA_UNAVAILABLE:
         return PyExc_ConnectionError;
+    case SLUICE_LAMBDA_FORBIDDEN:
+        return PyExc_PermissionError;
     default:
         return PyExc_RuntimeError;
     }

@@ -8,7 +8,7 @@ BY_OPERATION = {
     "batch": {"operations": [(KEY, b"x")]},
     "watch": {"prefix": f"{KEY}/"},
     "putPool": {"policy": {"kind": "volatile", "shards": 1}},
-    "uploadLambda": {"name": "sample", "manifest": {"object": f"{KEY}/missing"}},
+    "uploadLambda": {"name": "sample", "file": b"\x00"},
     "addNode": {"id": 1},
     "expireToken": {"id": "0" * 20},
     "revokeToken": {"id": "0" * 20},

@@ -155,7 +155,7 @@ def test_options_wait_for_the_cluster_level(released, source):
         mixed.gateway.command[0] = str(BUILD / "sluice-gateway")
         mixed.gateway.start()
         mixed.wait_ready()
-        for flags in ("--cut", "origin"), ("--order", "latest"), ("--from", "1"), ("--deterministic",):
+        for flags in ("--cut", "origin"), ("--order", "latest"), ("--from", "1"), ("--deterministic",), ("--write", "out/"):
             assert "needs cluster level 4" in sluice(mixed, "lambda", "put", source, *flags).stderr
         assert "needs cluster level 4" in send(mixed, "PUT", "/v1/graphs/g", graph("copy")).json["detail"]
         for node in mixed.nodes:
