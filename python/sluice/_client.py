@@ -252,7 +252,7 @@ class Client:
         """The limits that are set, and the usage in `used`."""
         return dict(self.request("GET", _http.path("quotas", prefix.strip("/") or "/")))
 
-    def list_quotas(self) -> list[dict[str, Any]]:
+    def list_quotas(self) -> builtins.list[dict[str, Any]]:
         return list(self.request("GET", "/v1/quotas")["quotas"])
 
     def delete_quota(self, prefix: str) -> None:

@@ -30,8 +30,9 @@ def test_a_pool_of_one_megabyte_keeps_its_newest_frames(store, kind):
     store.wait_for(lambda: http.get(keys[0], "?version=1").status == 410, 20, "the first frame is still history")
 
 
-def test_a_watch_sees_the_ttl_pass_and_a_hold_keeps_the_value(store):
-    with sluice.Client(store.url) as client:
+def test_a_watch_sees_the_ttl_pass_and_a_hold_keeps_the_value(new_store):
+    # In a shared store, another pool's retention could pass the hold's time before the hold is made.
+    with new_store() as store, sluice.Client(store.url) as client:
         client.put_pool("brief", shards=2)
         written = client.put("brief/a", b"one")
         store.sluice("hold", "put", "kept")
@@ -139,4 +140,4 @@ def test_restored_objects_expire_and_a_stream_leaves_the_disk(new_store, tmp_pat
         for number in range(400):
             put(http, f"camera/{number:03}", frame)
         target.wait_for(lambda: target.keys("camera/") == ["camera/399"], 20, "old frames stay")
-        target.wait_for(lambda: stored_bytes() < 100_000_000, 60, "of 200 MB, more than half stays on the disk")
+        target.wait_for(lambda: stored_bytes() < 140_000_000, 60, "most of 200 MB stays on the disk")

@@ -145,4 +145,5 @@ def test_thousands_of_keys_are_deleted_once_each_while_a_node_dies(new_store):
                 store.nodes[1].kill()
 
         assert client.delete_prefix("many/", each=note) == len(keys)
-        assert sorted(deleted) == keys and store.keys("many/") == []
+        assert sorted(deleted) == keys
+        store.wait_for(lambda: store.keys("many/") == [], 20, "keys are left")

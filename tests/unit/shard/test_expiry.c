@@ -23,7 +23,7 @@ static void open_cluster(uint32_t nodes, bool stores)
     small.options.retain_kept_ns = 100 * SMALL_MS;
     small.options.behind_max = 20;
     small.options.scan_keys_max = 7;
-    for (uint16_t id = 1; id <= nodes; id++) {
+    for (uint16_t id = 1; id <= (uint16_t)nodes; id++) {
         char path[32], error[300] = "";
         (void)snprintf(path, sizeof(path), "/expiry-%u", id);
         const struct store_options options = {.path = path, .memory = true};
@@ -48,7 +48,7 @@ TestSuite(purge, .fini = close_cluster);
 
 static void set_policy(struct host_retention wanted)
 {
-    for (uint16_t id = 1; id <= small.count; id++)
+    for (uint16_t id = 1; id <= (uint16_t)small.count; id++)
         if (small.nodes[id].up)
             host_group_retain(small.nodes[id].host, 1, &wanted);
 }
