@@ -15,6 +15,7 @@
 #define GRANTS_MAX           64u
 #define GRANTS_BYTES_MAX     4096u
 #define SUBJECT_BYTES_MAX    255u
+#define LIFETIME_DAYS_MAX    3650u /* so that a Unix time such as 1830000000s is not taken for a duration */
 #define TICKET_DEFAULT_NS    (600 * NS_PER_S)
 #define TICKET_MAX_NS        (3600 * NS_PER_S)
 #define TICKET_PLACEHOLDER   TICKET_TEXT_PREFIX "not-needed"
@@ -135,13 +136,16 @@ static bool read_duration(struct service_call *call, const char *text, uint64_t 
     uint64_t count;
     for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
         if (strcmp(text + digits, units[i].name) == 0 && parse_u64(text, digits, &count) &&
-            count <= NS_PER_S * 86400 * 36500 / units[i].ns) {
+            count <= NS_PER_S * 86400 * LIFETIME_DAYS_MAX / units[i].ns) {
             *out = count * units[i].ns;
             return true;
         }
     }
-    return service_refuse(call, SLUICE_INVALID,
-                          "expires_in is a whole number with the unit ms, s, m, h or d, such as 90d; at most 36500d");
+    return service_refuse(
+        call, SLUICE_INVALID,
+        "expires_in is a whole number with the unit ms, s, m, h or d, such as 90d, and at most %ud; a "
+        "point in time is RFC 3339 in expires_at",
+        LIFETIME_DAYS_MAX);
 }
 
 /* Leaves `out` as it is if the call names no expiry. */
@@ -438,6 +442,8 @@ static bool read_scope(struct service_call *call, struct auth_ticket *out)
         struct auth_grant grant;
         bool empty = prefix[0] == '\0' || strcmp(prefix, "//") == 0;
         const char *wrong = empty ? "it is empty; the prefix / is all keys" : auth__grant_read("read", prefix, &grant);
+        if (wrong == NULL && prefix[strlen(prefix) - 1] == '*')
+            wrong = "it is not a pattern; leave out the *";
         if (wrong != NULL)
             return service_refuse(call, SLUICE_INVALID, "the prefix is malformed: %s", wrong);
         out->scope = grant.prefix;

@@ -106,7 +106,7 @@ def test_an_expiry_only_moves_earlier(root):
     ({"grants": ["admin:"]}, "the prefix is empty"), ({"grants": ["read:a//b"]}, "segment"), ({"grants": ["read:farm/*"]}, "not a pattern"),
     ({"subject": "a\nb"}, "control characters"), ({"expires_in": "90"}, "unit"), ({"expires_in": "9" * 30 + "d"}, "at most"),
     ({"expires_at": "2020-01-01T00:00:00Z"}, "later than"), ({"expires_in": "1h", "expires_at": "2099-01-01T00:00:00Z"}, "either"),
-    ({"expire": "1h"}, "expire"),
+    ({"expire": "1h"}, "expire"), ({"expires_in": "1830000000s"}, "at most 3650d"),
 ])
 def test_a_mistake_is_named(root, body, says):
     answer = root.call("POST", "/v1/tokens", {"subject": "x", "grants": ["read"], **body})
@@ -155,7 +155,7 @@ def test_a_ticket_reads_its_scope_and_nothing_else(root, other):
 
 def test_a_ticket_is_within_the_rights_of_its_token(root):
     reader = root.create("read:mine/", expires_in="2m")
-    for body, status in ({"prefix": "/"}, 403), ({"key": "yours/x"}, 403), ({}, 400), ({"prefix": ""}, 400), ({"key": "mine/x", "expires_in": "2h"}, 400):
+    for body, status in ({"prefix": "/"}, 403), ({"key": "yours/x"}, 403), ({}, 400), ({"prefix": ""}, 400), ({"prefix": "mine/*"}, 400), ({"key": "mine/x", "expires_in": "2h"}, 400):
         assert reader.call("POST", "/v1/tickets", body).status == status, body
     assert root.call("POST", "/v1/tickets", {"key": "_sluice/tokens/ticket-key"}).status == 403
     assert reader.call("POST", "/v1/tickets", {"key": "mine/x"}).json["expires_at"] == root.listed()[reader.id]["expires_at"]
