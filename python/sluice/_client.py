@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import timedelta
 from typing import IO, Any, Literal, Self, TypeVar, overload
 
-from . import _http, _large, _objects, _query, _tensor, _time, _values
+from . import _http, _labels, _large, _objects, _query, _tensor, _time, _values
 from ._errors import Error
 from ._http import Progress, Request, Transport
 from ._objects import Listing, Object, Snapshot
@@ -65,26 +65,28 @@ class Client:
             headers["Idempotency-Key"] = idempotency_key or uuid.uuid4().hex
         request = Request(method, _http.path("objects", write.key), query or {}, headers, body, progress, writes=True)
         facts = self._transport.call(request, _http.read_json)
+        if _labels.HEADER in headers and "labels" not in facts:
+            raise Error(f"{write.key} was written without its labels; upgrade the gateway")
         return _objects.from_json({"content_type": headers["Content-Type"] if isinstance(write, Put) else "", "deleted": method == "DELETE", **facts})
 
     def put(self, key: str, value: Any, content_type: str | None = None, *, event_time: Time | None = None,
             if_match: Match | None = None, if_absent: bool = False, content_encoding: str | None = None,
-            progress: Progress | None = None, idempotency_key: str | None = None) -> Object:
+            labels: _labels.Labels | None = None, progress: Progress | None = None, idempotency_key: str | None = None) -> Object:
         """Writes a new version and returns its metadata. See `sluice.encode` for the types of value.
 
         A path or a binary file over 64 MiB is read and sent in parts, and continues after a broken connection."""
         with _large.opened(value, content_type) as source:
             write = Put(key, b"" if source.large else source.start, source.content_type, event_time=event_time, if_match=if_match, if_absent=if_absent,
-                        content_encoding=content_encoding)
+                        content_encoding=content_encoding, labels=labels)
             if not source.large:
                 return self._write("PUT", write, idempotency_key, progress)
             write._request()  # refuses bad arguments before the transfer
             return self._write("PUT", write, idempotency_key, query=_large.upload(self._transport, key, source, progress))
 
     def patch(self, key: str, patch: Any, format: PatchFormat = "merge", *, event_time: Time | None = None,
-              if_match: Match | None = None, idempotency_key: str | None = None) -> Object:
-        """Applies a patch to the latest version."""
-        return self._write("PATCH", Patch(key, patch, format, event_time=event_time, if_match=if_match), idempotency_key)
+              if_match: Match | None = None, labels: _labels.Labels | None = None, idempotency_key: str | None = None) -> Object:
+        """Applies a patch to the latest version, whose labels it keeps unless `labels` replace them."""
+        return self._write("PATCH", Patch(key, patch, format, event_time=event_time, if_match=if_match, labels=labels), idempotency_key)
 
     def delete(self, key: str, *, event_time: Time | None = None, if_match: Match | None = None,
                idempotency_key: str | None = None) -> Object:
@@ -110,9 +112,10 @@ class Client:
         """Deletes an object together with all of its versions, for good. Needs the admin role for the key."""
         self.request("POST", _http.path("purge", key))
 
-    def trigger(self, key: str, value: Any, content_type: str | None = None, *, event_time: Time | None = None) -> Object:
+    def trigger(self, key: str, value: Any, content_type: str | None = None, *, event_time: Time | None = None,
+                labels: _labels.Labels | None = None) -> Object:
         """Sends an event to a trigger pool, at most once."""
-        return self._write("POST", Put(key, value, content_type, event_time=event_time), None)
+        return self._write("POST", Put(key, value, content_type, event_time=event_time, labels=labels), None)
 
     def batch(self, writes: Iterable[Put | Patch | Delete], *, idempotency_key: str | None = None) -> builtins.list[Object]:
         """Applies all writes or none. Their keys must be in one shard."""
@@ -157,11 +160,14 @@ class Client:
         return self._transport.call(request, lambda response: _from_headers(key, response, response.read() or None))
 
     def list(self, prefix: str = "", *, at: Time | None = None, event_time: Time | None = None, delimiter: str | None = None,
-             limit: int | None = None) -> Listing:
-        """The objects whose keys start with the prefix, at one instant and without values."""
+             limit: int | None = None, labels: _labels.Filter | None = None) -> Listing:
+        """The objects whose keys start with the prefix, at one instant and without values.
+
+        `labels` is a filter: the values that labels must have, or requirements such as "cow!=7" and "!reviewed"."""
         listing = Listing()
         listing.prefixes = []
-        query: dict[str, object] = {"prefix": prefix, "delimiter": delimiter, **self._instant(prefix, at, event_time)}
+        query: dict[str, object] = {"prefix": prefix, "delimiter": delimiter, "label": _labels.requirements(labels),
+                                    **self._instant(prefix, at, event_time)}
         for page in self._source.pages("/v1/objects", query, "objects", limit):
             listing.extend(map(_objects.from_json, page["objects"]))
             listing.prefixes += page["prefixes"]
@@ -181,7 +187,8 @@ class Client:
         return snapshot
 
     def history(self, key: str | None = None, start: Time | None = None, end: Time | None = None, *, prefix: str | None = None,
-                clock: Clock = "commit", descending: bool = False, limit: int | None = None, values: bool = True) -> Iterator[Object]:
+                clock: Clock = "commit", descending: bool = False, limit: int | None = None, values: bool = True,
+                labels: _labels.Filter | None = None) -> Iterator[Object]:
         """The versions of a key, or of all keys below a prefix, from start to end inclusive, with deletions."""
         clock = _time.check_clock(clock)
         if (key is None) == (prefix is None):
@@ -192,9 +199,9 @@ class Client:
         if high == 0:  # which to the store means that there is no bound
             return
         if key is not None:
-            found = self._source.history(key, clock, low, high, descending=descending, limit=limit)
+            found = self._source.history(key, clock, low, high, descending=descending, limit=limit, labels=_labels.requirements(labels))
         else:
-            found = self._source.changes("/v1/history", {"prefix": prefix, "from": low or None, "to": high}, limit)
+            found = self._source.changes("/v1/history", {"prefix": prefix, "from": low or None, "to": high, "label": _labels.requirements(labels)}, limit)
         if not values:
             yield from found
             return
@@ -206,14 +213,15 @@ class Client:
 
     def watch(self, prefix: str | None = None, *, key: str | None = None, glob: str | None = None, regex: str | None = None,
               start: Time | None = None, values: bool = True, events: Literal["put", "delete"] | None = None,
-              content_type: str | None = None, min_size: int | None = None, max_size: int | None = None) -> Watch:
+              content_type: str | None = None, min_size: int | None = None, max_size: int | None = None,
+              labels: _labels.Filter | None = None) -> Watch:
         """Follows the changes after `start`, which is a cursor or a time; by default, from now."""
         if [prefix, key, glob, regex].count(None) != 3:
             raise TypeError("watch takes exactly one of prefix, key, glob and regex")
         if start is not None and (not isinstance(start, str) or _time.is_text(start)):
             start = str(self._resolve(start, "commit", prefix or key or (glob or "").partition("*")[0]))
         query: dict[str, object] = {"prefix": prefix, "key": key, "glob": glob, "regex": regex, "data": values, "events": events,
-                                    "content_type": content_type, "min_size": min_size, "max_size": max_size}
+                                    "content_type": content_type, "min_size": min_size, "max_size": max_size, "label": _labels.requirements(labels)}
         watch = Watch(self._transport, self._source, query, start)
         self._watches.add(watch)
         return watch
@@ -332,7 +340,7 @@ def _from_headers(key: str, response: _http.Response, value: bytes | None = None
     time_ns, event_time = _time.parse(headers["Sluice-Time"]), headers["Sluice-Object-Time"]
     return Object(key.removeprefix("/"), int(headers["Sluice-Version"]), time_ns, _time.parse(event_time) if event_time else time_ns,
                   int(headers["Content-Length"]) if value is None else len(value), headers.get("Content-Type", _values.BYTES), value, False,
-                  int(headers["Sluice-Revision"]), headers["ETag"], headers["Content-Encoding"])
+                  int(headers["Sluice-Revision"]), headers["ETag"], headers["Content-Encoding"], _labels.from_header(headers[_labels.HEADER]))
 
 
 def _token_path(token_id: str) -> str:

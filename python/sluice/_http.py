@@ -96,7 +96,7 @@ class Request:
     @property
     def target(self) -> str:
         given = {name: str(value).lower() if isinstance(value, bool) else value for name, value in self.query.items() if value is not None}
-        return self.path + ("?" + urllib.parse.urlencode(given, safe="/,:", quote_via=urllib.parse.quote) if given else "")
+        return self.path + ("?" + urllib.parse.urlencode(given, doseq=True, safe="/,:", quote_via=urllib.parse.quote) if given else "")
 
 
 def path(route: str, name: str) -> str:

@@ -46,6 +46,7 @@ class Object(Timestamped):
     revision: int = 0
     etag: str = ""
     content_encoding: str | None = None
+    labels: dict[str, str] = dataclasses.field(default_factory=dict)
 
     @overload
     def decode(self, kind: None = None) -> Any: ...
@@ -61,7 +62,7 @@ class Object(Timestamped):
 
 def with_value(found: Object, value: Any) -> Object:
     return Object(found.key, found.version, found.time_ns, found.object_time_ns, found.size, found.content_type, value,
-                  found.deleted, found.revision, found.etag, found.content_encoding)
+                  found.deleted, found.revision, found.etag, found.content_encoding, found.labels)
 
 
 def from_json(facts: dict[str, Any]) -> Object:
@@ -69,7 +70,8 @@ def from_json(facts: dict[str, Any]) -> Object:
     value = base64.b64decode(facts["data"]) if "data" in facts and not deleted else None
     etag = f'"{facts["epoch"]}.{version}"' if "epoch" in facts else f'"{version}"'
     return Object(facts["key"], version, time_ns, int(facts.get("object_time_ns", time_ns)), facts.get("size", 0),
-                  facts.get("content_type", ""), value, deleted, facts.get("revision", 0), etag, facts.get("content_encoding"))
+                  facts.get("content_type", ""), value, deleted, facts.get("revision", 0), etag, facts.get("content_encoding"),
+                  facts.get("labels", {}))
 
 
 class _AtCut:

@@ -70,9 +70,9 @@ class RemoteSource(Source):
         return (_objects.from_json(each) for page in self.pages(path, query, "versions", limit) for each in page["versions"])
 
     def history(self, key: str, clock: Clock, start: int | None, end: int | None, *, descending: bool = False,
-                limit: int | None = None) -> Iterator[Object]:
+                limit: int | None = None, labels: list[str] | None = None) -> Iterator[Object]:
         query: dict[str, object] = {"clock": API_CLOCK[clock], "from": _text(start), "to": _text(end), "order": "desc" if descending else None}
-        found = self.changes(_http.path("history", key), query, limit)
+        found = self.changes(_http.path("history", key), {**query, "label": labels}, limit)
         try:
             yield from itertools.islice(found, 1)
         except NotFound:

@@ -6,7 +6,7 @@ import base64
 import dataclasses
 from typing import Any, Literal, TypeAlias
 
-from . import _time, _values
+from . import _labels, _time, _values
 from ._objects import Object
 
 Match: TypeAlias = Object | str | int
@@ -37,10 +37,13 @@ class Write:
             headers["Sluice-Object-Time"] = _time.to_text(_time.for_gateway(self.event_time, "event"))
         return body, headers
 
-    def _operation(self) -> dict[str, str]:
+    def _operation(self) -> dict[str, Any]:
         body, headers = self._request()
         names = {"Sluice-Object-Time": "object_time"}
-        operation = {names.get(name) or name.lower().replace("-", "_"): value for name, value in headers.items()}
+        labels = _labels.from_header(headers.pop(_labels.HEADER, None))
+        operation: dict[str, Any] = {names.get(name) or name.lower().replace("-", "_"): value for name, value in headers.items()}
+        if labels:
+            operation["labels"] = labels
         if body is not None:
             operation["data"] = base64.b64encode(body).decode()
         kind = "put" if isinstance(self, Put) else "patch" if isinstance(self, Patch) else "delete"
@@ -57,6 +60,7 @@ class Put(Write):
     if_absent: bool = False
     content_encoding: str | None = None
     """How the value is already compressed, such as "gzip"."""
+    labels: _labels.Labels | None = None
 
     def _content(self) -> tuple[bytes | None, dict[str, str]]:
         body, content_type = _values.encode(self.value, self.content_type)
@@ -65,7 +69,7 @@ class Put(Write):
             headers["If-None-Match"] = "*"
         if self.content_encoding:
             headers["Content-Encoding"] = self.content_encoding
-        return body, headers
+        return body, headers | _labels.headers(self.labels)
 
 
 @dataclasses.dataclass
@@ -74,13 +78,16 @@ class Patch(Write):
 
     patch: Any
     format: PatchFormat = "merge"
+    _: dataclasses.KW_ONLY
+    labels: _labels.Labels | None = None
+    """Replace all of the object's labels, which it otherwise keeps."""
 
     def _content(self) -> tuple[bytes | None, dict[str, str]]:
         if self.format not in PATCH_TYPES:
             raise ValueError(f"format must be merge, append, zstd or custom, not {self.format!r}")
         if self.format == "merge" and isinstance(self.patch, list | tuple):
             raise TypeError("a merge patch is a dict; a list, such as a JSON Patch, would replace the whole value")
-        return _values.encode(self.patch, PATCH_TYPES[self.format])[0], {"Content-Type": PATCH_TYPES[self.format]}
+        return _values.encode(self.patch, PATCH_TYPES[self.format])[0], {"Content-Type": PATCH_TYPES[self.format], **_labels.headers(self.labels)}
 
 
 @dataclasses.dataclass
