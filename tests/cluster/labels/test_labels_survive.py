@@ -1,0 +1,106 @@
+"""Labels survive restarts, the rebuilding of a replica and backups, and stay hidden from the previous release."""
+
+import json
+import shutil
+import signal
+
+import pytest
+from harness import BUILD, Empty
+from labels_kit import FULL, TRACE, cli, client_of, documents, header, ok, refused
+from mixed import LEVEL, RELEASED_LEVEL, Mixed
+
+LARGE = 65 << 20
+
+
+def fill(cluster, large=False):
+    with client_of(cluster) as client:
+        client.put_pool("herd", shards=1)
+        for size in 0, 21, 22, 23, 300, 1015:  # around the length of a trace context, and beyond that of a content type
+            client.put("herd/cow", "x" * size, labels={"a": "v" * size})
+            client.patch("herd/cow", "y", "append")
+        client.put("herd/plain", "x")
+        ok(cluster.http().put("herd/full", bytes(2 << 20), Sluice_Labels=header(FULL), traceparent=TRACE))
+        if large:
+            client.put("herd/large", bytes(LARGE), "video/mp4", labels=FULL)
+
+
+def contents(cluster):
+    with client_of(cluster) as client:
+        versions = [version for each in client.list("herd/") for version in client.history(each.key, values=False)]
+        assert [each.key for each in client.list("herd/", labels={"cow": 2716})][:1] == ["herd/full"]
+        assert [each.version for each in client.history("herd/cow", labels={"a": "v" * 300})] == [9, 10]
+    return [(each.key, each.version, each.size, each.content_type, each.labels) for each in versions]
+
+
+@pytest.mark.parametrize("large", [False, pytest.param(True, marks=pytest.mark.deep)])
+def test_labels_survive_restarts_and_a_restore(tmp_path, large):
+    with Mixed(nodes=1) as cluster:
+        cluster.wait_level(LEVEL)
+        fill(cluster, large)
+        before = contents(cluster)
+        assert len(before) == 14 + large and before[12][4] == FULL
+        for sign in signal.SIGKILL, signal.SIGTERM:  # from the WAL, then from the storage engine
+            cluster.nodes[1].kill(sign)
+            cluster.nodes[1].start()
+            cluster.wait_ready()
+            assert contents(cluster) == before
+        cli(cluster, "backup", tmp_path / "backup", "--history")
+    with Empty(nodes=1) as cluster:
+        cluster.wait_for(lambda: cluster.status()["level"] == LEVEL, 30, "the cluster level does not rise")
+        cli(cluster, "restore", tmp_path / "backup")
+        assert contents(cluster) == before
+        assert ok(cluster.http().call("GET", "/v1/history/herd/full")).json["versions"][0]["traceparent"] == TRACE
+        if large:
+            with client_of(cluster) as client:
+                found = client.get("herd/large")
+            assert (len(found.value), found.content_type, found.labels) == (LARGE, "video/mp4", FULL)
+
+
+@pytest.mark.deep
+def test_a_rebuilt_replica_has_the_labels():
+    with Mixed() as cluster:
+        cluster.wait_level(LEVEL)
+        fill(cluster)
+        before = contents(cluster)
+        cluster.nodes[3].kill()
+        shutil.rmtree(cluster.data(3))
+        cluster.nodes[3].start()
+
+        def leads():
+            cluster.http().call("POST", "/v1/cluster/transfer", json.dumps({"to": 3}))
+            return cluster.leader_of("herd/cow") == 3
+
+        cluster.wait_for(leads, 90, "the rebuilt node does not lead")
+        assert contents(cluster) == before
+
+
+@pytest.mark.deep
+def test_the_released_gateway_reads_labeled_versions_without_their_labels(released, tmp_path):
+    with Mixed(nodes=1) as cluster:
+        cluster.wait_level(LEVEL)
+        fill(cluster)
+        before = contents(cluster)
+        cli(cluster, "backup", tmp_path / "backup")
+        cluster.gateway.kill(signal.SIGTERM)
+        cluster.gateway.command[0] = str(released / "sluice-gateway")
+        cluster.gateway.start()
+        cluster.wait_ready()
+        found = ok(cluster.http().call("GET", "/v1/history?prefix=herd/")).json["versions"]
+        assert sorted((each["key"], each["version"], each["size"], each["content_type"]) for each in found) == [each[:4] for each in before]
+        assert found[-1]["traceparent"] == TRACE
+        assert ok(cluster.http().get("herd/full")).headers["Content-Type"] == "application/octet-stream"
+        [event] = documents(cluster, "watch", "herd/full", "--from", found[0]["time_ns"], "-n", 1, build=released)
+        assert event["content_type"] == "application/octet-stream"
+        assert "without its labels" in cli(cluster, "put", "herd/new", "--label", "a=1", status=1)
+        assert "later format" in cli(cluster, "backup", "--verify", tmp_path / "backup", build=released, status=1)
+
+
+@pytest.mark.deep
+def test_labels_are_refused_below_level_4(released):
+    with Mixed(released, BUILD, nodes=1) as cluster:
+        cluster.wait_level(RELEASED_LEVEL)
+        http = cluster.http()
+        refused(http.put("cow", b"x", Sluice_Labels="a=1"), 400, "labels need cluster level 4")
+        assert ok(http.put("cow", b"x")).json["version"] == 1
+        for path in "objects?", "history?prefix=&", "history/cow?", "watch?prefix=&":
+            refused(http.call("GET", f"/v1/{path}label=a"), 400, "labels need cluster level 4")
