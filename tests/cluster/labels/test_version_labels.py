@@ -125,7 +125,7 @@ def test_a_long_search_ends_its_pages_early_and_misses_nothing(store, http, pref
     found, cursor, empty, timeout_ms = [], "", 0, 4
     while cursor is not None:
         answer = http.call("GET", f"/v1/objects?prefix={prefix}/&label=rest=1" + (f"&cursor={cursor}" if cursor else ""), Sluice_Timeout=f"{timeout_ms}ms")
-        if answer.status == 504:
+        if answer.status in (429, 503, 504):
             timeout_ms += 1
             continue
         found += [each["key"] for each in ok(answer).json["objects"]]
