@@ -35,7 +35,7 @@ _sluice() {
         previous=${COMP_WORDS[COMP_CWORD - 2]}
     fi
     if [[ $current == -* ]]; then
-        words=$(sed -n 's/^   *\(-., \)\?\(--[a-z0-9-]*\).*/\2/p' <<<"$help")
+        words=$(grep -oE '^  +(-[^ ]+, )*--[a-z0-9-]+' <<<"$help" | grep -oE -e '--[a-z0-9-]+')
     elif [[ $previous =~ ^--[a-z0-9-]+$ ]]; then
         words=$(sed -n "s/^   *\(-., \)\?$previous\[\?=\([a-z+-]*|[a-z+|-]*\).*/\2/p" <<<"$help" | tr '|' ' ')
     else

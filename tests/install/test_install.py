@@ -156,13 +156,14 @@ def test_the_manual_pages_describe_every_option_and_command(prefix):
         if command[1:]:
             page = page.split(f'.SS "{" ".join(command)}"')[1].split(".SS ")[0]
         options = set(re.findall(r"\[(--[a-z0-9-]+)", run(prefix / "bin" / command[0], *command[1:], "--usage"), re.M))
-        described = set(re.findall(r"^\.TP\n\\fB(?:-., )?(--[a-z0-9-]+).*\n[^.\n]", page, re.M))
+        described = set(re.findall(r"--[a-z0-9-]+", " ".join(re.findall(r"^\.TP\n\\fB(-.*)\n[^.\n]", page, re.M))))
         assert options and described | {"--help", "--usage"} == options, command
 
 
 @pytest.mark.parametrize(("words", "expected"), [
     ("sluice wa", "watch"), ("sluice lambda ne", "new"), ("sluice lambda key ad", "add"), ("sluice lambda put a.so --iso", "--isolation"),
     ("sluice lambda new a --language p", "python"), ("sluice lambda new a --language = p", "python"), ("sluiced --check-c", "--check-config"),
+    ("sluice-gateway --htt", "--http"), ("sluiced --relay y", "yes"),
     ("sluice cluster rep", "replace"), ("sluice cluster --js", "--json"), ("sluice nonsense --h", ""), ("sluice put key fi", ""),
 ])
 def test_bash_completion(prefix, words, expected):
