@@ -3,6 +3,8 @@
 #include <string.h>
 
 #include "cli/http.h"
+#include "core/base/clock.h"
+#include "core/base/timestamp.h"
 
 #define TOKEN_PREFIX "sluice_"
 
@@ -31,10 +33,14 @@ static void set(const struct argp_state *state, const char *name, const char *te
     (void)json_object_set_new(self->body, name, text_of(state, text));
 }
 
-/* A date has a hyphen; the gateway reads either form, and explains what it does not understand. */
+/* A date has a hyphen, and a number of more than 31 years is Unix time. The gateway explains what it cannot read. */
 static void set_expiry(const struct argp_state *state, const char *text)
 {
-    set(state, strchr(text, '-') != NULL && text[0] != '-' ? "expires_at" : "expires_in", text);
+    struct timestamp time = {0};
+    bool is_time = timestamp_parse(text, strlen(text), &time) == NULL
+                       ? time.ns / (time.form == TIMESTAMP_BARE ? 1 : NS_PER_S) > 1000000000
+                       : strchr(text, '-') != NULL && text[0] != '-';
+    set(state, is_time || time.form == TIMESTAMP_CALENDAR ? "expires_at" : "expires_in", text);
 }
 
 static error_t parse(int key, char *arg, struct argp_state *state)

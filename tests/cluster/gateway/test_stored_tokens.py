@@ -206,6 +206,7 @@ def test_the_cli_manages_tokens(root):
     made = Caller(root.server, root.cli("token", "create", "Kuh Stall ü", "--grant", "admin:cli/", "--expires", "2099-01-01T00:00:00Z").stdout.strip())
     assert made.cli("token", "ls").stdout.splitlines()[1].split() == [made.id, "Kuh", "Stall", "ü", "admin:cli/", "2099-01-01T00:00:00Z", "root"]
     assert Caller(root.server, made.cli("token", "ticket", "--prefix", "cli/").stdout.strip()).get("cli/x").status == 404
+    assert "2099-01-01T00:00:00" in root.cli("token", "create", "unix", "--grant", "read:cli/", "--expires", "4070908800s").stderr
     assert "2098-01-01" in root.cli("token", "expire", made.id, "--at", "2098-01-01T00:00:00Z").stdout
     assert root.cli("token", "revoke", made.token).stdout == f"{made.id}: revoked\n"
     root.cli("token", "revoke", made.id, code=3)
