@@ -8,7 +8,7 @@
 
 #define TOKEN_PREFIX "sluice_"
 
-enum { OPTION_GRANT = 256, OPTION_EXPIRES, OPTION_KEY, OPTION_PREFIX };
+enum { OPTION_GRANT = 256, OPTION_EXPIRES, OPTION_IN, OPTION_AT, OPTION_KEY, OPTION_PREFIX };
 
 struct token {
     struct cli_common common;
@@ -55,6 +55,10 @@ static error_t parse(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_EXPIRES:
         set_expiry(state, arg);
+        return 0;
+    case OPTION_IN:
+    case OPTION_AT:
+        set(state, key == OPTION_IN ? "expires_in" : "expires_at", arg);
         return 0;
     case OPTION_KEY:
     case OPTION_PREFIX:
@@ -225,8 +229,8 @@ static void show_expiry(const json_t *token)
 static int token_expire(int argc, char **argv)
 {
     static const struct argp_option options[] = {
-        {"in", OPTION_EXPIRES, "DURATION", 0, "Expire after this long, such as 30m or 7d (default: now)", 0},
-        {"at", OPTION_EXPIRES, "TIME", 0, "Expire at this time, such as 2030-01-01T00:00:00Z", 0},
+        {"in", OPTION_IN, "DURATION", 0, "Expire after this long, such as 30m or 7d (default: now)", 0},
+        {"at", OPTION_AT, "TIME", 0, "Expire at this time, such as 2030-01-01T00:00:00Z", 0},
         {0},
     };
     static const struct argp argp = {.options = options,
@@ -275,7 +279,7 @@ static int token_ticket(int argc, char **argv)
     static const struct argp_option options[] = {
         {"key", OPTION_KEY, "KEY", 0, "The ticket can read this key", 0},
         {"prefix", OPTION_PREFIX, "PREFIX", 0, "The ticket can read the keys under this prefix", 0},
-        {"expires", OPTION_EXPIRES, "DURATION", 0, "How long it lasts, at most 1h (default: 10m)", 0},
+        {"expires", OPTION_IN, "DURATION", 0, "How long it lasts, at most 1h (default: 10m)", 0},
         {0},
     };
     static const struct argp argp = {.options = options,
