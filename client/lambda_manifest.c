@@ -171,7 +171,7 @@ bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_jso
 {
     static const char *const known[] = {"name",      "config", "placement", "isolation", "order",      "enabled",
                                         "signature", "canary", "from",      "identity",  "permissions"};
-    json_error_t where;
+    json_error_t where = {0};
     const char *name;
     json_t *value;
     json_t *manifest = manifest_json == NULL

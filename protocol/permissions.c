@@ -168,6 +168,13 @@ bool permissions_allow_pool(const json_t *self, const char *pool, bool partly)
                        has_prefix_below(json_object_get(self, "write"), start, size)));
 }
 
+bool permissions_reach_pool(const struct map_lambda *lambda, const char *pool)
+{
+    return pool[0] == '\0' || strcmp(pool, "_sluice") == 0 || wire_key_internal(pool, strlen(pool)) ||
+           permissions_allow_pool(lambda->permissions, pool, true) ||
+           (lambda->canary != NULL && permissions_allow_pool(lambda->canary->permissions, pool, true));
+}
+
 /* --- Owners --- */
 
 static bool cover_list(const json_t *grants, const json_t *permissions, enum permission access, char *error)

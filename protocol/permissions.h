@@ -41,6 +41,9 @@ bool permissions_allow(const struct json_t *self, enum permission access, const 
 /* `pool` is a pool's prefix. With `partly`, one readable key at or below it is enough. */
 bool permissions_allow_pool(const struct json_t *self, const char *pool, bool partly);
 
+/* Can the pool hold events of the lambda or its canary, including its timers and replays? */
+bool permissions_reach_pool(const struct map_lambda *lambda, const char *pool);
+
 /* Do the grants include the owner's admin role and every permission? If not, `error` says what they lack. It may be
  * NULL. */
 bool grants_cover(const struct json_t *grants, const struct json_t *permissions, char *error);

@@ -158,16 +158,27 @@ static uint64_t feed_settled(void *arg)
     return lambda_feed_settled(feed->sink);
 }
 
+/* Retention does not wait for a disabled lambda in the pools that it cannot read, and it misses nothing there. */
+static bool can_miss(const struct node__feed *feed)
+{
+    const struct map *map = node__map(feed->lambdas->node);
+    const struct map_lambda *entry = map_lambda_find(map, lambda_name(feed->lambda));
+    const struct map_shard *shard = map_shard_find(map, feed->group);
+    return entry == NULL || shard == NULL || permissions_reach_pool(entry, map->pools[shard->pool].prefix);
+}
+
 static void feed_behind(void *arg, uint64_t from, uint64_t upto)
 {
     const struct node__feed *feed = arg;
-    lambda_feed_behind(feed->sink, from, upto);
+    if (can_miss(feed))
+        lambda_feed_behind(feed->sink, from, upto);
 }
 
 static void feed_missed(void *arg, uint64_t count, bool exact)
 {
     const struct node__feed *feed = arg;
-    lambda_feed_missed(feed->sink, count, exact);
+    if (can_miss(feed))
+        lambda_feed_missed(feed->sink, count, exact);
 }
 
 static void versions_unref(const struct node__feed *feed)

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "protocol/map.h"
+#include "protocol/permissions.h"
 
 #define SPANS_MAX         32U
 #define ENTRIES_PER_LOOK  16U /* between two looks at the clock */
@@ -224,6 +225,32 @@ static bool is_fed(const struct replica *self, const char *name)
     return false;
 }
 
+/* One team's disabled lambda must not hold back the history of another's pools. */
+static bool has_events(const struct replica *self, const struct map *map, const struct map_lambda *entry)
+{
+    const struct map_shard *shard = map_shard_find(map, self->group);
+    return entry->watch_count > 0 && (entry->placement == NULL || strcmp(entry->placement, "all") != 0) &&
+           (shard == NULL || permissions_reach_pool(entry, map->pools[shard->pool].prefix));
+}
+
+bool missed__awaits_feed(const struct replica *self)
+{
+    const struct host *host = self->host;
+    const struct map *map = host->env.map == NULL ? NULL : host->env.map(host->env.arg);
+    bool exempt = false;
+    for (size_t i = 0; map != NULL && i < map->lambda_count; i++) {
+        const struct map_lambda *entry = &map->lambdas[i];
+        char name[MAP_LAMBDA_NAME_BYTES_MAX + 1];
+        map_cursor_name(entry->name, entry->from_ns, entry->registered_ns, name);
+        if (is_fed(self, name))
+            continue;
+        if (has_events(self, map, entry))
+            return true;
+        exempt = exempt || entry->permissions != NULL;
+    }
+    return !exempt;
+}
+
 bool missed__prepare(struct replica *self, uint64_t time)
 {
     struct host *host = self->host;
@@ -243,8 +270,7 @@ bool missed__prepare(struct replica *self, uint64_t time)
         const struct map_lambda *entry = &map->lambdas[i];
         char name[MAP_LAMBDA_NAME_BYTES_MAX + 1];
         map_cursor_name(entry->name, entry->from_ns, entry->registered_ns, name);
-        if (entry->watch_count == 0 || map_lambda_after(entry) >= time || is_fed(self, name) ||
-            (entry->placement != NULL && strcmp(entry->placement, "all") == 0))
+        if (!has_events(self, map, entry) || map_lambda_after(entry) >= time || is_fed(self, name))
             continue;
         struct subscriber lambda = {.name = name,
                                     .registered_ns = map_lambda_after(entry),

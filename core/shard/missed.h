@@ -7,6 +7,8 @@
 /* The leader is about to remove history up to `time`. False: the count is not complete; call again in the next round,
  * and remove nothing until then. */
 bool missed__prepare(struct replica *self, uint64_t time) SLUICE_MUST_CHECK;
+/* Is there a lambda without a feed that may have events in this shard? True if the map is unknown. */
+bool missed__awaits_feed(const struct replica *self);
 /* Gives a new feed the tally that was kept while its lambda was not running. */
 void missed__attach(struct host__reader *feed);
 /* The feed's lambda has taken this version. */

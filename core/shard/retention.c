@@ -341,7 +341,7 @@ static uint64_t time_of_feeds(const struct replica *self, uint64_t now)
         least = lower(least, retain__time_before(self, done + 1));
         fed++;
     }
-    if (fed < self->retain->lambdas)
+    if (fed < self->retain->lambdas && missed__awaits_feed(self))
         least = 0;
     if (self->memory_only)
         most = lower(most, room_bytes(self));

@@ -183,3 +183,20 @@ def test_a_node_without_landlock_runs_no_code_of_a_team():
         cluster.wait_for(lambda: "needs Landlock" in (cluster["a"].call("GET", "/v1/lambdas/earlier").json.get("error") or ""), PATIENCE_S, "the lambda is loaded")
         answer = cluster["a"].upload("later", b"import sluice_lambda\nraise SystemError('it ran')\n")
         assert answer.status == 422 and "needs Landlock" in answer.json["detail"]
+
+
+@pytest.mark.deep
+def test_a_disabled_lambda_holds_back_the_history_of_its_own_team_only():
+    with Teams(sluiced_options=("--history-ms-min", 200)) as cluster:
+        for area in "ab":
+            cluster.pool(area, retention={"count": 1})
+        cluster["a"].install("paused", config={"watch": "a/in/*", "into": "a/out/"})
+        assert cluster["a"].call("POST", "/v1/lambdas/paused/disable").status == 200
+        cluster.wait_for(lambda: not cluster["root"].show("paused")["cursors"], PATIENCE_S, "it still has subscriptions")
+        for key in ["a/in/x"] * 3 + ["b/x"] * 3:
+            cluster.put(key)
+        cluster.wait_for(lambda: cluster.http().get("b/x", "?version=2").status == 410, PATIENCE_S, "the other team's history is kept")
+        assert cluster.http().get("a/in/x", "?version=1").status == 200
+        assert cluster["a"].call("POST", "/v1/lambdas/paused/enable").status == 200
+        cluster.wait_for(lambda: cluster["a"].show("paused")["effects"] >= 3, PATIENCE_S, "it does not catch up")
+        assert cluster["a"].show("paused")["skipped"] == 0
