@@ -43,12 +43,12 @@ int cli_wheels_pool(const struct cli_common *common)
     (void)snprintf(policy, sizeof(policy), "{\"shards\":1,\"replicas\":%d,\"retention\":{\"count\":1}}",
                    (int)json_integer_value(json_object_get(root, "replicas")));
     json_decref(root);
-    if (code != CLI_OK)
-        return code;
-    http_add_json(common, &request, policy);
-    code = call(common, &request);
+    if (code == CLI_OK) {
+        http_add_json(common, &request, policy);
+        code = call(common, &request);
+    }
     if (code == CLI_ERROR)
-        cli_complain(common, "storing wheels needs the admin role and cluster level %u", BUNDLE_LEVEL);
+        cli_complain(common, "storing wheels needs the admin role for all keys and cluster level %u", BUNDLE_LEVEL);
     return code;
 }
 
