@@ -65,6 +65,12 @@ class Caller:
         assert answer.status == 200, answer.body
         return answer.json
 
+    def show_when(self, name, condition):
+        """On a busy machine a status can lack a node's figures or the parked events."""
+        found = []
+        Cluster.wait_for(lambda: found.append(self.show(name)) or condition(found[-1]), PATIENCE_S, f"the status of {name} is not as expected")
+        return found[-1]
+
     def names(self, what="lambdas"):
         return {each["name"] for each in self.call("GET", f"/v1/{what}").json[what]}
 

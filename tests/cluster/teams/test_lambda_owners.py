@@ -94,10 +94,17 @@ def test_a_token_sees_only_the_names_of_its_own_team(teams):
         assert [answer.status for answer in answers] == [200] * 4
         return {name for name in everything if any(name.encode() in answer.body for answer in answers)}
 
-    assert seen("a") == seen("a-writer") == {"pool-of-a", "pool-of-all", '"of-a"'}
-    assert seen("a-only") == {"pool-of-a"}
-    assert seen("b") == {"pool-of-b", '"of-b"'}
-    assert seen("root") == seen("reader") == everything
+    def sees_exactly(caller, expected):
+        names = seen(caller)
+        assert names <= expected, caller
+        return names == expected  # the metrics leave out a node that is slow to respond
+
+    of_a = {"pool-of-a", "pool-of-all", '"of-a"'}
+    views = {"a": of_a, "a-writer": of_a, "a-only": {"pool-of-a"}, "b": {"pool-of-b", '"of-b"'}, "root": everything, "reader": everything}
+    waiting = [*views.items()]
+    for _ in range(100):
+        waiting = [view for view in waiting if not sees_exactly(*view)]
+    assert not waiting
     assert [pool["prefix"] for pool in teams["b"].call("GET", "/v1/pools").json["pools"]] == ["b/pool-of-b"]
     shards = teams["b"].call("GET", "/v1/cluster").json["shards"]
     assert {shard["pool"] for shard in shards} == {"", "b/pool-of-b"}
@@ -194,13 +201,12 @@ def test_code_comes_only_from_what_the_uploader_may_read(teams):
 def test_a_reused_name_does_not_show_the_events_that_another_team_parked(teams):
     teams["b"].install("reused", config={"watch": "b/poison/*", "into": "a/"})
     teams.put("b/poison/x")
-    teams.wait_for(lambda: teams["b"].show("reused").get("parked_events"), PATIENCE_S, "the event is not parked")
-    assert "PermissionError: put a/x" in teams["b"].show("reused")["parked_events"][0]["error"]
+    assert "PermissionError: put a/x" in teams["b"].show_when("reused", lambda now: now.get("parked_events"))["parked_events"][0]["error"]
     assert teams["b"].call("DELETE", "/v1/lambdas/reused").status == 200
     teams["a"].install("reused", config=A)
     assert "poison" not in json.dumps(teams["a"].show("reused"))
     assert teams["a"].call("POST", "/v1/lambdas/reused/skip").json["events"] == 0
-    assert [each["key"] for each in teams["root"].show("reused")["parked_events"]] == ["b/poison/x"]
+    assert [each["key"] for each in teams["root"].show_when("reused", lambda now: now.get("parked_events"))["parked_events"]] == ["b/poison/x"]
 
 
 @pytest.mark.deep

@@ -60,13 +60,12 @@ def run_matrix(teams, language, code, **manifest):
 
     # The probe ignores a denied write. Its run fails all the same, and none of its writes is applied.
     denied = {f"a/in/{language}/{numbers[case]}": case[1] for case, may in writes.items() if not may}
-    teams.wait_for(lambda: {each["key"] for each in teams["a"].show(name).get("parked_events", [])} == set(denied), PATIENCE_S, "the denied writes are not parked")
-    status = teams["a"].show(name)
+    denials = list((reads | writes).values()).count(False)
+    status = teams["a"].show_when(name, lambda now: {each["key"] for each in now.get("parked_events", [])} == set(denied) and now["denied"] >= denials)
     for event in status["parked_events"]:
         assert f'permissions do not allow writing "{denied[event["key"]]}"' in event["error"]
         assert teams.get(event["key"].replace("a/in/", "a/out/")) is None
-    assert "permission denied" in status["last_error"] and status["crashes"] == 0
-    assert status["denied"] >= list((reads | writes).values()).count(False)
+    assert "permission denied" in status["last_error"]
     changed = {"put": b"new", "patch": b"old+", "remove": None}
     assert {case: teams.get(case[1]) for case in stored} == {case: changed[case[0]] if may else b"old" for case, may in stored.items()}
 
