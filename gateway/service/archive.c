@@ -1,7 +1,7 @@
 /* A history begins with a cut where something of it is no longer kept, so that all that follows is without gaps. Then
  * it goes pool by pool, for those that keep everything have no cut, and all that they hold. Behind each block of
  * versions stands a mark from which the stream can be had again if it breaks. */
-#include "gateway/service/archive.h"
+#include "gateway/service/archive__.h"
 
 #include <jansson.h>
 #include <stdio.h>
@@ -19,289 +19,11 @@
 #include "protocol/parked.h"
 #include "protocol/run.h"
 
-#define PAGE_RECORDS   1000u
-#define PATIENCE_MS    60000u /* without an answer of any shard, where the caller names no time: values may be large */
-#define FOUNDING_MS    5000u
-#define MARK_BYTES_MAX 2048
-#define YOUNG_NS       (60 * NS_PER_S) /* retention passes nothing that is younger */
-#define MARGIN_NS_MAX  (3600 * NS_PER_S)
-
-enum phase {
-    PHASE_START,
-    PHASE_CUT,
-    PHASE_RANGE,
-    PHASE_END,
-    PHASE_POOL, /* which of them begins the next pool? */
-};
-
-struct plan {
-    uint8_t id[BACKUP_ID_BYTES];
-    uint64_t at;
-    uint64_t cut;   /* 0: there is none */
-    uint64_t after; /* versions with later times follow */
-    uint64_t number, records, bytes;
-    enum phase phase;
-    bool ranges;      /* PHASE_RANGE follows the cut */
-    uint32_t pool;    /* the one that is being read; 0: all at once */
-    uint64_t history; /* of the store; until the backup has begun, that of the backup before */
-    uint64_t changed; /* the last change of history before the backup began */
-    uint64_t sent;    /* versions and chunks that follow the cursor, and have been sent */
-};
-
-/* A page with large versions, which is sent in several parts. */
-struct held_page {
-    struct bytes records; /* empty: none */
-    size_t offset;        /* of the next one */
-    uint64_t chunk;       /* the next one of that record */
-    uint64_t skip;        /* versions and chunks that were sent before the stream broke */
-    char *cursor;         /* behind it; NULL: the phase ends */
-};
-
-struct archive_writer {
-    struct sluice_client *client;
-    struct sluice_call call;
-    archive_part part;
-    void *arg;
-    struct plan plan;
-    bool asking, given_up, history;
-    char since[BACKUP_ID_TEXT_BYTES]; /* the backup before; empty: none */
-    char *cursor;                     /* of the phase; NULL: its beginning */
-    bool unchecked;                   /* resumed from a mark: the history may have changed meanwhile */
-    struct held_page page;
-
-    bool lambdas;
-    bool preface; /* their files, parked events, state and wheels are being sent, between BEGIN and the first mark */
-    json_t *definitions; /* of lambdas, graphs and keys */
-    size_t file;         /* two for each lambda: the version in service, then its canary */
-    bool in_service;     /* retention has dropped that file, so its copy is being read */
-    size_t listed;       /* how many of `lambda_prefixes` have been sent */
-};
-
-/* --- What is asked for -------------------------------------------------------------------------------------------- */
-
-/* "ID-TIME" or "ID-TIME-HISTORY", as the end of the backup before said it. */
-static bool read_since(const char *text, char since[BACKUP_ID_TEXT_BYTES], struct plan *plan)
-{
-    uint8_t id[BACKUP_ID_BYTES];
-    snprintf(since, BACKUP_ID_TEXT_BYTES, "%.*s", BACKUP_ID_TEXT_BYTES - 1, text);
-    if (!backup_id_parse(since, id) || text[BACKUP_ID_TEXT_BYTES - 1] != '-')
-        return false;
-    const char *time = text + BACKUP_ID_TEXT_BYTES, *end = strchrnul(time, '-');
-    return parse_u64(time, (size_t)(end - time), &plan->after) && plan->after > 0 &&
-           (*end == '\0' || parse_u64(end + 1, strlen(end + 1), &plan->history));
-}
-
-/* A mark: numbers in hex, and the cursor. Whoever sends another one gets another stream, which the ends' counts show.
- */
-static void write_mark(const struct archive_writer *self, char out[MARK_BYTES_MAX])
-{
-    const struct plan *plan = &self->plan;
-    char id[BACKUP_ID_TEXT_BYTES];
-    backup_id_text(plan->id, id);
-    /* Left out where there is nothing to say, so that a gateway of an earlier release can continue the stream. */
-    char history[40] = "";
-    if (plan->changed != 0)
-        snprintf(history, sizeof(history), "h%llx.%llx.", (unsigned long long)plan->history,
-                 (unsigned long long)plan->changed);
-    char sent[24] = "";
-    if (plan->sent != 0)
-        snprintf(sent, sizeof(sent), "s%llx.", (unsigned long long)plan->sent);
-    snprintf(out, MARK_BYTES_MAX, "%s%s%s.%llx.%llx.%llx.%llx.%llx.%llx.%x.%x.%x.%s", sent, history, id,
-             (unsigned long long)plan->at, (unsigned long long)plan->cut, (unsigned long long)plan->after,
-             (unsigned long long)plan->number, (unsigned long long)plan->records, (unsigned long long)plan->bytes,
-             (unsigned)plan->phase, (unsigned)plan->ranges, (unsigned)plan->pool,
-             self->cursor != NULL ? self->cursor : "");
-}
-
-/* `cursor` points to the phase's within the text. */
-static bool read_mark(const char *text, struct plan *out, const char **cursor)
-{
-    char id[BACKUP_ID_TEXT_BYTES];
-    unsigned long long numbers[6];
-    unsigned phase = 0, ranges = 0, pool = 0;
-    unsigned long long history = 0, changed = 0, sent = 0;
-    int end = 0;
-    if (sscanf(text, "s%llx.%n", &sent, &end) == 1)
-        text += end;
-    end = 0;
-    if (sscanf(text, "h%llx.%llx.%n", &history, &changed, &end) == 2)
-        text += end;
-    end = 0;
-    if (sscanf(text, "%32[0-9a-f].%llx.%llx.%llx.%llx.%llx.%llx.%x.%x.%x.%n", id, &numbers[0], &numbers[1], &numbers[2],
-               &numbers[3], &numbers[4], &numbers[5], &phase, &ranges, &pool, &end) != 10 ||
-        end == 0 || phase < PHASE_CUT || phase > PHASE_POOL || ranges > 1 || numbers[0] == 0)
-        return false;
-    *out = (struct plan){.at = numbers[0],
-                         .cut = numbers[1],
-                         .after = numbers[2],
-                         .number = numbers[3],
-                         .records = numbers[4],
-                         .bytes = numbers[5],
-                         .phase = (enum phase)phase,
-                         .ranges = ranges == 1,
-                         .pool = pool,
-                         .history = history,
-                         .changed = changed,
-                         .sent = sent};
-    *cursor = text + end;
-    return backup_id_parse(id, out->id);
-}
-
-static const char *read_wanted(const struct archive_wanted *wanted, struct plan *plan, char since[BACKUP_ID_TEXT_BYTES],
-                               const char **cursor)
-{
-    *plan = (struct plan){.at = wanted->at_ns};
-    *cursor = "";
-    since[0] = '\0';
-    if (wanted->since != NULL && !read_since(wanted->since, since, plan))
-        return "since is the \"next\" that the last backup's manifest has";
-    if (wanted->since != NULL && wanted->history)
-        return "since and history exclude each other: what came since holds all versions";
-    if (wanted->since != NULL && plan->at != 0 && plan->at <= plan->after)
-        return "the time to back up is not later than that of the backup before";
-    if (wanted->cursor != NULL && !read_mark(wanted->cursor, plan, cursor))
-        return "the cursor is not a mark of a backup; begin again without one";
-    return NULL;
-}
-
-const char *archive_wanted_error(const struct archive_wanted *wanted)
-{
-    struct plan plan;
-    char since[BACKUP_ID_TEXT_BYTES];
-    const char *cursor;
-    return read_wanted(wanted, &plan, since, &cursor);
-}
-
-/* --- Blocks ------------------------------------------------------------------------------------------------------- */
-
-/* Room for the header of a block, whose body is appended next. */
-static size_t block_open(struct emit *out)
-{
-    static const struct backup_block later;
-    size_t at = out->out.size;
-    emit_bytes(out, &later, sizeof(later));
-    return at;
-}
-
-static void block_close(struct archive_writer *self, struct emit *out, size_t at, enum backup_kind kind, uint32_t count)
-{
-    if (out->failed)
-        return;
-    uint8_t *body = out->out.data + at + sizeof(struct backup_block);
-    size_t size = out->out.size - at - sizeof(struct backup_block);
-    const struct backup_block block = backup_block_make(kind, self->plan.id, self->plan.number++, body, size, count);
-    memcpy(out->out.data + at, &block, sizeof(block));
-    self->plan.records += count;
-    self->plan.bytes += sizeof(block) + size;
-}
-
-static void put_record(const struct sluice_object *object, uint8_t flags, struct emit *out)
-{
-    char type[UINT8_MAX];
-    size_t type_size = object->content_type_size;
-    if (object->large != NULL) {
-        memcpy(mempcpy(type, object->content_type, type_size), object->large, sizeof(*object->large));
-        type_size += sizeof(*object->large);
-    }
-    const struct backup_view view = {
-        .record = {.key_size = (uint16_t)object->key_size,
-                   .content_type_size = (uint8_t)type_size,
-                   .flags = (uint8_t)((object->deleted ? BACKUP_DELETED : 0) | (object->late ? BACKUP_LATE : 0) |
-                                      (object->trace != NULL ? BACKUP_TRACED : 0) |
-                                      (object->labels_size > 0 ? BACKUP_LABELED : 0) | flags),
-                   .value_size = (uint32_t)object->data_size,
-                   .version = object->version,
-                   .time = object->time_ns,
-                   .object_time = object->object_time_ns},
-        .key = object->key,
-        .content_type = object->large != NULL ? type : object->content_type,
-        .trace = object->trace,
-        .labels = object->labels,
-        .labels_size = (uint16_t)object->labels_size,
-        .value = object->data,
-    };
-    out->failed = out->failed || backup_record_append(&out->out, &view) != SLUICE_OK;
-}
-
-static void put_objects(struct archive_writer *self, const struct sluice_answer *answer, enum backup_kind kind,
-                        struct emit *out)
-{
-    if (answer->object_count == 0)
-        return;
-    bool versions = kind == BACKUP_RECORDS;
-    size_t at = block_open(out);
-    for (size_t i = 0; i < answer->object_count; i++)
-        put_record(&answer->objects[i], versions && self->plan.phase == PHASE_CUT ? BACKUP_CUT : 0, out);
-    block_close(self, out, at, kind, versions ? (uint32_t)answer->object_count : 0);
-}
-
-/* The pools and, if they were asked for, the definitions of lambdas. */
-static void put_content(const struct archive_writer *self, const char *pools, struct emit *out)
-{
-    json_t *content = json_loads(pools, 0, NULL);
-    bool good = self->definitions == NULL || json_object_update(content, self->definitions) == 0;
-    char *text = good ? json_dumps(content, JSON_COMPACT) : NULL;
-    if (text != NULL)
-        emit_text(out, text);
-    out->failed |= text == NULL;
-    free(text);
-    json_decref(content);
-}
-
-static void put_begin(struct archive_writer *self, const char *pools, struct emit *out)
-{
-    size_t at = block_open(out);
-    char id[BACKUP_ID_TEXT_BYTES];
-    const char *kind = self->since[0] != '\0' ? "since" : self->history ? "history" : "cut";
-    backup_id_text(self->plan.id, id);
-    emit_text(out, "{\"id\":\"");
-    emit_text(out, id);
-    emit_text(out, "\",\"kind\":\"");
-    emit_text(out, kind);
-    emit_text(out, "\",\"since\":\"");
-    emit_text(out, self->since);
-    emit_text(out, "\",");
-    emit_times(out, "at", self->plan.at);
-    emit_text(out, ",\"cut_ns\":\"");
-    emit_u64(out, self->plan.cut);
-    emit_text(out, "\",\"history\":\"");
-    emit_u64(out, self->plan.history);
-    emit_text(out, "\",\"content\":");
-    put_content(self, pools, out);
-    emit_char(out, '}');
-    block_close(self, out, at, BACKUP_BEGIN, 0);
-}
-
-static void put_mark(struct archive_writer *self, struct emit *out)
-{
-    char mark[MARK_BYTES_MAX];
-    size_t at = block_open(out);
-    /* It says where the next one stands, so it counts itself. */
-    self->plan.number++;
-    write_mark(self, mark);
-    self->plan.number--;
-    emit_text(out, mark);
-    block_close(self, out, at, BACKUP_MARK, 0);
-}
-
-static void put_end(struct archive_writer *self, struct emit *out)
-{
-    size_t at = block_open(out);
-    char id[BACKUP_ID_TEXT_BYTES];
-    backup_id_text(self->plan.id, id);
-    emit_text(out, "{\"versions\":\"");
-    emit_u64(out, self->plan.records);
-    emit_text(out, "\",\"next\":\"");
-    emit_text(out, id);
-    emit_char(out, '-');
-    emit_u64(out, self->plan.at);
-    if (self->plan.history != 0) {
-        emit_char(out, '-');
-        emit_u64(out, self->plan.history);
-    }
-    emit_text(out, "\"}");
-    block_close(self, out, at, BACKUP_END, 0);
-}
+#define PAGE_RECORDS  1000u
+#define PATIENCE_MS   60000u /* without an answer of any shard, where the caller names no time: values may be large */
+#define FOUNDING_MS   5000u
+#define YOUNG_NS      (60 * NS_PER_S) /* retention passes nothing that is younger */
+#define MARGIN_NS_MAX (3600 * NS_PER_S)
 
 /* --- Parts -------------------------------------------------------------------------------------------------------- */
 
@@ -398,11 +120,11 @@ static void on_chunk(void *arg, const struct sluice_answer *answer)
     view.record.version = ++self->page.chunk;
     view.record.value_size = (uint32_t)answer->objects[0].data_size;
     view.value = answer->objects[0].data;
-    size_t at = block_open(&out);
+    size_t at = archive__block_open(&out);
     out.failed = out.failed || backup_record_append(&out.out, &view) != SLUICE_OK;
-    block_close(self, &out, at, BACKUP_CHUNK, 0);
+    archive__block_close(self, &out, at, BACKUP_CHUNK, 0);
     self->plan.sent++;
-    put_mark(self, &out);
+    archive__put_mark(self, &out);
     send(self, &out, false);
 }
 
@@ -437,9 +159,9 @@ static void send_held(struct archive_writer *self)
         return;
     }
     if (count > 0) {
-        size_t at = block_open(&out);
+        size_t at = archive__block_open(&out);
         emit_bytes(&out, page->records.data + first, page->offset - first);
-        block_close(self, &out, at, BACKUP_RECORDS, count);
+        archive__block_close(self, &out, at, BACKUP_RECORDS, count);
     }
     /* A page that is read again may end sooner than it did. */
     self->plan.sent = ends ? page->skip : self->plan.sent + count;
@@ -451,7 +173,7 @@ static void send_held(struct archive_writer *self)
         if (self->cursor == NULL)
             next_phase(self);
     }
-    put_mark(self, &out);
+    archive__put_mark(self, &out);
     send(self, &out, false);
 }
 
@@ -459,7 +181,7 @@ static void hold_page(struct archive_writer *self, const struct sluice_answer *a
 {
     struct emit records = {0};
     for (size_t i = 0; i < answer->object_count; i++)
-        put_record(&answer->objects[i], self->plan.phase == PHASE_CUT ? BACKUP_CUT : 0, &records);
+        archive__put_record(&answer->objects[i], self->plan.phase == PHASE_CUT ? BACKUP_CUT : 0, &records);
     self->page = (struct held_page){.records = records.out,
                                     .skip = self->plan.sent,
                                     .cursor = answer->cursor != NULL ? strdup(answer->cursor) : NULL};
@@ -490,11 +212,11 @@ static void on_page(void *arg, const struct sluice_answer *answer)
         hold_page(self, answer);
         return;
     }
-    put_objects(self, answer, BACKUP_RECORDS, &out);
+    archive__put_objects(self, answer, BACKUP_RECORDS, &out);
     keep_cursor(self, answer, &out);
     if (answer->cursor == NULL)
         next_phase(self);
-    put_mark(self, &out);
+    archive__put_mark(self, &out);
     send(self, &out, false);
 }
 
@@ -565,11 +287,11 @@ static void on_parked(void *arg, const struct sluice_answer *answer)
     struct emit out = {0};
     if (over(self, answer))
         return;
-    put_objects(self, answer, BACKUP_LAMBDAS, &out);
+    archive__put_objects(self, answer, BACKUP_LAMBDAS, &out);
     keep_cursor(self, answer, &out);
     if (answer->cursor == NULL && ++self->listed == sizeof(lambda_prefixes) / sizeof(lambda_prefixes[0])) {
         self->preface = false;
-        put_mark(self, &out);
+        archive__put_mark(self, &out);
     }
     if (out.out.size == 0 && !out.failed) /* nobody asks for more after an empty part */
         ask_preface(self);
@@ -611,7 +333,7 @@ static void on_file(void *arg, const struct sluice_answer *answer)
         return;
     self->file++;
     self->in_service = false;
-    put_objects(self, answer, BACKUP_LAMBDAS, &out);
+    archive__put_objects(self, answer, BACKUP_LAMBDAS, &out);
     send(self, &out, false);
 }
 
@@ -686,7 +408,7 @@ static void on_state_again(void *arg, const struct sluice_answer *answer)
     } else if (self->plan.changed != 0 ? time != self->plan.changed : time > self->plan.at) {
         self->part(self->arg, NULL, false, &changed);
     } else if (self->plan.phase == PHASE_END) {
-        put_end(self, &out);
+        archive__put_end(self, &out);
         send(self, &out, true);
     } else {
         ask_page(self);
@@ -702,10 +424,10 @@ static void on_pools(void *arg, const struct sluice_answer *answer)
     struct emit out = {0};
     if (over(self, answer))
         return;
-    put_begin(self, answer->json, &out);
+    archive__put_begin(self, answer->json, &out);
     self->preface = json_array_size(json_object_get(self->definitions, "lambdas")) > 0;
     if (!self->preface)
-        put_mark(self, &out); /* the first block of versions may be the one that takes long */
+        archive__put_mark(self, &out); /* the first block of versions may be the one that takes long */
     send(self, &out, false);
 }
 
@@ -884,7 +606,7 @@ struct archive_writer *archive_writer_create(struct sluice_client *client, const
                                     .unchecked = wanted->cursor != NULL};
     if (self->call.timeout_ms == 0)
         self->call.timeout_ms = PATIENCE_MS;
-    const char *error = read_wanted(wanted, &self->plan, self->since, &cursor);
+    const char *error = archive__read_wanted(wanted, &self->plan, self->since, &cursor);
     ASSERT(error == NULL);
     if (cursor[0] != '\0' && (self->cursor = strdup(cursor)) == NULL) {
         free(self);
@@ -906,62 +628,4 @@ void archive_writer_next(struct archive_writer *self)
         ask_state(self, (struct sluice_backup_state){0}, on_state_again);
     else
         ask_page(self);
-}
-
-/* --- The way back ------------------------------------------------------------------------------------------------- */
-
-enum sluice_status archive_versions(const struct backup_block *block, const void *body, uint64_t cut_ns,
-                                    struct sluice_version **out, const char **why)
-{
-    struct backup_view view;
-    size_t offset = 0, count = 0;
-    const size_t records = block->kind == BACKUP_CHUNK ? 1 : block->count;
-    struct sluice_version *versions = calloc(records + 1, sizeof(*versions));
-    if (versions == NULL)
-        return SLUICE_MEMORY;
-    while (count < records && backup_record_next(body, block->body_size, &offset, &view)) {
-        bool of_cut = (view.record.flags & BACKUP_CUT) != 0;
-        if (of_cut && cut_ns < view.record.time) {
-            *why = "the block is of a cut: cut=TIME has to say of which time";
-            free(versions);
-            return SLUICE_INVALID;
-        }
-        versions[count++] = (struct sluice_version){.key = view.key,
-                                                    .key_size = view.record.key_size,
-                                                    .content_type = view.content_type,
-                                                    .content_type_size = view.record.content_type_size,
-                                                    .data = view.value,
-                                                    .data_size = view.record.value_size,
-                                                    .version = view.record.version,
-                                                    .time_ns = view.record.time,
-                                                    .object_time_ns = view.record.object_time,
-                                                    .cut_ns = of_cut ? cut_ns : 0,
-                                                    .deleted = (view.record.flags & BACKUP_DELETED) != 0,
-                                                    .late = (view.record.flags & BACKUP_LATE) != 0,
-                                                    .trace = view.trace,
-                                                    .labels = view.labels,
-                                                    .labels_size = view.labels_size};
-    }
-    ASSERT(count == records); /* the body was checked */
-    *out = versions;
-    return SLUICE_OK;
-}
-
-void archive_restore(struct sluice_client *client, const struct sluice_call *call, const struct backup_block *block,
-                     const struct sluice_version *versions, sluice_done done, void *arg)
-{
-    if (block->kind == BACKUP_CHUNK)
-        sluice_restore_chunk(client, call, versions, (versions->version - 1) * SLUICE_CHUNK_BYTES, done, arg);
-    else
-        sluice_restore(client, call, versions, block->count, done, arg);
-}
-
-const char *archive_failure(const struct sluice_answer *answer, char out[ARCHIVE_FAILURE_BYTES])
-{
-    if (answer->status != SLUICE_CONFLICT || answer->object_count != 1)
-        return answer->detail;
-    const struct sluice_object *object = &answer->objects[0];
-    snprintf(out, ARCHIVE_FAILURE_BYTES, "%.*s and what follows it, from version %llu on: %s", (int)object->key_size,
-             object->key, (unsigned long long)object->version, answer->detail);
-    return out;
 }
