@@ -5,6 +5,7 @@
 #include "core/base/clock.h"
 #include "core/base/panic.h"
 #include "gateway/grpc/grpc__.h"
+#include "gateway/service/pace.h"
 
 #define CALL_TIMEOUT_MS_MAX 60000u
 #define RATE_RETRY_MS       1000u
@@ -154,9 +155,8 @@ void rpc_succeed(struct rpc *self, struct rpc_message *message)
     rpc_finish(self, &(struct rpc_outcome){.status = SLUICE_OK}, message);
 }
 
-void rpc_fail(struct rpc *self, enum sluice_status status, const char *detail)
+static void fail_now(struct rpc *self, enum sluice_status status, const char *detail)
 {
-    ASSERT(status != SLUICE_OK);
     struct rpc_outcome outcome = {.status = status, .detail = detail};
     if (status == SLUICE_BUSY)
         outcome.retry_after_ms = RETRY_MS;
@@ -165,9 +165,32 @@ void rpc_fail(struct rpc *self, enum sluice_status status, const char *detail)
     rpc_finish(self, &outcome, NULL);
 }
 
+static void resume_paced(struct service_call *call)
+{
+    fail_now((struct rpc *)((char *)call - offsetof(struct rpc, call)), call->status, call->why);
+}
+
+/* A stream is not delayed, because its `gone` could finish it meanwhile. */
+static bool delayed(struct rpc *self, enum sluice_status status, const char *detail)
+{
+    if (self->method == NULL || self->method->gone != NULL || !pace_delays(&self->call, status, resume_paced))
+        return false;
+    (void)service_refuse(&self->call, status, "%s", detail != NULL ? detail : sluice_status_text(status));
+    return true;
+}
+
+void rpc_fail(struct rpc *self, enum sluice_status status, const char *detail)
+{
+    ASSERT(status != SLUICE_OK);
+    if (!delayed(self, status, detail))
+        fail_now(self, status, detail);
+}
+
 void rpc_fail_answer(struct rpc *self, const struct sluice_answer *answer)
 {
     ASSERT(answer->status != SLUICE_OK);
+    if (delayed(self, answer->status, answer->detail))
+        return;
     struct rpc_outcome outcome = {.status = answer->status,
                                   .detail = answer->detail,
                                   .json = answer->json,

@@ -95,7 +95,6 @@ void http_destroy(struct http_server *self)
 {
     if (self == NULL)
         return;
-    pace__stop(self);
     while (self->daemon != NULL && self->wakes != NULL)
         stream__wake_some(self);
     for (int i = 0; i < 8 && self->daemon != NULL; i++)

@@ -10,7 +10,6 @@
 
 #include "core/base/clock.h"
 #include "gateway/http/http.h"
-#include "gateway/http/pace.h"
 #include "gateway/service/auth.h"
 #include "gateway/service/data.h"
 #include "gateway/service/metrics.h"
@@ -111,9 +110,8 @@ struct request {
     const struct endpoint *endpoint; /* NULL: the method is not offered */
     enum method method;
     enum stage stage;
-    struct request *paced_next; /* see pace.h */
-    bool suspended;             /* until it has replied */
-    bool paused;                /* suspended in the middle of a body, its own or the response's */
+    bool suspended; /* until it has replied */
+    bool paused;    /* suspended in the middle of a body, its own or the response's */
     bool replied;
     bool http_1_0;
     bool lapsed;                     /* its credential has ended since it began; `call` says how */
@@ -156,8 +154,7 @@ struct peer {
     int fd;
     struct certificate_pair *pair; /* NULL: no TLS */
     uint64_t since_ns;
-    uint64_t refused_ns; /* when a quota last refused one of its requests; 0: never */
-    struct peer **list;  /* the list that it is in */
+    struct peer **list; /* the list that it is in */
     struct peer *previous, *next;
     struct request *request; /* while its body comes */
     bool unread;             /* it closes while the client may still be sending */
@@ -176,7 +173,6 @@ struct http_server {
     struct peer *waiting, *waiting_last; /* for a request, the longest first */
     struct peer *uploading, *uploading_last;
     struct service_timer waiting_timer, uploading_timer, stream_timer, lapse_timer;
-    struct pace pace;
     struct stream *streams;
     struct stream *wakes, *wakes_last;   /* that have something for a client that waits, the first come first */
     struct certificate_pair *first_pair; /* that libmicrohttpd was started with; NULL: no TLS */
@@ -240,6 +236,8 @@ void reply__emit_closed(const struct request *request, struct emit *out);
 void reply__emit_warning(const struct request *request, struct emit *out);
 /* For every response that carries stored bytes: a browser runs no script in them, and gives them no origin. */
 void reply__sandbox(struct MHD_Response *response);
+/* Just before the response to a complete request is queued. If it is to be late, the connection is left suspended. */
+void reply__pace(struct request *request);
 /* Takes the response. */
 void reply__response(struct request *request, unsigned status, struct MHD_Response *response);
 void reply__header(struct MHD_Response *response, const char *name, const char *value);

@@ -6,6 +6,7 @@
 
 #include "core/base/panic.h"
 #include "gateway/http/http__.h"
+#include "gateway/service/pace.h"
 
 void reply__header(struct MHD_Response *response, const char *name, const char *value)
 {
@@ -54,6 +55,22 @@ void reply__emit_warning(const struct request *request, struct emit *out)
     emit_string(out, request->call.warning, strlen(request->call.warning));
 }
 
+static void resume_paced(struct service_call *call)
+{
+    struct request *request = (struct request *)((char *)call - offsetof(struct request, call));
+    request->server->resumed = true;
+    MHD_resume_connection(request->connection);
+}
+
+void reply__pace(struct request *request)
+{
+    if (!pace_delays(&request->call, request->call.status, resume_paced))
+        return;
+    if (!request->suspended)
+        MHD_suspend_connection(request->connection);
+    request->suspended = false;
+}
+
 void reply__response(struct request *request, unsigned status, struct MHD_Response *response)
 {
     ASSERT(!request->replied);
@@ -77,7 +94,7 @@ void reply__response(struct request *request, unsigned status, struct MHD_Respon
         return;
     }
     if (response != NULL) {
-        pace__consider(request);
+        reply__pace(request);
         if (MHD_queue_response(request->connection, status, response) != MHD_YES)
             request->broken = true;
         MHD_destroy_response(response);

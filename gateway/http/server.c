@@ -407,7 +407,7 @@ static enum MHD_Result on_complete(struct request *request)
         peer_leave(request->server, request->peer);
     }
     if (request->held != NULL) {
-        pace__consider(request);
+        reply__pace(request);
         queue_held(request);
     } else {
         if (request__passed(request, !request->lapsed) && integrity__check(request) && in_time(request))

@@ -35,6 +35,11 @@ struct service_call {
     enum sluice_status status;   /* how the call was refused, or how it ended */
     char why[SERVICE_WHY_BYTES];
     struct audit_facts facts;
+    struct {
+        struct service_call *next;
+        uint64_t due_ns;
+        void (*resume)(struct service_call *call);
+    } paced; /* see pace.h */
 };
 
 /* --- For transports --- */

@@ -6,6 +6,7 @@
 #include "core/base/clock.h"
 #include "core/base/queue.h"
 #include "gateway/service/audit.h"
+#include "gateway/service/pace.h"
 
 #define JOBS_MAX 65536u
 
@@ -172,6 +173,7 @@ void service_close(struct service *self)
     if (self->jobs != NULL)
         run_jobs(self);
     self->closing = true;
+    pace_stop(self);
     if (self->client != NULL)
         sluice_close(self->client);
 }

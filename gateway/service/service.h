@@ -23,6 +23,22 @@ struct service_shared {
     struct certificate *certificate; /* NULL: no TLS */
 };
 
+/* A point in time at which the loop calls back. The caller's storage; zero-initialise it. The loop's thread alone. */
+struct service_timer {
+    void (*run)(struct service_timer *self);
+    uint64_t due_ns; /* clock_monotonic_ns */
+    struct service_timer *previous, *next;
+    bool armed;
+};
+
+/* The calls whose refusals wait, the oldest first; see pace.h. */
+struct pace {
+    struct service_call *first, *last;
+    struct service_timer timer;
+    uint64_t second_ns; /* when the present second began */
+    uint64_t refusals;  /* in that second */
+};
+
 struct service {
     struct service_shared *shared;
     size_t index;                          /* in shared->services */
@@ -37,6 +53,7 @@ struct service {
     uint64_t now_ns;              /* of this iteration of the loop */
     bool draining;
     bool closing; /* the client is being closed, so no call may start */
+    struct pace pace;
     struct metrics metrics;
     /* Appends the metrics that the transports keep. */
     void (*transport_metrics)(void *arg, struct emit *out);
@@ -67,13 +84,6 @@ struct service_job {
  * exactly once, the last ones before the client is closed. */
 bool service_post(struct service *self, struct service_job *job) SLUICE_MUST_CHECK;
 
-/* A point in time at which the loop calls back. The caller's storage; zero-initialise it. The loop's thread alone. */
-struct service_timer {
-    void (*run)(struct service_timer *self);
-    uint64_t due_ns; /* clock_monotonic_ns */
-    struct service_timer *previous, *next;
-    bool armed;
-};
 /* Arms, or moves. `run` is called once, at or after due_ns; it may arm again. */
 void service_timer_set(struct service *self, struct service_timer *timer, uint64_t due_ns);
 void service_timer_clear(struct service *self, struct service_timer *timer);

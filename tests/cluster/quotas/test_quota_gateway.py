@@ -137,14 +137,28 @@ def test_quotas_are_refused_below_level_4(released):
         assert cluster.http().call("GET", "/v1/quotas").json == {"quotas": []}
 
 
-def test_repeated_refusals_are_paced_and_do_not_hold_up_a_shutdown(quota_store):
+@pytest.mark.parametrize("transport", ["rest", "grpc"])
+def test_a_flood_of_refusals_is_paced_and_does_not_hold_up_a_shutdown(quota_store, transport):
+    import grpc
+    from grpc_test import pb, rpc
+
     set_quota(quota_store.http(), "eager", bytes=0)
-    with gateway(quota_store) as process:
-        http, began = Http(process.port), time.monotonic()
-        assert [put(http, "eager/a").status for _ in range(4)] == [507] * 4
-        assert time.monotonic() - began > 0.25
-        http.connection.request("PUT", "/v1/objects/eager/a", b"x")
-        process.kill(signal.SIGTERM)
+    with gateway(quota_store) as process, grpc.insecure_channel(f"127.0.0.1:{process.grpc_port}") as channel:
+        def refuse():
+            """Each REST request has a connection of its own."""
+            if transport == "rest":
+                return put(Http(process.port), "eager/a").json["detail"]
+            return rpc.StoreStub(channel).Put.future(pb.PutRequest(key="eager/a", data=b"x")).exception().details()
+
+        # Without pacing, these take a few milliseconds each.
+        began = time.monotonic()
+        assert all("eager" in refuse() for _ in range(14))
+        assert time.monotonic() - began > 0.35
+        with connect(process.port) as waiting:
+            waiting.sendall(b"PUT /v1/objects/eager/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nx")
+            pending = rpc.StoreStub(channel).Put.future(pb.PutRequest(key="eager/a", data=b"x"))
+            process.kill(signal.SIGTERM)
+        assert pending.exception() is not None
         assert process.child.returncode == 0
 
 
