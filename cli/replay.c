@@ -14,7 +14,16 @@
 #define PAGE_RECORDS   500
 #define PAGE_BYTES_MAX (32u << 20) /* kept at once, or one version */
 
-enum { OPTION_FROM = 256, OPTION_UNTIL, OPTION_SPEED, OPTION_TO, OPTION_PREFIX_TO, OPTION_CURSOR, OPTION_DATA };
+enum {
+    OPTION_FROM = 256,
+    OPTION_UNTIL,
+    OPTION_SPEED,
+    OPTION_TO,
+    OPTION_PREFIX_TO,
+    OPTION_CURSOR,
+    OPTION_DATA,
+    OPTION_PREFIX
+};
 
 struct replay {
     struct cli_common common;
@@ -49,6 +58,8 @@ static const struct argp_option replay_options[] = {
     {"speed", OPTION_SPEED, "N", 0, "Speed factor, 0.001 to 1000, or \"max\" for no pauses (default: 1)", 0},
     {"to", OPTION_TO, "URL", 0, "Write to the store at this URL (default with --prefix-to: the same store)", 0},
     {"prefix-to", OPTION_PREFIX_TO, "PREFIX", 0, "Write under this prefix instead of the original one", 0},
+    /* Other commands select keys with --prefix. Here argp would take it for an abbreviation of --prefix-to. */
+    {"prefix", OPTION_PREFIX, "PREFIX", OPTION_HIDDEN, NULL, 0},
     {"cursor", OPTION_CURSOR, "CURSOR", 0, "Resume an interrupted replay", 0},
     {"data", OPTION_DATA, NULL, 0, "Also print the values", 0},
     {0},
@@ -92,6 +103,10 @@ static error_t parse_replay(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_PREFIX_TO:
         self->prefix_to = arg[0] == '/' ? arg + 1 : arg;
+        return 0;
+    case OPTION_PREFIX:
+        argp_error(state, "there is no --prefix: give the prefix to read as an argument, and the one to write under "
+                          "as --prefix-to");
         return 0;
     case OPTION_CURSOR:
         self->cursor = cli_must(strdup(arg));
