@@ -5,10 +5,11 @@
 #include "core/shard/machine__.h"
 #include "protocol/large.h"
 
-#define RETENTION_FACT "R"
-#define TOMBSTONE_FACT "r"
-#define SAMPLES_FACT   "S"
-#define STEP_NS        UINT64_C(1000000000)
+#define RETENTION_FACT      "R"
+#define TOMBSTONE_FACT      "r"
+#define SAMPLES_FACT        "S"
+#define UNSAMPLED_BYTES_MAX (UINT64_C(64) << 20) /* of superseded versions that a restart may forget */
+#define STEP_NS             UINT64_C(1000000000)
 
 struct versions_retention machine_retention(const struct machine *self, uint64_t *map_epoch)
 {
@@ -79,10 +80,15 @@ void machine__grown(struct machine *self, uint64_t time, struct facts *facts)
     const struct versions_retention *state = &self->retention.state;
     if (samples->step == 0)
         samples->step = STEP_NS;
-    if (samples->count > 0 && time - samples->samples[samples->count - 1].time < samples->step)
+    const struct machine_sample *last = samples->count > 0 ? &samples->samples[samples->count - 1] : NULL;
+    uint64_t step = samples->step;
+    bool early = last != NULL && time - last->time < step;
+    if (early && self->superseded - last->bytes <= UNSAMPLED_BYTES_MAX)
         return;
     if (samples->count == MACHINE_SAMPLES_MAX)
         thin_out(samples, state->rule_count > 0 && state->rules[0].keep == 1 ? state->rules[0].time : 0);
+    if (early) /* samples that are taken for their bytes must not widen the step without bound */
+        samples->step = step;
     samples->samples[samples->count++] = (struct machine_sample){.time = time, .bytes = self->superseded};
     facts__add(facts, SAMPLES_FACT, 1, samples, sizeof(*samples));
 }

@@ -61,6 +61,14 @@ static uint64_t every_ns(const struct replica *self)
     return self->host->options.retain_kept_ns / 16;
 }
 
+/* History is gone before that, as far as the leader has said. */
+static uint64_t dropped_before(const struct replica *self)
+{
+    uint64_t map_epoch;
+    const struct versions_retention state = machine_retention(self->machine, &map_epoch);
+    return state.rule_count > 0 && state.rules[0].keep == 1 ? state.rules[0].time : 0;
+}
+
 void retain__count_anew(struct replica *self)
 {
     struct host__retain *retain = self->retain;
@@ -71,9 +79,13 @@ void retain__count_anew(struct replica *self)
         return;
     retain->step = every_ns(self) / 4 + 1;
     retain->share = budget__share(self);
-    retain->sample_count = machine_samples(self->machine, &kept);
-    for (uint32_t i = 0; i < retain->sample_count; i++)
-        retain->samples[i] = (struct sample){.time = kept[i].time, .bytes = kept[i].bytes};
+    uint32_t kept_count = machine_samples(self->machine, &kept);
+    retain->sample_count = 0;
+    /* Bytes count from the first sample on. If no history has gone yet, those before it are still there too. */
+    if (kept_count > 0 && !self->memory_only && dropped_before(self) == 0)
+        retain->samples[retain->sample_count++] = (struct sample){0};
+    for (uint32_t i = 0; i < kept_count; i++)
+        retain->samples[retain->sample_count++] = (struct sample){.time = kept[i].time, .bytes = kept[i].bytes};
     /* What was superseded since the last one: as if it had been now. */
     retain->samples[retain->sample_count++] =
         (struct sample){.time = host_time(self->host), .bytes = machine_superseded(self->machine)};
@@ -161,14 +173,6 @@ static uint64_t step_bytes(const struct host__retain *retain)
 static bool has_limit(const struct host__retain *retain)
 {
     return retain->count != 0 || retain->age_ns != 0 || retain->bytes != 0 || retain->expiry.max_bytes != 0;
-}
-
-/* History is gone before that, as far as the leader has said. */
-static uint64_t dropped_before(const struct replica *self)
-{
-    uint64_t map_epoch;
-    const struct versions_retention state = machine_retention(self->machine, &map_epoch);
-    return state.rule_count > 0 && state.rules[0].keep == 1 ? state.rules[0].time : 0;
 }
 
 /* Of what has gone one sample is enough. Where that makes no room, half of them go, and the next ones are twice as far

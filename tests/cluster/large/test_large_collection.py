@@ -1,5 +1,6 @@
 """Chunks stay exactly as long as an upload, a version, a hold or a running read needs them."""
 
+import contextlib
 import http.client
 import json
 import socket
@@ -76,3 +77,40 @@ def test_a_running_read_renews_a_version_that_retention_has_removed():
         noticed = client.get(record).headers["Sluice-Time"]
         assert same(answer.read(), value)
         cluster.wait_for(lambda: (now := client.get(record)).body[1] == OPEN and now.headers["Sluice-Time"] > noticed, 30, "the expiry does not restart")
+
+
+def test_the_disk_space_of_expired_evicted_and_purged_objects_returns():
+    def disk_bytes():
+        total = 0
+        for path in (cluster.directory / "node1").rglob("*"):
+            with contextlib.suppress(FileNotFoundError):
+                total += path.stat().st_blocks * 512
+        return total
+
+    with Cluster(nodes=1, sluiced_options=("--history-ms-min", 100, "--segment-bytes", 4 * MIB)) as cluster:
+        client = cluster.http()
+        pool(cluster, "brief", ttl="200ms")
+        pool(cluster, "full", max_bytes="1MB")
+        for key in "brief/a", "full/a", "purged/a":
+            put(cluster, key)
+        assert client.put("full/b", b"small").status == 201
+        assert client.call("POST", "/v1/purge/purged/a").status == 200
+        assert disk_bytes() > 3 * SIZE
+
+        hurry(cluster)
+        cluster.wait_for(lambda: stored(cluster) == [], 60, "chunks are left")
+        # Up to 64 MiB may stay unreclaimed, beside the write-ahead log.
+        cluster.wait_for(lambda: disk_bytes() < 2 * SIZE, 60, "the disk space does not return")
+        assert client.get("full/b").body == b"small"
+
+
+def test_a_restart_does_not_forget_the_size_of_a_superseded_object():
+    with Cluster(nodes=1) as cluster:  # the default minimum history keeps the version until the restart
+        client = cluster.http()
+        pool(cluster, "sized", bytes="1MB")
+        put(cluster, "sized/large")
+        for key in "sized/small", "sized/small", "sized/large":  # the large one goes right after the shard's first sample
+            assert client.put(key, b"small").status < 300
+        cluster.nodes[1].command += ["--history-ms-min", "100"]
+        hurry(cluster)
+        cluster.wait_for(lambda: client.call("HEAD", "/v1/objects/sized/large?version=1").status == 410, 30, "the version stays")
