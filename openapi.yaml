@@ -2271,7 +2271,7 @@ components:
             count: {description: Keep this many versions of each object., type: [string, integer]}
             age: {description: "Remove a version once its successor is this old: nanoseconds, or a number with ms, s, m, h or d.", type: [string, integer]}
             bytes: {description: "The maximum total size of the pool's superseded versions: a number, or from cluster level 4 a size such as `10G`.", type: [string, integer]}
-            ttl: {description: "Delete each object this long after its latest write: nanoseconds, or a number with ms, s, m, h or d; at least 100 ms. It is also the default of `age`. Needs cluster level 4.", type: [string, integer], examples: [7d]}
+            ttl: {description: "Delete each object this long after its latest write: a string with a whole number and ms, s, m, h or d, or without a unit nanoseconds; at least 100 ms. The only JSON number is 0, for no limit. It is also the default of `age`. Needs cluster level 4.", type: [string, integer], examples: [7d]}
             max_bytes: {description: "Delete the least recently written objects while the pool holds more than this: bytes, or a size with a unit; at least 1,000. Needs cluster level 4.", type: [string, integer], examples: [20GB]}
         event_time_unit: {description: "The unit of event times that are whole numbers below 10^16 without one. It stays until another is given, and the empty string removes it. Needs cluster level 4.", enum: [s, ms, us, ns, ""]}
         lateness: {description: "How far an event time may lag, in nanoseconds. With 0, no version is late and no read by event time is final. A change applies to later writes.", type: [string, integer], examples: ["500000000"]}

@@ -55,12 +55,14 @@ static bool read_expiry_limit(struct edit *edit, const char *name, const json_t 
         return false;
     }
     if (strcmp(name, "ttl") == 0) {
-        if (read_duration(value, &out->ttl_ns) && (out->ttl_ns == 0 || out->ttl_ns >= TTL_NS_MIN))
+        /* No lower bound catches a JSON number: a week in milliseconds is 0.6 s. Responses give a string. */
+        if (read_duration(value, &out->ttl_ns) &&
+            (out->ttl_ns == 0 || (json_is_string(value) && out->ttl_ns >= TTL_NS_MIN)))
             return true;
         change__refuse(
             edit, SLUICE_INVALID,
             "\"ttl\" is a whole number with the unit ms, s, m, h or d, such as \"90s\", and at least 100 ms; "
-            "without a unit it is nanoseconds, and 0 is no limit");
+            "a string without a unit is nanoseconds, and the only JSON number is 0, for no limit");
         return false;
     }
     if (read_size(value, &out->max_bytes) && (out->max_bytes == 0 || out->max_bytes >= MAX_BYTES_MIN))
