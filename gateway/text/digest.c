@@ -17,9 +17,11 @@
 enum algorithm { MD5, SHA_256, SHA_512, ALGORITHMS };
 static const struct {
     const char *name;
+    const char *alias; /* as OpenSSL and hashlib spell it; ignoring it would skip the check silently */
     const EVP_MD *(*method)(void);
     size_t size;
-} algorithms[ALGORITHMS] = {{"md5", EVP_md5, 16}, {"sha-256", EVP_sha256, 32}, {"sha-512", EVP_sha512, 64}};
+} algorithms[ALGORITHMS] = {
+    {"md5", "md5", EVP_md5, 16}, {"sha-256", "sha256", EVP_sha256, 32}, {"sha-512", "sha512", EVP_sha512, 64}};
 
 struct hash {
     EVP_MD_CTX *context; /* NULL: it has not seen the body from its start */
@@ -136,6 +138,11 @@ static const char *read_member(const char *at, struct slice *key, struct slice *
     return *at != '\0' ? at : NULL;
 }
 
+static bool is_named(struct slice key, const char *name)
+{
+    return key.size == strlen(name) && strncasecmp(key.data, name, key.size) == 0;
+}
+
 static enum sluice_status read_dictionary(struct digest *self, const char *at, char *error)
 {
     enum sluice_status status = SLUICE_OK;
@@ -149,7 +156,7 @@ static enum sluice_status read_dictionary(struct digest *self, const char *at, c
             return SLUICE_INVALID;
         }
         for (enum algorithm i = 0; i < ALGORITHMS; i++)
-            if (key.size == strlen(algorithms[i].name) && strncasecmp(key.data, algorithms[i].name, key.size) == 0)
+            if (is_named(key, algorithms[i].name) || is_named(key, algorithms[i].alias))
                 status = expect(self, i, "Content-Digest", value, error);
     }
     return status;

@@ -102,3 +102,9 @@ def test_large_bodies_are_checked_as_they_stream(store, http, prefix):
     upload = ok(http.call("POST", f"/v1/uploads/{prefix}")).json["upload"]
     ok(http.call("PATCH", f"/v1/uploads/{prefix}?upload={upload}&offset=0", body, **field("md5", body)))
     assert ok(http.put(f"{prefix}?upload={upload}&offset={len(body)}", b"")).json["size"] == len(body)
+
+
+@pytest.mark.parametrize("algorithm", ["sha256", "SHA512"])
+def test_an_algorithm_without_its_hyphen_is_checked_too(http, prefix, algorithm):
+    refused(http.put(prefix, b"moo", **field(algorithm, b"other")), 400, "nothing was written")
+    assert ok(http.put(prefix, b"moo", **field(algorithm, b"moo"))).json["version"] == 1
