@@ -154,7 +154,9 @@ static bool age_time(const char *text, uint64_t *out)
     errno = 0;
     double value = strtod(text + 1, &end);
     double unit = 0;
-    if (strcmp(end, "s") == 0)
+    if (strcmp(end, "ms") == 0)
+        unit = 1e6;
+    else if (strcmp(end, "s") == 0)
         unit = 1e9;
     else if (strcmp(end, "m") == 0)
         unit = 60e9;
@@ -176,7 +178,8 @@ static struct timestamp convert_time(const struct argp_state *state, const char 
     if (strcmp(text, "now") != 0 && !age_time(text, &time.ns))
         why = timestamp_parse(text, strlen(text), &time);
     if (why != NULL)
-        argp_error(state, "a time was expected, or \"now\", or an age like -5m (s, m, h, d); came: %s: %s", text, why);
+        argp_error(state, "\"%s\": %s\n(a time was expected, or \"now\", or an age such as -5m, in ms, s, m, h or d)",
+                   text, why);
     /* The gateway may take a small number for a version, or for a time in the pool's unit. */
     if (time.form == TIMESTAMP_BARE || time.ns >= TIMESTAMP_SMALL || time.ns == 0)
         snprintf(out, CLI_TIME_BYTES, "%llu", (unsigned long long)time.ns);

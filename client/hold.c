@@ -67,7 +67,7 @@ static void given_up(struct ask *ask, const struct reply *reply)
         job__fail_reply(&self->job, reply);
     else
         job__fail(&self->job, SLUICE_GONE,
-                  "something of that time has gone already: a pool's retention has passed it; hold a later time");
+                  "something of that time has gone already: retention or a purge has removed it; hold a later time");
 }
 
 static void order_done(struct ask *ask, const struct reply *reply)

@@ -221,3 +221,19 @@ def test_json_bodies_may_start_with_a_byte_order_mark(cluster, stubs):
     assert http.get("marked/value").body == BOM + b"{}"
     pools = stubs.rpc.PoolsStub(stubs.Client(f"127.0.0.1:{cluster.grpc_port}").channel)
     assert pools.Put(stubs.pb.PutPoolRequest(prefix="marked", policy_json='\ufeff{"shards": 1}'), timeout=20).shards == 1
+
+
+def test_replay_does_not_take_prefix_for_the_place_to_write(cluster):
+    cluster.http().put("replayed/a", b"x")
+    assert "--prefix-to" in cli(cluster, "replay", "--prefix", "copied/", "--speed", "max", status=2).stderr
+    assert cli(cluster, "ls", "copied/").stdout == ""
+    cli(cluster, "replay", "replayed/", "--prefix-to", "copied/", "--speed", "max")
+    assert cli(cluster, "ls", "copied/").stdout == "copied/a\n"
+
+
+def test_an_age_may_be_in_milliseconds_and_a_refusal_starts_with_its_cause(cluster):
+    cluster.http().put("aged/a", b"x")
+    assert '"version":1' in cli(cluster, "history", "aged/a", "--from", "-3600000ms", "--json").stdout
+    assert cli(cluster, "history", "aged/a", "--to", "-3600000ms", "--json").stdout == ""
+    refusal = cli(cluster, "get", "aged/a", "--at", "2026-11-23 02:40", status=2).stderr
+    assert refusal.startswith('sluice get: "2026-11-23 02:40": the time zone is missing')
