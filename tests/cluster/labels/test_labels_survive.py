@@ -75,6 +75,45 @@ def test_a_rebuilt_replica_has_the_labels():
 
 
 @pytest.mark.deep
+def test_a_replica_that_is_sent_a_snapshot_has_the_labels_and_the_purges():
+    cluster = Mixed()
+    for node in cluster.nodes.values():
+        node.command += ["--history-ms-min", "100"]
+    with cluster, client_of(cluster) as client:
+        cluster.wait_level(LEVEL)
+        fill(cluster)
+        client.put_pool("herd", retention={"count": 20})
+        client.put("herd/secret", "x", labels={"who": "ada"})
+        cluster.nodes[3].kill()
+        client.purge("herd/secret")
+        client.put("herd/plain", "y", labels={"missed": "Zoë"})
+
+        def rebuilt():
+            """Leaves node 3 further behind than the tail of the log reaches, then lets it catch up."""
+            cluster.nodes[3].kill()
+            first = client.put("herd/filler", "x").version
+            for _ in range(60):
+                client.put("herd/filler", bytes(1 << 20))
+            cluster.wait_for(lambda: cluster.http().get("herd/filler", f"?version={first + 30}").status == 410, 30, "history stays")
+            cluster.nodes[3].start()
+            cluster.wait_for(leads, 90, "the rebuilt node does not lead")
+            return "a snapshot up to revision" in cluster.log(3)
+
+        def leads():
+            cluster.http().call("POST", "/v1/cluster/transfer", json.dumps({"to": 3}))
+            return cluster.leader_of("herd/cow") == 3
+
+        def others():
+            return [each for each in contents(cluster) if each[0] != "herd/filler"]
+
+        before = others()
+        assert any(rebuilt() for _ in range(5)), "no snapshot was sent"
+        assert others() == before
+        assert [each.key for each in client.list("herd/", labels="missed=Zoë")] == ["herd/plain"]
+        assert cluster.http().get("herd/secret", "?version=1").status == 410
+
+
+@pytest.mark.deep
 def test_the_released_gateway_reads_labeled_versions_without_their_labels(released, tmp_path):
     with Mixed(nodes=1) as cluster:
         cluster.wait_level(LEVEL)
