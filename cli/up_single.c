@@ -57,8 +57,13 @@ static int serve(const struct up *self, const struct node *node)
             cli_complain(&self->common, "the node had to stop: %s", node_error(node));
             code = CLI_ERROR;
         }
-        if (code != CLI_OK || take_signals(fd))
+        if (code != CLI_OK)
             break;
+        if (take_signals(fd)) {
+            /* Blocked, so it stays pending: if a lambda has crashed, it ends the process instead of a restart. */
+            (void)kill(getpid(), SIGTERM);
+            break;
+        }
         if (greeted)
             continue;
         if (node_ready(node) && up_ready(self)) {

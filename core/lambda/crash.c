@@ -89,7 +89,7 @@ static void describe(const char *how)
 static void begin_again(void)
 {
     size_t count = 0;
-    sigset_t none;
+    sigset_t blocked;
     for (char **each = environ; *each != NULL && count < VARIABLES_MAX; each++)
         if (strncmp(*each, VARIABLE "=", sizeof(VARIABLE)) != 0)
             crash.variables[count++] = *each;
@@ -103,8 +103,10 @@ static void begin_again(void)
     /* Nobody is left to wait for the processes of lambdas, which end with this one's threads. */
     signal(SIGCHLD, SIG_IGN);
     (void)syscall(SYS_close_range, STDERR_FILENO + 1, ~0u, 4u /* CLOSE_RANGE_CLOEXEC */);
-    sigemptyset(&none);
-    sigprocmask(SIG_SETMASK, &none, NULL);
+    /* A pending request to stop takes effect here. A request to reload waits for the new process. */
+    sigemptyset(&blocked);
+    sigaddset(&blocked, SIGHUP);
+    sigprocmask(SIG_SETMASK, &blocked, NULL);
     if (crash.arguments[0] != NULL)
         execve("/proc/self/exe", crash.arguments, crash.variables);
 }

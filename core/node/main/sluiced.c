@@ -59,6 +59,8 @@ static int serve(struct node *node)
     close(fd);
     if (watched[1].revents != 0)
         return 1;
+    /* Blocked, so it stays pending: if a lambda has crashed, it ends the process instead of a restart. */
+    (void)kill(getpid(), SIGTERM);
     LOG_INFO("sluiced", "stopping");
     return 0;
 }
