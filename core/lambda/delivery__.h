@@ -61,6 +61,14 @@ void lambda__chain_pick(struct lambda__event *event);
 /* For an event that is about to run: reports a loop that branches, whose chains never get long. */
 void lambda__chain_sample(const struct lambda__event *event);
 
+/* unsent.c */
+/* A worker is done with the event for now. `unsent`: it has to be taken up again. */
+void lambda__unsent_note(struct lambda__event *event, bool unsent);
+/* The event's turn has come. True: it is QUEUED again, because its feed holds too many unsent effects. */
+bool lambda__unsent_withhold(struct lambda__event *event);
+/* Makes the withheld events ready that may run now. */
+void lambda__unsent_release(struct lambda_feed *feed);
+
 /* backfill.c */
 /* Adds the progress of the feed's backfill, if it has one, to the feed's entry in the status. */
 void lambda__backfill_show(const struct lambda_feed *feed, struct json_t *entry);

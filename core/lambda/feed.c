@@ -397,7 +397,8 @@ static struct lambda__event *before_run(struct lambda__event *event)
     return event;
 }
 
-struct lambda__event *lambda__pick(struct lambda_host *self)
+/* Takes the first ready event of the first lambda that may run. */
+static struct lambda__event *take_turn(struct lambda_host *self)
 {
     struct lambda *before = NULL;
     for (struct lambda *lambda = self->turn_first; lambda != NULL; before = lambda, lambda = lambda->turn_next) {
@@ -425,17 +426,29 @@ struct lambda__event *lambda__pick(struct lambda_host *self)
                 self->turn_first = lambda;
             self->turn_last = lambda;
         }
-        if (!event->sending)
-            event = before_run(event);
-        if (event->item.feed->peers != 0 || lambda->selects)
-            lambda__away_choose(event);
-        event->state = LAMBDA__HELD;
-        event->item.feed->held++;
-        lambda->running++;
-        self->held++;
         return event;
     }
     return NULL;
+}
+
+struct lambda__event *lambda__pick(struct lambda_host *self)
+{
+    struct lambda__event *event;
+    do
+        event = take_turn(self);
+    while (event != NULL && lambda__unsent_withhold(event));
+    if (event == NULL)
+        return NULL;
+    struct lambda *lambda = event->lambda;
+    if (!event->sending)
+        event = before_run(event);
+    if (event->item.feed->peers != 0 || lambda->selects)
+        lambda__away_choose(event);
+    event->state = LAMBDA__HELD;
+    event->item.feed->held++;
+    lambda->running++;
+    self->held++;
+    return event;
 }
 
 /* Takes a feed's events out of the list. */

@@ -288,10 +288,11 @@ struct lambda__event {
     uint64_t version, revision, time, object_time;
     struct run_origin origin;
     uint64_t due_ns;
-    uint64_t pause_ns;   /* before an effect is sent again */
-    uint64_t stalled_ns; /* since when it has been unable to go on; 0: it is not */
-    uint64_t entered_ns; /* when it began to wait for a batch */
-    uint64_t batch_end;  /* the number of the last event of the batch that it runs; 0: it runs alone */
+    uint64_t pause_ns;     /* before an effect is sent again */
+    uint64_t stalled_ns;   /* since when it has been unable to go on; 0: it is not */
+    uint64_t unsent_bytes; /* its part of the feed's */
+    uint64_t entered_ns;   /* when it began to wait for a batch */
+    uint64_t batch_end;    /* the number of the last event of the batch that it runs; 0: it runs alone */
     uint32_t operation;
     uint32_t hash; /* of the key */
     uint32_t attempts;
@@ -384,6 +385,8 @@ struct lambda_feed {
     unsigned held;                                  /* events in a worker's hands */
     unsigned abandoned;                             /* runs that were given up and have not returned */
     bool gated;                                     /* a former feed of the same lambda and shard still sends */
+    uint64_t unsent_bytes;                          /* of the outboxes that wait to be sent again */
+    bool withholds;                                 /* events may be QUEUED because of those, see unsent.c */
     bool stop_seen;
     bool last_tried;                     /* the report that a stopped feed is owed */
     uint64_t taken;                      /* highest revision that was offered */

@@ -342,6 +342,7 @@ static void settle(struct lambda_host *host, const struct lambda__run *run, enum
     feed->held--;
     event->lambda->running--;
     host->held--;
+    lambda__unsent_note(event, outcome == OUTCOME_UNSENT);
     if (outcome != OUTCOME_UNSENT)
         event->stalled_ns = 0;
     else if (event->stalled_ns == 0)
@@ -516,6 +517,7 @@ void lambda__run_work(struct lambda_host *host, struct lambda__run *run)
     if (!locked)
         pthread_mutex_lock(&host->lock);
     settle(host, run, outcome);
+    lambda__unsent_release(feed);
     bool room = lambda__feed_room(feed);
     uint64_t tag = feed->tag;
     lambda__feed_settle(feed);

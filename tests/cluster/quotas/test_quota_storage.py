@@ -11,7 +11,7 @@ from quota_kit import OVERHEAD, VALUE, put, put_json, quota, set_quota, wait_for
 # isort: split
 from gateway_tools import cli, gateway
 from large_kit import CHUNK, SIZE, append, begin, content
-from stream_kit import install, make_pool
+from stream_kit import install, lambda_status, make_pool
 
 import sluice
 
@@ -153,6 +153,34 @@ def test_a_lambda_waits_at_the_limit_and_loses_nothing(quota_store):
     wait_for_usage(http, "copies", 2000, 2)
     set_quota(http, "copies", objects=5)
     wait_for_usage(http, "copies", 5000, 5)
+
+
+INFLATE = """
+from sluice_lambda import on_prefix
+
+@on_prefix("seeds/")
+def inflate(event, context):
+    context.put("inflated/" + event.key, bytes(8 << 20))
+"""
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("order", ["key", "latest"])
+def test_a_lambda_at_the_limit_does_not_pile_up_its_results_in_memory(order):
+    events = 40
+    with Cluster(nodes=1, sluiced_options=("--lambda-workers", 2)) as cluster:
+        http = cluster.http()
+        cluster.wait_for(lambda: cluster.status()["level"] >= 4, 20, "the cluster level does not rise")
+        make_pool(cluster, "seeds", shards=1)
+        make_pool(cluster, "inflated", shards=1, kind="volatile")
+        set_quota(http, "inflated", bytes=0)
+        install(cluster, "inflate", INFLATE, order=order)
+        for number in range(events):
+            put(http, f"seeds/{number}")
+        cluster.wait_for(lambda: lambda_status(cluster, "inflate")["stalled"] > 0, 60, "the lambda does not stall")
+        assert lambda_status(cluster, "inflate")["runs"] < events / 2
+        set_quota(http, "inflated", objects=events)
+        wait_for_usage(http, "inflated", events * ((8 << 20) + OVERHEAD), events)
 
 
 @pytest.mark.deep
