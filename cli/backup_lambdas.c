@@ -130,12 +130,31 @@ static void take_file(struct backup_lambdas *self, const struct backup_view *vie
     note_needs(self, name, view);
 }
 
+/* Was the note left by a lambda that no longer has the name? `slash` ends the name in its key. */
+static bool is_former(const struct backup_lambdas *self, const struct backup_view *view, const char *slash)
+{
+    const char *name = view->key + strlen(PARKED_PREFIX);
+    const size_t rest = view->record.key_size - (size_t)(slash + 1 - view->key);
+    const json_t *lambda;
+    size_t i;
+    if (rest >= strlen(PARKED_FORMER) && memcmp(slash + 1, PARKED_FORMER, strlen(PARKED_FORMER)) == 0)
+        return true;
+    json_array_foreach(backup_lambdas_list(self, "lambdas"), i, lambda)
+    {
+        const char *other = backup_text(lambda, "name");
+        if ((ptrdiff_t)strlen(other) == slash - name && memcmp(other, name, strlen(other)) == 0)
+            return view->record.time <= backup_time(lambda, "registered_ns");
+    }
+    return true;
+}
+
 /* A note is named after the event's place in a shard's log, which the restored store will use again. */
 static void take_note(struct backup_lambdas *self, const struct backup_view *view)
 {
     struct bytes key = {0};
     const char *slash = memrchr(view->key, '/', view->record.key_size);
-    cli_must_status(bytes_printf(&key, "%.*s/restored.%llu.%08x", (int)(slash - view->key), view->key,
+    cli_must_status(bytes_printf(&key, "%.*s/%s%llu.%08x", (int)(slash - view->key), view->key,
+                                 is_former(self, view, slash) ? PARKED_FORMER : "restored.",
                                  (unsigned long long)view->record.time, crc32c(view->key, view->record.key_size)));
     put_bytes(self, self->parked, cli_text(&key), view);
     bytes_free(&key);

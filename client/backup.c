@@ -38,6 +38,7 @@ static json_t *version_json(const struct map *map, const struct map_lambda *lamb
                   (json_int_t)lambda->share, "signature", lambda->signature, "image", lambda->image, "canary", canary);
     if (lambda_options_write(&lambda->options, false, version) &&
         (lambda->permissions == NULL || json_object_set(version, "permissions", lambda->permissions) == 0) &&
+        json_object_set_new(version, "registered_ns", time_json(lambda->registered_ns)) == 0 &&
         (map->level < MAP_LEVEL_OPTIONS || json_object_set_new(version, "identity", time_json(lambda->identity)) == 0))
         return version;
     json_decref(version);

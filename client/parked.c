@@ -37,7 +37,10 @@ static bool replaying(const struct sluice_object *note, const struct map_lambda 
 /* Notes outlast their lambda, so an older one may be another team's. */
 static bool visible(const struct job *job, const struct sluice_object *note, const struct map_lambda *lambda)
 {
-    return job->grants == NULL || note->time_ns > lambda->registered_ns;
+    static const char former[] = "/" PARKED_FORMER;
+    const size_t at = strlen(PARKED_PREFIX) + strlen(lambda->name), size = sizeof(former) - 1;
+    bool restored_former = note->key_size >= at + size && memcmp(note->key + at, former, size) == 0;
+    return job->grants == NULL || (note->time_ns > lambda->registered_ns && !restored_former);
 }
 
 static json_t *event_json(const struct sluice_object *note, const struct map_lambda *lambda)

@@ -7,7 +7,9 @@
 #ifndef API_PARKED_H
 #define API_PARKED_H
 
-#define PARKED_PREFIX      "_sluice/parked/"
+#define PARKED_PREFIX "_sluice/parked/"
+/* Starts the last segment of a restored note that an earlier lambda of that name had left. Its time no longer tells. */
+#define PARKED_FORMER      "former."
 #define PARKED_TYPE        "application/json"
 #define PARKED_REPLAY_TYPE "application/vnd.sluice.replay+json"
 

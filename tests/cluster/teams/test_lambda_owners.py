@@ -230,6 +230,29 @@ def test_a_team_has_the_graphs_of_its_own_lambdas(teams):
 
 
 @pytest.mark.deep
+def test_restores_keep_the_parked_events_of_a_reused_name_apart(tmp_path):
+    def parked(caller, count):
+        status = caller.show_when("reused", lambda now: len(now.get("parked_events", ())) >= count)
+        return sorted(each["key"] for each in status["parked_events"])
+
+    with Teams() as source:
+        for team, other in ("b", "a"), ("a", "b"):
+            source["b"].call("DELETE", "/v1/lambdas/reused")
+            source[team].install("reused", config={"watch": f"{team}/poison/*", "into": f"{other}/"})
+            source.put(f"{team}/poison/x")
+            assert parked(source[team], 1) == [f"{team}/poison/x"]
+        assert source["root"].cli("backup", tmp_path / "0").returncode == 0
+    for generation in 0, 1:
+        with Teams() as target:
+            done = target["root"].cli("restore", tmp_path / str(generation))
+            assert done.returncode == 0, done.stderr
+            assert parked(target["root"], 2) == ["a/poison/x", "b/poison/x"]
+            assert parked(target["a"], 1) == ["a/poison/x"]
+            assert target["root"].cli("backup", tmp_path / str(generation + 1)).returncode == 0
+            assert target["a"].call("POST", "/v1/lambdas/reused/skip").json["events"] == 1
+
+
+@pytest.mark.deep
 def test_permissions_survive_backup_and_restore(tmp_path):
     narrow = {"owner": "a/", "read": ["a/in/"], "write": ["a/out/"]}
     with Teams() as source:
