@@ -17,6 +17,7 @@ extern "C" {
  * - Calls on lambdas and graphs treat those that the user does not own as missing. An upload gets permissions within
  *   the grants, and is FORBIDDEN if it asks for more or if its name has another owner.
  * - The list of pools and sluice_cluster leave out the pools that the user cannot read.
+ * - sluice_quota_put creates a quota only within the user's share of the cluster's quotas.
  *
  * No other call is affected: the caller still has to authorize reads, writes and changes of pools. INVALID if the text
  * is no JSON object or memory is out; the previous restriction stays then. */

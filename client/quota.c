@@ -229,6 +229,22 @@ static void was_put(struct ask *ask, const struct reply *reply)
         job__when_changed(&self->job, ask_nodes);
 }
 
+/* The shortest of the caller's admin prefixes above the quota; NULL: the caller has no restriction. */
+static const char *owner_of(const struct job *job)
+{
+    const char *owner = NULL;
+    const json_t *each;
+    size_t i;
+    json_array_foreach(json_object_get(job->grants, "admin"), i, each)
+    {
+        const char *prefix = json_string_value(each);
+        if (prefix != NULL && strncmp(job->name, prefix, strlen(prefix)) == 0 &&
+            (owner == NULL || strlen(prefix) < strlen(owner)))
+            owner = prefix;
+    }
+    return owner;
+}
+
 static void put_go(struct job *job)
 {
     struct quota_job *self = (struct quota_job *)job;
@@ -237,7 +253,8 @@ static void put_go(struct job *job)
             job__fail(job, SLUICE_CONFLICT, "quotas need cluster level 4; finish upgrading the nodes");
         return;
     }
-    json_t *document = json_pack("{s:s, s:s, s:{}}", "change", "quota_put", "prefix", job->name, "limits");
+    json_t *document = json_pack("{s:s, s:s, s:s*, s:{}}", "change", "quota_put", "prefix", job->name, "owner",
+                                 owner_of(job), "limits");
     if (!quota_limits_write(self->limits, json_object_get(document, "limits"))) {
         json_decref(document);
         document = NULL;

@@ -7,6 +7,29 @@
 #include "core/base/text.h"
 #include "protocol/quota.h"
 
+#define OWNED_MAX 32u /* quotas below the prefix of an admin, at which it can create no more */
+#define RESERVED  64u /* of QUOTAS_MAX, for admins of all keys */
+
+/* The admin of one prefix must not use up the quotas of the whole cluster. */
+static bool has_share(struct edit *edit, const char *owner)
+{
+    const struct map *map = edit->next;
+    size_t owned = 0;
+    for (size_t i = 0; i < map->quota_count; i++)
+        owned += strncmp(map->quotas[i].prefix, owner, strlen(owner)) == 0;
+    if (owned >= OWNED_MAX)
+        change__refuse(edit, SLUICE_CONFLICT,
+                       "the admin of a prefix can create at most %u quotas below it; remove one, or ask an admin of "
+                       "all keys",
+                       OWNED_MAX);
+    else if (map->quota_count >= QUOTAS_MAX - RESERVED)
+        change__refuse(edit, SLUICE_CONFLICT, "the cluster's last %u quotas are reserved for admins of all keys",
+                       RESERVED);
+    else
+        return true;
+    return false;
+}
+
 static enum sluice_status put_quota(struct edit *edit, const char *prefix)
 {
     struct map *map = edit->next;
@@ -22,6 +45,9 @@ static enum sluice_status put_quota(struct edit *edit, const char *prefix)
         memcpy(quota->limits, wanted.limits, sizeof(quota->limits));
         return SLUICE_OK;
     }
+    const char *owner = text_of(edit, "owner");
+    if (owner != NULL && !has_share(edit, owner))
+        return SLUICE_OK;
     if (map->quota_count >= QUOTAS_MAX) {
         change__refuse(edit, SLUICE_CONFLICT, "a cluster has at most %u quotas; remove one", QUOTAS_MAX);
         return SLUICE_OK;

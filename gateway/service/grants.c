@@ -28,7 +28,7 @@ bool grants_enter(struct service_call *call)
     const char *why;
     size_t count;
     grants_leave(call->service->client);
-    if (call->operation->scope != SCOPE_ANYWHERE)
+    if (call->operation->scope != SCOPE_ANYWHERE && call->operation->scope != SCOPE_PARENT)
         return true;
     if (auth_everything(call->subject, views ? AUTH_METRICS : AUTH_ADMIN, &why) == SLUICE_OK) {
         call->store.admin |= !views;
