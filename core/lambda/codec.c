@@ -5,7 +5,8 @@
 #include "core/lambda/permit__.h"
 
 /* The version in service, with a reference; NULL: `status` says why there is none. */
-static struct lambda *find(struct lambda_host *self, const char *name, enum sluice_status *status, const char **why)
+static struct lambda *find(struct lambda_host *self, const char *name, const struct lambda_coding *coding,
+                           enum sluice_status *status, const char **why)
 {
     pthread_mutex_lock(&self->lock);
     const struct lambda__slot *slot = lambda__slot_find(self, name);
@@ -16,7 +17,11 @@ static struct lambda *find(struct lambda_host *self, const char *name, enum slui
            : !slot->enabled ? "it is disabled"
            : lambda == NULL ? "this node is loading it"
                             : "this node can't load it; see its status";
-    if (lambda != NULL && lambda_active(lambda)) {
+    /* Before its state is told, since it may be another team's. */
+    if (lambda != NULL && !permissions_allow(lambda->permissions, coding->diff ? PERMISSION_READ : PERMISSION_WRITE,
+                                             coding->key.data, coding->key.size)) {
+        *why = "its permissions do not cover this key";
+    } else if (lambda != NULL && lambda_active(lambda)) {
         bool codes = false;
         for (size_t i = 0; i < lambda->wanted_count; i++)
             codes = codes || lambda->wanted[i].kind == MAP_WATCH_DELTAS;
@@ -34,16 +39,10 @@ enum sluice_status lambda_host_code(struct lambda_host *self, const char *name, 
     char error[LAMBDA__ERROR_BYTES];
     enum sluice_status status;
     const char *why;
-    struct lambda *lambda = find(self, name, &status, &why);
+    struct lambda *lambda = find(self, name, coding, &status, &why);
     if (lambda == NULL) {
         snprintf(words, words_size, "the delta codec %s: %s", name, why);
         return status;
-    }
-    if (!permissions_allow(lambda->permissions, coding->diff ? PERMISSION_READ : PERMISSION_WRITE, coding->key.data,
-                           coding->key.size)) {
-        snprintf(words, words_size, "the delta codec %s: its permissions do not cover this key", name);
-        lambda_unref(lambda);
-        return SLUICE_CONFLICT;
     }
     struct lambda__process *process = lambda__process_take(lambda, coding->stopped, error);
     status = SLUICE_UNAVAILABLE;

@@ -144,6 +144,10 @@ def test_a_codec_sees_only_the_keys_that_it_may_write(teams):
         answer = teams["root"].call("PATCH", f"/v1/objects/{area}/sums/x", b"+", Content_Type="application/vnd.sluice.delta")
         assert (answer.status, teams.get(f"{area}/sums/x")) == (status, value), answer.body
         assert status == 200 or "permissions do not cover" in answer.json["detail"]
+    teams["a"].install("no-codec", config={"watch": "a/none/*", "into": "a/none/"})
+    teams.pool("b/pried", deltas={"lambda": "no-codec"})
+    teams.put("b/pried/x")
+    assert "permissions do not cover" in teams["b"].call("PATCH", "/v1/objects/b/pried/x", b"+", Content_Type="application/vnd.sluice.delta").json["detail"]
 
 
 @pytest.mark.deep
