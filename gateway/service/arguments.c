@@ -63,7 +63,7 @@ static bool check_path(struct service_call *self, const struct parameter *parame
     if (parameter->type == PARAMETER_PREFIX && size - slash > KEY_BYTES_MAX)
         return service_refuse(self, SLUICE_INVALID, "a prefix is at most 1,024 bytes long, like a key");
     if (parameter->type == PARAMETER_POOL && error != NULL && !(slash && size == 1))
-        return service_refuse(self, SLUICE_INVALID, "a pool's prefix is spelled like a key: %s", error);
+        return service_refuse(self, SLUICE_INVALID, "the prefix of a pool or quota is spelled like a key: %s", error);
     if (parameter->type == PARAMETER_KEY && error != NULL)
         return service_refuse(self, SLUICE_INVALID, "the key is malformed: %s", error);
     return !slash || json_string_setn_nocheck(value, text + 1, size - 1) == 0 || service_no_memory(self);

@@ -394,7 +394,15 @@ enum sluice_status auth_prefix(const struct auth_subject *subject, enum auth_rol
     /* "farm/" lies within a grant for farm, "farm" does not: it would show farmland too. */
     if (size > 1 && prefix[size - 1] == '/')
         return below(subject, role, prefix, auth_internal(prefix, size) ? size : size - 1, true, why);
-    return below(subject, role, prefix, size, false, why);
+    const enum sluice_status status = below(subject, role, prefix, size, false, why);
+    const char *unused;
+    if (status == SLUICE_OK || auth_internal(prefix, size))
+        return status;
+    if (size > 0 && below(subject, role, prefix, size, true, &unused) == SLUICE_OK)
+        *why = "end the prefix with a slash: without one, it also matches keys outside this credential's prefix";
+    else if (size == 0 && subject->kind != AUTH_KIND_TICKET && holds_role(subject, role))
+        *why = "this token is not for all keys; name a prefix that it covers";
+    return status;
 }
 
 enum sluice_status auth_pool(const struct auth_subject *subject, enum auth_role role, const char *prefix, size_t size,

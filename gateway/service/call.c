@@ -106,7 +106,9 @@ bool service_authorize_target(struct service_call *self)
     if (scope == SCOPE_TARGET)
         return service_authorize(self, target->type, name, strlen(name));
     const char *slash = strrchr(name, '/');
-    return service_authorize(self, target->type, name, slash == NULL ? 0 : (size_t)(slash - name)) ||
+    bool allowed = service_authorize(self, target->type, name, slash == NULL ? 0 : (size_t)(slash - name));
+    audit_target(self, name, strlen(name), true); /* instead of its parent */
+    return allowed ||
            service_refuse(self, self->status, "this needs the %s role for a prefix above the one that is named",
                           auth_role_name(self->operation->role));
 }

@@ -332,10 +332,11 @@ static void on_line(void *arg, const struct sluice_watch_event *event)
 void watch_start_log(struct watcher *self, struct service_call *call, const char *lambda, uint32_t timeout_ms)
 {
     await_ready(self, timeout_ms);
+    audit_target(call, lambda, strlen(lambda), true);
     struct sluice_client *client = self->service->client;
     enum sluice_status status =
         grants_enter(call) ? sluice_lambda_log(client, lambda, on_line, self, &self->own) : call->status;
     grants_leave(client);
     if (status != SLUICE_OK)
-        end(self, status, NULL);
+        end(self, status, status == SLUICE_NOT_FOUND ? "there is no such lambda" : NULL);
 }

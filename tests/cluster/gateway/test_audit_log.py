@@ -67,6 +67,19 @@ def test_administration_and_denials_are_logged_on_both_transports(server, stubs)
     assert "logged/fine" not in server.audit.read_text()
 
 
+def test_a_line_names_the_quota_or_the_lambda_and_a_denial_its_remedy(server):
+    team = server.root.create("admin:named/")
+    team.call("DELETE", "/v1/quotas/named")
+    team.call("DELETE", "/v1/quotas/named/part")
+    wait_for_event(server.audit, event="denied", operation="deleteQuota", target="named")
+    wait_for_event(server.audit, event="admin", operation="deleteQuota", target="named/part")
+    assert team.call("GET", "/v1/lambdas/named-log/log").json["detail"] == "there is no such lambda"
+    wait_for_event(server.audit, operation="followLambdaLog", target="named-log")
+    for prefix, remedy in ("named", "end the prefix with a slash"), ("", "name a prefix"), ("name", "another prefix"):
+        refusal = team.call("GET", f"/v1/objects?prefix={prefix}")
+        assert refusal.status == 403 and remedy in refusal.json["detail"]
+
+
 def test_no_log_holds_a_secret_and_a_client_cannot_forge_a_line(server):
     made, browser = server.root.create("read:secret/"), Http(server.port)
     ticket = made.ticket(prefix="secret/")
