@@ -48,7 +48,7 @@ void lambda__upload(struct service_call *call)
     const char *text = service_text(call, "manifest");
     json_t *manifest = text != NULL ? service_object(call, "the manifest", text, strlen(text)) : NULL;
     char *name = NULL;
-    if ((text == NULL || manifest != NULL) && choose_name(call, manifest, &name)) {
+    if ((text == NULL || manifest != NULL) && choose_name(call, manifest, &name) && name != NULL) {
         audit_target(call, name, strlen(name), true);
         const struct sluice_lambda_upload upload = {.call = call->store,
                                                     .name = name,
