@@ -39,6 +39,7 @@ struct runs_feed {
     struct feed_fact *fact; /* NULL: the feed has never been fenced here */
     uint32_t target_count;
     struct runs_outbox *first, *last;
+    uint64_t outbox_count, outbox_bytes;
     UT_hash_handle hh;
 };
 
@@ -147,9 +148,20 @@ static enum sluice_status admit_checks(struct machine *self, const struct wire_r
 
 static bool outbox_fits(const struct runs *self, const struct wire_command *command, const struct wire_run *run)
 {
-    return run->outbox_size == 0 || run_event_revision(run_sequence_event(command->sequence)) <= run->settled + 1 ||
-           (HASH_COUNT(self->outboxes) < RUNS_OUTBOXES_MAX &&
-            self->outbox_bytes + run->outbox_size <= RUNS_OUTBOX_BYTES_MAX);
+    if (run->outbox_size == 0 || run_event_revision(run_sequence_event(command->sequence)) <= run->settled + 1)
+        return true;
+    const struct runs_feed *feed = feed_find(self, run->feed);
+    const uint64_t count = feed == NULL ? 0 : feed->outbox_count, bytes = feed == NULL ? 0 : feed->outbox_bytes;
+    if (bytes + run->outbox_size <= RUNS_SHARE_BYTES && self->share_bytes + run->outbox_size <= RUNS_RESERVE_BYTES)
+        return true;
+    return HASH_COUNT(self->outboxes) + count < RUNS_OUTBOXES_MAX &&
+           self->outbox_bytes + bytes + run->outbox_size <= RUNS_OUTBOX_BYTES_MAX;
+}
+
+bool machine_outbox_waits(const struct machine *self, const struct wire_command *command)
+{
+    const struct wire_run *run = wire_run_of(command);
+    return run != NULL && !outbox_fits(&self->runs, command, run) && !machine_answered(self, command);
 }
 
 enum sluice_status runs__admit(struct machine *self, const struct wire_command *command,
@@ -169,11 +181,24 @@ enum sluice_status runs__admit(struct machine *self, const struct wire_command *
 
 /* ---- Applying it ---- */
 
+static uint64_t share_of(uint64_t bytes)
+{
+    return bytes < RUNS_SHARE_BYTES ? bytes : RUNS_SHARE_BYTES;
+}
+
+static void feed_holds(struct runs *self, struct runs_feed *feed, uint64_t count, uint64_t bytes)
+{
+    self->share_bytes = self->share_bytes - share_of(feed->outbox_bytes) + share_of(bytes);
+    feed->outbox_count = count;
+    feed->outbox_bytes = bytes;
+}
+
 static enum sluice_status drop_first(struct runs *self, struct runs_feed *feed, struct runs_facts *facts)
 {
     struct runs_outbox *outbox = feed->first;
     enum sluice_status status = change_chunks(facts, outbox, false);
     feed->first = outbox->next;
+    feed_holds(self, feed, feed->outbox_count - 1, feed->outbox_bytes - outbox->name.size);
     self->outbox_bytes -= outbox->name.size;
     HASH_DEL(self->outboxes, outbox); // NOLINT(clang-analyzer-core.NullDereference): the table holds it
     buf_unref(outbox->owner);
@@ -207,6 +232,7 @@ static enum sluice_status feed_append(struct runs *self, struct runs_outbox *out
         return SLUICE_MEMORY;
     *(feed->first != NULL ? &feed->last->next : &feed->first) = outbox;
     feed->last = outbox;
+    feed_holds(self, feed, feed->outbox_count + 1, feed->outbox_bytes + outbox->name.size);
     return SLUICE_OK;
 }
 

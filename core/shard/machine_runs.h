@@ -6,9 +6,13 @@
 #include "core/shard/machine.h"
 #include "protocol/run.h"
 
-/* A shard refuses further outboxes (BUSY) beyond these, except from a feed's oldest unfinished revision. */
+/* The room that feeds share. A feed gets no more of it than it leaves free; further outboxes are refused (BUSY), except
+ * from its oldest unfinished revision. */
 #define RUNS_OUTBOXES_MAX     65536u
 #define RUNS_OUTBOX_BYTES_MAX (32u << 20) /* well below PEER_FACTS_BYTES_MAX */
+/* However full that room is, a feed may hold this much, as long as these shares together stay within the reserve. */
+#define RUNS_SHARE_BYTES   (256u << 10)
+#define RUNS_RESERVE_BYTES (16u << 20)
 /* After this time the feed of an outbox is presumed gone. */
 #define RUNS_OUTBOX_KEPT_NS (UINT64_C(30) * 86400 * 1000000000)
 
@@ -16,6 +20,7 @@ struct runs {
     struct runs_feed *feeds;      /* by ID */
     struct runs_outbox *outboxes; /* by revision, in log order */
     uint64_t outbox_bytes;
+    uint64_t share_bytes; /* of those, the first RUNS_SHARE_BYTES of each feed */
 };
 
 /* The facts that one entry changes here: an outbox can have more of them than `struct facts` holds. */
@@ -45,6 +50,8 @@ void runs__deinit(struct runs *self);
 /* Appends the wire_fenced that answers this WIRE_COMMAND_FENCE. */
 enum sluice_status machine_fenced(const struct machine *self, const struct wire_command *command,
                                   struct bytes *out) SLUICE_MUST_CHECK;
+/* Would the command be refused for want of room for its outbox, if it were applied now? */
+bool machine_outbox_waits(const struct machine *self, const struct wire_command *command);
 /* The outbox that the entry at `revision` left, borrowed; empty if it left none or that was dropped. */
 struct slice machine_outbox(const struct machine *self, uint64_t revision);
 

@@ -394,6 +394,8 @@ static const char *refusal(struct replica *self, const struct wire_header *heade
     *status = SLUICE_BUSY;
     if (machine_crowded(self->machine, command))
         return "the shard remembers as many answers to this writer as it may; nothing was applied, try again later";
+    if (machine_outbox_waits(self->machine, command)) /* or every replica would log it only to refuse it */
+        return "too many committed effects of lambdas have yet to be sent";
     if (!replica__takes_writes(self) || !host__write_room(self, header->body_size))
         return "as many writes are in flight as the shard takes; nothing was applied, try again";
     return NULL;

@@ -40,7 +40,8 @@ struct asked {
     uint64_t generation, settled, revision; /* of the event; 0: no commit */
     uint64_t number;                        /* the operation's if_version */
     uint32_t outbox_size;
-    bool checks; /* that the key "k" is at `version` */
+    uint32_t other; /* added to FEED */
+    bool checks;    /* that the key "k" is at `version` */
     uint64_t version;
 };
 
@@ -63,13 +64,13 @@ static struct buf *command_of(struct asked asked)
                                      .kind = (uint8_t)asked.kind,
                                      .operation_count = 1,
                                      .size = body->size,
-                                     .client = asked.revision != 0 ? FEED : 0,
+                                     .client = asked.revision != 0 ? FEED + asked.other : 0,
                                      .sequence = run_sequence(run_event(asked.revision, 0), 0)};
     *run = (struct wire_run){.size = (uint32_t)head,
                              .outbox_size = asked.outbox_size,
                              .flags = asked.revision != 0 ? WIRE_RUN_COMMITS : 0,
                              .check_count = asked.checks,
-                             .feed = FEED,
+                             .feed = FEED + asked.other,
                              .generation = asked.generation,
                              .settled = asked.settled};
     uint8_t *at = (uint8_t *)(run + 1);
@@ -190,5 +191,51 @@ Test(runs, a_shard_that_is_full_of_outboxes_still_takes_that_of_the_oldest_event
     asked.revision = 7;
     cr_assert_eq(apply(asked), SLUICE_BUSY);
     asked.revision = 5;
+    cr_assert_eq(apply(asked), SLUICE_OK);
+}
+
+static bool waits(struct asked asked)
+{
+    struct buf *body = command_of(asked);
+    bool result = machine_outbox_waits(machine, (const void *)body->data);
+    buf_unref(body);
+    return result;
+}
+
+Test(runs, a_feed_leaves_as_much_room_as_it_takes)
+{
+    struct asked asked = {.kind = WIRE_COMMAND_COMMIT, .revision = 2, .outbox_size = RUNS_OUTBOX_BYTES_MAX / 2};
+    cr_assert_not(waits(asked));
+    cr_assert_eq(apply(asked), SLUICE_OK);
+    cr_assert_not(waits(asked), "a retry gets its first answer");
+    reload();
+    asked.revision = 3;
+    asked.outbox_size = 8;
+    cr_assert(waits(asked));
+    cr_assert_eq(apply(asked), SLUICE_BUSY);
+    cr_assert_eq(apply((struct asked){.kind = WIRE_COMMAND_COMMIT, .other = 2, .revision = 2, .outbox_size = 4u << 20}),
+                 SLUICE_OK);
+    cr_assert_eq(apply((struct asked){.kind = WIRE_COMMAND_FENCE, .settled = 2}), SLUICE_OK);
+    asked.revision = 4;
+    cr_assert_eq(apply(asked), SLUICE_OK);
+}
+
+Test(runs, a_full_shard_gives_each_feed_its_share_until_the_reserve_is_used_up)
+{
+    struct asked asked = {.kind = WIRE_COMMAND_COMMIT, .revision = 1, .outbox_size = RUNS_OUTBOX_BYTES_MAX};
+    cr_assert_eq(apply(asked), SLUICE_OK);
+    for (uint32_t i = 1; i < RUNS_RESERVE_BYTES / RUNS_SHARE_BYTES; i++) {
+        asked =
+            (struct asked){.kind = WIRE_COMMAND_COMMIT, .other = 2 * i, .revision = 2, .outbox_size = RUNS_SHARE_BYTES};
+        cr_assert_eq(apply(asked), SLUICE_OK);
+        asked.revision = 3;
+        asked.outbox_size = 8;
+        cr_assert_eq(apply(asked), SLUICE_BUSY);
+    }
+    asked.other += 2;
+    cr_assert(waits(asked));
+    reload();
+    cr_assert_eq(apply(asked), SLUICE_BUSY);
+    cr_assert_eq(apply((struct asked){.kind = WIRE_COMMAND_FENCE, .other = 2, .settled = 2}), SLUICE_OK);
     cr_assert_eq(apply(asked), SLUICE_OK);
 }
