@@ -62,8 +62,12 @@ void lambda__chain_pick(struct lambda__event *event);
 void lambda__chain_sample(const struct lambda__event *event);
 
 /* unsent.c */
-/* A worker is done with the event for now. `unsent`: it has to be taken up again. */
-void lambda__unsent_note(struct lambda__event *event, bool unsent);
+/* A worker is done with the event for now. `unsent`: it has to be taken up again, because a write got `status`. */
+void lambda__unsent_note(struct lambda__event *event, bool unsent, enum sluice_status status);
+/* How long an event that was noted as unsent waits for its next attempt. */
+uint64_t lambda__unsent_pause(const struct lambda__event *event);
+/* The event has just left its feed. If it was blocked, or the oldest, blocked events try again early. */
+void lambda__unsent_leave(struct lambda__event *event);
 /* The event's turn has come. True: it is QUEUED again, because its feed holds too many unsent effects. */
 bool lambda__unsent_withhold(struct lambda__event *event);
 /* Makes the withheld events ready that may run now. */

@@ -308,6 +308,7 @@ struct lambda__event {
     uint16_t node;   /* is away there; 0: it is not */
     uint64_t ticket; /* by which the answer finds it */
     bool sending;    /* the callbacks have returned 0, or it is being parked; the outbox is what is left to do */
+    bool blocked;    /* its last attempt found no room in the store, see unsent.c */
     bool pooled;     /* its memory goes back to the host's, see event.c */
     enum lambda__event_state state;
     struct lambda__outbox outbox;
@@ -386,6 +387,7 @@ struct lambda_feed {
     unsigned abandoned;                             /* runs that were given up and have not returned */
     bool gated;                                     /* a former feed of the same lambda and shard still sends */
     uint64_t unsent_bytes;                          /* of the outboxes that wait to be sent again */
+    unsigned blocked;                               /* how many of its events are blocked */
     bool withholds;                                 /* events may be QUEUED because of those, see unsent.c */
     bool stop_seen;
     bool last_tried;                     /* the report that a stopped feed is owed */
@@ -740,10 +742,11 @@ struct sluice_context {
     struct lambda__outbox outbox;
     /* The latest version of a name of state, or version 0; valid until the next read. */
     int (*load_state)(struct sluice_context *self, const char *name, struct sluice_lambda_object *out);
-    bool reloads_state;     /* from the store, not from the node's cache */
-    bool repeats;           /* the run is discarded and repeated, as after a conflict */
-    bool timer_void;        /* its timer was changed after it had fired */
-    uint64_t timers_before; /* timers that were due before this time must run first */
+    bool reloads_state;         /* from the store, not from the node's cache */
+    enum sluice_status no_room; /* OK, or the quota or disk that stops the writes of its state's last run */
+    bool repeats;               /* the run is discarded and repeated, as after a conflict */
+    bool timer_void;            /* its timer was changed after it had fired */
+    uint64_t timers_before;     /* timers that were due before this time must run first */
     struct lambda__read {
         uint64_t key_hash, version;
     } reads[LAMBDA__READS]; /* round */

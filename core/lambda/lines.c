@@ -5,7 +5,7 @@
  */
 #include <string.h>
 
-#include "core/lambda/lambda__.h"
+#include "core/lambda/delivery__.h"
 
 enum lambda__order lambda__ordered(const struct map_lambda *map)
 {
@@ -129,6 +129,7 @@ void lambda__event_remove(struct lambda__event *event)
     event->behind = event->bucket_next = event->line_end = NULL;
     atomic_fetch_sub(&feed->queued_events, 1);
     atomic_fetch_sub(&feed->queued_bytes, event->value_size);
+    lambda__unsent_leave(event);
 }
 
 void lambda__event_replace(struct lambda__event *event, struct lambda__event *fresh)

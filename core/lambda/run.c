@@ -155,6 +155,7 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
     context->refused = false;
     context->error[0] = '\0';
     context->repeats = false;
+    context->no_room = SLUICE_OK;
     if (!value_load(context, event, &view.object))
         return false;
     struct lambda__timer fired;
@@ -334,15 +335,17 @@ static void note_sent(struct lambda__event *event, const struct lambda__sent *se
                  sluice_status_text(sent->status));
 }
 
-/* Under the lock. */
-static void settle(struct lambda_host *host, const struct lambda__run *run, enum lambda__outcome outcome)
+/* Under the lock. `status` is why a write is unsent. */
+static void settle(struct lambda_host *host, const struct lambda__run *run, enum lambda__outcome outcome,
+                   enum sluice_status status)
 {
     struct lambda__event *event = run->event;
     struct lambda_feed *feed = run->feed;
     feed->held--;
     event->lambda->running--;
     host->held--;
-    lambda__unsent_note(event, outcome == OUTCOME_UNSENT);
+    if (outcome != OUTCOME_DONE)
+        lambda__unsent_note(event, outcome == OUTCOME_UNSENT, status);
     if (outcome != OUTCOME_UNSENT)
         event->stalled_ns = 0;
     else if (event->stalled_ns == 0)
@@ -350,7 +353,7 @@ static void settle(struct lambda_host *host, const struct lambda__run *run, enum
     if (outcome == OUTCOME_DISCARD || (outcome != OUTCOME_DONE && atomic_load(&feed->stopped))) {
         lambda__event_discard(event);
     } else if (outcome == OUTCOME_UNSENT) {
-        lambda__wait(host, event, clock_monotonic_ns() + event->pause_ns);
+        lambda__wait(host, event, clock_monotonic_ns() + lambda__unsent_pause(event));
         return;
     } else if (outcome == OUTCOME_FAILED) {
         try_later(host, event);
@@ -410,6 +413,17 @@ static enum lambda__outcome run_nowhere(struct lambda_host *host, struct lambda_
     return OUTCOME_UNSENT;
 }
 
+/* Under the lock: the run has failed because its state is not readable yet. The event waits, and this was no try. */
+static enum lambda__outcome run_behind(struct lambda__event *event, enum sluice_status status)
+{
+    struct lambda_feed *feed = event->item.feed;
+    event->attempts--;
+    lambda__pause_longer(event);
+    snprintf(feed->stall, sizeof(feed->stall), "an effect of the run that last changed its state cannot be written: %s",
+             sluice_status_text(status));
+    return OUTCOME_UNSENT;
+}
+
 /* Under the lock. */
 static void note_took(struct lambda *lambda, uint64_t ns)
 {
@@ -461,6 +475,10 @@ static enum lambda__outcome run_callbacks(struct lambda_host *host, struct lambd
     event->sending = good;
     lambda->slot->statistics.crashes += crashed;
     *abandoned = !run_end(host, run);
+    /* A leader that has asked a selected node would ask again at once. */
+    if (!good && !crashed && !*abandoned && context->no_room != SLUICE_OK &&
+        !(run->feed->guest != NULL && lambda->selects))
+        return run_behind(event, context->no_room);
     return good ? OUTCOME_DONE : context->repeats && !crashed ? OUTCOME_CONFLICT : OUTCOME_FAILED;
 }
 
@@ -487,8 +505,10 @@ void lambda__run_work(struct lambda_host *host, struct lambda__run *run)
         return;
     }
     context.error[0] = '\0';
+    context.no_room = SLUICE_OK;
     if (run->listed)
         outcome = run_callbacks(host, run, &context, &abandoned);
+    enum sluice_status status = context.no_room;
     lambda__batch_unref(run->batch);
     if (feed->guest != NULL) {
         if (!locked)
@@ -513,10 +533,11 @@ void lambda__run_work(struct lambda_host *host, struct lambda__run *run)
         pthread_mutex_lock(&host->lock);
         locked = true;
         note_sent(event, &sent);
+        status = sent.status;
     }
     if (!locked)
         pthread_mutex_lock(&host->lock);
-    settle(host, run, outcome);
+    settle(host, run, outcome, status);
     lambda__unsent_release(feed);
     bool room = lambda__feed_room(feed);
     uint64_t tag = feed->tag;

@@ -445,3 +445,46 @@ Test(effects, carry_the_origin_of_their_event_and_a_stage_counts_how_long_it_too
     lambda_host_destroy(host);
     fake_destroy(fake);
 }
+
+static int put_one(const struct sluice_host *host, struct sluice_context *context, const struct sluice_event *event,
+                   void *closure)
+{
+    (void)event;
+    (void)closure;
+    return host->put(context, "out/a", "", 0, "text/plain");
+}
+
+/* The bound on attempts grows with the time that has passed, so a slow machine cannot break it. */
+Test(effects, of_those_at_a_quota_few_are_sent_again_and_all_follow_when_there_is_room)
+{
+    enum { EVENTS = 300 };
+    struct fake *fake = fake_create();
+    struct lambda_host_options options = fake_options(fake);
+    options.queue_events_max = EVENTS;
+    struct lambda *lambda;
+    struct lambda_host *host = host_with(fake, &options, put_one, NULL, &lambda);
+    struct lambda_feed *feed;
+    cr_assert_eq(lambda_feed_start(host, lambda, 3, 1, 1, 0, &feed), SLUICE_OK);
+    fake->failure = SLUICE_QUOTA_EXCEEDED;
+    atomic_store(&fake->unavailable, UINT32_MAX);
+    const uint64_t began = clock_monotonic_ns();
+    for (unsigned i = 1; i <= EVENTS; i++) {
+        char key[16];
+        snprintf(key, sizeof(key), "in/%u", i);
+        cr_assert(fake_offer(feed, key, i, 0, ""));
+    }
+    lambda_feed_passed(feed, EVENTS);
+    EVENTUALLY(fake_status(host, "probe", "runs") == EVENTS, "all have run");
+    usleep(500 * 1000);
+    const uint64_t attempts = UINT32_MAX - atomic_load(&fake->unavailable);
+    cr_assert_leq(attempts, EVENTS + 50 + 50 * (clock_monotonic_ns() - began) / NS_PER_S);
+
+    atomic_store(&fake->unavailable, 0);
+    EVENTUALLY(fake_cursor(fake, 3) == EVENTS, "they are woken: the last would wait for 30 s");
+    cr_assert_eq(fake_write_count(fake), (size_t)EVENTS);
+    cr_assert_eq(fake_status(host, "probe", "runs"), EVENTS);
+    lambda_feed_stop(feed);
+    lambda_unref(lambda);
+    lambda_host_destroy(host);
+    fake_destroy(fake);
+}
