@@ -1,23 +1,35 @@
 #!/usr/bin/env python3
 """Measures how much a team that ignores its quota slows another team, on one node with one gateway.
 
-    SLUICE_BUILD=build tests/bench/quotas.py [--seconds N] [--rounds N]
+    SLUICE_BUILD=build tests/bench/quotas.py [--lambdas] [--seconds N] [--rounds N]
 
 One team puts 1 KiB values over 4 connections. Its neighbour does the same over 64 connections, as fast as it gets
 responses, and ignores Retry-After. Each has a persistent pool. Ratios are medians over the rounds, each against the
 same round's run without a neighbour.
+
+With --lambdas, there are three nodes, and the neighbour has a lambda that writes 8 MiB per event into its full quota,
+with or without state. The team puts 300 objects, and waits until its own stateful lambda has copied them. Both keep their
+state in one shard, and each case has a new cluster.
+CPU time is that of all nodes, in the seconds before the team starts.
 """
 
 import argparse
 import json
+import os
 import pathlib
 import statistics
 import subprocess
 import sys
+import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("cluster", "cluster/quotas")]
 
 from harness import BUILD, Cluster
+from quota_kit import put, set_quota
+
+# isort: split
+from stall_kit import install_copier, stall
+from stream_kit import lambda_status, make_pool
 
 # The name of a case, the prefix that the team writes to, and its neighbour's.
 CASES = [
@@ -48,11 +60,51 @@ def measure(cluster: Cluster, prefix: str, neighbour: str | None, seconds: float
     return {**figures, "sent": other["rate"], "refused": other["failed"] / other["count"]}
 
 
+def cpu_seconds(cluster: Cluster) -> float:
+    stats = [pathlib.Path(f"/proc/{node.child.pid}/stat").read_text().rpartition(")")[2].split() for node in cluster.nodes.values()]
+    return sum(int(fields[11]) + int(fields[12]) for fields in stats) / os.sysconf("SC_CLK_TCK")
+
+
+def beside_lambda(stateful: bool | None, seconds: float) -> tuple[float, float]:
+    """Returns the cores that the nodes use while the team is idle, and the seconds that its work takes."""
+    with Cluster(nodes=3) as cluster:
+        http = cluster.http()
+        cluster.wait_for(lambda: cluster.status()["level"] >= 4, 20, "the cluster level does not rise")
+        for pool, shards in (("team", 1), ("seeds", 3), ("full", 1)):
+            make_pool(cluster, pool, shards=shards)
+        set_quota(http, "full", bytes=0)
+        if stateful is not None:
+            stall(cluster, 40, 8 << 20, "event.key" if stateful else None)
+        name = install_copier(cluster)
+        time.sleep(seconds)
+        before = cpu_seconds(cluster)
+        time.sleep(seconds)
+        cores = (cpu_seconds(cluster) - before) / seconds
+        began = time.monotonic()
+        for number in range(300):
+            put(http, f"team/in/{number}")
+        cluster.wait_for(lambda: lambda_status(cluster, name)["effects"] > 300, 300, "the team's lambda does not finish")
+        return cores, time.monotonic() - began
+
+
+def compare_lambdas(seconds: float, count: int) -> None:
+    cases = {"alone": None, "lambda at its quota": False, "stateful lambda at its quota": True}
+    rounds = [[beside_lambda(stateful, seconds) for stateful in cases.values()] for _ in range(count)]
+    print(f"{'':32} {'cores':>6} {'seconds':>8} {'ratio':>6}")
+    for at, name in enumerate(cases):
+        cores, took = (statistics.median(each[at][field] for each in rounds) for field in (0, 1))
+        print(f"{name:32} {cores:6.2f} {took:8.2f} {statistics.median(each[at][1] / each[0][1] for each in rounds):6.2f}")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seconds", type=float, default=2)
     parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--lambdas", action="store_true", help="the neighbour is a lambda at its quota")
     arguments = parser.parse_args()
+    if arguments.lambdas:
+        compare_lambdas(arguments.seconds, arguments.rounds)
+        return
     with Cluster(nodes=1) as cluster:
         documents: dict[str, object] = {f"pools/{name}": {"shards": 2} for name in ("team", "free", *QUOTAS)}
         for path, document in (documents | {f"quotas/{name}": limits for name, limits in QUOTAS.items()}).items():
