@@ -82,7 +82,7 @@ spec:
             {{- end }}
             - name: SLUICE_GATEWAY_DRAIN_TIMEOUT # the grace period, less 5 s of preStop and 2 s to exit
               value: {{ max 0 (sub (int .terminationGracePeriodSeconds) 7) }}s
-            {{- $own := list "SLUICE_GATEWAY_DRAIN_TIMEOUT" (ternary "SLUICE_GATEWAY_AUDIT_LOG" "" .auditLog) (ternary "SLUICE_GATEWAY_ACCESS_LOG" "" .accessLog) }}
+            {{- $own := list "SLUICE_GATEWAY_DRAIN_TIMEOUT" (and .auditLog "SLUICE_GATEWAY_AUDIT_LOG") (and .accessLog "SLUICE_GATEWAY_ACCESS_LOG") }}
             {{- include "sluice.extraEnv" (dict "own" $own "extra" .extraEnv "path" "gateway.extraEnv") | nindent 12 }}
           ports:
             - name: http
