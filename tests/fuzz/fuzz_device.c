@@ -1,24 +1,22 @@
-/* Any text as the value of --device: an error message, or devices that give the same text when they are written. */
-#include <inttypes.h>
-#include <stdio.h>
+/* Any text as the value of --device: an error message, or one device for each entry of the text. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "core/base/panic.h"
 #include "protocol/device.h"
+#include "protocol/size.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* The text after the device's entry. A budget may have leading zeros. */
+/* The text after the device's entry. */
 static const char *skip_entry(const char *text, const struct device *device)
 {
-    char budget[24];
+    uint64_t bytes = 0;
     size_t name_size = strnlen(device->name, DEVICE_NAME_BYTES);
     ASSERT(name_size < DEVICE_NAME_BYTES && strncmp(text, device->name, name_size) == 0 && text[name_size] == '=');
     text += name_size + 1;
-    text += strspn(text, "0");
-    size_t budget_size = (size_t)snprintf(budget, sizeof(budget), "%" PRIu64, device->budget_bytes);
-    ASSERT(strncmp(text, budget, budget_size) == 0);
+    size_t budget_size = strcspn(text, ",");
+    ASSERT(size_parse(text, budget_size, &bytes) && bytes == device->budget_bytes);
     return text + budget_size;
 }
 
