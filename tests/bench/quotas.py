@@ -3,11 +3,11 @@
 
     SLUICE_BUILD=build tests/bench/quotas.py [--lambdas] [--seconds N] [--rounds N]
 
-One team puts 1 KiB values over 4 connections. Its neighbour does the same over 64 connections, as fast as it gets
+One team puts 1 KiB values over 4 connections. Its neighbor does the same over 64 connections, as fast as it gets
 responses, and ignores Retry-After. Each has a persistent pool. Ratios are medians over the rounds, each against the
-same round's run without a neighbour.
+same round's run without a neighbor.
 
-With --lambdas, there are three nodes, and the neighbour has a lambda that writes 8 MiB per event into its full quota,
+With --lambdas, there are three nodes, and the neighbor has a lambda that writes 8 MiB per event into its full quota,
 with or without state. The team puts 300 objects, and waits until its own stateful lambda has copied them. Both keep their
 state in one shard, and each case has a new cluster.
 CPU time is that of all nodes, in the seconds before the team starts.
@@ -31,13 +31,13 @@ from quota_kit import put, set_quota
 from stall_kit import install_copier, stall
 from stream_kit import lambda_status, make_pool
 
-# The name of a case, the prefix that the team writes to, and its neighbour's.
+# The name of a case, the prefix that the team writes to, and its neighbor's.
 CASES = [
     ("alone", "team", None),
     ("alone, under a quota of its own", "metered", None),
-    ("neighbour without a quota", "team", "free"),
-    ("neighbour at --rate 100", "team", "paced"),
-    ("neighbour at its byte limit", "team", "full"),
+    ("neighbor without a quota", "team", "free"),
+    ("neighbor at --rate 100", "team", "paced"),
+    ("neighbor at its byte limit", "team", "full"),
 ]
 QUOTAS = {"metered": {"bytes": "1T", "objects": 10**9, "rate": 10**9}, "paced": {"rate": 100}, "full": {"bytes": "64K"}}
 
@@ -51,8 +51,8 @@ def result(load: subprocess.Popen[str]) -> dict[str, float]:
     return dict(json.loads(load.communicate()[0]))
 
 
-def measure(cluster: Cluster, prefix: str, neighbour: str | None, seconds: float) -> dict[str, float]:
-    noise = start(cluster, neighbour, 64, seconds + 0.2) if neighbour else None
+def measure(cluster: Cluster, prefix: str, neighbor: str | None, seconds: float) -> dict[str, float]:
+    noise = start(cluster, neighbor, 64, seconds + 0.2) if neighbor else None
     figures = result(start(cluster, prefix, 4, seconds))
     other = result(noise) if noise else {"rate": 0, "failed": 0, "count": 1}
     if figures["failed"]:
@@ -100,7 +100,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seconds", type=float, default=2)
     parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--lambdas", action="store_true", help="the neighbour is a lambda at its quota")
+    parser.add_argument("--lambdas", action="store_true", help="the neighbor is a lambda at its quota")
     arguments = parser.parse_args()
     if arguments.lambdas:
         compare_lambdas(arguments.seconds, arguments.rounds)
@@ -110,12 +110,12 @@ def main() -> None:
         for path, document in (documents | {f"quotas/{name}": limits for name, limits in QUOTAS.items()}).items():
             answer = cluster.http().call("PUT", f"/v1/{path}", json.dumps(document), Content_Type="application/json")
             assert answer.status == 200, answer.body
-        rounds = [[measure(cluster, prefix, neighbour, arguments.seconds) for _, prefix, neighbour in CASES] for _ in range(arguments.rounds)]
-    print(f"{'':32} {'puts/s':>8} {'ratio':>6} {'p99 ms':>7} {'ratio':>6}   neighbour's requests/s")
-    for at, (name, _, neighbour) in enumerate(CASES):
+        rounds = [[measure(cluster, prefix, neighbor, arguments.seconds) for _, prefix, neighbor in CASES] for _ in range(arguments.rounds)]
+    print(f"{'':32} {'puts/s':>8} {'ratio':>6} {'p99 ms':>7} {'ratio':>6}   neighbor's requests/s")
+    for at, (name, _, neighbor) in enumerate(CASES):
         median = {field: statistics.median(each[at][field] for each in rounds) for field in ("rate", "p99_us", "sent", "refused")}
         ratio = {field: statistics.median(each[at][field] / each[0][field] for each in rounds) for field in ("rate", "p99_us")}
-        noise = f"   {median['sent']:.0f}, {median['refused']:.0%} refused" if neighbour else ""
+        noise = f"   {median['sent']:.0f}, {median['refused']:.0%} refused" if neighbor else ""
         print(f"{name:32} {median['rate']:8.0f} {ratio['rate']:6.2f} {median['p99_us'] / 1000:7.2f} {ratio['p99_us']:6.2f}{noise}")
 
 
