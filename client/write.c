@@ -24,6 +24,7 @@ struct write_job {
     struct ask ask;
     struct list order; /* client->sequences */
     uint64_t sequence;
+    uint64_t former_digest;       /* see digest_as_before; 0: there is no other to try */
     struct wire_command *command; /* all of it, or up to the value that is sent out of its own buffer */
     size_t command_size;          /* of what lies in `command` */
     struct buf *value;
@@ -106,6 +107,14 @@ static bool is_volatile(const struct map *map, uint32_t shard_id)
 static void written(struct ask *ask, const struct reply *reply)
 {
     struct write_job *self = ask->owner;
+    /* A shard applies nothing on a mismatch, and does not remember it. */
+    if (reply->status == SLUICE_IDEMPOTENCY_MISMATCH && self->former_digest != 0) {
+        self->command->request_digest = self->former_digest;
+        self->former_digest = 0;
+        ask->renews_deadline = true;
+        ask__start(ask);
+        return;
+    }
     struct sluice_answer answer = {
         .status = reply->status,
         .detail = reply->detail,
@@ -339,9 +348,12 @@ static bool digest_labels(EVP_MD_CTX *context, const struct sluice_operation *op
             digest_field(context, labels.text, labels.size));
 }
 
-/* REST fills in a content type and the first epoch where other clients leave them out. Both spellings count as one
- * request, so that it can be retried over another transport. */
-static bool digest_request(EVP_MD_CTX *context, const struct sluice_write *request)
+static bool is_untyped(const struct sluice_operation *operation)
+{
+    return operation->kind == SLUICE_PUT && operation->content_type_size == 0;
+}
+
+static bool digest_operations(EVP_MD_CTX *context, const struct sluice_write *request, bool fill_in)
 {
     static const char untyped[] = "application/octet-stream";
     bool good = digest_field(context, &request->ack_delivered, sizeof(request->ack_delivered));
@@ -349,7 +361,7 @@ static bool digest_request(EVP_MD_CTX *context, const struct sluice_write *reque
         const struct sluice_operation *operation = &request->operations[i];
         uint8_t flags = operation_flags(operation), codec = (uint8_t)operation->codec;
         const uint64_t numbers[3] = {operation->if_match ? operation->if_version : 0,
-                                     operation->if_match ? MAX(operation->if_epoch, 1) : 0,
+                                     operation->if_match ? MAX(operation->if_epoch, fill_in ? 1u : 0u) : 0,
                                      operation->has_object_time ? operation->object_time_ns : 0};
         /* A repeated put of a large value is another upload, so only the descriptor's size and checksum count. */
         size_t id_size =
@@ -357,13 +369,36 @@ static bool digest_request(EVP_MD_CTX *context, const struct sluice_write *reque
         good = digest_field(context, &flags, sizeof(flags)) &&
                (operation->kind != SLUICE_PATCH || digest_field(context, &codec, sizeof(codec))) &&
                digest_field(context, numbers, sizeof(numbers)) &&
-               (operation->kind == SLUICE_PUT && operation->content_type_size == 0
+               (fill_in && is_untyped(operation)
                     ? digest_field(context, untyped, sizeof(untyped) - 1)
                     : digest_field(context, operation->content_type, operation->content_type_size - id_size)) &&
                digest_field(context, operation_data(operation), operation->data_size) &&
                digest_labels(context, operation);
     }
     return good;
+}
+
+/* REST fills in a content type and the first epoch where other clients leave them out. Both spellings count as one
+ * request, so that it can be retried over another transport. */
+static bool digest_request(EVP_MD_CTX *context, const struct sluice_write *request)
+{
+    return digest_operations(context, request, true);
+}
+
+/* The previous release filled in nothing, and may have sent the first attempt. */
+static bool digest_as_before(EVP_MD_CTX *context, const struct sluice_write *request)
+{
+    return digest_operations(context, request, false);
+}
+
+static bool leaves_out(const struct sluice_write *request)
+{
+    for (size_t i = 0; i < request->operation_count; i++) {
+        const struct sluice_operation *operation = &request->operations[i];
+        if (is_untyped(operation) || (operation->if_match && operation->if_epoch == 0))
+            return true;
+    }
+    return false;
 }
 
 static bool digest(const struct sluice_write *request,
@@ -658,7 +693,9 @@ static void write_start(struct write_job *self, const struct sluice_write *reque
     self->keyed = request->idempotency_key != NULL;
     self->into = request->into;
     if (self->keyed && (!digest(request, digest_name, command->idempotency, sizeof(command->idempotency)) ||
-                        !digest(request, digest_request, &command->request_digest, sizeof(command->request_digest)))) {
+                        !digest(request, digest_request, &command->request_digest, sizeof(command->request_digest)) ||
+                        (leaves_out(request) &&
+                         !digest(request, digest_as_before, &self->former_digest, sizeof(self->former_digest))))) {
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the write; nothing was applied");
         return;
     }
