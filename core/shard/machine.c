@@ -229,6 +229,10 @@ static enum sluice_status apply_write(struct machine *self, const struct entry *
                                       struct facts *facts, struct machine_outcome *outcome)
 {
     bool of_run = wire_run_of(command) != NULL;
+    /* Before the replay: all runs of an event share one identity, so a deposed leader would take the commit of its
+     * successor's run for that of its own. */
+    if (of_run && runs__fenced_off(self, command, outcome))
+        return SLUICE_OK;
     if (answers__replay(self, command, outcome))
         return SLUICE_OK;
     enum sluice_status replayed = idempotency__replay(self, command, outcome);

@@ -164,16 +164,28 @@ bool machine_outbox_waits(const struct machine *self, const struct wire_command 
     return run != NULL && !outbox_fits(&self->runs, command, run) && !machine_answered(self, command);
 }
 
+/* A plain effect belongs to a run that has committed, or that is deterministic: anybody may send it. */
+static bool is_plain_effect(const struct wire_command *command, const struct wire_run *run)
+{
+    return command->kind == WIRE_COMMAND_WRITE && (run->flags & WIRE_RUN_COMMITS) == 0;
+}
+
+bool runs__fenced_off(const struct machine *self, const struct wire_command *command, struct machine_outcome *outcome)
+{
+    const struct wire_run *run = wire_run_of(command);
+    const struct runs_feed *feed = is_plain_effect(command, run) ? NULL : feed_find(&self->runs, run->feed);
+    if (feed == NULL || feed->fact == NULL || run->generation >= feed->fact->generation)
+        return false;
+    (void)refuse(outcome, SLUICE_EPOCH_LOST, "a later leader runs this lambda's events");
+    return true;
+}
+
 enum sluice_status runs__admit(struct machine *self, const struct wire_command *command,
                                struct machine_outcome *outcome)
 {
     const struct wire_run *run = wire_run_of(command);
-    /* A plain effect belongs to a run that has committed, or that is deterministic: anybody may send it. */
-    if (command->kind == WIRE_COMMAND_WRITE && (run->flags & WIRE_RUN_COMMITS) == 0)
+    if (is_plain_effect(command, run))
         return SLUICE_OK;
-    const struct runs_feed *feed = feed_find(&self->runs, run->feed);
-    if (feed != NULL && feed->fact != NULL && run->generation < feed->fact->generation)
-        return refuse(outcome, SLUICE_EPOCH_LOST, "a later leader runs this lambda's events");
     if (!outbox_fits(&self->runs, command, run))
         return refuse(outcome, SLUICE_BUSY, "too many committed effects of lambdas have yet to be sent");
     return admit_checks(self, run, outcome);

@@ -50,6 +50,8 @@ void runs__deinit(struct runs *self);
 /* Appends the wire_fenced that answers this WIRE_COMMAND_FENCE. */
 enum sluice_status machine_fenced(const struct machine *self, const struct wire_command *command,
                                   struct bytes *out) SLUICE_MUST_CHECK;
+/* True, with `outcome`: the command is of a generation that a later one has fenced off. */
+bool runs__fenced_off(const struct machine *self, const struct wire_command *command, struct machine_outcome *outcome);
 /* Would the command be refused for want of room for its outbox, if it were applied now? */
 bool machine_outbox_waits(const struct machine *self, const struct wire_command *command);
 /* The outbox that the entry at `revision` left, borrowed; empty if it left none or that was dropped. */

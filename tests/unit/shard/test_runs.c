@@ -139,6 +139,17 @@ Test(runs, a_fence_refuses_the_commits_and_cursors_of_earlier_generations)
     cr_assert_eq(apply((struct asked){.kind = WIRE_COMMAND_WRITE, .generation = 6, .revision = 8}), SLUICE_OK);
 }
 
+Test(runs, a_deposed_leader_does_not_take_the_commit_of_its_successor_for_its_own)
+{
+    struct asked commit = {.kind = WIRE_COMMAND_WRITE, .generation = 6, .revision = 8, .outbox_size = 9};
+    cr_assert_eq(apply((struct asked){.kind = WIRE_COMMAND_FENCE, .generation = 6}), SLUICE_OK);
+    cr_assert_eq(apply(commit), SLUICE_OK);
+    commit.generation = 5;
+    cr_assert_eq(apply(commit), SLUICE_EPOCH_LOST);
+    commit.generation = 6;
+    cr_assert_eq(apply(commit), SLUICE_OK);
+}
+
 Test(runs, a_failed_check_leaves_nothing_so_that_the_next_run_can_commit)
 {
     struct asked asked = {.kind = WIRE_COMMAND_WRITE, .revision = 1, .checks = true, .outbox_size = 9};
