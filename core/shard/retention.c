@@ -69,6 +69,14 @@ static uint64_t dropped_before(const struct replica *self)
     return state.rule_count > 0 && state.rules[0].keep == 1 ? state.rules[0].time : 0;
 }
 
+/* Has no cutoff reached a superseded version yet? The first stored sample is that of the first such version until the
+ * samples are thinned out, which leaves more than half of their maximum, or a first one that the cutoff has passed. */
+static bool keeps_all_superseded(const struct replica *self, const struct machine_sample *kept, uint32_t count)
+{
+    uint64_t cutoff = dropped_before(self);
+    return count > 0 && (cutoff == 0 || (count <= MACHINE_SAMPLES_MAX / 2 && cutoff < kept[0].time));
+}
+
 void retain__count_anew(struct replica *self)
 {
     struct host__retain *retain = self->retain;
@@ -81,8 +89,8 @@ void retain__count_anew(struct replica *self)
     retain->share = budget__share(self);
     uint32_t kept_count = machine_samples(self->machine, &kept);
     retain->sample_count = 0;
-    /* Bytes count from the first sample on. If no history has gone yet, those before it are still there too. */
-    if (kept_count > 0 && !self->memory_only && dropped_before(self) == 0)
+    /* Bytes count from the first sample on, unless those before it are still there too. */
+    if (!self->memory_only && keeps_all_superseded(self, kept, kept_count))
         retain->samples[retain->sample_count++] = (struct sample){0};
     for (uint32_t i = 0; i < kept_count; i++)
         retain->samples[retain->sample_count++] = (struct sample){.time = kept[i].time, .bytes = kept[i].bytes};

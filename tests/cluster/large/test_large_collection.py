@@ -114,3 +114,18 @@ def test_a_restart_does_not_forget_the_size_of_a_superseded_object():
         cluster.nodes[1].command += ["--history-ms-min", "100"]
         hurry(cluster)
         cluster.wait_for(lambda: client.call("HEAD", "/v1/objects/sized/large?version=1").status == 410, 30, "the version stays")
+
+
+def test_a_restart_within_the_minimum_history_does_not_keep_an_evicted_object():
+    with Cluster(nodes=1, sluiced_options=("--history-ms-min", 16_000)) as cluster:
+        client = cluster.http()
+        pool(cluster, "full", max_bytes="1MB")
+        put(cluster, "full/a")
+        assert client.put("full/b", b"small").status == 201
+        cluster.wait_for(lambda: client.call("HEAD", "/v1/objects/full/a").status == 404, 30, "the object is not evicted")
+        # Retention now has a cutoff, which the minimum history holds before the eviction.
+        cluster.wait_for(lambda: client.call("GET", "/v1/objects?prefix=full/&at=1").status == 410, 30, "retention does not start")
+        cluster.nodes[1].command += ["--history-ms-min", "100"]
+        hurry(cluster)
+        cluster.wait_for(lambda: client.call("HEAD", "/v1/objects/full/a?version=1").status == 410, 30, "the version stays")
+        cluster.wait_for(lambda: stored(cluster) == [], 60, "chunks are left")
