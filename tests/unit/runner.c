@@ -34,6 +34,14 @@ const char *__tsan_default_options(void)
     return "halt_on_error=1:second_deadlock_stack=1";
 }
 
+/* GCC 12's AddressSanitizer guesses the bounds of a loaded library's thread-local storage from its address. When the
+ * guess is wrong, the leak check crashes. */
+const char *__asan_default_options(void);
+const char *__asan_default_options(void)
+{
+    return "intercept_tls_get_addr=0";
+}
+
 /* RocksDB is not instrumented: its atomics order what the sanitizer then takes for races within it. */
 const char *__tsan_default_suppressions(void);
 const char *__tsan_default_suppressions(void)
