@@ -585,6 +585,63 @@ paths:
         "504": {$ref: "#/components/responses/Deadline"}
         "507": {$ref: "#/components/responses/StorageFull"}
 
+  /v1/reservations/{key}:
+    parameters:
+      - $ref: "#/components/parameters/Key"
+      - {name: holder, in: query, required: true, description: An ID that the client chooses; use a random one., schema: {type: string, pattern: "^[A-Za-z0-9]{1,64}$"}}
+      - $ref: "#/components/parameters/Timeout"
+    put:
+      tags: [objects]
+      operationId: putReservation
+      summary: Reserves a key for a holder, or renews that holder's reservation.
+      description: >-
+        A reservation is advisory: it says nothing about the object and blocks no write. Returns 409 if another holder
+        has the key, and 429 if there are too many reservations. Needs the write role for the key, and cluster level 4.
+      parameters:
+        - {name: seconds, in: query, description: "How long the reservation lasts, in cluster time.", schema: {type: integer, minimum: 1, maximum: 300, default: 30}}
+      responses:
+        "200":
+          description: The holder has the key.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [expires_ns]
+                properties:
+                  expires_ns: {$ref: "#/components/schemas/Nanoseconds"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+        "507": {$ref: "#/components/responses/StorageFull"}
+    delete:
+      tags: [objects]
+      operationId: deleteReservation
+      summary: Ends a holder's reservation of a key.
+      description: Never ends another holder's reservation. Needs the write role for the key, and cluster level 4.
+      responses:
+        "200":
+          description: The holder does not have the key any more.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [released]
+                properties:
+                  released: {type: boolean, description: False if the holder did not have the key; nothing was written then.}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+        "507": {$ref: "#/components/responses/StorageFull"}
+
   /v1/history:
     get:
       tags: [objects]

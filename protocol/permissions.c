@@ -6,6 +6,7 @@
 
 #include "protocol/graph.h"
 #include "protocol/map__.h"
+#include "protocol/reservation.h"
 #include "protocol/wire.h"
 
 /* --- Reading --- */
@@ -170,6 +171,8 @@ bool permissions_allow_pool(const json_t *self, const char *pool, bool partly)
 
 bool permissions_reach_pool(const struct map_lambda *lambda, const char *pool)
 {
+    if (strcmp(pool, RESERVATION_POOL) == 0)
+        return false;
     return pool[0] == '\0' || strcmp(pool, "_sluice") == 0 || wire_key_internal(pool, strlen(pool)) ||
            permissions_allow_pool(lambda->permissions, pool, true) ||
            (lambda->canary != NULL && permissions_allow_pool(lambda->canary->permissions, pool, true));

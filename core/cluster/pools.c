@@ -310,6 +310,8 @@ static enum sluice_status pool_again(struct edit *edit, struct map_pool *pool, c
 /* The pools that may lie below _sluice/. Each keeps in one shard what must change together. */
 static bool is_internal_pool(const struct map *map, const char *prefix, const struct policy *policy)
 {
+    if (strcmp(prefix, RESERVATION_POOL) == 0)
+        return map->level >= RESERVATION_LEVEL && policy->kind == MAP_POOL_VOLATILE && policy->retention.count == 1;
     if (map->level < RUN_LEVEL || policy->kind != MAP_POOL_PERSISTENT)
         return false;
     if (strcmp(prefix, WHEELS_POOL) == 0)

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/shard/host__.h"
+#include "protocol/reservation.h"
 
 #define TELL_EVERY_NS NS_PER_S
 #define TELL_SHARE    64u /* a change by this part of the budget is reported at once */
@@ -121,6 +122,15 @@ static bool adds_values(const struct wire_command *command)
     return false;
 }
 
+static bool is_reservation(const struct wire_command *command)
+{
+    const size_t size = strlen(RESERVATION_PREFIX);
+    struct wire_operation_view view;
+    size_t offset = 0;
+    return wire_operation_next(command, &offset, &view) && view.operation->key_size > size &&
+           memcmp(view.key, RESERVATION_PREFIX, size) == 0;
+}
+
 /* Will retention free a good part of the budget soon? Also makes it look at once. */
 static bool history_makes_room(struct host *self, const struct peer_memory *memory)
 {
@@ -145,6 +155,9 @@ enum sluice_status budget__admit(struct replica *self, const struct wire_command
     /* Deletes are how a client makes room, and a retry must get its first response. */
     if (memory.bytes + in_flight <= memory.bytes_max + memory.bytes_max / SLACK_SHARE &&
         (!adds_values(command) || machine_answered(self->machine, command)))
+        return SLUICE_OK;
+    /* A full budget must not stop the creation of files in persistent pools. Half of the slack remains for deletes. */
+    if (after + in_flight <= memory.bytes_max + memory.bytes_max / SLACK_SHARE / 2 && is_reservation(command))
         return SLUICE_OK;
     return after <= memory.bytes_max || history_makes_room(self->host, &memory) ? SLUICE_BUSY : SLUICE_STORAGE_FULL;
 }

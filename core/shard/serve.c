@@ -587,6 +587,11 @@ void serve__message(struct host *self, void *link, const struct wire_header *hea
         serve_map_change(replica, link, header, body);
         break;
     case WIRE_GET:
+        /* Reservations expire by the time in the response, and an idle node's clock stands still. */
+        if ((header->flags & WIRE_FLAG_ADMIN) != 0)
+            (void)hlc_now(&self->clock, host__turn_wall(self));
+        read__serve(replica, link, header, body);
+        break;
     case WIRE_LIST:
     case WIRE_HISTORY:
     case WIRE_TIME:

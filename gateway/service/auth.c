@@ -9,6 +9,7 @@
 #include "core/base/reload.h"
 #include "core/base/text.h"
 #include "gateway/service/auth__.h"
+#include "protocol/reservation.h"
 
 #define INTERNAL_PREFIX "_sluice/"
 #define ONLY_METRICS    "this token may only read the metrics"
@@ -383,6 +384,10 @@ enum sluice_status auth_key(const struct auth_subject *subject, enum auth_role r
     /* Otherwise an administrator could revive a revoked token, or extend its own. */
     if (role > AUTH_READ && has_prefix(key, size, TOKEN_KEY_PREFIX)) {
         *why = "keys below " TOKEN_KEY_PREFIX " cannot be written; use /v1/tokens";
+        return SLUICE_FORBIDDEN;
+    }
+    if (role > AUTH_READ && has_prefix(key, size, RESERVATION_PREFIX)) {
+        *why = "keys below " RESERVATION_PREFIX " cannot be written; use /v1/reservations";
         return SLUICE_FORBIDDEN;
     }
     return below(subject, role, key, size, false, why);

@@ -12,6 +12,9 @@
 void removal__delete_prefix(struct service_call *call);
 void removal__purge(struct service_call *call);
 
+void reservation__put(struct service_call *call);
+void reservation__delete(struct service_call *call);
+
 void upload__create(struct service_call *call);
 void upload__get(struct service_call *call);
 void upload__add_chunk(struct service_call *call);

@@ -5,6 +5,7 @@
 
 #include "api/sluice_large.h"
 #include "api/sluice_removal.h"
+#include "api/sluice_reservation.h"
 #include "gateway/service/handlers__.h"
 #include "gateway/service/quotas.h"
 
@@ -35,6 +36,7 @@
 #define UPLOAD     {QUERY("upload", TEXT), .required = true, .hint = "the ID that POST /v1/uploads/KEY returned"}
 #define OFFSET     {QUERY("offset", NUMBER), RANGE(0, SLUICE_LARGE_BYTES_MAX)}
 #define PARKED     NAME, {QUERY("key", KEY)}, {QUERY("version", NUMBER), RANGE(1, INT64_MAX)}
+#define HOLDER     {QUERY("holder", TEXT), .required = true, .hint = "1 to 64 letters and digits of your choice"}
 #define TOKEN      {PATH("id", NAME)}
 #define EXPIRY     {MEMBER("expires_in", TEXT)}, {MEMBER("expires_at", TIME)}
 #define ADDRESSES  {MEMBER("addresses", TEXTS)}
@@ -92,6 +94,13 @@ const struct operation operation_table[] = {
                          {QUERY("dry_run", FLAG)})},
     {"purgeObject", "POST", "/v1/purge/{key}", "/sluice.v1.Store/Purge",
      .role = AUTH_ADMIN, .scope = SCOPE_TARGET, .run = removal__purge, .parameters = TAKES(KEY)},
+
+    /* Reservations */
+    {"putReservation", "PUT", "/v1/reservations/{key}", "/sluice.v1.Reservations/Put",
+     .role = AUTH_WRITE, .scope = SCOPE_TARGET, .run = reservation__put,
+     .parameters = TAKES(KEY, HOLDER, {QUERY("seconds", NUMBER), RANGE(1, SLUICE_RESERVATION_SECONDS_MAX)})},
+    {"deleteReservation", "DELETE", "/v1/reservations/{key}", "/sluice.v1.Reservations/Delete",
+     .role = AUTH_WRITE, .scope = SCOPE_TARGET, .run = reservation__delete, .parameters = TAKES(KEY, HOLDER)},
 
     /* Resumable uploads */
     {"getUpload", "GET", "/v1/uploads/{key}", "/sluice.v1.Uploads/Get",

@@ -395,6 +395,14 @@ def removal(port):
     call(port, "POST", "/v1/purge/old/bell/a", 405)
 
 
+def reservations(port):
+    call(port, "PUT", "/v1/reservations/new/a?holder=one", 200)
+    call(port, "PUT", "/v1/reservations/new/a?holder=two&seconds=1", 409)
+    call(port, "DELETE", "/v1/reservations/new/a?holder=one", 200)
+    for method in "PUT", "DELETE":
+        call(port, method, "/v1/reservations/new/a", 400)
+
+
 def holds(port):
     call(port, "PUT", "/v1/holds/audit", 200, b"{}", JSON)
     call(port, "GET", "/v1/holds", 200)
@@ -718,7 +726,7 @@ def missing():
 
 def main():
     with Cluster(nodes=1) as cluster:
-        for part in (objects, patches, sensors, many, backups, uploads, pools, triggers, holds, removal, keys, lambdas, graphs, members, service, quotas, long_targets):
+        for part in (objects, patches, sensors, many, backups, uploads, pools, triggers, holds, removal, reservations, keys, lambdas, graphs, members, service, quotas, long_targets):
             part(cluster.http_port)
         with guarded(cluster) as port:
             refusals(port, cluster.http_port)
