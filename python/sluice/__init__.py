@@ -3,6 +3,7 @@
 import importlib
 from typing import TYPE_CHECKING
 
+from . import _register
 from ._align import Aligned, align
 from ._errors import (
     Busy,
@@ -36,6 +37,8 @@ __all__ = [
     "QuotaExceeded", "Row", "Snapshot", "StorageFull", "Tensor", "TooLarge", "Unauthenticated", "Unavailable",
     "Unprocessable", "Watch", "align", "decode", "encode",
 ]
+
+_register.with_fsspec()
 
 if TYPE_CHECKING:
     from ._async import AsyncClient, AsyncWatch
