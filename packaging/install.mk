@@ -3,6 +3,8 @@
 PREFIX ?= /usr/local
 LIBDIR ?= $(PREFIX)/lib
 SYSCONFDIR ?= $(if $(filter /usr /usr/,$(PREFIX)),/etc,$(PREFIX)/etc)
+# Where Debian's Python looks for packages below /usr, /usr/local and ~/.local.
+PYTHONDIR ?= $(PREFIX)/lib/$(if $(filter /usr /usr/,$(PREFIX)),python3,$(python))/$(if $(filter /usr /usr/ /usr/local /usr/local/,$(PREFIX)),dist,site)-packages
 # Runs the programs of a cross build, whose --help becomes the manual pages.
 EMULATOR ?=
 
@@ -56,10 +58,13 @@ configurations := sluiced.conf gateway.env
 example_files := $(filter-out lambdas/python/%,$(wildcard lambdas/*.md lambdas/*/*.* lambdas/*/*/*.*)) \
                  $(filter-out %.pyc,$(wildcard examples/*.* examples/*/*.* examples/*/*/*.*))
 documents := README.md openapi.yaml $(public_headers) $(wildcard CONTRIBUTING.md deploy/*.md docs/*.* docs/*/*.* api/proto/*.proto)
+python_files := $(patsubst python/%,%,$(wildcard $(foreach f,*.py *.pyi py.typed,python/sluice*/$(f) python/sluice/*/$(f))))
+python_metadata := sluice_store-$(version).dist-info
+remove_python = rm -rf $(call to,$(PYTHONDIR))/sluice $(call to,$(PYTHONDIR))/sluice_lambda $(call to,$(PYTHONDIR))/sluice_store-*.dist-info
 # $(call fill,TEMPLATE,TARGET)
 fill = sed -e 's|@PREFIX@|$(PREFIX)|g; s|@LIBDIR@|$(LIBDIR)|g; s|@SYSCONFDIR@|$(SYSCONFDIR)|g; s|@VERSION@|$(version)|g' \
        $(1) | install -D -m 644 /dev/stdin $(call to,$(2))
-check_paths = $(foreach v,PREFIX LIBDIR SYSCONFDIR,printf '%s\n' $(call quoted,$($(v))) | grep -qx '/[[:alnum:]/._+~@-]*' || \
+check_paths = $(foreach v,PREFIX LIBDIR SYSCONFDIR PYTHONDIR,printf '%s\n' $(call quoted,$($(v))) | grep -qx '/[[:alnum:]/._+~@-]*' || \
               { echo $(call quoted,$(v) must be an absolute path of letters$(comma) digits and /._+~@-; got: $($(v))) >&2; exit 2; };)
 comma := ,
 # Only a real installation by root changes the system's library cache.
@@ -78,6 +83,12 @@ install: $(programs) $(modules) $(shared_library) $(manual_pages) ## install bel
 	$(Q)set -e; for header in $(notdir $(public_headers)); do \
 	    sed 's|^#include "api/|#include "|' api/$$header | install -m 644 /dev/stdin $(call to,$(PREFIX)/include/sluice)/$$header; \
 	    ln -sf ../$$header $(call to,$(PREFIX)/include/sluice/api)/$$header; done
+	$(Q)$(remove_python)
+	$(Q)set -e; for file in $(python_files); do install -D -m 644 python/$$file $(call to,$(PYTHONDIR))/$$file; done
+	$(Q)printf 'Metadata-Version: 2.1\nName: sluice-store\nVersion: %s\n' '$(version)' | \
+	    install -D -m 644 /dev/stdin $(call to,$(PYTHONDIR)/$(python_metadata)/METADATA)
+	$(Q)printf '[fsspec.specs]\nsluice = sluice.fs:SluiceFileSystem\n' | \
+	    install -m 644 /dev/stdin $(call to,$(PYTHONDIR)/$(python_metadata)/entry_points.txt)
 	$(Q)install -D -m 644 -t $(call to,$(PREFIX)/share/man/man1) $(manual_pages)
 	$(Q)set -e; for program in $(program_names); do \
 	    install -D -m 644 packaging/completion.bash $(call to,$(PREFIX)/share/bash-completion/completions)/$$program; done
@@ -96,6 +107,7 @@ uninstall: ## remove what `make install` wrote; data and edited configuration fi
 	    $(foreach f,libsluice.so $(soname) $(notdir $(shared_library)) pkgconfig/sluice.pc,$(call to,$(LIBDIR)/$(f))) \
 	    $(foreach f,$(addprefix systemd/system/,$(unit_files)) sysusers.d/sluice.conf,$(call to,$(PREFIX)/lib/$(f)))
 	$(Q)rm -rf $(foreach d,lib include share/doc,$(call to,$(PREFIX)/$(d)/sluice))
+	$(Q)$(remove_python)
 	$(Q)for file in $(configurations); do path=$(call to,$(SYSCONFDIR)/sluice)/$$file; \
 	    if sed 's|@SYSCONFDIR@|$(SYSCONFDIR)|g' packaging/$$file | cmp -s - "$$path"; then rm "$$path"; \
 	    elif [ -e "$$path" ]; then echo "kept $$path, which was edited"; fi; done

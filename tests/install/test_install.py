@@ -62,6 +62,12 @@ def test_every_program_has_the_version_of_the_library(prefix):
     assert [run(prefix / "bin" / name, "--version") for name in PROGRAMS] == [f"{name} {version}\n" for name in PROGRAMS]
 
 
+def test_the_python_package_is_complete_and_has_its_entry_point(prefix):
+    (site,) = prefix.glob("lib/python3.*/site-packages")
+    assert {file.relative_to(site) for file in site.rglob("*.py")} == {file.relative_to(ROOT / "python") for file in ROOT.glob("python/sluice*/**/*.py")}
+    assert run("/usr/bin/python3", "-B", "-c", "import fsspec; print(fsspec.filesystem('sluice').protocol)", PYTHONPATH=str(site)) == "sluice\n"
+
+
 def test_the_library_exports_its_public_functions_and_nothing_else(prefix):
     library = prefix / "lib/libsluice.so"
     dynamic = run("readelf", "-d", library)
