@@ -290,6 +290,20 @@ class SluiceFileSystem(AbstractFileSystem):  # type: ignore[misc]
             while piece := source.read(_large.PART_BYTES):
                 callback.relative_update(target.write(piece))
 
+    def put(self, lpath: Paths, rpath: Paths, recursive: bool = False, callback: Any = None, **options: Any) -> None:
+        """fsspec's own takes a local file `a[1]` for a pattern."""
+        callback = callback or NoOpCallback()
+        if not (isinstance(lpath, str | os.PathLike) and isinstance(rpath, str | os.PathLike) and os.path.isfile(lpath)):
+            lpath, rpath = (os.fspath(each) if isinstance(each, os.PathLike) else each for each in (lpath, rpath))
+            super().put(lpath, rpath, recursive=recursive, callback=callback, **options)
+            return
+        into = os.fspath(rpath).endswith("/") or self.isdir(rpath)
+        target = _paths.join(self._strip_protocol(rpath), os.path.basename(lpath) if into else "")
+        callback.set_size(1)
+        callback.branch(os.fspath(lpath), target, options)
+        self.put_file(lpath, target, **options)
+        callback.relative_update(1)
+
     def touch(self, path: Path, truncate: bool = True, **options: Any) -> None:
         with self.open(path, "wb" if truncate else "ab", **options):
             pass
@@ -356,6 +370,13 @@ class SluiceFileSystem(AbstractFileSystem):  # type: ignore[misc]
             self._writable(name)
             if not name:
                 raise failure(errno.EINVAL, name, "rm does not delete the whole store; name its folders")
+        if len(names) == 1 and recursive and maxdepth is None and self._type(names[0], follow=False) == "directory":
+            node = self._tree.locate(names[0], follow=False)
+            with translated(names[0]):
+                self.client.delete_prefix(node.key + "/")
+            if node.object is not None:
+                self._delete(names[0], node.object)
+            return
         # All are looked up first: a folder that is only a prefix vanishes with its last file.
         for base, entries in [_select.select(self, name, recursive, maxdepth, follow=False) for name in names]:
             if base is None and entries[0].folder and not recursive:
@@ -390,9 +411,12 @@ class SluiceFileSystem(AbstractFileSystem):  # type: ignore[misc]
         return [(source, self._strip_protocol(target)) for source, target in pairs]
 
     def copy(self, path1: Paths, path2: Paths, recursive: bool = False, maxdepth: int | None = None, on_error: str | None = None, **_: Any) -> None:
-        with contextlib.suppress(*[FileNotFoundError] if on_error == "ignore" else []):
-            for source, target in self._pairs(path1, path2, recursive, maxdepth):
+        for source, target in self._pairs(path1, path2, recursive, maxdepth):
+            try:
                 self._copy(source, target)
+            except FileNotFoundError:
+                if on_error != "ignore":
+                    raise
 
     def mv(self, path1: Paths, path2: Paths, recursive: bool = True, maxdepth: int | None = None, **_: Any) -> None:
         if self._strip_protocol(_select.listed(path1)) == self._strip_protocol(_select.listed(path2)):

@@ -137,13 +137,13 @@ class Tree:
         real = path
         with translated(path):
             for _ in range(LINKS_MAX):
-                node = Node(self, real, version)
+                node = Node(self, real)
                 if node.object is None:
                     link = None if node.has_children else self._link_above(node)
                 else:
                     link = node if follow and is_a(LINK, node.object) and not node.has_children else None
                 if link is None or link.object is None:
-                    return node
+                    return node if version is None else Node(self, real, version)
                 target = self.target(link.object)
                 resolved = posixpath.normpath(posixpath.join(_paths.parent(link.path), target))
                 if resolved.partition("/")[0] in ("", ".."):

@@ -17,6 +17,7 @@ import fsspec
 import pytest
 import sluice
 from harness import Cluster, Http, Process, free_ports
+from relay import Relay
 
 MIB = 1 << 20
 
@@ -262,6 +263,20 @@ def test_a_file_whose_write_failed_is_never_committed(fs, store, top):
         with fails(errno.EIO):
             file.close()
     assert not fs.exists(top)
+
+
+@pytest.mark.deep
+def test_open_files_outlive_a_leader_and_their_connections():
+    with Cluster(nodes=3) as cluster, Relay(f"http://127.0.0.1:{cluster.http_port}") as relay:
+        fs, value = fsspec.filesystem("sluice", url=relay.url, timeout=60), random.Random(1).randbytes(MIB)
+        fs.pipe("log", value)
+        with fs.open("log", block_size=1000) as reader, fs.open("log", "ab") as writer:
+            writer.write(start := reader.read(10))
+            cluster.nodes[cluster.leader_of("log")].kill()
+            relay.allowances = [100000]
+            assert start + reader.read() == value
+            relay.allowances = [0]  # the response to the append is lost
+        assert fs.cat("log") == value + start
 
 
 @pytest.mark.deep

@@ -115,6 +115,7 @@ def test_links(fs, store, top, tree):
             fs.open(f"{links}/{name}")
         assert caught.value.errno == number
     fs.pipe({f"{links}/file": b"5", f"{links}/folder/new/file": b"6"})
+    assert fs.cat_file(f"{links}/file", version=2) == b"5"
     fs.rm(f"{links}/folder", recursive=True)
     fs.rm(links, recursive=True)
     assert not fs.exists(links)
@@ -140,6 +141,14 @@ def test_a_url_is_the_key(fs, store, top, name, tmp_path):
     assert fs.cat(f"{top}/{name}") == (tmp_path / "copy").read_bytes() == b"1"
     fs.rm(f"{top}/{name}")
     assert contents(store, top) == others
+
+
+def test_put_takes_an_existing_local_name_literally(fs, store, top, tmp_path):
+    (tmp_path / "a1").write_text("other")
+    (tmp_path / "a[1]").write_text("1")
+    fs.put(tmp_path / "a[1]", f"{top}/")
+    fs.put(str(tmp_path / "a[1]"), f"{top}/b")
+    assert contents(store, top) == {"a[1]": b"1", "b": b"1"}
 
 
 def test_extra_slashes_are_dropped(fs, store, top):
