@@ -11,6 +11,7 @@
 #include "protocol/reservation.h"
 
 #define SLOT_HEAD_BYTES offsetof(struct reservation_slot, entries)
+#define NOT_RELEASED    "{\"released\":false}"
 
 /* One call of the user's. It makes one call of libsluice at a time, and ends in the callback of the last one. */
 struct task {
@@ -144,7 +145,7 @@ static void on_slot(void *arg, const struct sluice_answer *answer)
     }
     const struct findings found = sift(&slot, &self->own, now_ns);
     if (self->seconds == 0 && !found.held) {
-        succeed(self, "{\"released\":false}");
+        succeed(self, NOT_RELEASED);
     } else if (self->seconds == 0) {
         write_slot(self, &slot, read);
     } else if (found.held_by_other) {
@@ -169,15 +170,12 @@ static void read_slot(struct task *self)
 
 /* --- The pool --- */
 
-/* A reservation must not be written before its pool is live: it would go to the root pool, and prevent the creation. A
- * release writes only a slot that it has found. */
-static bool can_begin(const struct task *self)
+/* Until then, a slot's key belongs to the root pool, where a write would prevent the creation of the pool. */
+static bool pool_is_live(const struct task *self)
 {
     const struct map *map = self->client->map;
-    if (map == NULL || map->level < RESERVATION_LEVEL)
-        return false;
-    const struct map_pool *pool = map_pool_find(map, RESERVATION_POOL, strlen(RESERVATION_POOL));
-    return self->seconds == 0 || (pool != NULL && pool->state == MAP_POOL_LIVE);
+    const struct map_pool *pool = map != NULL ? map_pool_find(map, RESERVATION_POOL, strlen(RESERVATION_POOL)) : NULL;
+    return pool != NULL && pool->state == MAP_POOL_LIVE;
 }
 
 static void on_pool(void *arg, const struct sluice_answer *answer)
@@ -195,8 +193,10 @@ static void on_map(void *arg, const struct sluice_answer *answer)
         pass_on(self, answer);
     } else if (self->client->map->level < RESERVATION_LEVEL) {
         refuse(self, SLUICE_INVALID, "reservations need cluster level 4; finish upgrading the nodes");
-    } else if (can_begin(self)) {
+    } else if (pool_is_live(self)) {
         read_slot(self);
+    } else if (self->seconds == 0) {
+        succeed(self, NOT_RELEASED);
     } else {
         const struct sluice_call call = next_call(self);
         const struct map_pool *root = map_pool_find(self->client->map, "", 0);
@@ -264,7 +264,7 @@ static void start(struct sluice_client *client, const struct sluice_reservation 
     self->seconds = seconds;
     (void)snprintf(self->slot_key, sizeof(self->slot_key), RESERVATION_PREFIX "%u",
                    (self->own.key[0] | (unsigned)self->own.key[1] << 8) % RESERVATION_SLOTS);
-    if (can_begin(self))
+    if (pool_is_live(self))
         read_slot(self);
     else /* the pool, or the cluster's level, may be newer than this client's map */
         sluice_backup_state(client, &(struct sluice_backup_state){.call = next_call(self), .await_founding = true},

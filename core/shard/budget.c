@@ -157,7 +157,11 @@ enum sluice_status budget__admit(struct replica *self, const struct wire_command
         (!adds_values(command) || machine_answered(self->machine, command)))
         return SLUICE_OK;
     /* A full budget must not stop the creation of files in persistent pools. Half of the slack remains for deletes. */
-    if (after + in_flight <= memory.bytes_max + memory.bytes_max / SLACK_SHARE / 2 && is_reservation(command))
-        return SLUICE_OK;
+    if (is_reservation(command)) {
+        if (after + in_flight <= memory.bytes_max + memory.bytes_max / SLACK_SHARE / 2)
+            return SLUICE_OK;
+        if (retain__pressed(self) > 0)
+            return SLUICE_BUSY;
+    }
     return after <= memory.bytes_max || history_makes_room(self->host, &memory) ? SLUICE_BUSY : SLUICE_STORAGE_FULL;
 }

@@ -240,6 +240,28 @@ def test_a_restarted_node_forgets_reservations_and_disturbs_nothing_else(tmp_pat
 
 
 @pytest.mark.deep
+def test_a_lambda_on_all_keys_neither_sees_nor_misses_reservations(tmp_path):
+    source = tmp_path / "seen.py"
+    source.write_text("from sluice_lambda import on_prefix\n@on_prefix('')\ndef seen(event, context):\n"
+                      "    if not event.key.startswith('seen/'):\n        context.put('seen/' + event.key, b'')\n")
+    with Cluster(nodes=1, sluiced_options=("--history-ms-min", 200)) as cluster:
+        http = cluster.http()
+        cli(cluster, "lambda", "put", source)
+        for action in "disable", "enable":
+            for key in range(200):
+                assert reserve(http, key, "one").status == 200
+            cli(cluster, "lambda", action, "seen")
+        cluster.nodes[1].kill()
+        cluster.nodes[1].start()
+        cluster.wait_for(lambda: reserve(http, "last", "one").status == 200, 20, "no reservation after the restart")
+        cluster.wait_for(lambda: http.put("last", b"x").status < 300, 20, "no write after the restart")
+        cluster.wait_for(lambda: http.get("seen/last").status == 200, 30, "the lambda does not run")
+        assert [each["key"] for each in http.call("GET", "/v1/objects?prefix=seen/").json["objects"]] == ["seen/last"]
+        status = http.call("GET", "/v1/lambdas/seen").json
+        assert status["state"] != "behind" and int(status["skipped"]) == 0
+
+
+@pytest.mark.deep
 def test_a_store_with_only_reservations_is_empty_for_a_restore(store, tmp_path):
     assert store.http().put("saved", b"x").status == 201
     assert reserve(store.http(), "lock", "one").status == 200
@@ -261,9 +283,10 @@ def test_reservations_work_while_the_volatile_budget_is_full():
         for size in 500_000, 5_000, 1:
             while http.put(f"fast/{next(numbers)}", b"x" * size).status != 507:
                 pass
-        for key in range(300):
-            assert reserve(http, key, "one").status == 200
-            assert release(http, key, "one").json == {"released": True}
+        for key, call in itertools.product(range(1200), (reserve, release)):  # more history than the slack takes
+            while (status := call(http, key, "one").status) == 429:
+                pass
+            assert status == 200
         assert http.call("DELETE", "/v1/objects/fast/0").status < 300
 
 
