@@ -42,7 +42,9 @@ void cli_complain(const struct cli_common *common, const char *format, ...)
         cli_must(NULL);
     fflush(stdout);
     cli_must_status(bytes_printf(&text, "%s: %s\n", common != NULL ? common->command : "sluice", message));
+    flockfile(stderr);
     cli_print_text(stderr, (const char *)text.data, text.size);
+    funlockfile(stderr);
     bytes_free(&text);
     free(message);
 }

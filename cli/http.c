@@ -1,11 +1,14 @@
 /* One HTTP request at a time, repeated where that cannot do harm, and event streams that reconnect. */
 #include "cli/http.h"
 
+#include <errno.h>
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 #include <sys/random.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "core/base/clock.h"
 #include "protocol/lambda_limits.h"
@@ -18,9 +21,11 @@
 #define UPLOAD_RATE_MIN    2048u /* bytes a second */
 #define UPLOAD_SECONDS_MAX 300L
 #define REQUEST_ID_BYTES   16
+#define BUFFER_BYTES       (256L << 10)
 
-static CURL *handle;
-static char curl_words[CURL_ERROR_SIZE];
+static _Thread_local CURL *handle;
+static _Thread_local char curl_words[CURL_ERROR_SIZE];
+static pthread_key_t handle_key; /* releases the handle of a thread that ends */
 
 static void release(void)
 {
@@ -28,13 +33,20 @@ static void release(void)
     curl_global_cleanup();
 }
 
+static void prepare(void)
+{
+    if (curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK || pthread_key_create(&handle_key, curl_easy_cleanup) != 0)
+        cli_must(NULL);
+    (void)atexit(release);
+}
+
 CURL *http_handle(void)
 {
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
     if (handle == NULL) {
-        if (curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK)
-            cli_must(NULL);
+        pthread_once(&once, prepare);
         handle = cli_must(curl_easy_init());
-        (void)atexit(release);
+        (void)pthread_setspecific(handle_key, handle);
     }
     return handle;
 }
@@ -83,6 +95,8 @@ struct transfer {
     const struct http_request *request;
     struct http_answer *answer;
     bool headers_ended;
+    size_t given;       /* bytes of the request's file */
+    const char *unread; /* why that file failed */
 };
 
 static bool good(const struct http_answer *answer)
@@ -136,23 +150,44 @@ static bool loopback(const char *url)
     return strncmp(host, "127.", 4) == 0 || strncmp(host, "localhost", 9) == 0 || strncmp(host, "[::1]", 5) == 0;
 }
 
-static int tell_sent(void *arg, curl_off_t to_receive, curl_off_t received, curl_off_t to_send, curl_off_t sent)
+static int tell_moved(void *arg, curl_off_t to_receive, curl_off_t received, curl_off_t to_send, curl_off_t sent)
 {
     const struct http_request *request = arg;
-    (void)to_receive, (void)received, (void)to_send;
-    request->sent(request->arg, (uint64_t)sent);
-    return 0;
+    (void)to_receive, (void)to_send;
+    return request->moved(request->arg, (uint64_t)sent, (uint64_t)received) ? 0 : 1;
 }
 
-static void set_body(CURL *curl, const struct http_request *request)
+static size_t give_body(char *data, size_t one, size_t size, void *arg)
 {
-    if (request->sent != NULL) {
-        curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, tell_sent);
+    struct transfer *transfer = arg;
+    const struct http_request *request = transfer->request;
+    const size_t left = request->body_size - transfer->given;
+    (void)one;
+    ssize_t got =
+        pread(request->file.fd, data, size < left ? size : left, (off_t)(request->file.offset + transfer->given));
+    if (got < 0 || (got == 0 && left > 0)) {
+        transfer->unread = got < 0 ? strerror(errno) : "it has become shorter";
+        return CURL_READFUNC_ABORT;
+    }
+    transfer->given += (size_t)got;
+    return (size_t)got;
+}
+
+static void set_body(CURL *curl, struct transfer *transfer)
+{
+    const struct http_request *request = transfer->request;
+    if (request->moved != NULL) {
+        curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, tell_moved);
         curl_easy_setopt(curl, CURLOPT_XFERINFODATA, request);
         curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
     }
     if (request->mime != NULL) {
         curl_easy_setopt(curl, CURLOPT_MIMEPOST, request->mime);
+    } else if (request->file.given) {
+        curl_easy_setopt(curl, CURLOPT_UPLOAD, 1L);
+        curl_easy_setopt(curl, CURLOPT_INFILESIZE_LARGE, (curl_off_t)request->body_size);
+        curl_easy_setopt(curl, CURLOPT_READFUNCTION, give_body);
+        curl_easy_setopt(curl, CURLOPT_READDATA, transfer);
     } else if (request->body != NULL) {
         curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)request->body_size);
         curl_easy_setopt(curl, CURLOPT_POSTFIELDS, request->body);
@@ -195,8 +230,16 @@ static CURLcode perform(const struct cli_common *common, const struct http_reque
         curl_easy_setopt(curl, CURLOPT_HTTPAUTH, CURLAUTH_BEARER);
         curl_easy_setopt(curl, CURLOPT_XOAUTH2_BEARER, token);
     }
-    set_body(curl, request);
+    curl_easy_setopt(curl, CURLOPT_BUFFERSIZE, BUFFER_BYTES);
+    curl_easy_setopt(curl, CURLOPT_UPLOAD_BUFFERSIZE, BUFFER_BYTES);
+    set_body(curl, &transfer);
     CURLcode code = curl_easy_perform(curl);
+    if (transfer.unread != NULL) {
+        snprintf(curl_words, sizeof(curl_words), "the file to send cannot be read: %s", transfer.unread);
+        code = CURLE_READ_ERROR;
+    } else if (code == CURLE_ABORTED_BY_CALLBACK) {
+        snprintf(curl_words, sizeof(curl_words), "no response in time");
+    }
     if (code != CURLE_COULDNT_CONNECT)
         curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &answer->status);
     bytes_free(&url);
@@ -277,6 +320,26 @@ static struct curl_slist *with_timeout(const struct http_request *request, uint6
     all = cli_must(curl_slist_append(all, line));
     snprintf(line, sizeof(line), "Sluice-Timeout: %llums", (unsigned long long)left_ms);
     return cli_must(curl_slist_append(all, line));
+}
+
+CURLcode http_attempt(const struct cli_common *common, const struct http_request *request, uint64_t timeout_ms,
+                      struct http_answer *answer)
+{
+    struct curl_slist *headers = with_timeout(request, timeout_ms);
+    CURLcode code = perform(common, request, headers, 0, answer);
+    curl_slist_free_all(headers);
+    return code;
+}
+
+void http_complain(const struct cli_common *common, const struct http_request *request,
+                   const struct http_answer *answer, CURLcode code)
+{
+    if (code == CURLE_OK)
+        (void)complain_status(common, request, answer);
+    else if (request->what != NULL)
+        cli_complain(common, "%s: %s: %s", request->what, common->url, words_of(code));
+    else
+        (void)complain_transfer(common, code);
 }
 
 static void pause_ms(uint64_t ms)

@@ -1,4 +1,4 @@
-/* HTTP to the gateway, by libcurl: one request at a time, repeated where that cannot do harm. */
+/* HTTP to the gateway, by libcurl: one request at a time on each thread, repeated where that cannot do harm. */
 #ifndef CLI_HTTP_H
 #define CLI_HTTP_H
 
@@ -9,6 +9,13 @@
 /* Takes bytes of a good answer as they come; false ends the transfer. */
 typedef bool (*http_sink)(void *arg, const char *data, size_t size);
 
+/* A body of `body_size` bytes that is read from a file as it is sent. */
+struct http_file {
+    bool given;
+    int fd;
+    uint64_t offset;
+};
+
 struct http_request {
     const char *method;
     const char *path;           /* encoded, with its query */
@@ -16,13 +23,15 @@ struct http_request {
     struct curl_slist *headers; /* freed by http_call; see http_add */
     const void *body;           /* borrowed; NULL: none */
     size_t body_size;
-    curl_mime *mime; /* instead of body; freed by http_call */
-    bool repeatable; /* may be sent again where nobody knows whether it was applied */
-    bool resumes;    /* a part of a long transfer: it also waits for a gateway that refuses connections */
-    long silence_s;  /* so long no byte may come; 0: a little more than the timeout */
-    long quiet[2];   /* statuses that the caller handles, which get no complaint; 0: none */
-    http_sink sink;  /* NULL: the body is kept in the answer */
-    void (*sent)(void *arg, uint64_t bytes); /* or NULL: told how much of the body has left */
+    struct http_file file; /* instead of body */
+    curl_mime *mime;       /* instead of body; freed by http_call */
+    bool repeatable;       /* may be sent again where nobody knows whether it was applied */
+    bool resumes;          /* a part of a long transfer: it also waits for a gateway that refuses connections */
+    long silence_s;        /* so long no byte may come; 0: a little more than the timeout */
+    long quiet[2];         /* statuses that the caller handles, which get no complaint; 0: none */
+    http_sink sink;        /* NULL: the body is kept in the answer */
+    /* Or NULL. Told how much of both bodies has moved, at least once a second; false ends the transfer. */
+    bool (*moved)(void *arg, uint64_t sent, uint64_t received);
     void *arg;
 };
 
@@ -49,6 +58,12 @@ int http_show_written(const struct cli_common *common, struct http_answer *answe
 /* Sends it until it is answered or the time has passed; complains where it failed. Returns an exit code; 304 is none of
  * the failures. */
 int http_call(const struct cli_common *common, struct http_request *request, struct http_answer *answer);
+/* For callers with their own rules for retries: sends it once, with `timeout_ms` for the store, and reports nothing. */
+CURLcode http_attempt(const struct cli_common *common, const struct http_request *request, uint64_t timeout_ms,
+                      struct http_answer *answer);
+/* Reports the failure of this thread's last attempt. */
+void http_complain(const struct cli_common *common, const struct http_request *request,
+                   const struct http_answer *answer, CURLcode code);
 /* What `get` was asked with --since; `from` is the file with that version, or NULL. */
 struct http_since {
     const char *key, *version, *from;

@@ -66,10 +66,12 @@ static bool fill(struct upload *self, size_t size)
     return true;
 }
 
-static void on_sent(void *arg, uint64_t bytes)
+static bool on_moved(void *arg, uint64_t sent, uint64_t received)
 {
     struct progress *progress = arg;
-    progress_show(progress, progress->base + bytes, false);
+    (void)received;
+    progress_show(progress, progress->base + sent, false);
+    return true;
 }
 
 static void add_upload(const struct upload *self, struct bytes *path, bool with_offset, uint64_t offset)
@@ -118,7 +120,7 @@ static int send_part(struct upload *self, const uint8_t *data, size_t size)
                            (struct http_request){.method = "PATCH",
                                                  .body = data + (at - self->offset),
                                                  .body_size = end - at,
-                                                 .sent = on_sent,
+                                                 .moved = on_moved,
                                                  .arg = &self->progress},
                            &at);
         if (code != CLI_UNAVAILABLE)
