@@ -177,6 +177,14 @@ paths:
         - $ref: "#/components/parameters/Traceparent"
         - {name: upload, in: query, description: "Commit this upload: the value is its bytes up to `offset`, followed by the body. A repetition makes no second version.", schema: {type: string}}
         - $ref: "#/components/parameters/Offset"
+        - name: copy
+          in: query
+          description: >-
+            Copy the value of this key, which needs the read role; the body must be empty. The copy keeps the source's
+            content type with its encoding, labels and event time, unless the request has that header. An empty
+            Sluice-Labels means no labels. A missing source returns 404. Needs cluster level 4.
+          schema: {type: string}
+        - {name: copy_version, in: query, description: "With `copy`: the source's version as N or EPOCH.N, instead of the latest. One that is no longer kept returns 410.", schema: {type: string}}
         - $ref: "#/components/parameters/Labels"
         - $ref: "#/components/parameters/ContentDigest"
         - $ref: "#/components/parameters/ContentMD5"
@@ -227,6 +235,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
         "409": {$ref: "#/components/responses/Conflict"}
+        "410": {$ref: "#/components/responses/Gone"}
         "412": {$ref: "#/components/responses/ConditionFailed"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "414": {$ref: "#/components/responses/TargetTooLong"}

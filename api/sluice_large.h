@@ -47,6 +47,25 @@ void sluice_upload_commit(struct sluice_client *client, const char *id, const st
 /* CONFLICT: it has been committed, or may have been. */
 void sluice_upload_abort(struct sluice_client *client, const struct sluice_upload *upload, sluice_done done, void *arg);
 
+/* sluice_write of one put, whose value is that of a stored version of any size; its data are ignored. Without an object
+ * time it keeps the source's, if that was written with one. NOT_FOUND, DELETED, GONE: the source is, and the request's
+ * idempotency key has no answer yet. Where chunks cannot be shared, the timeout applies to each. Needs cluster level 4.
+ */
+struct sluice_copy {
+    const char *source;
+    size_t source_size;
+    uint64_t version;            /* 0: the latest */
+    uint64_t epoch;              /* of `version`; 0: that number in any history */
+    bool keep_type, keep_labels; /* the source's, instead of the put's */
+    uint64_t bytes_max;          /* TOO_LARGE beyond; 0: SLUICE_LARGE_BYTES_MAX */
+};
+void sluice_copy(struct sluice_client *client, const struct sluice_write *request, const struct sluice_copy *copy,
+                 sluice_done done, void *arg);
+/* sluice_write of one SLUICE_CODEC_APPEND patch, whose result may also be a large version of up to `bytes_max` (0:
+ * SLUICE_LARGE_BYTES_MAX). BUSY: other writes of the key kept coming first, and nothing was applied. */
+void sluice_append(struct sluice_client *client, const struct sluice_write *request, uint64_t bytes_max,
+                   sluice_done done, void *arg);
+
 /* Brings one chunk of a large version back from a backup: `chunk` is that version with the chunk as its data. A
  * version's chunks go in order, and before its sluice_restore. Needs call.admin. */
 void sluice_restore_chunk(struct sluice_client *client, const struct sluice_call *call,

@@ -99,8 +99,10 @@ static uint8_t *put(const struct part *part, uint8_t *at, const struct sluice_ve
     memcpy(at + sizeof(operation), version->key, version->key_size);
     stored_type_put(&type, at + sizeof(operation) + version->key_size);
     const struct sluice_large *large = large_find((char *)at + sizeof(operation) + version->key_size, type_size);
-    if (large != NULL) /* its chunks are placed as its pool is here */
+    if (large != NULL) { /* its chunks are placed as its pool is here */
+        large_restored_id(large, (char *)(uintptr_t)large->id);
         (void)large__place(part->restore->job.client, version->key, version->key_size, (char *)(uintptr_t)large->id);
+    }
     memcpy(value, &head, sizeof(head));
     if (version->data_size > 0)
         memcpy(value + sizeof(head), version->data, version->data_size);

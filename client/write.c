@@ -690,12 +690,13 @@ static void seal(struct ask *ask)
 static void write_start(struct write_job *self, const struct sluice_write *request)
 {
     struct wire_command *command = self->command;
-    self->keyed = request->idempotency_key != NULL;
+    const bool keyed = request->idempotency_key != NULL;
+    self->keyed = self->keyed || keyed;
     self->into = request->into;
-    if (self->keyed && (!digest(request, digest_name, command->idempotency, sizeof(command->idempotency)) ||
-                        !digest(request, digest_request, &command->request_digest, sizeof(command->request_digest)) ||
-                        (leaves_out(request) &&
-                         !digest(request, digest_as_before, &self->former_digest, sizeof(self->former_digest))))) {
+    if (keyed && (!digest(request, digest_name, command->idempotency, sizeof(command->idempotency)) ||
+                  !digest(request, digest_request, &command->request_digest, sizeof(command->request_digest)) ||
+                  (leaves_out(request) &&
+                   !digest(request, digest_as_before, &self->former_digest, sizeof(self->former_digest))))) {
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the write; nothing was applied");
         return;
     }
@@ -746,6 +747,30 @@ void write__large(struct sluice_client *client, const struct sluice_write *reque
     struct write_job *self = write_create(client, request, NULL, until_ns, done, arg);
     if (self != NULL)
         write_own(self, request);
+}
+
+bool write__key_of(const struct sluice_write *request, struct write__key *out)
+{
+    return digest(request, digest_name, out->name, sizeof(out->name)) &&
+           digest(request, digest_request, &out->digest, sizeof(out->digest));
+}
+
+void write__try(struct sluice_client *client, const struct sluice_write *request, const struct write__attempt *attempt,
+                sluice_done done, void *arg)
+{
+    struct sluice_write unkeyed = *request;
+    unkeyed.idempotency_key = NULL;
+    struct write_job *self = write_create(client, &unkeyed, NULL, attempt->until_ns, done, arg);
+    if (self == NULL)
+        return;
+    if (attempt->key != NULL) {
+        self->keyed = true;
+        memcpy(self->command->idempotency, attempt->key->name, sizeof(attempt->key->name));
+        self->command->request_digest = attempt->key->digest;
+    }
+    if (attempt->tentative)
+        ((struct wire_operation *)(void *)(self->command + 1))->flags |= WIRE_TENTATIVE;
+    write_own(self, &unkeyed);
 }
 
 struct job *write__start(struct sluice_client *client, const struct sluice_write *request, sluice_done done, void *arg)

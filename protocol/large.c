@@ -70,6 +70,16 @@ struct sluice_large large_make(const char *id, uint64_t size, uint32_t crc)
     return self;
 }
 
+void large_restored_id(const struct sluice_large *self, char id[LARGE_ID_DIGITS])
+{
+    const struct sluice_large from = *self;
+    uint64_t hash = large_size(&from) * UINT64_C(0x9e3779b97f4a7c15);
+    hash = (hash ^ hash >> 29 ^ read_number(from.id + LARGE_FAMILY_DIGITS, LARGE_ID_DIGITS - LARGE_FAMILY_DIGITS)) *
+           UINT64_C(0xbf58476d1ce4e5b9);
+    memcpy(id, from.id, LARGE_FAMILY_DIGITS);
+    write_number(hash >> 16, id + LARGE_FAMILY_DIGITS, LARGE_ID_DIGITS - LARGE_FAMILY_DIGITS);
+}
+
 uint64_t large_value_size(const char *type, size_t type_size, uint64_t stored_size)
 {
     const struct sluice_large *self = stored_size == 0 ? large_find(type, type_size) : NULL;
@@ -91,5 +101,6 @@ bool large_record_read(const void *data, size_t size, struct large_record *out)
     memcpy(out, data, sizeof(*out));
     return out->format == 1 && out->state >= LARGE_OPEN && out->state <= LARGE_DEAD && out->key_size > 0 &&
            out->key_size <= WIRE_KEY_BYTES_MAX && size == sizeof(*out) + out->key_size &&
-           out->size <= SLUICE_LARGE_BYTES_MAX;
+           out->size <= SLUICE_LARGE_BYTES_MAX && out->shared <= out->size && out->shared % SLUICE_CHUNK_BYTES == 0 &&
+           (out->shared == 0 || large_id_valid(out->parent, sizeof(out->parent)));
 }

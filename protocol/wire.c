@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/large.h"
 #include "protocol/run.h"
 #include "protocol/stored_type.h"
 
@@ -95,7 +96,7 @@ static enum sluice_status check_operation(const struct wire_operation *operation
         return refuse(SLUICE_INVALID, "the command ends within an operation", why);
     if (operation->kind < WIRE_PUT || operation->kind > WIRE_PATCH)
         return refuse(SLUICE_INVALID, "an operation is a put, a delete or a patch", why);
-    uint32_t known = OPERATION_FLAGS | (operation->kind == WIRE_DELETE ? WIRE_EXPIRED | WIRE_PURGE : 0);
+    uint32_t known = OPERATION_FLAGS | (operation->kind == WIRE_DELETE ? WIRE_EXPIRED | WIRE_PURGE : WIRE_TENTATIVE);
     if ((operation->flags & ~known) != 0 || operation->reserved != 0)
         return refuse(SLUICE_INVALID, "an operation has a flag that is not known here", why);
     if (operation->key_size == 0 || operation->key_size > WIRE_KEY_BYTES_MAX)

@@ -62,7 +62,7 @@ static void adopt_next(struct large__task *task)
         large__refuse(task, SLUICE_UNAVAILABLE, "no core node has been reached yet; try again");
         return;
     }
-    memcpy(task->upload.id, descriptor_of(version)->id, LARGE_ID_DIGITS);
+    large_restored_id(descriptor_of(version), task->upload.id);
     const char *why = large__place(task->client, version->key, version->key_size, task->upload.id);
     if (why != NULL)
         large__refuse(task, SLUICE_TOO_LARGE, why);

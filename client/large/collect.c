@@ -27,6 +27,7 @@ struct large_collector {
     size_t count, at;
     uint64_t holds[MAP_HOLDS_MAX];
     size_t hold_count;
+    uint64_t needed; /* bytes of the current upload that its forks share */
 };
 
 static void next_page(struct large_collector *self);
@@ -45,7 +46,7 @@ static void next_record(struct large_collector *self)
 
 /* --- Deleting --- */
 
-static void delete_chunks(struct large_collector *self);
+static void find_forks(struct large_collector *self);
 
 static void on_written(void *arg, const struct sluice_answer *answer)
 {
@@ -58,7 +59,7 @@ static void on_written(void *arg, const struct sluice_answer *answer)
         return;
     }
     upload->version = answer->objects[0].version;
-    delete_chunks(self);
+    find_forks(self);
 }
 
 /* From the end, so that the record's size always says which chunks are left. */
@@ -69,18 +70,63 @@ static void delete_chunks(struct large_collector *self)
     char keys[1 + BATCH_CHUNKS][LARGE__KEY_BYTES];
     struct sluice_operation operations[1 + BATCH_CHUNKS];
     size_t count = 1;
-    for (; count <= BATCH_CHUNKS && *size > 0; count++) {
+    const uint64_t shared = upload->value.record.shared, least = self->needed > shared ? self->needed : shared;
+    if (self->needed != 0 && *size <= least) {
+        next_record(self);
+        return;
+    }
+    for (; count <= BATCH_CHUNKS && *size > least; count++) {
         *size = (*size - 1) / SLUICE_CHUNK_BYTES * SLUICE_CHUNK_BYTES;
         operations[count] = (struct sluice_operation){
             .kind = SLUICE_DELETE, .key = keys[count], .key_size = large__chunk_key(upload->id, *size, keys[count])};
     }
     operations[0] = large__record_put(upload, keys[0]);
-    if (*size == 0) {
+    if (*size == shared && self->needed == 0) {
         operations[0].kind = SLUICE_DELETE;
         operations[0].data_size = 0;
     }
     const struct sluice_write write = {.call = admin, .operations = operations, .operation_count = count};
     sluice_write(self->client, &write, on_written, self);
+}
+
+static void list_family(struct large_collector *self, const char *cursor);
+
+static void on_family(void *arg, const struct sluice_answer *answer)
+{
+    struct large_collector *self = arg;
+    bool certain = answer->status == SLUICE_OK;
+    for (size_t i = 0; certain && i < answer->object_count; i++) {
+        struct large_record fork;
+        certain = large_record_read(answer->objects[i].data, answer->objects[i].data_size, &fork);
+        if (certain && fork.shared > self->needed && memcmp(fork.parent, current(self)->id, LARGE_ID_DIGITS) == 0)
+            self->needed = fork.shared;
+    }
+    if (!certain)
+        next_record(self);
+    else if (answer->cursor != NULL)
+        list_family(self, answer->cursor);
+    else
+        delete_chunks(self);
+}
+
+static void list_family(struct large_collector *self, const char *cursor)
+{
+    char prefix[LARGE__KEY_BYTES];
+    struct sluice_list list = {.call = admin, .prefix = prefix, .cursor = cursor, .values = true};
+    list.prefix_size = large__record_key(current(self)->id, prefix) - (LARGE_ID_DIGITS - LARGE_FAMILY_DIGITS);
+    list.call.after_ns = cursor == NULL ? self->client->seen_time : 0;
+    sluice_list(self->client, &list, on_family, self);
+}
+
+/* The listing is one cut, after the upload's death. A later fork shares no more of it than one that the cut has. */
+static void find_forks(struct large_collector *self)
+{
+    const struct large_record *record = &current(self)->value.record;
+    self->needed = 0;
+    if (record->size - record->shared < SLUICE_CHUNK_BYTES) /* a parent has a whole chunk of its own */
+        delete_chunks(self);
+    else
+        list_family(self, NULL);
 }
 
 /* --- Does a version refer to it? --- */
@@ -173,7 +219,7 @@ static void examine(struct large_collector *self)
     if (self->at == self->count)
         next_page(self);
     else if (current(self)->value.record.state == LARGE_DEAD)
-        delete_chunks(self);
+        find_forks(self);
     else if (current(self)->value.record.state == LARGE_SEALED)
         read_at(self, current(self)->value.record.until_ns, on_closed);
     else

@@ -18,14 +18,19 @@ struct commit {
     char *subject, *idempotency_key;
 };
 
-void large__seal(struct large__task *task, sluice_done sealed)
+void large__mark_sealed(struct large__task *task)
 {
     struct large_record *record = &task->upload.value.record;
     const struct sluice_call call = large__call(task);
     uint64_t until_ns = client__cluster_time(task->client) + call.timeout_ms * NS_PER_MS + SLACK_NS;
     record->state = LARGE_SEALED;
     record->until_ns = until_ns > record->until_ns ? until_ns : record->until_ns;
-    large__store(task->client, call, &task->upload, sealed, task);
+}
+
+void large__seal(struct large__task *task, sluice_done sealed)
+{
+    large__mark_sealed(task);
+    large__store(task->client, large__call(task), &task->upload, sealed, task);
 }
 
 static void finish(void *arg, const struct sluice_answer *answer)

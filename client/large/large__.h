@@ -7,7 +7,8 @@
 #include "protocol/large.h"
 
 #define LARGE__KEY_BYTES 80u
-#define LARGE__CRC_BYTES 9u /* a chunk's content type is its CRC32C in hex */
+#define LARGE__CRC_BYTES 9u     /* a chunk's content type is its CRC32C in hex */
+#define LARGE__CRC_LABEL "crc=" /* an append keeps the content type, so this label then has the checksum */
 
 /* The record of an upload, as it was read or is to be written. */
 struct large__upload {
@@ -52,12 +53,16 @@ void large__fail(struct large__task *self, enum sluice_status status, const char
 void large__refuse(struct large__task *self, enum sluice_status status, const char *why);
 /* Starts the task again if the failure may pass and there is time; otherwise ends it. */
 void large__retry(struct large__task *self, const struct sluice_answer *failure);
+void large__retry_after(struct large__task *self, const struct sluice_answer *failure, uint64_t pause_ns);
+/* The task is the argument of `done`. */
+void large__get_record(struct large__task *self, const char *id, sluice_done done);
 /* Reads the record. Goes on with `loaded` if it belongs to the task's key and is not dead. */
 void large__load(struct large__task *self, void (*loaded)(struct large__task *self));
 
 size_t large__record_key(const char *id, char out[LARGE__KEY_BYTES]);
 size_t large__chunk_key(const char *id, uint64_t offset, char out[LARGE__KEY_BYTES]);
-/* Is this chunk's content type that checksum? */
+/* False: the chunk has no checksum. */
+bool large__chunk_crc(const struct sluice_object *chunk, uint32_t *out);
 bool large__chunk_has(const struct sluice_object *chunk, uint32_t crc);
 /* Fills `out` from a record's object. False: it is none. */
 bool large__upload_read(const struct sluice_object *object, struct large__upload *out);
@@ -71,11 +76,15 @@ void large__store(struct sluice_client *client, struct sluice_call call, const s
 /* Writes the place of this key's uploads to the beginning of an ID. Needs a map. Returns NULL, or why the key's pool
  * takes no uploads. */
 const char *large__place(const struct sluice_client *client, const char *key, size_t key_size, char *id);
+/* The key's pool, or the cluster's level, may be newer than the client's map. */
+void large__renew_map(struct large__task *task, void (*renewed)(struct large__task *task));
 
 /* --- commit.c --- */
 
 /* Stores the record as sealed until the task's deadline, at least. */
 void large__seal(struct large__task *task, sluice_done sealed);
+/* The same change, which the caller stores. */
+void large__mark_sealed(struct large__task *task);
 
 /* --- find.c --- */
 
@@ -99,5 +108,21 @@ void restore__until(struct sluice_client *client, const struct sluice_call *call
 /* write.c: sluice_write of a descriptor. The shard refuses it after `until_ns`, however long this process pauses. */
 void write__large(struct sluice_client *client, const struct sluice_write *request, uint64_t until_ns, sluice_done done,
                   void *arg);
+
+/* An idempotency key as the shards know it. */
+struct write__key {
+    uint8_t name[16];
+    uint64_t digest;
+};
+/* write.c: that of a valid request which has one. False: no memory. */
+bool write__key_of(const struct sluice_write *request, struct write__key *out);
+/* One of the writes that may carry out a copy or an append. */
+struct write__attempt {
+    const struct write__key *key; /* instead of the request's; NULL: none */
+    uint64_t until_ns;            /* as in write__large */
+    bool tentative;               /* see WIRE_TENTATIVE */
+};
+void write__try(struct sluice_client *client, const struct sluice_write *request, const struct write__attempt *attempt,
+                sluice_done done, void *arg);
 
 #endif

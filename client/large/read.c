@@ -9,6 +9,7 @@ struct reading {
     struct sluice_answer answer;
     struct sluice_object object;
     struct sluice_large large;
+    char owner[LARGE_ID_DIGITS]; /* the upload that is asked for the current chunk */
     struct sluice_trace trace;
     char type[WIRE_CONTENT_TYPE_BYTES_MAX], labels[SLUICE_LABELS_BYTES_MAX];
     uint64_t offset, length, filled;
@@ -45,11 +46,32 @@ static void keep_chunks(struct reading *self)
 
 static void read_part(struct large__task *task);
 
+static bool is_missing(const struct sluice_answer *answer)
+{
+    return answer->status == SLUICE_NOT_FOUND || answer->status == SLUICE_DELETED;
+}
+
+/* The upload lacks the chunk. If it is a fork, its parent may have it. */
+static void on_owner(void *arg, const struct sluice_answer *answer)
+{
+    struct reading *self = arg;
+    struct large__upload upload;
+    if (answer->status != SLUICE_OK && !is_missing(answer)) {
+        large__retry(&self->task, answer);
+    } else if (answer->status == SLUICE_OK && large__upload_read(&answer->objects[0], &upload) &&
+               self->offset + self->filled < upload.value.record.shared) {
+        memcpy(self->owner, upload.value.record.parent, sizeof(self->owner));
+        read_part(&self->task);
+    } else {
+        large__fail(&self->task, SLUICE_GONE, "the chunks of this version are no longer kept");
+    }
+}
+
 static void on_part(void *arg, const struct sluice_answer *answer)
 {
     struct reading *self = arg;
-    if (answer->status == SLUICE_NOT_FOUND || answer->status == SLUICE_DELETED) {
-        large__fail(&self->task, SLUICE_GONE, "the chunks of this version are no longer kept");
+    if (is_missing(answer)) {
+        large__get_record(&self->task, self->owner, on_owner);
         return;
     }
     if (answer->status != SLUICE_OK) {
@@ -70,6 +92,7 @@ static void on_part(void *arg, const struct sluice_answer *answer)
         keep_chunks(self);
     if (self->filled < self->length) {
         large__task_renew(&self->task);
+        memcpy(self->owner, self->large.id, sizeof(self->owner));
         read_part(&self->task);
         return;
     }
@@ -86,7 +109,7 @@ static void read_part(struct large__task *task)
     uint64_t at = self->offset + self->filled;
     const struct sluice_get get = {.call = large__call(task),
                                    .key = key,
-                                   .key_size = large__chunk_key(self->large.id, at, key),
+                                   .key_size = large__chunk_key(self->owner, at, key),
                                    .offset = at % SLUICE_CHUNK_BYTES,
                                    .length = part_size(self)};
     sluice_get(task->client, &get, on_part, task);
@@ -103,6 +126,7 @@ static void copy_object(struct reading *self, const struct sluice_object *object
     self->object.key = memcpy(self->task.upload.value.key, object->key, object->key_size);
     self->object.content_type = memcpy(self->type, object->content_type, object->content_type_size);
     self->object.large = memcpy(&self->large, object->large, sizeof(self->large));
+    memcpy(self->owner, self->large.id, sizeof(self->owner));
     if (object->labels != NULL)
         self->object.labels = memcpy(self->labels, object->labels, object->labels_size);
     if (object->trace != NULL)

@@ -98,8 +98,13 @@ static void paused(void *arg, const struct sluice_answer *answer)
 
 void large__retry(struct large__task *self, const struct sluice_answer *failure)
 {
+    large__retry_after(self, failure, RETRY_NS);
+}
+
+void large__retry_after(struct large__task *self, const struct sluice_answer *failure, uint64_t pause_ns)
+{
     enum sluice_status status = failure->status;
-    uint64_t again_ns = clock_monotonic_ns() + RETRY_NS;
+    uint64_t again_ns = clock_monotonic_ns() + pause_ns;
     bool raced = status == SLUICE_CONDITION_FAILED;
     bool passes = raced || status == SLUICE_BUSY || status == SLUICE_UNAVAILABLE || status == SLUICE_OUTCOME_UNKNOWN;
     if (!passes || self->client->closing || again_ns + RETRY_NS >= self->deadline_ns) {
@@ -126,11 +131,21 @@ size_t large__chunk_key(const char *id, uint64_t offset, char out[LARGE__KEY_BYT
                             (unsigned)(offset / SLUICE_CHUNK_BYTES));
 }
 
+bool large__chunk_crc(const struct sluice_object *chunk, uint32_t *out)
+{
+    char text[LARGE__CRC_BYTES] = "", *end;
+    if (chunk->labels_size == strlen(LARGE__CRC_LABEL) + LARGE__CRC_BYTES)
+        memcpy(text, chunk->labels + strlen(LARGE__CRC_LABEL), sizeof(text) - 1);
+    else if (chunk->content_type_size == sizeof(text) - 1)
+        memcpy(text, chunk->content_type, sizeof(text) - 1);
+    *out = (uint32_t)strtoul(text, &end, 16);
+    return end == text + sizeof(text) - 1;
+}
+
 bool large__chunk_has(const struct sluice_object *chunk, uint32_t crc)
 {
-    char text[LARGE__CRC_BYTES];
-    (void)snprintf(text, sizeof(text), "%08x", crc);
-    return chunk->content_type_size == sizeof(text) - 1 && memcmp(chunk->content_type, text, sizeof(text) - 1) == 0;
+    uint32_t found;
+    return large__chunk_crc(chunk, &found) && found == crc;
 }
 
 bool large__upload_read(const struct sluice_object *object, struct large__upload *out)
@@ -192,11 +207,15 @@ static void on_record(void *arg, const struct sluice_answer *answer)
     }
 }
 
-void large__load(struct large__task *self, void (*loaded)(struct large__task *self))
+void large__get_record(struct large__task *self, const char *id, sluice_done done)
 {
     char key[LARGE__KEY_BYTES];
-    const struct sluice_get get = {
-        .call = large__call(self), .key = key, .key_size = large__record_key(self->upload.id, key)};
+    const struct sluice_get get = {.call = large__call(self), .key = key, .key_size = large__record_key(id, key)};
+    sluice_get(self->client, &get, done, self);
+}
+
+void large__load(struct large__task *self, void (*loaded)(struct large__task *self))
+{
     self->loaded = loaded;
-    sluice_get(self->client, &get, on_record, self);
+    large__get_record(self, self->upload.id, on_record);
 }

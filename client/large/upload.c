@@ -124,18 +124,23 @@ static void on_map(void *arg, const struct sluice_answer *answer)
 {
     struct large__task *task = arg;
     if (task->client->map != NULL && !task->client->closing)
-        choose_pool(task);
+        task->loaded(task);
     else
         large__retry(task, answer);
 }
 
-/* The key's pool, or the cluster's level, may be newer than this client's map. */
-static void renew_map(struct large__task *task)
+void large__renew_map(struct large__task *task, void (*renewed)(struct large__task *task))
 {
     struct sluice_backup_state request = {.call = large__call(task), .await_founding = true};
     if (request.call.timeout_ms > FOUNDING_MS)
         request.call.timeout_ms = FOUNDING_MS;
+    task->loaded = renewed;
     sluice_backup_state(task->client, &request, on_map, task);
+}
+
+static void renew_map(struct large__task *task)
+{
+    large__renew_map(task, choose_pool);
 }
 
 /* --- Creation, status and abort --- */
@@ -271,7 +276,7 @@ void sluice_restore_chunk(struct sluice_client *client, const struct sluice_call
         large__refuse(&self->task, SLUICE_INVALID, "restoring a chunk needs admin and the descriptor of its version");
         return;
     }
-    memcpy(self->task.upload.id, large->id, sizeof(large->id));
+    large_restored_id(large, self->task.upload.id);
     self->task.creates = offset == 0;
     self->task.start = renew_map;
     append(self, offset, chunk->data, chunk->data_size);

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/shard/machine__.h"
+#include "protocol/large.h"
 
 static void answer_name_client(uint8_t name[17], uint64_t client, uint64_t sequence)
 {
@@ -281,6 +282,13 @@ bool answers__full(const struct machine *self, const struct wire_command *comman
            (answers__keyed(command) && self->dedup.time == 0 && self->keyed_count >= MACHINE_IDEMPOTENCY_MAX);
 }
 
+static bool is_tentative(const struct wire_command *command)
+{
+    struct wire_operation_view view;
+    size_t offset = 0;
+    return wire_operation_next(command, &offset, &view) && (view.operation->flags & WIRE_TENTATIVE) != 0;
+}
+
 enum sluice_status answers__keep(struct machine *self, const struct wire_command *command, struct facts *facts,
                                  const struct machine_outcome *outcome)
 {
@@ -296,6 +304,8 @@ enum sluice_status answers__keep(struct machine *self, const struct wire_command
         bool commits = run != NULL && (run->flags & WIRE_RUN_COMMITS) != 0;
         status = answer_keep(self, facts, name, outcome, commits ? ANSWER_COMMITS : 0);
     }
+    if (outcome->status != SLUICE_OK && is_tentative(command))
+        return status;
     if (status == SLUICE_OK && answers__keyed(command) && self->dedup.time != 0) {
         status = idempotency__keep(self, command, outcome);
     } else if (status == SLUICE_OK && answers__keyed(command)) {

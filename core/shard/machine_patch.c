@@ -24,7 +24,7 @@ void machine__patched(const struct wire_operation_view *view, struct version *ve
 static const char *refusal(const struct wire_delta *delta, const struct version *latest)
 {
     if (large_find(latest->content_type, latest->content_type_size) != NULL)
-        return "a value over 64 MiB cannot be patched; put it whole";
+        return "a value over 64 MiB takes only appends, and none in a batch; put it whole";
     if (delta->size == SLUICE_TOO_LARGE)
         return delta->codec == WIRE_CODEC_MERGE
                    ? "a JSON merge patch applies to documents of up to 4 MiB; put the object whole, or send a zstd "

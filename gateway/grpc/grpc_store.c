@@ -1,6 +1,8 @@
 /* sluice.v1.Store, as far as one request has one reply. */
 #include <stdlib.h>
+#include <string.h>
 
+#include "api/sluice_large.h"
 #include "gateway/grpc/convert.h"
 #include "gateway/grpc/grpc__.h"
 #include "gateway/grpc/labels.h"
@@ -107,6 +109,48 @@ static void put_start(struct rpc *self)
 static void trigger_start(struct rpc *self)
 {
     put_into(self, SLUICE_INTO_TRIGGER);
+}
+
+static enum sluice_status copy_pack(const struct rpc *self, const struct sluice_answer *answer, struct rpc_message *out)
+{
+    return pack_written(self, answer, ((const Sluice__V1__CopyRequest *)self->request)->target->if_absent, out);
+}
+
+static void copy_done(void *arg, const struct sluice_answer *answer)
+{
+    reply(arg, answer, copy_pack);
+}
+
+static const char *copy_error(const Sluice__V1__CopyRequest *request)
+{
+    const Sluice__V1__PutRequest *put = request->target;
+    if (put == NULL || put->data.len > 0 || put->upload[0] != '\0' || put->offset != 0)
+        return "a copy needs a target, without data, upload or offset";
+    if (put->content_encoding[0] != '\0' && put->content_type[0] == '\0')
+        return "a copy replaces content_encoding only together with content_type";
+    return request->clear_labels && put->n_labels > 0 ? "clear_labels and labels exclude each other" : NULL;
+}
+
+static void copy_start(struct rpc *self)
+{
+    struct sluice_write write;
+    struct sluice_operation put;
+    struct sluice_labels labels;
+    char media[MEDIA_BYTES_MAX + 1];
+    const Sluice__V1__CopyRequest *request = (const Sluice__V1__CopyRequest *)self->request;
+    if (malformed(self, copy_error(request)) || malformed(self, convert_put(request->target, &put, &write)) ||
+        malformed(self, rpc_labels_read(&request->target->base, &labels, &put)) ||
+        malformed(self, media_add_encoding(&put, request->target->content_encoding, media)) ||
+        !rpc_time(self, "object_time_ns", true, put.key, put.key_size, &put.object_time_ns))
+        return;
+    struct sluice_copy copy = {.source = request->source,
+                               .source_size = strlen(request->source),
+                               .version = request->version,
+                               .epoch = request->epoch,
+                               .keep_type = put.content_type_size == 0,
+                               .keep_labels = put.labels_size == 0 && !request->clear_labels};
+    write.trace = self->traced ? &self->trace : NULL;
+    service_copy(rpc_call(self), &write, &copy, copy_done, self);
 }
 
 static void patch_start(struct rpc *self)
@@ -286,6 +330,10 @@ const struct rpc_method rpc_store_methods[] = {
      .value_field = 2, /* data */
      .request_bytes_max = RPC_SMALL_BYTES_MAX,
      .start = put_start},
+    {.path = "/sluice.v1.Store/Copy",
+     .request = &sluice__v1__copy_request__descriptor,
+     .request_bytes_max = RPC_SMALL_BYTES_MAX,
+     .start = copy_start},
     {.path = "/sluice.v1.Store/Trigger",
      .request = &sluice__v1__put_request__descriptor,
      .value_field = 2, /* data */

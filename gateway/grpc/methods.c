@@ -57,18 +57,25 @@ static struct rpc_method control_method(const struct operation *operation, const
     return out;
 }
 
+static void add_method(const struct operation *operation, const char *path)
+{
+    const ProtobufCMethodDescriptor *descriptor = descriptor_of(path);
+    const struct rpc_method *own = special(path);
+    struct rpc_method *method = &methods[method_count++];
+    *method = own != NULL ? *own : control_method(operation, descriptor->input);
+    method->operation = operation;
+    method->response = descriptor->output;
+}
+
 static void build_methods(void)
 {
     for (size_t i = 0; i < operation_count; i++) {
         const struct operation *operation = &operation_table[i];
-        if (operation->rpc == NULL)
-            continue;
-        const ProtobufCMethodDescriptor *descriptor = descriptor_of(operation->rpc);
-        const struct rpc_method *own = special(operation->rpc);
-        struct rpc_method *method = &methods[method_count++];
-        *method = own != NULL ? *own : control_method(operation, descriptor->input);
-        method->operation = operation;
-        method->response = descriptor->output;
+        if (operation->rpc != NULL)
+            add_method(operation, operation->rpc);
+        /* A gateway of an earlier release would ignore new fields of a Put, and store an empty value. */
+        if (strcmp(operation->name, "putObject") == 0)
+            add_method(operation, "/sluice.v1.Store/Copy");
     }
     for (size_t i = 0; i < rpc_public_method_count; i++)
         methods[method_count++] = rpc_public_methods[i];

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/base/panic.h"
+#include "gateway/http/copy.h"
 #include "gateway/http/labels.h"
 #include "gateway/http/large.h"
 #include "gateway/service/times.h"
@@ -114,7 +115,7 @@ bool object__check_put(struct request *request)
         reply__problem(request, SLUICE_INVALID, "%s", error);
         return false;
     }
-    return check_write(request) && upload__check_parameters(request, false);
+    return check_write(request) && copy__check(request) && upload__check_parameters(request, false);
 }
 
 bool object__check_patch(struct request *request)
@@ -226,7 +227,9 @@ static void send_write(struct request *request, enum plan plan, uint64_t version
         .into = post ? SLUICE_INTO_TRIGGER : SLUICE_INTO_ANY,
         .trace = request__trace(request, &trace),
     };
-    if (request->upload != NULL)
+    if (copy__wanted(request))
+        copy__send(request, &write, on_written);
+    else if (request->upload != NULL)
         upload__commit(request, &write, on_written);
     else
         service_write(&request->call, &write, NULL, on_written, request);

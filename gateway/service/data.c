@@ -3,6 +3,7 @@
 #include "api/sluice_large.h"
 #include "core/base/text.h"
 #include "gateway/service/archive.h"
+#include "gateway/service/quotas.h"
 #include "gateway/service/rules.h"
 
 static bool valid(struct service_call *call, const char *error)
@@ -68,8 +69,36 @@ void service_write(struct service_call *call, struct sluice_write *write, const 
     write->subject = auth_subject_name(call->subject);
     if (upload != NULL)
         sluice_upload_commit(call->service->client, upload, write, done, arg);
+    else if (call->operation->scope == SCOPE_TARGET && write->operations->kind == SLUICE_PATCH &&
+             write->operations->codec == SLUICE_CODEC_APPEND)
+        sluice_append(call->service->client, write, call->service->object_bytes_max, done, arg);
     else
         sluice_write(call->service->client, write, done, arg);
+}
+
+static bool allow_source(struct service_call *call, const struct sluice_copy *copy)
+{
+    const char *why = text_key_error(copy->source, copy->source_size);
+    if (why != NULL)
+        return service_refuse(call, SLUICE_INVALID, "the key of the copy's source is malformed: %s", why);
+    if (copy->epoch != 0 && copy->version == 0)
+        return service_refuse(call, SLUICE_INVALID, "the epoch of the source belongs to a version, which is missing");
+    enum sluice_status status = auth_key(call->subject, AUTH_READ, copy->source, copy->source_size, &why);
+    audit_target(call, copy->source, copy->source_size, status != SLUICE_OK);
+    if (status != SLUICE_OK)
+        return service_refuse(call, status, "the source of the copy: %s", why);
+    call->store.admin |= auth_internal(copy->source, copy->source_size);
+    return quotas__charge(call, PARAMETER_KEY, copy->source, copy->source_size);
+}
+
+void service_copy(struct service_call *call, struct sluice_write *write, struct sluice_copy *copy, sluice_done done,
+                  void *arg)
+{
+    if (!proceed(call, allow_write(call, write, NULL) && allow_source(call, copy), &write->call, done, arg))
+        return;
+    write->subject = auth_subject_name(call->subject);
+    copy->bytes_max = call->service->object_bytes_max;
+    sluice_copy(call->service->client, write, copy, done, arg);
 }
 
 void service_get(struct service_call *call, struct sluice_get *get, sluice_done done, void *arg)

@@ -7,10 +7,14 @@
 #include "gateway/service/call.h"
 
 struct archive_wanted;
+struct sluice_copy;
 
 /* `upload` (NULL: none) names the resumable upload that holds the value of a single put. */
 void service_write(struct service_call *call, struct sluice_write *write, const char *upload, sluice_done done,
                    void *arg);
+/* `write` is one put without a value. The caller must also be allowed to read the source. */
+void service_copy(struct service_call *call, struct sluice_write *write, struct sluice_copy *copy, sluice_done done,
+                  void *arg);
 void service_get(struct service_call *call, struct sluice_get *get, sluice_done done, void *arg);
 void service_list(struct service_call *call, struct sluice_list *list, sluice_done done, void *arg);
 void service_history(struct service_call *call, struct sluice_history *history, sluice_done done, void *arg);

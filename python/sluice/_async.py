@@ -124,6 +124,7 @@ class AsyncClient:
         await self.close()
 
     put = _coroutine(Client.put)
+    copy = _coroutine(Client.copy)
     patch = _coroutine(Client.patch)
     delete = _coroutine(Client.delete)
     delete_prefix = _coroutine(Client.delete_prefix)

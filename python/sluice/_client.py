@@ -23,7 +23,7 @@ from ._remote import API_CLOCK, RemoteSource
 from ._source import portions
 from ._time import Clock, Time
 from ._watch import Watch
-from ._writes import Delete, Match, Patch, PatchFormat, Put, Write
+from ._writes import Copy, Delete, Match, Patch, PatchFormat, Put, Write
 
 T = TypeVar("T")
 DEFAULT_URL = "http://127.0.0.1:8080"
@@ -65,7 +65,7 @@ class Client:
             headers["Idempotency-Key"] = idempotency_key or uuid.uuid4().hex
         request = Request(method, _http.path("objects", write.key), query or {}, headers, body, progress, writes=True)
         facts = self._transport.call(request, _http.read_json)
-        if _labels.HEADER in headers and "labels" not in facts:
+        if headers.get(_labels.HEADER) and "labels" not in facts:
             raise Error(f"{write.key} was written without its labels; upgrade the gateway")
         return _objects.from_json({"content_type": headers["Content-Type"] if isinstance(write, Put) else "", "deleted": method == "DELETE", **facts})
 
@@ -82,6 +82,18 @@ class Client:
                 return self._write("PUT", write, idempotency_key, progress)
             write._request()  # refuses bad arguments before the transfer
             return self._write("PUT", write, idempotency_key, query=_large.upload(self._transport, key, source, progress))
+
+    def copy(self, source: str | Object, key: str, content_type: str | None = None, *, version: int | str | None = None,
+             event_time: Time | None = None, if_match: Match | None = None, if_absent: bool = False, content_encoding: str | None = None,
+             labels: _labels.Labels | None = None, idempotency_key: str | None = None) -> Object:
+        """Writes the value of `source` to `key` inside the store, and returns the new version's metadata.
+
+        It copies the latest version, unless `source` is an object or `version` is a number or an ETag. The copy keeps
+        the source's content type, labels and event time unless they are given; `labels={}` removes the labels."""
+        if isinstance(source, Object):
+            source, version = source.key, source.etag if version is None else version
+        write = Copy(key, event_time=event_time, if_match=if_match, content_type=content_type, content_encoding=content_encoding, labels=labels, if_absent=if_absent)
+        return self._write("PUT", write, idempotency_key, query={"copy": source, "copy_version": None if version is None else str(version).strip('"')})
 
     def patch(self, key: str, patch: Any, format: PatchFormat = "merge", *, event_time: Time | None = None,
               if_match: Match | None = None, labels: _labels.Labels | None = None, idempotency_key: str | None = None) -> Object:

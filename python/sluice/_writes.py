@@ -72,6 +72,21 @@ class Put(Write):
         return body, headers | _labels.headers(self.labels)
 
 
+@dataclasses.dataclass(kw_only=True)
+class Copy(Write):
+    """The headers of a copy, which is never part of a batch. None keeps what the source has."""
+
+    content_type: str | None
+    content_encoding: str | None
+    labels: _labels.Labels | None
+    if_absent: bool
+
+    def _content(self) -> tuple[bytes | None, dict[str, str]]:
+        given = {"Content-Type": self.content_type, "Content-Encoding": self.content_encoding, "If-None-Match": "*" if self.if_absent else None}
+        headers = {name: value for name, value in given.items() if value}
+        return b"", headers if self.labels is None else {**headers, _labels.HEADER: "", **_labels.headers(self.labels)}
+
+
 @dataclasses.dataclass
 class Patch(Write):
     """Changes the latest version."""

@@ -68,10 +68,10 @@ def test_readers_of_many_values_say_that_they_leave_it_out(cluster):
     assert (event["version"], event["size"], event["truncated"]) == (2, SIZE, True)
 
 
-@pytest.mark.parametrize(("kind", "patch"), [("application/vnd.sluice.append", b"x"), ("application/merge-patch+json", b"{}")])
+@pytest.mark.parametrize(("kind", "patch"), [("application/zstd", b"x"), ("application/merge-patch+json", b"{}")])
 def test_a_patch_is_refused(cluster, kind, patch):
     answer = cluster.http().call("PATCH", "/v1/objects/big/a", patch, Content_Type=kind)
-    assert (answer.status, answer.json["detail"]) == (413, "a value over 64 MiB cannot be patched; put it whole")
+    assert (answer.status, answer.json["detail"]) == (413, "a value over 64 MiB takes only appends, and none in a batch; put it whole")
 
 
 @pytest.mark.parametrize("kind", ["volatile", "trigger"])

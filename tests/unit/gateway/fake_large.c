@@ -41,6 +41,20 @@ void sluice_upload_abort(struct sluice_client *client, const struct sluice_uploa
     fake_refuse(client, SLUICE_NOT_FOUND, done, arg);
 }
 
+void sluice_copy(struct sluice_client *client, const struct sluice_write *request, const struct sluice_copy *copy,
+                 sluice_done done, void *arg)
+{
+    (void)request, (void)copy;
+    fake_refuse(client, SLUICE_INVALID, done, arg);
+}
+
+void sluice_append(struct sluice_client *client, const struct sluice_write *request, uint64_t bytes_max,
+                   sluice_done done, void *arg)
+{
+    (void)bytes_max;
+    sluice_write(client, request, done, arg);
+}
+
 void sluice_restore_chunk(struct sluice_client *client, const struct sluice_call *call,
                           const struct sluice_version *chunk, uint64_t offset, sluice_done done, void *arg)
 {
