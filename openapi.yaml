@@ -281,7 +281,8 @@ paths:
 
         - `application/merge-patch+json`: a JSON merge patch (RFC 7396), for documents of up to 4 MiB. The rest of the
           document stays unchanged, including numbers and member order.
-        - `application/vnd.sluice.append`: the body is appended to the value.
+        - `application/vnd.sluice.append`: the body is appended to the value. Only this format works on a value over
+          64 MiB, and can make one.
         - `application/zstd`: the output of `zstd --patch-from=OLD NEW`, where OLD is the latest version. Send it with
           `If-Match`.
         - `application/vnd.sluice.delta`: a patch for the pool's delta codec. If the codec rejects it, the response is

@@ -156,6 +156,7 @@ def test_transfers_survive_the_loss_of_each_node():
 def test_the_released_gateway_never_shows_an_empty_value(cluster, released):
     with Gateway(cluster, programs=released) as old:
         assert old.http().get("ready/made").status == 413
+        assert [old.http().call("PUT", "/v1/objects/copied?copy=ready/made").status, old.http().get("copied").status] == [400, 404]
         assert cli(old.url, "backup", "--no-lambdas", "--timeout", 1, "-").returncode != 0
 
 
@@ -171,5 +172,6 @@ def test_a_replay_between_releases_works_and_never_writes_an_empty_value(cluster
 
 def test_a_cluster_below_level_4_refuses_them(released, path):
     with Mixed(nodes_from=released, nodes=1) as old:
+        assert "cluster level 4" in old.http().call("PUT", "/v1/objects/k?copy=_ready").json["detail"]
         done = cli(f"http://127.0.0.1:{old.http_port}", "put", "k", path)
         assert (done.returncode, b"need cluster level 4" in done.stderr) == (1, True)

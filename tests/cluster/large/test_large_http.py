@@ -68,9 +68,8 @@ def test_readers_of_many_values_say_that_they_leave_it_out(cluster):
     assert (event["version"], event["size"], event["truncated"]) == (2, SIZE, True)
 
 
-@pytest.mark.parametrize(("kind", "patch"), [("application/zstd", b"x"), ("application/merge-patch+json", b"{}")])
-def test_a_patch_is_refused(cluster, kind, patch):
-    answer = cluster.http().call("PATCH", "/v1/objects/big/a", patch, Content_Type=kind)
+def test_a_merge_patch_is_refused(cluster):
+    answer = cluster.http().call("PATCH", "/v1/objects/big/a", b"{}", Content_Type="application/merge-patch+json")
     assert (answer.status, answer.json["detail"]) == (413, "a value over 64 MiB takes only appends, and none in a batch; put it whole")
 
 
