@@ -203,7 +203,7 @@ test: ## build, and test every feature in a few minutes (ONLY="unit sim" picks s
 	@set -f; exec scripts/test $(ONLY)
 
 test-deep: ## the remaining tests: sanitizers, the RDMA machine, chaos, models, fuzzers, long variants (ONLY=)
-	@scripts/deps build test
+	@scripts/deps build test deep
 	@set -f; exec scripts/test --deep $(ONLY)
 
 lint: libraries ## run clang-tidy, ruff and mypy on new files (FILES= picks some)
