@@ -399,8 +399,8 @@ class SluiceFileSystem(AbstractFileSystem):  # type: ignore[misc]
         node, found = self._target(target, follow=False), source.object
         if found is None or node.key == found.key:
             return False
-        with translated(target), Reader(self, source.path, found, {"cache_type": "none"}) as file:
-            self.client.put(node.key, file, found.content_type, content_encoding=found.content_encoding, labels=found.labels)
+        with translated(target):
+            self.client.copy(found, node.key)
         return True
 
     def cp_file(self, path1: Path, path2: Path, **_: Any) -> None:

@@ -248,8 +248,10 @@ def test_a_large_file_streams_in_bounded_memory(fs, top):
         file.write(bytes(65 * MIB))
         raise KeyError
     assert fs.info(top)["version"] == 1
+    with fs.open(top, "ab") as file:
+        file.write(b"end")
     fs.mv(top, f"{top}.moved")
-    assert fs.tail(f"{top}.moved", 5) == piece[-5:]
+    assert fs.tail(f"{top}.moved", 5) == piece[-2:] + b"end"
 
 
 @pytest.mark.deep

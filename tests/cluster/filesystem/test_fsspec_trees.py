@@ -94,8 +94,8 @@ def test_a_move_leaves_a_source_that_was_written_meanwhile(fs, store, top, monke
         copy(*arguments, **options)
         store.put(f"{top}/a", b"new")
 
-    copy = fs.client.put
-    monkeypatch.setattr(fs.client, "put", copy_then_write)
+    copy = fs.client.copy
+    monkeypatch.setattr(fs.client, "copy", copy_then_write)
     store.put(f"{top}/a", b"old")
     fs.mv(f"{top}/a", f"{top}/b")
     assert contents(store, top) == {"a": b"new", "b": b"old"}
