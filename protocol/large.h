@@ -24,7 +24,7 @@
 #define LARGE_FAMILY_DIGITS 20u
 #define LARGE_POOL_BYTES    (sizeof(LARGE_POOL_PREFIX) + LARGE_PLACE_DIGITS)
 
-/* A flag of a command's first wire_operation, from LARGE_LEVEL on. If the command is refused, its idempotency key stays
+/* A flag of a command's only wire_operation, from LARGE_LEVEL on. If the command is refused, its idempotency key stays
  * unused, so that a copy or an append can try again with another command. */
 #define WIRE_TENTATIVE 64u
 

@@ -180,6 +180,8 @@ enum sluice_status wire_command_read(const void *data, size_t size, const struct
             return status;
         if ((operation->flags & WIRE_PURGE) != 0 && command->operation_count != 1)
             return refuse(SLUICE_INVALID, "a purge cannot be part of a batch", why);
+        if ((operation->flags & WIRE_TENTATIVE) != 0 && command->operation_count != 1)
+            return refuse(SLUICE_INVALID, "a tentative write cannot be part of a batch", why);
         offset += operation->size;
     }
     if (offset != size)
