@@ -9,6 +9,8 @@
 #define BLOCKED_NS NS_PER_S /* an append that makes no progress for so long is taken to have failed */
 
 static const struct sluice_answer raced = {.status = SLUICE_CONDITION_FAILED};
+static const struct sluice_answer collected = {.status = SLUICE_UNAVAILABLE,
+                                               .detail = "the chunks were collected meanwhile; try again"};
 
 static struct large_record *record_of(struct derive *self)
 {
@@ -23,8 +25,6 @@ static uint64_t final_size(const struct derive *self)
 /* False: the answer has no record that can still be used, and the task goes on elsewhere. */
 static bool read_record(struct derive *self, const struct sluice_answer *answer, struct large__upload *out)
 {
-    static const struct sluice_answer collected = {.status = SLUICE_UNAVAILABLE,
-                                                   .detail = "the chunks were collected meanwhile; try again"};
     if (answer->status == SLUICE_OK && !large__upload_read(&answer->objects[0], out))
         large__fail(&self->task, SLUICE_CORRUPT, "the record of an upload cannot be read");
     else if (answer->status == SLUICE_NOT_FOUND || answer->status == SLUICE_DELETED ||
@@ -83,7 +83,9 @@ static void reload(struct large__task *task)
 static void interrupted(struct derive *self, const struct sluice_answer *failure)
 {
     self->task.start = reload;
-    if (self->in_place || failure->status == SLUICE_GONE)
+    if (failure->status == SLUICE_GONE) /* a write was applied, and its record has changed again since */
+        failure = &raced;
+    if (self->in_place)
         derive__again(self, failure);
     else
         large__retry(&self->task, failure);
@@ -175,6 +177,8 @@ static void on_source_chunk(void *arg, const struct sluice_answer *answer)
 {
     if (answer->status == SLUICE_OK)
         store_piece(arg, answer->objects[0].data, answer->objects[0].data_size, 0);
+    else if (answer->status == SLUICE_GONE)
+        derive__again(arg, &collected);
     else
         interrupted(arg, answer);
 }
@@ -231,7 +235,7 @@ static void on_forked(void *arg, const struct sluice_answer *answer)
 {
     struct derive *self = arg;
     if (answer->status != SLUICE_OK) {
-        derive__again(self, answer);
+        derive__again(self, answer->status == SLUICE_GONE ? &raced : answer);
         return;
     }
     self->task.upload.version = answer->objects[0].version;

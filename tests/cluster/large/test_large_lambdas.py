@@ -100,6 +100,16 @@ def test_a_large_model_is_mapped_and_swapped(cluster, isolation):
     probe.remove()
 
 
+def test_a_model_that_shares_chunks_is_mapped(cluster):
+    probe, value = Lambda(cluster, "process", SOURCE), content(FIRST)
+    put(probe.client, f"{probe.name}/original", value)
+    assert probe.client.call("PUT", f"/v1/objects/{probe.name}/model?copy={probe.name}/original").status == 201
+    assert probe.client.call("PATCH", f"/v1/objects/{probe.name}/model", b"more", Content_Type="application/vnd.sluice.append").status == 200
+    size = len(value) + 4
+    assert probe.get() == {"size": size, "crc": zlib.crc32(value + b"more"), "mapped": True, "read": size, "listed": [size]}
+    probe.remove()
+
+
 @pytest.mark.parametrize("isolation", ISOLATIONS)
 def test_python_gets_large_events_and_reads(cluster, isolation):
     probe = Lambda(cluster, isolation, EVENTS, **({"processes": 1} if isolation == "process" else {}))
