@@ -1,6 +1,7 @@
 /* Whole values of what was kept as deltas. A chain begins with a whole value; each delta says how far back that lies,
  * and how long and with which checksum the value is that it makes. */
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/crc.h"
 #include "core/base/log.h"
@@ -190,6 +191,85 @@ static enum sluice_status gather(struct building *self, uint64_t last)
     return status;
 }
 
+/* ---- A range of a value that has only been appended to ---- */
+
+/* Copies those of `size` bytes, which stand at `from` in the value, that lie in the range. */
+static void fill(struct buf *range, uint32_t offset, uint32_t length, const void *bytes, uint32_t from, uint32_t size)
+{
+    const uint32_t first = MAX(offset, from), end = MIN(offset + length, from + size);
+    if (first < end)
+        memcpy(range->data + (first - offset), (const uint8_t *)bytes + (first - from), end - first);
+}
+
+/* Fills in what the chain's deltas add. NOT_FOUND: one of them is no append. */
+static enum sluice_status fill_appended(struct building *self, const struct version *raw, struct buf *range,
+                                        uint32_t offset, uint32_t length, uint32_t *base_size)
+{
+    bool appends = true;
+    *base_size = raw->value_size;
+    for (uint64_t number = raw->version; appends && number > self->first; number--) {
+        struct version link = *raw;
+        struct wire_delta delta = {0};
+        enum sluice_status status = number < raw->version ? fetch(self, number, &link) : SLUICE_OK;
+        if (status != SLUICE_OK)
+            return status;
+        if ((link.flags & VERSION_DELTA) != 0)
+            memcpy(&delta, link.value, sizeof(delta));
+        appends = delta.codec == WIRE_CODEC_APPEND && delta.base + 1 == number && delta.size == *base_size &&
+                  delta.bytes <= delta.size;
+        if (appends) {
+            *base_size -= delta.bytes;
+            fill(range, offset, length, (const uint8_t *)link.value + sizeof(delta), *base_size, delta.bytes);
+        }
+        if (number < raw->version)
+            version_release(&link);
+    }
+    return appends ? SLUICE_OK : SLUICE_NOT_FOUND;
+}
+
+/* Every range reads all of the deltas, so long ones are better built once, if the cache can keep the result. */
+static bool range_pays(const struct building *self, const struct version *raw, const struct wire_delta *delta)
+{
+    const struct cold *view = &self->versions->view;
+    return view->part_size != 0 && (view->part_offset != 0 || view->part_size < raw->value_size) &&
+           raw->value_size >= COLD_LONG_BYTES &&
+           (delta->gathered < COLD_LONG_BYTES || raw->value_size + self->tail > self->versions->hot_bytes_max) &&
+           built_find(self->versions, self->key, raw->version, raw->version) == NULL;
+}
+
+/* Any status but OK and AGAIN: the whole value has to be built, which also reports what is corrupt. */
+static enum sluice_status build_range(struct building *self, const struct version *raw, struct version *out)
+{
+    const struct cold *view = &self->versions->view;
+    const uint32_t offset = (uint32_t)MIN(view->part_offset, raw->value_size);
+    const uint32_t length = (uint32_t)MIN(view->part_size, raw->value_size - offset);
+    struct buf *range = buf_create(length + self->tail);
+    struct version base = {0};
+    uint32_t base_size = 0;
+    enum sluice_status status =
+        range != NULL ? fill_appended(self, raw, range, offset, length, &base_size) : SLUICE_MEMORY;
+    if (status == SLUICE_OK && offset < base_size)
+        status = fetch(self, self->first, &base);
+    if (status == SLUICE_OK && offset < base_size) {
+        if ((base.flags & (VERSION_TOMBSTONE | VERSION_DELTA)) != 0 || base.value_size != base_size)
+            status = SLUICE_CORRUPT;
+        else
+            fill(range, offset, length, base.value, base.value_from, base_size - base.value_from);
+        version_release(&base);
+    }
+    if (status != SLUICE_OK) {
+        buf_unref(range);
+        return status == SLUICE_AGAIN ? gather(self, raw->version) : status;
+    }
+    take(self, range, length, true);
+    finish(self, raw, out);
+    out->value_from = offset;
+    out->flags |= VERSION_PART;
+    return SLUICE_OK;
+}
+
+/* ---- Any value ---- */
+
 enum sluice_status versions__rebuild(struct versions *self, const struct version *raw, struct version *out)
 {
     struct wire_delta delta;
@@ -199,11 +279,15 @@ enum sluice_status versions__rebuild(struct versions *self, const struct version
                                 .first = raw->version - delta.chain,
                                 .tail = raw->key_size + raw->content_type_size,
                                 .wanted = raw->value_size};
+    enum sluice_status status =
+        range_pays(&building, raw, &delta) ? build_range(&building, raw, out) : SLUICE_NOT_FOUND;
+    if (status == SLUICE_OK || status == SLUICE_AGAIN)
+        return status;
     /* What it builds on is needed whole, whatever part is wanted in the end. */
     const uint64_t part_size = self->view.part_size;
     self->view.part_size = 0;
     self->damaged = 0;
-    enum sluice_status status = begin(&building, raw->version);
+    status = begin(&building, raw->version);
     while (status == SLUICE_OK && building.number + 1 < raw->version) {
         struct version next;
         status = fetch(&building, building.number + 1, &next);

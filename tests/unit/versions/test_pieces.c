@@ -3,6 +3,7 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/crc.h"
 #include "core/base/log.h"
@@ -319,7 +320,7 @@ Test(pieces, they_go_with_the_version_that_retention_drops, .timeout = 60)
     free(last);
 }
 
-Test(pieces, a_delta_builds_on_the_whole_of_a_long_value_whatever_part_is_wanted, .timeout = 60)
+Test(pieces, a_part_can_span_a_long_value_and_its_delta, .timeout = 60)
 {
     struct twin twin;
     struct version version;
@@ -338,9 +339,9 @@ Test(pieces, a_delta_builds_on_the_whole_of_a_long_value_whatever_part_is_wanted
     twin_settle(&twin);
     cr_assert_eq(read_patiently(&twin, BYTES - 1, 4, 0, &version), SLUICE_OK);
     cr_assert_eq(version.value_size, BYTES + 3);
-    cr_assert_eq(version.flags & VERSION_PART, 0);
-    cr_assert_eq(memcmp(version.value, value, BYTES), 0);
-    cr_assert_eq(memcmp((const uint8_t *)version.value + BYTES, "end", 3), 0);
+    cr_assert_eq(version.value_from, BYTES - 1);
+    cr_assert_eq(memcmp(version.value, value + BYTES - 1, 1), 0);
+    cr_assert_eq(memcmp((const uint8_t *)version.value + 1, "end", 3), 0);
     version_release(&version);
     twin_close(&twin);
     free(value);
@@ -405,6 +406,52 @@ Test(pieces, long_deltas_are_read_by_the_thread_too_all_at_once, .timeout = 60)
     twin_settle(&twin);
     twin_keep_newest(&twin, 1);
     cr_assert_eq(pieces_held(&twin), BYTES / PIECE + 1);
+    twin_close(&twin);
+    free(whole);
+}
+
+/* A long delta is awaited first, and then all that it builds on. */
+static void read_in_rounds(struct twin *twin, uint64_t offset, uint64_t size, uint64_t number, struct version *out)
+{
+    struct versions_fetch *held = NULL;
+    enum sluice_status status = SLUICE_AGAIN;
+    for (int round = 0; status == SLUICE_AGAIN && round < 4; round++) {
+        while (!versions_fetch_done(held)) {
+            (void)poll(&(struct pollfd){.fd = store_fd(twin->store), .events = POLLIN}, 1, 100);
+            twin_drain(twin);
+        }
+        status = read_as(twin, offset, size, number, out);
+        versions_await(twin->versions, &held, status != SLUICE_AGAIN);
+    }
+    cr_assert_eq(status, SLUICE_OK);
+}
+
+Test(pieces, a_range_of_an_appended_value_is_not_built_whole, .timeout = 60)
+{
+    static const uint32_t added[] = {5, 0, 70000, BYTES, 1, BYTES};
+    struct twin twin;
+    open_with_pieces(&twin);
+    uint8_t *whole = realloc(put_long(&twin, 1), 4 * BYTES);
+    uint32_t size = BYTES;
+    cr_assert_not_null(whole);
+    for (uint64_t number = 2; number < 2 + sizeof(added) / sizeof(added[0]); number++) {
+        uint8_t *part = bytes_of(number);
+        append(&twin, whole, &size, number, part, added[number - 2]);
+        free(part);
+        const uint32_t ranges[][2] = {{0, 9},        {7, BYTES - 8}, {BYTES - 2, 9}, {BYTES + 4, BYTES},
+                                      {size - 1, 9}, {1, size}};
+        for (size_t i = 0; i < 2 * sizeof(ranges) / sizeof(ranges[0]); i++) {
+            const uint32_t offset = ranges[i / 2][0], length = MIN(ranges[i / 2][1], size - offset);
+            struct version version;
+            if (i == 1)
+                twin_settle(&twin);
+            read_in_rounds(&twin, offset, ranges[i / 2][1], number, &version);
+            cr_assert((version.flags & VERSION_PART) != 0 && version.value_from == offset &&
+                      version.value_size == size);
+            cr_assert_eq(memcmp(version.value, whole + offset, length), 0, "version %d, range %zu", (int)number, i / 2);
+            version_release(&version);
+        }
+    }
     twin_close(&twin);
     free(whole);
 }
