@@ -27,6 +27,7 @@ RUN apt-get update \
         jq \
         libc6-dev \
         libcurl4 \
+        libfuse3-3 \
         libgnutls30 \
         libgrpc29 \
         libibverbs1 \

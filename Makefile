@@ -39,7 +39,7 @@ endif
 common := -I. -I$(out)/gen -MMD -MP -pthread $(mode) $(CPPFLAGS)
 cflags = -std=gnu11 -D_GNU_SOURCE= $(common) $(warnings) $(CFLAGS)
 cxxflags = -std=gnu++17 $(common) $(warnings) $(CXXFLAGS)
-libs := -lrocksdb -lmicrohttpd -lgnutls -lcurl -lgrpc -lgpr -lprotobuf-c -ljansson -lzip -lzstd -lre2 -lisal -lssl -lcrypto -linih -lseccomp -libverbs -lrdmacm -ldl -lpthread -lm $(LDLIBS)
+libs := -lrocksdb -lmicrohttpd -lgnutls -lcurl -lgrpc -lgpr -lprotobuf-c -ljansson -lzip -lzstd -lre2 -lisal -lssl -lcrypto -linih -lfuse3 -lseccomp -libverbs -lrdmacm -ldl -lpthread -lm $(LDLIBS)
 # For the objects that libsluice.so shares with the programs.
 pic := -fPIC -fno-semantic-interposition
 
@@ -90,7 +90,7 @@ units: $(patsubst %,$(out)/tests/unit-%,$(or $(UNIT),$(units)))
 quoted = '$(subst ','\'',$(1))'
 stamp = $(shell mkdir -p $(dir $(1)); printf '%s\n' $(call quoted,$(2)) | cmp -s - $(1) || printf '%s\n' $(call quoted,$(2)) >$(1))
 $(call stamp,$(out)/flags,$(CC) $(CXX) $(cflags) $(cxxflags) $(pic) $(LDFLAGS) $(libs))
-$(call stamp,$(out)/sources,$(call sources,$(folders) cli core/node/main core/rdma/main gateway/main $(sort $(dir $(wildcard tests/*/*.c tests/*/main/*.c tests/sim/paxos/*.c tests/unit/*/*.c)))))
+$(call stamp,$(out)/sources,$(call sources,$(folders) cli fuse core/node/main core/rdma/main gateway/main $(sort $(dir $(wildcard tests/*/*.c tests/*/main/*.c tests/sim/paxos/*.c tests/unit/*/*.c)))))
 
 $(out)/%.c.o: %.c $(out)/flags | $(proto_c)
 	$(call say,CC,$<)mkdir -p $(@D); $(CC) $(cflags) -c -o $@ $<
@@ -122,7 +122,7 @@ $(libraries) $(check_library): $(out)/sources
 
 # One C++ linker for all: RocksDB, RE2 and gRPC are C++ inside. What a program does not use is not linked.
 link = $(CXX) $(mode) $(LDFLAGS) -pthread -o $@ $(filter %.o,$^) $(filter %.a,$^) -Wl,--as-needed $(libs) $(LDLIBS)
-$(out)/sluice: $(call objects,cli)
+$(out)/sluice: $(call objects,cli fuse)
 $(out)/sluiced: $(call objects,core/node/main)
 $(out)/sluice-gateway: $(call objects,gateway/main)
 $(out)/fabric-perf: $(call objects,core/rdma/main)

@@ -66,6 +66,8 @@ void cli_complain(const struct cli_common *common, const char *format, ...) __at
 void *cli_must(void *memory);
 void cli_must_status(enum sluice_status status);
 
+/* Reads an age such as -5m. */
+bool cli_age(const char *text, uint64_t *out_ns);
 /* A TIME argument as the server takes it, into `out`; a wrong one ends the process as a usage error. */
 #define CLI_TIME_BYTES 32
 void cli_time(const struct argp_state *state, const char *text, char out[CLI_TIME_BYTES]);
@@ -150,6 +152,7 @@ int cli_lambda_canary(int argc, char **argv);
 int cli_graph(int argc, char **argv);
 int cli_cluster(int argc, char **argv);
 int cli_cluster_recover(int argc, char **argv);
+int cli_mount(int argc, char **argv); /* in fuse/ */
 int cli_up(int argc, char **argv);
 
 struct cli_command {

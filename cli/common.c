@@ -147,8 +147,7 @@ void cli_tell_open(const struct cli_common *common)
                          "has passed; ask for an earlier time, or give the pool a lateness");
 }
 
-/* -5m and the like: an age, counted back from this host's clock. */
-static bool age_time(const char *text, uint64_t *out)
+bool cli_age(const char *text, uint64_t *out_ns)
 {
     char *end = NULL;
     if (text[0] != '-' || !isdigit((unsigned char)text[1]))
@@ -166,10 +165,9 @@ static bool age_time(const char *text, uint64_t *out)
         unit = 3600e9;
     else if (strcmp(end, "d") == 0)
         unit = 86400e9;
-    uint64_t now = clock_realtime_ns();
-    if (errno != 0 || unit == 0 || value * unit >= (double)now)
+    if (errno != 0 || unit == 0 || value * unit >= (double)clock_realtime_ns())
         return false;
-    *out = now - (uint64_t)(value * unit);
+    *out_ns = (uint64_t)(value * unit);
     return true;
 }
 
@@ -177,7 +175,10 @@ static struct timestamp convert_time(const struct argp_state *state, const char 
 {
     struct timestamp time = {.ns = clock_realtime_ns(), .form = TIMESTAMP_CALENDAR};
     const char *why = NULL;
-    if (strcmp(text, "now") != 0 && !age_time(text, &time.ns))
+    uint64_t age = 0;
+    if (cli_age(text, &age))
+        time.ns -= age;
+    else if (strcmp(text, "now") != 0)
         why = timestamp_parse(text, strlen(text), &time);
     if (why != NULL)
         argp_error(state, "\"%s\": %s\n(a time was expected, or \"now\", or an age such as -5m, in ms, s, m, h or d)",

@@ -28,6 +28,7 @@ static const struct cli_command commands[] = {
     {"history", "list an object's versions", cli_history},
     {"watch", "follow changes as they happen", cli_watch},
     {"snapshot", "read many objects at one instant", cli_snapshot},
+    {"mount", "mount the store as a file system", cli_mount},
     {"replay", "replay history, or copy it elsewhere", cli_replay},
     {"backup", "write all objects, or their history, to a file", cli_backup},
     {"restore", "restore backups into an empty store", cli_restore},
