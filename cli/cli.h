@@ -51,6 +51,8 @@ struct cli_common {
     char url[512];       /* without a slash at its end */
     bool json;
     uint32_t timeout_ms; /* before cli_parse: this command's default, or 0 */
+    /* If set, it gets the messages of cli_complain instead of standard error. */
+    void (*divert)(const char *message);
 };
 extern const struct argp_child cli_common_child[];
 /* Checks the value of --clock. */

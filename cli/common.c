@@ -40,6 +40,11 @@ void cli_complain(const struct cli_common *common, const char *format, ...)
     va_end(arguments);
     if (length < 0)
         cli_must(NULL);
+    if (common != NULL && common->divert != NULL) {
+        common->divert(message);
+        free(message);
+        return;
+    }
     fflush(stdout);
     cli_must_status(bytes_printf(&text, "%s: %s\n", common != NULL ? common->command : "sluice", message));
     flockfile(stderr);

@@ -86,6 +86,8 @@ static bool on_data(void *arg, const char *data, size_t size)
         return false;
     }
     range->checked = true;
+    if (call->remote->received != NULL)
+        call->remote->received(call->remote->arg, size);
     if (range->memory != NULL) {
         memcpy(range->memory, data, size);
         range->memory += size;

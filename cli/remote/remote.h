@@ -18,6 +18,9 @@ struct remote {
     const struct cli_common *common;
     atomic_bool stopping; /* set it to end all retries */
     atomic_bool down;     /* the last request timed out, so the next ones give up early */
+    /* Or NULL: told the size of each piece of a value that has been read. */
+    void (*received)(void *arg, size_t size);
+    void *arg;
 };
 
 /* One version's metadata. It owns its strings; all zero is "no object". */
