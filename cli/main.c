@@ -1,6 +1,7 @@
 /* sluice: the command line. Picks the command and lists what there is; each group of commands has a file. */
 #include <string.h>
 
+#include "cli/copy/command.h"
 #include "cli/http.h"
 #include "cli/quota.h"
 #include "cli/removal.h"
@@ -22,6 +23,7 @@ static const struct cli_command commands[] = {
     {"put", "write an object", cli_put},
     {"patch", "change part of an object", cli_patch},
     {"get", "read an object, now or in the past", cli_get},
+    {"cp", "copy files and folders to, from or inside the store", cli_cp},
     {"rm", "delete an object, or all under a prefix; their versions stay", cli_rm},
     {"purge", "delete an object with all of its versions", cli_purge},
     {"ls", "list objects", cli_ls},
