@@ -125,8 +125,10 @@ static int store(const char *key, const struct remote_object *base, const struct
     return error == EOPNOTSUPP ? remote_copy(&fs.remote, &write, key, base, out) : error;
 }
 
-/* ECANCELED: `base` is not the latest version. */
-static int change_version(struct inode *inode, const struct change *change, const struct remote_object *base)
+/* ECANCELED: `base` is not the latest version, or that must be checked first because it is not known to be `current`.
+ */
+static int change_version(struct inode *inode, const struct change *change, const struct remote_object *base,
+                          bool current)
 {
     const bool own = inode->source == NULL && remote_object_same(base, &inode->entry.object);
     const bool folder = inode->entry.kind == S_IFDIR;
@@ -141,7 +143,8 @@ static int change_version(struct inode *inode, const struct change *change, cons
     facts.type = facts.type != NULL ? facts.type : cli_must(strdup(LAYOUT_FOLDER_TYPE));
     int error = apply(change, &facts, &attributes);
     const struct layout_attributes stored = base->version != 0 ? layout_attributes_of(base) : inode->attributes;
-    const bool needed = change->name != NULL || !same_attributes(&attributes, &stored) || !watch_vouches(inode);
+    const bool needed = change->name != NULL || !same_attributes(&attributes, &stored);
+    error = error == 0 && !needed && !current ? ECANCELED : error;
     if (error == 0 && needed) {
         error = UNLOCKED(store(inode->entry.key, base, &facts, &written));
         watch_note(inode->entry.key, false);
@@ -165,14 +168,14 @@ static int change_inode(struct inode *inode, const struct change *change)
     if (inode->entry.kind != S_IFDIR && (draft_is_dirty(inode) || inode->unlinked))
         return change_draft(inode, change);
     struct remote_object base = remote_object_dup(&inode->entry.object);
-    int error = inode->source == NULL ? change_version(inode, change, &base) : ECANCELED;
+    int error = inode->source == NULL ? change_version(inode, change, &base, watch_vouches(inode)) : ECANCELED;
     for (unsigned conflicts = 0; error == ECANCELED && conflicts < CONFLICTS_MAX; conflicts++) {
         remote_object_free(&base);
         error = UNLOCKED(remote_stat(&fs.remote, inode->entry.key, 0, 0, &base));
         if (error == ENOENT)
             remote_object_free(&base);
         if (error == 0 || error == ENOENT)
-            error = change_version(inode, change, &base);
+            error = change_version(inode, change, &base, true);
     }
     remote_object_free(&base);
     return error == ECANCELED ? EBUSY : error;

@@ -247,18 +247,22 @@ static int serve(const struct cli_common *common)
     fuse_loop_cfg_destroy(config);
     if (result < 0)
         cli_complain(common, "the connection to the kernel failed: %s", strerror(-result));
+    fs.remote.stopping = true;
+    cache_stop();
+    if (watches)
+        pthread_join(watcher, NULL);
     fuse_session_unmount(fs.session);
 
+    /* After a signal only reservations remain to be released, which is not worth a whole timeout. */
+    fs.remote.stopping = false;
+    fs.remote.down = signaled;
     pthread_mutex_lock(&fs.lock);
     const bool complete = files_finish(!signaled && result == 0);
     pthread_mutex_unlock(&fs.lock);
     fs.remote.stopping = true;
     reservations_stop();
-    cache_stop();
     if (renews)
         pthread_join(renewer, NULL);
-    if (watches)
-        pthread_join(watcher, NULL);
     return result >= 0 && complete ? CLI_OK : CLI_ERROR;
 }
 

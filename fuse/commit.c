@@ -111,6 +111,7 @@ static void committed(struct inode *inode, struct remote_object *written)
         commit_abandon(inode);
         return;
     }
+    inode->overwritten = inode->overwritten || (appended && written->version != inode->entry.object.version + 1);
     inode->size = written->size;
     inode_rebase(inode, written);
     if (appended) /* other clients' bytes may precede these, and a log's spool must not grow forever */

@@ -6,28 +6,38 @@
 #include <string.h>
 
 #include "core/base/clock.h"
+#include "core/base/crc.h"
 #include "fuse/descriptors.h"
 #include "fuse/draft.h"
 
 #define WRITABLE_NS (10 * NS_PER_S)
-#define RETRIERS    64
+#define RETRIES_MAX 64
 
 /* --- Opening --- */
 
 /* ESTALE makes the kernel look the name up again and repeat the open, but only once. That lookup is recent enough, and
- * checking again could fail for a key that changes all the time. Returns whether the thread is at that point. */
-static bool is_retry(pid_t thread, bool begins)
+ * checking again could fail for a key that changes all the time. These are the threads between the two opens. */
+static struct retry {
+    pid_t thread;
+    uint32_t key;
+    uint64_t until_ns;
+} retries[RETRIES_MAX];
+
+static void retry_begin(pid_t thread, const char *key)
 {
-    static struct {
-        pid_t thread;
-        uint64_t until_ns;
-    } retriers[RETRIERS];
+    struct retry *oldest = retries;
+    for (struct retry *retry = retries; retry < retries + RETRIES_MAX; retry++)
+        oldest = retry->until_ns < oldest->until_ns ? retry : oldest;
+    *oldest = (struct retry){thread, crc32c(key, strlen(key)), clock_monotonic_ns() + NS_PER_S};
+}
+
+bool file_end_retry(pid_t thread, const char *key)
+{
     const uint64_t now = clock_monotonic_ns();
-    for (size_t i = 0; i < RETRIERS; i++) {
-        const bool waits = retriers[i].until_ns > now;
-        if (begins ? !waits : waits && retriers[i].thread == thread) {
-            retriers[i].thread = thread;
-            retriers[i].until_ns = begins ? now + NS_PER_S : 0;
+    for (struct retry *retry = retries; retry < retries + RETRIES_MAX; retry++) {
+        if (retry->until_ns > now && retry->thread == thread &&
+            (key == NULL || retry->key == crc32c(key, strlen(key)))) {
+            retry->until_ns = 0;
             return true;
         }
     }
@@ -58,7 +68,8 @@ static void add_handle(fuse_req_t request, struct inode *inode, struct fuse_file
     inode->writers += handle->writable;
     inode->open_writers += handle->writable;
     info->fh = (uintptr_t)handle;
-    info->keep_cache = 1;
+    info->keep_cache = !inode->overwritten;
+    inode->overwritten = false;
     info->noflush = !handle->writable;
 }
 
@@ -72,8 +83,8 @@ static void on_open(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *i
     struct inode *inode = call_begin(&call, ino);
     const uint64_t size = inode->size;
     int error = writes && inode->entry.view != VIEW_LIVE ? EROFS : 0;
-    if (error == 0 && !is_retry(thread, false) && (error = lookup_refresh(inode)) == ESTALE)
-        (void)is_retry(thread, true);
+    if (error == 0 && !file_end_retry(thread, inode->entry.key) && (error = lookup_refresh(inode)) == ESTALE)
+        retry_begin(thread, inode->entry.key);
     if (inode->size != size)
         (void)fuse_lowlevel_notify_inval_inode(fs.session, ino, -1, 0);
     if (error == 0 && writes) {
@@ -252,7 +263,10 @@ static bool has_other_descriptors(const struct inode *inode, const struct handle
         if (!seen && UNLOCKED(descriptors_writing(threads[i], inode->ino)) > others)
             return true;
     }
-    return false;
+    if (closer != handle->opener && UNLOCKED(descriptors_writing_in_parent(closer, inode->ino)) > others)
+        return true;
+    /* A parent often closes the output file that it has opened for a child, which has yet to write. */
+    return !handle->written && UNLOCKED(descriptors_writing_in_children(closer, inode->ino)) > others;
 }
 
 static void on_flush(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *info)

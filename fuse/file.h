@@ -19,6 +19,8 @@ static inline struct handle *handle_of(const struct fuse_file_info *info)
     return (struct handle *)(uintptr_t)info->fh;
 }
 
+/* Was the thread repeating an open of this key, or of any key if it is NULL? It no longer is. */
+bool file_end_retry(pid_t thread, const char *key);
 /* Commits the change of a held file that has no writer, whose close would do that. */
 int file_commit_unless_open(struct inode *inode);
 /* Ends the drafts when the mount ends. `closed`: no program has a file open any more. False if one is not committed. */

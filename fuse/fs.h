@@ -51,6 +51,7 @@ struct inode {
     /* Files. */
     char *source; /* the key of entry.object, if a rename has left that behind */
     struct draft *draft;
+    bool overwritten; /* it has appended to another client's version, so the next open drops the page cache */
     unsigned handles;
     unsigned writers;      /* handles that can write */
     unsigned open_writers; /* those of them whose last close has not come; the release follows it later */

@@ -5,6 +5,7 @@
 
 #include "core/base/text.h"
 #include "fuse/draft.h"
+#include "fuse/file.h"
 
 #define TAIL_BYTES (256u << 10)
 
@@ -230,6 +231,8 @@ static void on_lookup(fuse_req_t request, fuse_ino_t parent, const char *name)
     int error = lookup_child(call_begin(&call, parent), name, &child);
     if (error == 0)
         entry = inode_entry(child);
+    else
+        (void)file_end_retry(fuse_req_ctx(request)->pid, NULL);
     call_end(&call);
     reply_entry(request, error, &entry);
 }
