@@ -150,7 +150,7 @@ $(out)/tests/bench/put_cost: LDFLAGS += -Wl,--wrap=clock_monotonic_ns,--wrap=clo
 # libsluice is tested in simulated time.
 $(out)/tests/unit-client: LDFLAGS += -Wl,--wrap=clock_monotonic_ns
 # The CLI is a program and no archive: its tests see what its commands share.
-$(out)/tests/unit-cli: $(patsubst %,$(out)/cli/%.c.o,common draw show sse)
+$(out)/tests/unit-cli: $(patsubst %,$(out)/cli/%.c.o,common draw show sse remote/layout)
 # So is fabric-perf.
 $(out)/tests/unit-rdma: $(patsubst %,$(out)/core/rdma/main/%.c.o,histogram judge)
 # A card made of memory stands in for libibverbs and librdmacm, between peers like those of the other providers' tests.
@@ -321,6 +321,7 @@ fuzz: ## run the fuzzers: MINUTES=60 in all, or SECONDS=10 each (FUZZ="name ..."
 fuzzers: $(addprefix $(out)/,$(fuzzers))
 # The gateway is fuzzed in front of the store in memory of its unit tests.
 $(out)/fuzz_http: $(patsubst %,$(out)/%.o,$(wildcard tests/unit/gateway/fake_*.c))
+$(out)/fuzz_layout: $(patsubst %,$(out)/cli/%.c.o,common show remote/layout)
 $(out)/fuzz_%: $(out)/tests/fuzz/fuzz_%.c.o $(libraries)
 	$(call say,LINK,$@)$(subst -no-link,,$(link))
 
