@@ -4,7 +4,6 @@
 
 #include <dirent.h>
 #include <fcntl.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -28,15 +27,16 @@ static void read_text(int folder, const char *name, char text[TEXT_BYTES])
     text[size > 0 ? size : 0] = '\0';
 }
 
-static bool writes_to(int folder, const char *name, uint64_t ino)
+static bool writes_to(int folder, const char *name, uint64_t ino, unsigned ignored_flags)
 {
     char text[TEXT_BYTES];
     read_text(folder, name, text);
-    return field(text, "\nino:", 10) == ino && (field(text, "\nflags:", 8) & O_ACCMODE) != O_RDONLY;
+    const uint64_t flags = field(text, "\nflags:", 8);
+    return field(text, "\nino:", 10) == ino && (flags & O_ACCMODE) != O_RDONLY && (flags & ignored_flags) == 0;
 }
 
 /* Following the links in fd/ could wait for an exec, which in turn waits for this close; fdinfo/ takes no such lock. */
-unsigned descriptors_writing(pid_t thread, uint64_t ino)
+static unsigned count_writing(pid_t thread, uint64_t ino, unsigned ignored_flags)
 {
     char path[64];
     unsigned count = 0;
@@ -45,9 +45,14 @@ unsigned descriptors_writing(pid_t thread, uint64_t ino)
     if (folder == NULL)
         return 0;
     for (const struct dirent *entry; (entry = readdir(folder)) != NULL;)
-        count += entry->d_name[0] != '.' && writes_to(dirfd(folder), entry->d_name, ino);
+        count += entry->d_name[0] != '.' && writes_to(dirfd(folder), entry->d_name, ino, ignored_flags);
     (void)closedir(folder);
     return count;
+}
+
+unsigned descriptors_writing(pid_t thread, uint64_t ino)
+{
+    return count_writing(thread, ino, 0);
 }
 
 unsigned descriptors_writing_in_parent(pid_t thread, uint64_t ino)
@@ -58,20 +63,28 @@ unsigned descriptors_writing_in_parent(pid_t thread, uint64_t ino)
     return descriptors_writing((pid_t)field(text, "\nPPid:", 10), ino);
 }
 
-unsigned descriptors_writing_in_children(pid_t thread, uint64_t ino)
+pid_t descriptors_newest_process(void)
 {
-    char path[64], *word = NULL;
-    size_t capacity = 0;
-    unsigned most = 0;
-    (void)snprintf(path, sizeof(path), "/proc/%d/task/%d/children", (int)thread, (int)thread);
-    FILE *children = fopen(path, "re");
-    if (children == NULL)
-        return 0;
-    while (getdelim(&word, &capacity, ' ', children) > 0) {
-        const unsigned count = descriptors_writing((pid_t)strtol(word, NULL, 10), ino);
-        most = count > most ? count : most;
+    char text[TEXT_BYTES];
+    read_text(AT_FDCWD, "/proc/loadavg", text);
+    const char *last = strrchr(text, ' ');
+    return last != NULL ? (pid_t)strtol(last, NULL, 10) : 0;
+}
+
+/* Descriptors with O_CLOEXEC do not count. A child has them between its fork and its exec, and a close in another
+ * thread of the parent would then return before the commit. */
+bool descriptors_inherited(pid_t newest, uint64_t ino)
+{
+    const pid_t now = descriptors_newest_process();
+    DIR *folder = newest != 0 && now != newest ? opendir("/proc") : NULL;
+    bool found = false;
+    if (folder == NULL)
+        return false;
+    for (const struct dirent *entry; !found && (entry = readdir(folder)) != NULL;) {
+        const pid_t process = (pid_t)strtol(entry->d_name, NULL, 10);
+        const bool later = now > newest ? process > newest && process <= now : process > newest || process <= now;
+        found = later && count_writing(process, ino, O_CLOEXEC) > 0;
     }
-    free(word);
-    (void)fclose(children);
-    return most;
+    (void)closedir(folder);
+    return found;
 }

@@ -65,6 +65,7 @@ static void add_handle(fuse_req_t request, struct inode *inode, struct fuse_file
     inode->references++;
     inode->handles++;
     handle->writable = handle->writable || changed; /* O_RDONLY with O_CREAT or O_TRUNC */
+    handle->newest = handle->writable ? descriptors_newest_process() : 0;
     inode->writers += handle->writable;
     inode->open_writers += handle->writable;
     info->fh = (uintptr_t)handle;
@@ -265,8 +266,9 @@ static bool has_other_descriptors(const struct inode *inode, const struct handle
     }
     if (closer != handle->opener && UNLOCKED(descriptors_writing_in_parent(closer, inode->ino)) > others)
         return true;
-    /* A parent often closes the output file that it has opened for a child, which has yet to write. */
-    return !handle->written && UNLOCKED(descriptors_writing_in_children(closer, inode->ino)) > others;
+    /* A parent often closes the output file that it has opened for a child, which has yet to write. If the file has
+     * other handles, a later process's descriptor could be one of theirs. */
+    return others == 0 && draft_is_dirty(inode) && UNLOCKED(descriptors_inherited(handle->newest, inode->ino));
 }
 
 static void on_flush(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *info)
