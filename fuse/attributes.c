@@ -267,7 +267,7 @@ static void list_pairs(const struct inode *inode, struct bytes *pairs)
         (void)snprintf(text, sizeof(text), "%llu", (unsigned long long)object->version);
         add_pair(pairs, "version", text);
         remote_object_tag(object, text);
-        add_pair(pairs, "etag", text);
+        cli_must_status(bytes_printf(pairs, OWN "etag%c\"%s\"%c", 0, text, 0));
         clock_format_rfc3339(object->time_ns, text);
         add_pair(pairs, "time", text);
         clock_format_rfc3339(object->event_ns, text);

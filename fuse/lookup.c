@@ -177,7 +177,9 @@ int lookup_child(struct inode *folder, const char *name, struct inode **out)
 {
     struct inode *child = *out = inode_child(folder, name);
     const enum view view = folder->entry.view;
-    if (child != NULL && (view == VIEW_CUT || (view == VIEW_LIVE && (inode_is_local(child) || watch_vouches(child)))))
+    /* An open passes through a link without opening it, so this is the only chance to check the link. */
+    const bool cached = child != NULL && child->entry.kind != S_IFLNK && watch_vouches(child);
+    if (child != NULL && (view == VIEW_CUT || (view == VIEW_LIVE && (inode_is_local(child) || cached))))
         return 0;
     struct entry entry;
     const struct moment checked = moment_now();
