@@ -18,6 +18,11 @@ static enum sluice_status fetch(struct versions *self, const struct hot_object *
     const struct hot_version *bare = hot_at(object, number);
     const struct slice key = {hot_key(object), object->key_size};
     struct hot_bare places;
+    if ((hot_flags(bare) & VERSION_TOMBSTONE) != 0) { /* retention may have deleted its entry from the store */
+        hot_view(object, number, false, out);
+        out->value = buf_ref(out->owner)->data;
+        return SLUICE_OK;
+    }
     memcpy(&places, bare->body->data, sizeof(places));
     if (places.key_offset == 0 || bare->value_size >= COLD_LONG_BYTES) /* only the index knows whether it has pieces */
         return cold_by_version(self->cold, self->group, key, number, true, out);
@@ -71,7 +76,7 @@ enum sluice_status versions__latest(struct versions *self, struct slice key, boo
     if (object != NULL) {
         bool bare = with_value && hot_is_bare(object, hot_last(object));
         enum sluice_status given = give(self, object, hot_last(object), with_value, out);
-        if (given == SLUICE_OK && bare && (out->flags & VERSION_PART) == 0) {
+        if (given == SLUICE_OK && bare && (out->flags & (VERSION_PART | VERSION_TOMBSTONE)) == 0) {
             hot_dress(&self->hot, object, out);
             versions__evict(self, VERSIONS_EVICT_STEPS);
         }
