@@ -44,7 +44,8 @@ static void on_latest(void *arg, const struct sluice_answer *answer)
 static void read_latest(struct large__task *task)
 {
     const struct sluice_operation *patch = &((struct derive *)task)->operation;
-    const struct sluice_get get = {.call = large__call(task), .key = patch->key, .key_size = patch->key_size};
+    const struct sluice_get get = {
+        .call = large__call(task), .key = patch->key, .key_size = patch->key_size, .head = true};
     sluice_get(task->client, &get, on_latest, task);
 }
 

@@ -183,6 +183,20 @@ static void on_source_chunk(void *arg, const struct sluice_answer *answer)
         interrupted(arg, answer);
 }
 
+/* An append takes an ordinary value beyond 64 MiB. It gives up early if another write has come first. */
+static void on_latest_range(void *arg, const struct sluice_answer *answer)
+{
+    struct derive *self = arg;
+    const enum sluice_status status = answer->status;
+    if (status == SLUICE_OK && answer->objects[0].version == self->source.version &&
+        answer->objects[0].epoch == self->source.epoch)
+        store_piece(self, answer->objects[0].data, answer->objects[0].data_size, 0);
+    else if (status == SLUICE_OK || status == SLUICE_RANGE || status == SLUICE_NOT_FOUND || status == SLUICE_DELETED)
+        derive__again(self, &raced);
+    else
+        interrupted(self, answer);
+}
+
 static void next_piece(struct derive *self)
 {
     const uint64_t at = record_of(self)->size;
@@ -195,7 +209,12 @@ static void next_piece(struct derive *self)
             .key = "", .content_type = "", .size = self->source.size, .large = self->source.large};
         sluice_large_read(self->task.client, &call, &source, at, SLUICE_CHUNK_BYTES, on_source_chunk, self);
     } else if (at < self->source.size) {
-        store_piece(self, (const uint8_t *)self->source.data + at, MIN(self->source.size - at, SLUICE_CHUNK_BYTES), 0);
+        const struct sluice_get get = {.call = call,
+                                       .key = self->operation.key,
+                                       .key_size = self->operation.key_size,
+                                       .offset = at,
+                                       .length = SLUICE_CHUNK_BYTES};
+        sluice_get(self->task.client, &get, on_latest_range, self);
     } else if (at % SLUICE_CHUNK_BYTES == 0) {
         store_appended(self, 0);
     } else {

@@ -12,7 +12,6 @@ static void derive_deinit(struct large__task *task)
     free((char *)(uintptr_t)self->write.subject);
     free((char *)(uintptr_t)self->write.idempotency_key);
     sluice_value_unref(self->operation.value);
-    sluice_value_unref(self->source.value);
 }
 
 /* False: no memory. */
@@ -83,11 +82,11 @@ bool derive__found(const struct sluice_answer *answer)
 bool derive__take_source(struct derive *self, const struct sluice_object *source)
 {
     const uint64_t size = source->size + self->operation.data_size;
-    sluice_value_unref(self->source.value);
     self->source = *source;
     self->source.key = NULL;
     self->source.trace = NULL;
-    self->source.value = source->value != NULL ? sluice_value_ref(source->value) : NULL;
+    self->source.value = NULL;
+    self->source.data = NULL;
     self->source.content_type = memcpy(self->source_type, source->content_type, source->content_type_size);
     if (source->labels != NULL)
         self->source.labels = memcpy(self->source_labels, source->labels, source->labels_size);

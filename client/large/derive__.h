@@ -19,7 +19,7 @@ struct derive {
     uint64_t bytes_max;
     bool keep_type, keep_labels;
 
-    /* The source as this attempt has read it. It has a value or a descriptor, and no key. */
+    /* The source as this attempt has read it. Without its key and value. */
     struct sluice_object source;
     struct sluice_large source_large;
     char source_type[WIRE_CONTENT_TYPE_BYTES_MAX], source_labels[SLUICE_LABELS_BYTES_MAX];
