@@ -91,7 +91,8 @@ class Client:
         It copies the latest version, unless `source` is an object or `version` is a number or an ETag. The copy keeps
         the source's content type, labels and event time unless they are given; `labels={}` removes the labels."""
         if isinstance(source, Object):
-            source, version = source.key, source.etag if version is None else version
+            version = source.etag if version is None else version
+            source = source.key
         write = Copy(key, event_time=event_time, if_match=if_match, content_type=content_type, content_encoding=content_encoding, labels=labels, if_absent=if_absent)
         return self._write("PUT", write, idempotency_key, query={"copy": source, "copy_version": None if version is None else str(version).strip('"')})
 
