@@ -52,7 +52,7 @@ struct copy_target {
     bool in_store;
     char *(*path)(const struct copy_entry *entry); /* on the heap */
     bool (*enter)(struct copy_entry *folder);
-    bool (*finish)(struct copy_entry *folder);
+    bool (*finish)(struct copy_entry *folder); /* also false, without a failure, if it leaves the folder as it is */
     bool (*transfer)(struct copy_entry *entry);
 };
 extern const struct copy_target copy_to_local, copy_to_store;

@@ -84,7 +84,7 @@ static bool attach(struct copy_entry *self)
 
 void copy_enter(struct copy_entry *folder)
 {
-    folder->failed = !attach(folder) || (folder->segment != NULL && !folder->copy->target->enter(folder));
+    folder->failed = !attach(folder) || !folder->copy->target->enter(folder);
 }
 
 void copy_leave(struct copy_entry *folder)

@@ -23,7 +23,7 @@ bool store_advance_cut(struct copy *copy, const char *key)
         error = remote_list(copy_remote(copy, NULL), &listing, ignore, NULL);
     }
     free(below);
-    if (copy_forbidden(error)) { /* a token for the object alone; store_find reports any other */
+    if (copy_forbidden(error) && key[0] != '\0') { /* a token for the object alone; store_find reports any other */
         struct remote_object object;
         error = remote_stat(copy_remote(copy, NULL), key, 0, 0, &object);
         listing.at_ns = object.time_ns;
@@ -62,6 +62,8 @@ struct copy_entry *store_find(struct copy *copy, const struct operand *source, b
             remote_object_free(&found.object);
         found.is_folder = false;
     }
+    if (found.forbidden && entry->source[0] == '\0')
+        found.is_folder = false;
     const bool is_object = found.object.version != 0 && !source->slash;
     if (error != 0 || (!found.is_folder && !is_object)) {
         if (error != 0)

@@ -41,6 +41,8 @@ const char *path_key_error(const char *key)
         return "the key would be over the limit of 1,024 bytes";
     if (!text_utf8_valid(key, length))
         return "the name is not valid UTF-8, which a key must be";
+    if (strpbrk(key, "\r\n") != NULL)
+        return "the name has a line ending, and a key cannot have a control character";
     return text_key_error(key, length);
 }
 

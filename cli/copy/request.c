@@ -54,8 +54,10 @@ bool copy_fail_request(struct copy *copy, const char *key, int error)
 {
     const size_t length = strlen(key);
     const char *message = kept[0] != '\0' ? kept : error == ENOENT ? "no such object" : strerror(error);
-    if (strncmp(message, key, length) == 0 && strncmp(message + length, ": ", 2) == 0)
-        message += length + 2;
+    if (strncmp(message, key, length) == 0) { /* the report names the key itself */
+        const char *rest = message + length + (message[length] == '/');
+        message = strncmp(rest, ": ", 2) == 0 ? rest + 2 : message;
+    }
     if (error == EACCES && !copy_forbidden(error))
         report_stop(copy->report);
     const bool missing = error == ENOENT || error == ESTALE;

@@ -100,7 +100,7 @@ static bool in_parent(struct copy_entry *entry, bool (*step)(struct copy_entry *
 
 static bool enter(struct copy_entry *folder)
 {
-    return in_parent(folder, enter_in);
+    return folder->segment == NULL || in_parent(folder, enter_in);
 }
 
 static bool finish(struct copy_entry *folder)

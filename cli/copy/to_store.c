@@ -75,7 +75,7 @@ static int note_existing(void *arg, const char *key, struct remote_object *objec
     return 0;
 }
 
-/* A token that may only write cannot see what is in the way, and copies without these checks. */
+/* A token can lack the permission for these checks, and then its writes report whether that matters. */
 static bool enter(struct copy_entry *folder)
 {
     struct copy *copy = folder->copy;
@@ -88,6 +88,8 @@ static bool enter(struct copy_entry *folder)
         strlen(prefix) < KEY_BYTES_MAX ? remote_list(copy_remote(copy, NULL), &listing, note_existing, folder) : 0;
     free(prefix);
     folder->listed = !listing.more;
+    if (error == 0 && folder->segment == NULL)
+        return true;
     if (error == 0)
         error = remote_stat(copy_remote(copy, NULL), folder->target, 0, 0, &folder->existing);
     if (error != 0) {
@@ -113,7 +115,7 @@ static bool finish(struct copy_entry *folder)
     remote_object_free(&metadata);
     /* Another client's write to the key stays. A token for the prefix "a/" does not cover the key "a". */
     if (error == ECANCELED || (copy_forbidden(error) && folder->has_children && folder->parent->parent == NULL))
-        return true;
+        return false;
     return check_write(folder, error, &written);
 }
 
@@ -208,7 +210,9 @@ static bool upload_link(struct copy_entry *entry)
 static bool copy_inside(struct copy_entry *entry)
 {
     struct remote_object written;
-    const struct remote_write write = {.key = entry->target, .facts = &entry->object};
+    /* Without a content type, the gateway keeps the source's, also one that no HTTP header can carry. */
+    const struct remote_object metadata = {.labels = entry->object.labels};
+    const struct remote_write write = {.key = entry->target, .facts = &metadata};
     const int error = remote_copy(copy_remote(entry->copy, NULL), &write, entry->source, &entry->object, &written);
     if (error == ENOENT)
         return copy_fail(entry->copy, true, entry->source, CLI_NOT_FOUND, "the store no longer has this version");

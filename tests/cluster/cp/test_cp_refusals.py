@@ -1,11 +1,12 @@
 """What `sluice cp` accepts as a path, what it refuses, and that it stays inside its target."""
 
+import json
 import os
 import resource
 
 import pytest
 from cp_kit import describe
-from harness import free_ports
+from harness import BUILD, Process, free_ports
 
 LINK = {"Content_Type": "inode/symlink"}
 
@@ -104,3 +105,25 @@ def test_an_unreachable_store_is_reported(place):
     place.write({"f": b"moo"})
     url = f"http://127.0.0.1:{free_ports(1)[0]}"
     assert url in place.cp("--url", url, "--timeout", "0.1", "f", "%/f", status=5).stderr
+
+
+@pytest.mark.deep
+def test_a_token_for_one_folder_can_copy_that_folder_and_nothing_else(place):
+    place.write({"d/f": b"moo", "d/sub/g": b""})
+    tokens, (port, grpc_port) = place.directory / "tokens.json", free_ports(2)
+    tokens.touch(0o600)
+    tokens.write_text(json.dumps({"tokens": [{"token": "w" * 32, "role": "write", "prefix": f"{place.prefix}/mine/"}]}))
+    gateway = Process("guarded", [BUILD / "sluice-gateway", "--listen", f"127.0.0.1:{port}", "--grpc", f"127.0.0.1:{grpc_port}",
+                                  "--tokens", tokens, "--nodes", place.cluster.addresses[1]], place.directory / "log").start()
+    try:
+        place.environment.update(SLUICE_URL=f"http://127.0.0.1:{port}", SLUICE_TOKEN="w" * 32)
+        place.cp("-r", "d", "%/mine")
+        place.cp("-r", "%/mine", "back")
+        assert describe(place.directory / "back", attributes=False) == describe(place.directory / "d", attributes=False)
+        assert "copied 0 files, 0 B" in place.cp("-r", "d", "%/theirs", status=1).stderr
+        for source in ("%/theirs", "sluice://"):
+            assert "may not read" in place.cp("-r", source, "other", status=1).stderr
+        place.environment["SLUICE_TOKEN"] = "wrong"
+        assert place.cp("-r", "d", "%/mine", status=1).stderr.count("unauthenticated") == 1
+    finally:
+        gateway.kill()

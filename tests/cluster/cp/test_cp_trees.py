@@ -39,6 +39,14 @@ def test_a_tree_survives_an_upload_a_copy_and_a_download(place, seed):
         assert describe(place.directory / "back/tree") == describe(place.directory / "tree")
 
 
+@pytest.mark.deep
+def test_a_tree_larger_than_a_page_of_the_listing(place):
+    place.write({f"tree/{number}{suffix}": b"" for number in range(1800) for suffix in (".txt", "/in")})
+    place.cp("-r", "tree", "%")
+    place.cp("-r", "%", "back")
+    assert describe(place.directory / "back") == describe(place.directory / "tree")
+
+
 def test_an_existing_target_keeps_its_own_mode(place):
     place.put("d", Content_Type="inode/directory", Sluice_Labels="fs.mode=777")
     place.put("d/f")
@@ -151,11 +159,13 @@ def test_the_object_of_a_folder_can_be_named_and_is_never_replaced_by_a_folder(p
 
 
 def test_a_copy_inside_the_store_keeps_metadata(place):
-    written = place.put("a", b"moo", Content_Type="text/x-cow", Sluice_Labels="cow=2716")
+    written = place.put("a", b"moo", Content_Type="text/x-cow", Content_Encoding="gzip", Sluice_Labels="cow=2716")
     place.put("a", b"later")
     place.cp("--at", written["time_ns"], "%/a", "%/b")
     copy = place.get("b")
-    assert (copy.body, copy.headers["Content-Type"]) == (b"moo", "text/x-cow")
+    assert (copy.body, copy.headers["Content-Type"], copy.headers["Content-Encoding"]) == (b"moo", "text/x-cow", "gzip")
+    place.cp("%/b", "b")
+    assert (place.directory / "b").read_bytes() == b"moo"
     assert "cow=2716" in copy.headers["Sluice-Labels"]
 
 
