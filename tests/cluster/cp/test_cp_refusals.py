@@ -11,6 +11,7 @@ from harness import BUILD, Process, free_ports
 LINK = {"Content_Type": "inode/symlink"}
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("form", ["sluice:{}/a b", "sluice:/{}/a b", "sluice:///{}/a b", "SLUICE://{}//./a b"])
 def test_other_spellings_of_a_store_path(place, form):
     place.put("a b", b"moo")
@@ -18,6 +19,7 @@ def test_other_spellings_of_a_store_path(place, form):
     assert (place.directory / "out").read_bytes() == b"moo"
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("arguments", "status", "message"), [
     (["f"], 2, "expected a SOURCE and a TARGET"),
     (["f", "farm/f"], 2, "sluice://"),
@@ -78,6 +80,7 @@ def test_links_never_lead_a_download_out_of_its_target(place):
     assert [tree[name][0] for name in ("file", "both", "both/file", "both/@object")] == ["file", "folder", "file", "link"]
 
 
+@pytest.mark.deep
 def test_a_download_does_not_replace_a_fifo(place):
     place.put("f", b"moo")
     os.mkfifo(place.directory / "f")
@@ -85,6 +88,7 @@ def test_a_download_does_not_replace_a_fifo(place):
     assert (place.directory / "f").is_fifo()
 
 
+@pytest.mark.deep
 def test_a_link_with_an_impossible_target_is_a_file_or_an_error(place):
     for name, value in {"empty": b"", "zero": b"a\0b", "long": b"x" * 5000}.items():
         place.put(name, value, **LINK)
@@ -101,6 +105,7 @@ def test_a_failed_write_leaves_the_old_file_and_no_temporary_one(place):
     assert {path.name: path.read_bytes() for path in (place.directory / "d").iterdir()} == {"large": b"old", "small": b"moo"}
 
 
+@pytest.mark.deep
 def test_an_unreachable_store_is_reported(place):
     place.write({"f": b"moo"})
     url = f"http://127.0.0.1:{free_ports(1)[0]}"

@@ -47,6 +47,7 @@ def test_a_tree_larger_than_a_page_of_the_listing(place):
     assert describe(place.directory / "back") == describe(place.directory / "tree")
 
 
+@pytest.mark.deep
 def test_an_existing_target_keeps_its_own_mode(place):
     place.put("d", Content_Type="inode/directory", Sluice_Labels="fs.mode=777")
     place.put("d/f")
@@ -69,6 +70,7 @@ def test_an_upload_follows_the_conventions_of_the_mount(place):
     assert place.get("d").headers["Content-Type"] == "inode/directory"
 
 
+@pytest.mark.deep
 def test_plain_objects_get_default_modes_and_their_commit_time(place):
     written = place.put("d/e/f", b"moo")
     place.put("d/setuid", b"moo", Sluice_Labels="fs.mode=6755")
@@ -80,8 +82,9 @@ def test_plain_objects_get_default_modes_and_their_commit_time(place):
         "0o40755", "0o40700", "0o100600", "0o100755"]
 
 
-FORMS = ["-r a new", "-r a old", "-r a/. old", "f old", "-r a f old", "-r a f"]
-MORE_FORMS = ["-r a/ new", "-r a new/", "-r a/ old/", "-r a/. new", "-r a/./ old/.", "-rT a old", "-r a//sub old",
+FORMS = ["-r a/. f old"]
+MORE_FORMS = ["-r a new", "-r a old", "-r a/. old", "f old", "-r a f old", "-r a f",
+              "-r a/ new", "-r a new/", "-r a/ old/", "-r a/. new", "-r a/./ old/.", "-rT a old", "-r a//sub old",
               "f new", "f old/", "f old/kept", "a new", "a f old", "f a/x new", "f/ new", "missing f old", "-T f old",
               "-r a/. old/. other", "-r f other", "-r other/f old", "-r a/x other/x old", "-a a other/a old"]
 
@@ -105,6 +108,7 @@ def test_the_copy_goes_where_cp_puts_it(place, form, direction):
     assert describe(result, attributes=False) == describe(place.directory / "model", attributes=False)
 
 
+@pytest.mark.deep
 def test_the_store_needs_no_parent_folders(place):
     place.write({"f": b"1", "g": b"2"})
     place.cp("f", "%/a/b/")
@@ -136,6 +140,7 @@ def test_keys_that_are_prefixes_or_too_long_survive_a_round_trip(place):
     assert place.get("again").body == place.get("inside").body == b"top"
 
 
+@pytest.mark.deep
 def test_an_alias_finds_its_key_in_the_target_without_the_attribute(place):
     long = "x" * 300
     place.put(f"d/{long}", b"old")
@@ -145,6 +150,7 @@ def test_an_alias_finds_its_key_in_the_target_without_the_attribute(place):
     assert place.get(f"d/{long}").body == b"new"
 
 
+@pytest.mark.deep
 def test_the_object_of_a_folder_can_be_named_and_is_never_replaced_by_a_folder(place):
     place.put("cow", b"record")
     place.put("cow/photo", b"jpeg")
@@ -182,6 +188,7 @@ def test_at_reads_the_past_and_can_bring_it_back(place):
     assert [place.get(f"d/{name}").body for name in ("deleted", "changed", "added")] == [b"1", b"2", b"4"]
 
 
+@pytest.mark.deep
 def test_a_local_link_is_followed_only_without_r(place):
     place.write({"f": b"moo"})
     (place.directory / "link").symlink_to("f")
@@ -190,6 +197,7 @@ def test_a_local_link_is_followed_only_without_r(place):
     assert (place.get("followed").body, place.get("kept").body) == (b"moo", b"f")
 
 
+@pytest.mark.deep
 def test_a_file_that_reports_no_size_is_copied_whole(place):
     place.cp("/proc/version", "%/version")
     with open("/proc/version", "rb") as file:
