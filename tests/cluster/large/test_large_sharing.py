@@ -101,6 +101,14 @@ def test_conditions_and_retries(cluster):
     assert client.get("twice", Range="bytes=-3").body == VALUE[-1:] + b"xy"
 
 
+def test_more_copies_at_once_than_a_link_can_queue(cluster):
+    assert cluster.http().put("long", VALUE[:60 * MIB]).status == 201
+    with concurrent.futures.ThreadPoolExecutor(6) as threads:
+        copies = threads.map(lambda number: insist(copy, cluster.http(), f"long-{number}", "long"), range(6))
+        assert [each.json["size"] for each in copies] == [60 * MIB] * 6
+    assert "cut off" not in cluster.nodes[1].log.read_text()
+
+
 def test_limits(cluster):
     client = cluster.http()
     pool(client, "fleeting", kind="volatile")
