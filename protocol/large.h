@@ -24,10 +24,6 @@
 #define LARGE_FAMILY_DIGITS 20u
 #define LARGE_POOL_BYTES    (sizeof(LARGE_POOL_PREFIX) + LARGE_PLACE_DIGITS)
 
-/* A flag of a command's only wire_operation, from LARGE_LEVEL on. If the command is refused, its idempotency key stays
- * unused, so that a copy or an append can try again with another command. */
-#define WIRE_TENTATIVE 64u
-
 /* Lower-case hex digits. Only its first byte is zero, so it is never taken for a trace context, and a content type that
  * is read as a string ends before it. */
 struct sluice_large {

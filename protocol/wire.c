@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/large.h"
 #include "protocol/run.h"
 #include "protocol/stored_type.h"
 

@@ -250,6 +250,9 @@ enum wire_operation_kind {
  * is skipped. PURGE also removes all earlier versions of the key, even a deleted one's; it is alone in its command. */
 #define WIRE_EXPIRED 16u
 #define WIRE_PURGE   32u
+/* A flag of a command's only put or patch, from cluster level 4. If the command is refused, its idempotency key stays
+ * unused, so that a copy or an append can try again with another command. */
+#define WIRE_TENTATIVE 64u
 
 struct wire_operation {
     uint8_t kind;  /* enum wire_operation_kind */

@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "core/shard/machine__.h"
-#include "protocol/large.h"
 
 static void answer_name_client(uint8_t name[17], uint64_t client, uint64_t sequence)
 {
