@@ -17,7 +17,10 @@ static int send_tail(struct inode *inode, struct remote_write write, uint64_t en
     const struct remote_object *base = &inode->entry.object;
     write.if_match = only_appends(draft) ? NULL : base;
     write.keeps_labels = only_appends(draft) && !draft->relabeled; /* another client may have changed them */
-    return UNLOCKED(remote_append(&fs.remote, &write, draft->spool, base->size, end, out));
+    int error = UNLOCKED(remote_append(&fs.remote, &write, draft->spool, base->size, end, out));
+    if (error == ESTALE && only_appends(draft)) /* an earlier attempt made a version that retention has removed since */
+        error = UNLOCKED(remote_stat(&fs.remote, write.key, 0, 0, out));
+    return error;
 }
 
 static int send_whole(struct inode *inode, struct remote_write write, uint64_t end, struct remote_object *out)
