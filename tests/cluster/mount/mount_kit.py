@@ -135,6 +135,13 @@ class Store:
     def put(self, name: str, value: bytes = b"", **headers: str) -> Any:
         return self.change("PUT", "objects", name, value, **headers)
 
+    def put_empty(self, names: list[str]) -> None:
+        """The names must be in one shard."""
+        for first in range(0, len(names), 1000):
+            operations = [{"op": "put", "key": self.key(name), "data": ""} for name in names[first:first + 1000]]
+            answer = self.http.call("POST", "/v1/batch", json.dumps({"operations": operations}), Content_Type="application/json")
+            assert answer.status == 200, answer.body
+
     def delete(self, name: str) -> Any:
         return self.change("DELETE", "objects", name)
 

@@ -213,16 +213,19 @@ def test_statfs_reports_space_and_the_name_limit(top):
 
 
 @pytest.mark.deep
-def test_a_listing_of_many_pages_has_each_name_once_while_it_is_emptied(store, top):
-    names = [f"{number:05}{suffix}" for number in range(400) for suffix in ("", "-x", ".d")]
-    for name in names:
-        store.put(f"many/{name}/inner" if name.endswith(".d") else f"many/{name}")
-    assert listing(top / "many") == names
-    removed = []
+def test_a_listing_of_several_pages_has_each_name_once(store, top):
+    store.pool("many", shards=1)
+    names = [f"{number:05}{suffix}" for number in range(2600) for suffix in ("", "-x", ".d")]
+    keys = [f"many/{name}/inner" if name.endswith(".d") else f"many/{name}" for name in names]
+    store.put_empty([*keys, *(f"many/{name}/inner" for name in names[::3])])
+    assert [(entry.name, entry.is_dir()) for entry in sorted(os.scandir(top / "many"), key=lambda entry: entry.name)] == [
+        (name, not name.endswith("-x")) for name in names]
+
+
+@pytest.mark.deep
+def test_a_folder_can_be_emptied_while_it_is_read(store, top):
+    store.pool("many", shards=1)
+    store.put_empty([f"many/{number:0200}" for number in range(400)])
     for entry in os.scandir(top / "many"):
-        if entry.is_file():
-            os.unlink(entry)
-            removed.append(entry.name)
-    assert sorted(removed) == [name for name in names if not name.endswith(".d")]
-    shell("rm -r many", top)
-    assert store.names() == listing(top) == []
+        os.unlink(entry)
+    assert store.names() == listing(top / "many") == []

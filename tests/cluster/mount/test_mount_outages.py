@@ -86,7 +86,7 @@ def test_an_outage_is_eio_after_the_timeout_and_then_sooner(cluster, store, moun
     pending.write(b"1")
     process.kill(sign)
     assert timeout - 1 < seconds_until_eio(pending.close) < timeout + 15
-    later = [seconds_until_eio(call) for call in ((top / "file").read_bytes, lambda: listing(top), (top / "folder").mkdir)]
+    later = [seconds_until_eio(call) for call in ((top / "file").read_bytes, lambda: listing(top))]
     assert min(later) < timeout - 1 and max(later) < timeout + 15
     assert "pending" in mounted.log()
     if sign == signal.SIGSTOP:

@@ -122,9 +122,10 @@ def test_versions_of_names_that_are_numbers_or_also_folders_are_reachable(store,
 
 @pytest.mark.deep
 def test_a_history_of_several_pages_is_listed_completely(store, top):
-    for _ in range(1200):
-        store.put("file")
-    assert sorted(map(int, os.listdir(top / ".sluice/versions/file"))) == list(range(1, 1201))
+    store.pool("fast", kind="volatile", shards=1)
+    for _ in range(5100):
+        store.put("fast/file")
+    assert sorted(map(int, os.listdir(top / ".sluice/versions/fast/file"))) == list(range(1, 5101))
 
 
 def test_the_folder_of_the_past_is_hidden_and_read_only(store, top):
