@@ -43,8 +43,11 @@ static bool find_label(const struct remote_object *facts, const char *name, stru
 static int apply_type(const struct change *change, struct remote_object *facts)
 {
     char *type = cli_must(strndup(change->value, change->size));
-    bool valid = change->size <= TYPE_BYTES_MAX && strlen(type) == change->size && strchr(type, '/') != NULL &&
-                 !starts(type, "inode/") && !starts(facts->type, "inode/");
+    /* A file cannot become a folder or a link, nor the reverse. But mv and cp -a copy a folder's type to a folder. */
+    const bool keeps_kind =
+        strcmp(type, facts->type) == 0 || (!starts(type, "inode/") && !starts(facts->type, "inode/"));
+    bool valid =
+        change->size <= TYPE_BYTES_MAX && strlen(type) == change->size && strchr(type, '/') != NULL && keeps_kind;
     for (const char *at = type; *at != '\0'; at++)
         valid = valid && *at >= ' ' && *at <= '~';
     free(valid ? facts->type : type);
@@ -143,7 +146,8 @@ static int change_version(struct inode *inode, const struct change *change, cons
     facts.type = facts.type != NULL ? facts.type : cli_must(strdup(LAYOUT_FOLDER_TYPE));
     int error = apply(change, &facts, &attributes);
     const struct layout_attributes stored = base->version != 0 ? layout_attributes_of(base) : inode->attributes;
-    const bool needed = change->name != NULL || !same_attributes(&attributes, &stored);
+    const bool extended = change->name != NULL && (is_label(change->name) || !folder); /* a folder's type is fixed */
+    const bool needed = extended || !same_attributes(&attributes, &stored);
     error = error == 0 && !needed && !current ? ECANCELED : error;
     if (error == 0 && needed) {
         error = UNLOCKED(store(inode->entry.key, base, &facts, &written));

@@ -136,39 +136,74 @@ static bool is_inside(const char *path, const char *folder)
     return path != NULL && strncmp(path, folder, size) == 0 && (path[size] == '\0' || path[size] == '/' || size == 1);
 }
 
-/* Fails at once on a wrong address, token or time, and sets the time of the cut. Returns an exit code. */
-static int check_store(const struct options *self, struct entry *root)
+/* Each connection reads the file again, and a mount in the background has left the working directory by then. */
+static void anchor_certificates(void)
+{
+    const char *path = getenv("SLUICE_CA");
+    char *here = path != NULL && path[0] != '\0' && path[0] != '/' ? getcwd(NULL, 0) : NULL;
+    char *absolute = here != NULL ? key_join(here, path) : NULL; /* links stay, because a renewal may change them */
+    if (absolute != NULL && setenv("SLUICE_CA", absolute, 1) != 0)
+        cli_must(NULL);
+    free(absolute);
+    free(here);
+}
+
+/* Lists one key of the mounted tree with an optional query parameter. Returns an exit code. */
+static int probe(const struct options *self, const char *parameter, const char *value, uint64_t *at_ns)
 {
     struct bytes path = {0};
     struct http_answer answer = {0};
-    char *prefix = key_join(root->key, "");
+    char *prefix = key_join(self->prefix, "");
     cli_must_status(bytes_printf(&path, "/v1/objects?limit=1"));
     cli_query(&path, "prefix", prefix);
-    cli_query(&path, "at", self->at[0] != '\0' ? self->at : NULL);
-    /* Only level 4 has labels. */
-    cli_query(&path, "label", self->read_only ? NULL : "!fs.none");
+    cli_query(&path, parameter, value);
     int code = http_call(&self->common, &(struct http_request){.method = "GET", .path = cli_text(&path)}, &answer);
     if (answer.status == 403 && prefix[0] == '\0')
         cli_complain(&self->common, "if the token is limited to a prefix, give that with --prefix");
+    if (answer.status == 410)
+        cli_complain(&self->common, "--at needs the history of every pool in the mount; --prefix can leave pools out");
     json_t *json = code == CLI_OK ? http_json(&self->common, &answer) : NULL;
     const char *at = json_string_value(json_object_get(json, "at_ns"));
     code = code == CLI_OK && at == NULL ? CLI_ERROR : code;
-    if (code == CLI_OK && self->at[0] != '\0') {
-        root->view = VIEW_CUT;
-        root->at_ns = strtoull(at, NULL, 10);
-        root->at_ns += root->at_ns == 0;
-    }
+    *at_ns = at != NULL ? strtoull(at, NULL, 10) : 0;
     json_decref(json);
     http_answer_free(&answer);
     bytes_free(&path);
-    char *key = key_join(root->key, "x");
-    if (code == CLI_OK && !self->read_only && remote_release(&fs.remote, key, "probe") == ENOENT) {
-        cli_complain(&self->common, "this gateway is of an earlier release; upgrade it, or mount with --read-only");
-        code = CLI_ERROR;
-    }
-    free(key);
     free(prefix);
     return code;
+}
+
+static int check_time(const struct options *self, uint64_t now_ns, struct entry *root)
+{
+    if (strtoull(self->at, NULL, 10) > now_ns + PAST_AHEAD_NS_MAX) { /* the store would wait for that time */
+        cli_complain(&self->common, "--at: this time is in the future");
+        return CLI_USAGE;
+    }
+    const int code = probe(self, "at", self->at, &root->at_ns);
+    root->view = VIEW_CUT;
+    root->at_ns += root->at_ns == 0;
+    return code;
+}
+
+static int check_level(const struct options *self)
+{
+    uint64_t now_ns;
+    char *key = key_join(self->prefix, "x");
+    const bool outdated = remote_release(&fs.remote, key, "probe") == ENOENT;
+    free(key);
+    if (outdated)
+        cli_complain(&self->common, "this gateway is of an earlier release; upgrade it, or mount with --read-only");
+    return outdated ? CLI_ERROR : probe(self, "label", "!fs.none", &now_ns); /* only level 4 has labels */
+}
+
+/* Fails at once on a wrong address, token or time, and sets the time of the cut. Returns an exit code. */
+static int check_store(const struct options *self, struct entry *root)
+{
+    uint64_t now_ns;
+    const int code = probe(self, "at", NULL, &now_ns);
+    if (code == CLI_OK && self->at[0] != '\0')
+        return check_time(self, now_ns, root);
+    return code == CLI_OK && !self->read_only ? check_level(self) : code;
 }
 
 /* --- The session --- */
@@ -353,11 +388,16 @@ int cli_mount(int argc, char **argv)
     fs.remote.common = &self.common;
     fs.uid = getuid();
     fs.gid = getgid();
+    anchor_certificates();
     char *folder = check_folder(&self.common, "the mount point", self.folder, F_OK);
     fs.spool = self.read_only ? "" : check_folder(&self.common, "the spool folder", self.spool, W_OK);
     int code = folder != NULL && fs.spool != NULL ? CLI_OK : CLI_ERROR;
     if (code == CLI_OK && is_inside(fs.spool, folder)) {
         cli_complain(&self.common, "the mount would hide its spool folder %s; give another with --spool", fs.spool);
+        code = CLI_USAGE;
+    }
+    if (code == CLI_OK && is_inside(getenv("SLUICE_CA"), folder)) {
+        cli_complain(&self.common, "the mount would hide %s, which SLUICE_CA names", getenv("SLUICE_CA"));
         code = CLI_USAGE;
     }
     if (code == CLI_OK)

@@ -168,8 +168,12 @@ void entries_free(struct entries *self);
 /* Adds a folder's children in the store, sorted by name. Without the lock. */
 int entries_list(struct entries *self, const struct entry *folder, bool top);
 
-/* --- past.c; both without the lock --- */
+/* --- past.c; all without the lock --- */
 
+#define PAST_AHEAD_NS_MAX UINT64_C(1000000000) /* a time further ahead of the store's is refused, not awaited */
+
+/* Are there keys below this one, now or in the retained history? */
+int past_has_children(const char *key, bool *out);
 int past_resolve(const struct entry *folder, const char *name, struct entry *out);
 int past_list(const struct entry *folder, struct entries *out);
 

@@ -69,6 +69,11 @@ static int resolve(struct entry *entry)
         entry->kind = entry->kind == S_IFDIR ? 0 : entry->kind;
     else if (error == 0 && entry->kind != S_IFDIR)
         error = lookup_has_children(entry->key, entry->at_ns, &children);
+    if (error == ESTALE && entry->at_ns != 0 && strcmp(entry->name, LAYOUT_OWN_OBJECT) != 0) {
+        /* Some pool at or below the name has lost this time. The object, or other pools below, may still have it. */
+        error = entry->kind != 0 ? 0 : past_has_children(entry->key, &children);
+        error = error == 0 && entry->kind == 0 && !children ? ESTALE : error;
+    }
     entry->kind = children ? S_IFDIR : entry->kind;
     return error;
 }

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/base/clock.h"
 #include "core/base/timestamp.h"
 #include "fuse/fs.h"
 
@@ -13,17 +12,17 @@ static int ignore(void *arg, const char *key, struct remote_object *object)
     return 0;
 }
 
-/* Checks that the mounted tree can be read at `*at_ns`, or sets that to the present if it is 0. */
-static int check_cut(const char *key, uint64_t *at_ns)
+static int store_time(const char *key, uint64_t *now_ns)
 {
     char *prefix = key_join(key, "");
-    struct remote_listing listing = {.prefix = prefix, .at_ns = *at_ns, .limit = 1};
+    struct remote_listing listing = {.prefix = prefix, .limit = 1};
     int error = remote_list(&fs.remote, &listing, ignore, NULL);
-    *at_ns = *at_ns != 0 ? *at_ns : listing.at_ns;
+    *now_ns = listing.at_ns;
     free(prefix);
     return error;
 }
 
+/* Retention is not checked here: one pool without that time must not hide the files of the others. */
 static int resolve_time(const char *name, struct entry *out)
 {
     char why[TIMESTAMP_ERROR_BYTES];
@@ -34,17 +33,17 @@ static int resolve_time(const char *name, struct entry *out)
             cli_complain(fs.remote.common, LAYOUT_PAST "/at/%s: %s", name, why);
         return 0;
     }
-    int error = check_cut(out->key, &now);
+    int error = store_time(out->key, &now);
     if (error != 0 || age >= now)
         return error;
-    if (at > now + NS_PER_S) {
+    if (at > now + PAST_AHEAD_NS_MAX) {
         cli_complain(fs.remote.common, LAYOUT_PAST "/at/%s: this time is in the future", name);
         return 0;
     }
     out->view = VIEW_CUT;
     out->at_ns = relative ? now - age : at != 0 ? at : 1;
     out->kind = relative ? S_IFLNK : S_IFDIR;
-    return relative ? 0 : check_cut(out->key, &out->at_ns);
+    return 0;
 }
 
 /* --- Versions --- */
@@ -68,6 +67,12 @@ static int had_children(const char *key, bool *out)
     free(prefix);
     bytes_free(&path);
     return error;
+}
+
+int past_has_children(const char *key, bool *out)
+{
+    const int error = lookup_has_children(key, 0, out);
+    return error != 0 || *out ? error : had_children(key, out);
 }
 
 /* In order: a child that exists, a version of the folder's own key, a child that has been deleted. */

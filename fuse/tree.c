@@ -4,12 +4,14 @@
 #include <utlist.h>
 
 #include "core/base/clock.h"
+#include "core/base/crc.h"
 #include "core/base/random.h"
 #include "fuse/draft.h"
 
 #define LIVE_SECONDS  1.0
 #define FIXED_SECONDS 3600.0
 #define BLOCK_BYTES   (1 << 20) /* programs size their buffers by it */
+#define RETIRED_MAX   4096
 
 struct fs fs = {.lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
 static struct call *calls;
@@ -125,10 +127,38 @@ static struct inode *take_name(struct inode *inode)
     return parent;
 }
 
+/* The numbers of files that the kernel has forgotten, by key. When it finds that a name has a new inode, the kernel
+ * forgets that inode and looks the name up again, and the number has to survive this. */
+static struct retired {
+    uint32_t key;
+    uint64_t ino;
+} retired[RETIRED_MAX];
+
+static void retire(const struct inode *inode)
+{
+    if (inode->parent == NULL || inode->entry.view != VIEW_LIVE || inode->entry.kind != S_IFREG)
+        return;
+    const uint32_t key = crc32c(inode->entry.key, strlen(inode->entry.key));
+    retired[key % RETIRED_MAX] = (struct retired){key, inode->ino};
+}
+
+/* Returns the number once, or 0. */
+static uint64_t take_retired(const struct entry *entry)
+{
+    if (entry->view != VIEW_LIVE || entry->kind != S_IFREG)
+        return 0;
+    const uint32_t key = crc32c(entry->key, strlen(entry->key));
+    struct retired *slot = &retired[key % RETIRED_MAX];
+    const uint64_t ino = slot->key == key ? slot->ino : 0;
+    slot->ino -= ino;
+    return ino;
+}
+
 void inode_forget(struct inode *inode, uint64_t references)
 {
     inode->references -= references;
     while (inode != NULL && inode != fs.root && inode->references == 0 && inode->children == NULL && !inode->pinned) {
+        retire(inode);
         struct inode *parent = take_name(inode);
         draft_destroy(inode);
         entry_free(&inode->entry);
@@ -175,10 +205,14 @@ struct inode *inode_create(struct inode *parent, struct entry *entry, struct mom
     inode->checked = checked;
     /* cp refuses a file whose number changes between stat and open. */
     bool succeeds = former != NULL && former->entry.kind == inode->entry.kind && former->handles == 0;
-    inode->ino = succeeds ? former->ino : next_ino();
+    const uint64_t earlier = take_retired(&inode->entry);
+    inode->ino = succeeds ? former->ino : former == NULL && earlier != 0 && object.version != 0 ? earlier : next_ino();
     inode->attributes = layout_defaults(inode->entry.kind);
     inode->attributes.mtime = inode->ctime =
         timespec_of(inode->entry.at_ns != 0 ? inode->entry.at_ns : clock_realtime_ns());
+    /* The modes of the folders above a file do not protect its versions, so other users are kept out. */
+    if (inode->entry.view == VIEW_VERSIONS && inode->entry.kind == S_IFDIR)
+        inode->attributes.mode = S_IFDIR | S_IRWXU;
     inode_adopt(inode, &object);
     if (former != NULL)
         inode_detach(former);

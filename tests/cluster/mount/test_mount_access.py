@@ -89,11 +89,14 @@ def test_other_users_need_allow_other_and_the_modes_apply_to_them(store, mount):
 
     store.put("public", b"moo")
     store.put("private", b"moo", Sluice_Labels="fs.mode=600")
+    store.put("closed", Content_Type="inode/directory", Sluice_Labels="fs.mode=700")
+    store.put("closed/file", b"moo")
     store.put("drop", Content_Type="inode/directory", Sluice_Labels="fs.mode=777")
     assert as_nobody("cat $0/public", mount().path) == "denied"
     top = mount("--allow-other").path
     scripts = {"cat $0/public": "moo", "cat $0/private": "denied", "echo >$0/public": "denied", "echo >$0/new": "denied",
-               "cat $0/.sluice/versions/private/1": "denied", "echo >$0/drop/new": ""}
+               "cat $0/.sluice/versions/private/1": "denied", "echo >$0/drop/new": "", "cat $0/.sluice/at/now/public": "moo",
+               **{f"cat $0/{path}": "denied" for path in ("closed/file", ".sluice/at/now/closed/file", ".sluice/versions/closed/file/1")}}
     assert {script: as_nobody(script, top) for script in scripts} == scripts
     assert (store.labels("drop/new")["fs.uid"], store.labels("drop/new")["fs.gid"]) == ("65534", "65534")
 

@@ -102,3 +102,16 @@ def test_cp_a_copies_labels_without_complaint(store, top):
     assert shell("cp -a file copy 2>&1", top) == ""
     assert store.labels("copy")["cow"] == "2716"
     assert os.getxattr(top / "copy", "user.sluice.key").decode() == store.key("copy")
+
+
+@pytest.mark.deep
+def test_mv_takes_a_folder_to_another_mount_without_a_complaint(store, top, other):
+    (top / "folder").mkdir()
+    (top / "folder/file").write_bytes(b"moo")
+    assert shell(f"mv folder {other}/moved 2>&1", top) == ""
+    assert store.contents() == {"moved": b"", "moved/file": b"moo"}
+    versions = len(store.history("moved"))
+    os.setxattr(other / "moved", "user.sluice.content_type", b"inode/directory")
+    with fails(errno.EINVAL):
+        os.setxattr(other / "moved", "user.sluice.content_type", b"text/plain")
+    assert len(store.history("moved")) == versions

@@ -7,6 +7,7 @@ import signal
 import subprocess
 
 import pytest
+from gateway_tools import gateway
 from harness import BUILD, Cluster, free_ports
 from mount_kit import MIB, environment, fails, is_mounted, listing, opened, shell, wait_for
 from quota_kit import set_quota
@@ -97,7 +98,7 @@ def test_the_log_option_appends_messages_to_a_file(store, mount, scratch):
 @pytest.mark.parametrize(("arguments", "named"), [
     ([], "folder"), (["{}/missing"], "missing"), (["{}", "--at", "yesterday"], "yesterday"), (["{}", "--timeout", "soon"], "soon"),
     (["{}", "--prefix", "a//b"], "segment"), (["{}", "--spool", "{}/missing"], "missing"), (["{}", "--log", "{}/missing/log"], "missing"),
-    (["{}", "--cache"], "--cache"),
+    (["{}", "--cache"], "--cache"), (["{}", "--at", "2200-01-01T00:00Z"], "future"),
 ], ids=lambda value: " ".join(value) if isinstance(value, list) else "")
 def test_a_wrong_argument_is_named_and_nothing_is_mounted(store, point, arguments, named, background):
     done = run_mount(store.port, *background, *(argument.format(point) for argument in arguments))
@@ -121,3 +122,22 @@ def test_a_mount_does_not_start_below_cluster_level_4(mountable, released, point
         done = run_mount(cluster.http_port, point, "--background")
     assert (done.returncode > 0, is_mounted(point)) == (True, False)
     assert "level 4" in done.stderr
+
+
+@pytest.mark.deep
+def test_a_released_gateway_is_named_as_the_cause(cluster, released, point):
+    with gateway(cluster, build=released) as old:
+        done = run_mount(old.port, point, "--background")
+    assert (done.returncode, is_mounted(point)) == (1, False)
+    assert "earlier release" in done.stderr
+
+
+@pytest.mark.deep
+def test_a_relative_ca_file_works_in_the_background_unless_the_mount_would_hide_it(cluster, store, scratch, point):
+    shell("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj /CN=localhost "
+          "-addext subjectAltName=IP:127.0.0.1 -out ca.pem -keyout key.pem; cp ca.pem store", scratch)
+    store.put("file", b"moo")
+    with gateway(cluster, "--tls-cert", scratch / "ca.pem", "--tls-key", scratch / "key.pem") as secure:
+        command = f"{BUILD}/sluice mount store --background --prefix {store.prefix} --url https://127.0.0.1:{secure.port}"
+        assert "would hide" in shell(f"! SLUICE_CA=store/ca.pem {command} 2>&1", scratch)
+        assert shell(f"SLUICE_CA=ca.pem {command}; cat store/file; fusermount3 -uz store", scratch) == "moo"
