@@ -526,8 +526,10 @@ static void busy(struct ask *self, const struct reply *reply)
 }
 
 /* What a node refuses before it has looked at what it applied: that says nothing about earlier attempts. */
-static bool refused_at_the_door(enum sluice_status status)
+static bool refused_at_the_door(const struct ask *self, enum sluice_status status)
 {
+    if (status == SLUICE_TOO_LARGE && self->one_patch) /* the log has decided that, and would have replayed a success */
+        return false;
     return status == SLUICE_STORAGE_FULL || status == SLUICE_QUOTA_EXCEEDED || status == SLUICE_INVALID ||
            status == SLUICE_FORBIDDEN || status == SLUICE_TOO_LARGE || status == SLUICE_VERSION;
 }
@@ -612,7 +614,7 @@ static void answered(struct ask *self, struct peer *peer, const struct reply *re
         }
         break;
     default:
-        if (self->maybe_applied && refused_at_the_door(reply->status)) {
+        if (self->maybe_applied && refused_at_the_door(self, reply->status)) {
             wait_a_little(self);
             return;
         }

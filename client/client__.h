@@ -295,6 +295,7 @@ struct ask {
     uint8_t target;
     bool any_replica; /* the stable prefix of any replica will do */
     bool writes;      /* sent is perhaps applied */
+    bool one_patch;   /* is all that it writes */
     bool stream;      /* answered by events until it ends; has no deadline */
     bool detaches;    /* its owner understands reply.detached */
     bool once;        /* whatever the first node answers is the answer */
@@ -505,12 +506,16 @@ struct cut {
     struct ask *asks;
     size_t count, left;
     uint64_t time;
+    uint64_t map_epoch;                                         /* of the map that its shards were chosen by */
     void (*done)(struct cut *self, const struct reply *failed); /* failed: NULL: `time` holds it */
 };
 /* `done` is called later, exactly once unless cut__deinit comes first. False: no memory, or no shard. */
 bool cut__start(struct cut *self, struct sluice_client *client, const uint32_t *shards, size_t count, uint64_t after,
                 uint64_t deadline_ns, void (*done)(struct cut *self, const struct reply *failed)) SLUICE_MUST_CHECK;
 void cut__deinit(struct cut *self);
+/* For `done`. A node sends a new map ahead of its later replies, so a pool that was created before the call began may
+ * have become known only now. True: the map has changed and the cut is deinitialized; choose the shards again. */
+bool cut__outdated(struct cut *self);
 
 /* --- A merge over shards (scan.c): the keys below a prefix at one time, in order -------------------------------------
  */

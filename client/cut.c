@@ -28,7 +28,7 @@ static void told(struct ask *ask, const struct reply *reply)
 bool cut__start(struct cut *self, struct sluice_client *client, const uint32_t *shards, size_t count, uint64_t after,
                 uint64_t deadline_ns, void (*done)(struct cut *self, const struct reply *failed))
 {
-    *self = (struct cut){.time = after, .done = done};
+    *self = (struct cut){.time = after, .map_epoch = client->map->epoch, .done = done};
     if (count > 0)
         self->asks = calloc(count, sizeof(*self->asks));
     if (self->asks == NULL)
@@ -57,4 +57,12 @@ void cut__deinit(struct cut *self)
     free(self->asks);
     self->asks = NULL;
     self->count = 0;
+}
+
+bool cut__outdated(struct cut *self)
+{
+    if (self->asks[0].client->map->epoch == self->map_epoch)
+        return false;
+    cut__deinit(self);
+    return true;
 }

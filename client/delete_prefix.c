@@ -202,12 +202,21 @@ static void scan_failed(struct scan *scan, const struct reply *reply)
     job__fail_reply(&LIST__OF(scan, struct delete_job, scan)->job, reply);
 }
 
+static void go(struct job *job);
+
 static void cut_known(struct cut *cut, const struct reply *failed)
 {
     struct delete_job *self = LIST__OF(cut, struct delete_job, cut);
     const struct slice prefix = {self->prefix, self->prefix_size}, after = {self->after, self->after_size};
     if (failed != NULL) {
         job__fail_reply(&self->job, failed);
+        return;
+    }
+    if (cut__outdated(cut)) {
+        free(self->shards);
+        self->shards = NULL;
+        self->shard_count = 0;
+        go(&self->job);
         return;
     }
     self->scan = (struct scan){.page_limit = self->limit + 1, .ready = merge, .failed = scan_failed};

@@ -129,11 +129,17 @@ static void name_it(struct hold_job *self)
         job__refuse(&self->job, SLUICE_MEMORY, "no memory; nothing was changed");
 }
 
+static void put_go(struct job *job);
+
 static void now_known(struct cut *cut, const struct reply *failed)
 {
     struct hold_job *self = LIST__OF(cut, struct hold_job, cut);
     if (failed != NULL) {
         job__fail_reply(&self->job, failed);
+        return;
+    }
+    if (cut__outdated(cut)) {
+        put_go(&self->job);
         return;
     }
     self->time = cut->time;

@@ -236,11 +236,20 @@ static void read_on(struct list_job *self)
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");
 }
 
+static void go(struct job *job);
+
 static void cut_known(struct cut *cut, const struct reply *failed)
 {
     struct list_job *self = LIST__OF(cut, struct list_job, cut);
     if (failed != NULL) {
         job__fail_reply(&self->job, failed);
+        return;
+    }
+    if (cut__outdated(cut)) {
+        free(self->shards);
+        self->shards = NULL;
+        self->shard_count = 0;
+        go(&self->job);
         return;
     }
     self->known = cut->time;

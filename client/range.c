@@ -334,11 +334,20 @@ static void start(struct range_job *self)
         fetch(&self->runs[i]);
 }
 
+static void go(struct job *job);
+
 static void cut_known(struct cut *cut, const struct reply *failed)
 {
     struct range_job *self = LIST__OF(cut, struct range_job, cut);
     if (failed != NULL) {
         job__fail_reply(&self->job, failed);
+        return;
+    }
+    if (cut__outdated(cut)) {
+        free(self->shards);
+        self->shards = NULL;
+        self->shard_count = 0;
+        go(&self->job);
         return;
     }
     self->to = cut->time;

@@ -254,11 +254,20 @@ static void go_on(struct snapshot_job *self)
         answer(self);
 }
 
+static void go(struct job *job);
+
 static void cut_known(struct cut *cut, const struct reply *failed)
 {
     struct snapshot_job *self = LIST__OF(cut, struct snapshot_job, cut);
     if (failed != NULL) {
         job__fail_reply(&self->job, failed);
+        return;
+    }
+    if (cut__outdated(cut)) {
+        free(self->shards);
+        self->shards = NULL;
+        self->shard_count = 0;
+        go(&self->job);
         return;
     }
     self->known = cut->time;

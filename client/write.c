@@ -713,6 +713,7 @@ static void write_start(struct write_job *self, const struct sluice_write *reque
     self->ask.body = command;
     self->ask.body_size = self->command_size;
     self->ask.prepare = seal;
+    self->ask.one_patch = self->count == 1 && self->patches;
     if (self->value != NULL) {
         self->ask.payload = self->value;
         self->ask.payload_size = (uint32_t)wire_pad(view.operation->value_size);

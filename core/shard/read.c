@@ -213,6 +213,17 @@ static enum sluice_status find_version(struct replica *self, const struct wire_q
     return status == SLUICE_NOT_FOUND && before_restored(self, query) ? SLUICE_GONE : status;
 }
 
+/* A key that is missing here may be in a pool that the client's map lacks. True: the request has been answered. */
+static bool refuse_foreign(struct replica *self, void *link, const struct wire_header *header,
+                           const struct wire_query *query)
+{
+    struct host *host = self->host;
+    if (host->env.owns(host->env.arg, self->group, wire_query_key(query), query->key_size))
+        return false;
+    serve__text(host, link, header, SLUICE_STALE_MAP, "the key belongs to another shard by the cluster map in force");
+    return true;
+}
+
 static void serve_get(struct replica *self, void *link, const struct wire_header *header,
                       const struct wire_query *query, uint32_t tries)
 {
@@ -242,7 +253,8 @@ static void serve_get(struct replica *self, void *link, const struct wire_header
     if (status != SLUICE_OK) {
         const char *text = sluice_status_text(status);
         uint32_t flags = object_time__reply_flags(self, header, query);
-        host_reply(self->host, link, header, status, flags, text, strlen(text));
+        if (!refuse_foreign(self, link, header, query))
+            host_reply(self->host, link, header, status, flags, text, strlen(text));
         return;
     }
     reply_version(self, link, header, query, &version);
@@ -518,7 +530,10 @@ static void serve_history(struct replica *self, void *link, const struct wire_he
         if (status == SLUICE_OK)
             version_release(&latest);
     }
-    reply_page(&page, link, header, query, status, tries);
+    if ((status == SLUICE_NOT_FOUND || status == SLUICE_GONE) && refuse_foreign(self, link, header, query))
+        bytes_free(&page.body);
+    else
+        reply_page(&page, link, header, query, status, tries);
 }
 
 /* May this read be answered from here, now? OK; AGAIN: wait; anything else is the answer. `round`: the one that a

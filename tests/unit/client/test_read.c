@@ -351,6 +351,36 @@ Test(list, keys_of_all_shards_come_in_order_at_one_time)
     got_free(&got);
 }
 
+/* The new pool's map travels ahead of the first reply. Its only shard has the only key. */
+static void lists_with_new_pool(struct fake *node, struct fabric_link *link, const struct wire_header *header,
+                                const uint8_t *body)
+{
+    (void)body;
+    if (time_rounds++ == 0)
+        bed_map(node->bed,
+                ",{\"prefix\":\"farm\",\"kind\":\"persistent\",\"state\":\"live\",\"replicas\":1,\"affinity\":null,"
+                "\"shards\":[5],\"retention\":{},\"lateness\":\"0\"}",
+                ",{\"id\":5,\"epoch\":1,\"replicas\":[{\"node\":1,\"incarnation\":\"1\"}]}", 6);
+    if (header->type == WIRE_LIST && header->shard == 5)
+        one_record(node, link, header, SLUICE_OK, 0, &(struct fake_record){.key = "farm/a", .version = 1, .shard = 5});
+    else
+        fake_reply(node, link, header, SLUICE_OK, 0, NULL, 0);
+}
+
+Test(list, a_pool_that_becomes_known_during_the_cut_is_included)
+{
+    struct bed bed;
+    struct got got = {0};
+    bed_open(&bed, 1, lists_with_new_pool);
+    start_list(&bed, "", '\0', 0, NULL, &got);
+    bed_run(&bed, &got.done, 3000);
+    cr_assert_eq(got.status, SLUICE_OK, "%s", got.detail);
+    cr_assert_eq(got.count, 1);
+    cr_assert_str_eq(got.keys[0], "farm/a");
+    bed_close(&bed);
+    got_free(&got);
+}
+
 Test(list, pages_follow_each_other_without_gap_or_repetition)
 {
     struct bed bed;

@@ -349,6 +349,30 @@ Test(write, a_refusal_says_nothing_about_an_attempt_that_was_lost_before)
     got_free(&got);
 }
 
+static void loses_then_finds_too_large(struct fake *node, struct fabric_link *link, const struct wire_header *header,
+                                       const uint8_t *body)
+{
+    note(node, header, body);
+    fake_refuse(node, link, header, seen.writes == 1 ? SLUICE_OUTCOME_UNKNOWN : SLUICE_TOO_LARGE, "no");
+}
+
+/* Every append to a large object begins with this refusal. */
+Test(write, a_patch_that_is_too_large_is_refused_at_once_after_a_lost_attempt)
+{
+    struct bed bed;
+    struct got got = {0};
+    const struct sluice_operation patch = {
+        .kind = SLUICE_PATCH, .codec = SLUICE_CODEC_APPEND, .key = "log", .key_size = 3, .data = "x", .data_size = 1};
+    const struct sluice_write request = {.call.timeout_ms = 1000, .operations = &patch, .operation_count = 1};
+    bed_open(&bed, 1, loses_then_finds_too_large);
+    sluice_write(bed.client, &request, got_answer, &got);
+    bed_run(&bed, &got.done, 3000);
+    cr_assert_eq(got.status, SLUICE_TOO_LARGE, "%s", got.detail);
+    cr_assert_eq(seen.writes, 2);
+    bed_close(&bed);
+    got_free(&got);
+}
+
 Test(write, a_client_that_is_there_first_waits_for_the_nodes)
 {
     struct bed bed;

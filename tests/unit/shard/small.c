@@ -185,8 +185,8 @@ static uint64_t env_persist_submit(void *arg)
 static bool env_owns(void *arg, uint32_t shard, const char *key, size_t size)
 {
     (void)arg;
-    (void)key;
-    (void)size;
+    if (small.foreign != NULL && size == strlen(small.foreign) && memcmp(key, small.foreign, size) == 0)
+        return false;
     return shard == 1 || shard == small.shard;
 }
 

@@ -72,6 +72,7 @@ struct small {
     uint64_t joined, lost;                     /* masks of nodes: see host_group */
     struct store *stores[SMALL_NODES_MAX + 1]; /* NULL: in memory */
     uint32_t shard;                            /* that writes go to; 0: 1 */
+    const char *foreign;                       /* a key that the nodes' map gives to another shard */
     struct slice type;                         /* the content type of writes */
     uint64_t part_offset, part_size;           /* that gets ask for; 0: all */
     struct small_lane lanes[SMALL_NODES_MAX + 1][SMALL_NODES_MAX + 1]; /* from, to */

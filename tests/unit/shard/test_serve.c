@@ -42,6 +42,21 @@ Test(serve, a_watch_by_the_object_clock_is_refused_in_words)
     cr_assert_not_null(memmem(link.body, link.size, "object clock", 12));
 }
 
+Test(serve, a_key_of_a_pool_that_the_client_does_not_know_is_not_reported_missing)
+{
+    const struct wire_query query = {
+        .version = 1, .key_size = 5, .to = UINT64_MAX, .time_to = UINT64_MAX, .length = UINT64_MAX};
+    const uint8_t types[] = {WIRE_GET, WIRE_HISTORY};
+    small.foreign = "new/a";
+    for (size_t i = 0; i < sizeof(types); i++) {
+        struct small_link link = {0};
+        send_query(small_wait_leader(), &link, types[i], &query, "new/a");
+        cr_assert_eq(link.header.status, SLUICE_STALE_MAP);
+        send_query(small_wait_leader(), &link, types[i], &query, "old/a");
+        cr_assert_eq(link.header.status, SLUICE_NOT_FOUND);
+    }
+}
+
 /* Progress events within five seconds of a watch that asked for one so often. */
 static uint32_t progress_events(uint32_t every_ms)
 {
