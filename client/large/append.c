@@ -24,6 +24,18 @@ static bool condition_holds(const struct sluice_operation *patch, const struct s
                                                       (patch->if_epoch == 0 || patch->if_epoch == latest->epoch)));
 }
 
+static void append_to(struct derive *self, const struct sluice_object *latest)
+{
+    char why[CLIENT_DETAIL_BYTES];
+    const enum sluice_status status = derive__take_source(self, latest, why);
+    if (status != SLUICE_OK)
+        large__fail(&self->task, status, "%s", why);
+    else if (latest->large != NULL)
+        derive__share(self);
+    else
+        derive__upload(self);
+}
+
 static void on_latest(void *arg, const struct sluice_answer *answer)
 {
     struct derive *self = arg;
@@ -33,12 +45,8 @@ static void on_latest(void *arg, const struct sluice_answer *answer)
     else if (latest == NULL || !condition_holds(&self->operation, latest) ||
              latest->size + self->operation.data_size <= WIRE_VALUE_BYTES_MAX)
         patch_again(self);
-    else if (!derive__take_source(self, latest))
-        return;
-    else if (latest->large != NULL)
-        derive__share(self);
     else
-        derive__upload(self);
+        append_to(self, latest);
 }
 
 static void read_latest(struct large__task *task)

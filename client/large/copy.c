@@ -4,6 +4,8 @@
 
 #include "client/large/derive__.h"
 
+#define OF_SOURCE "the source of the copy: "
+
 struct copying {
     struct derive derive;
     /* What a retry must repeat besides the put. It takes the place of the value in the request's digest. */
@@ -13,7 +15,7 @@ struct copying {
         char key[WIRE_KEY_BYTES_MAX];
     } from;
     size_t key_size;
-    enum sluice_status missing; /* why there is no source */
+    enum sluice_status refusal;
     char why[CLIENT_DETAIL_BYTES];
 };
 
@@ -33,17 +35,29 @@ static bool is_unanswered(const struct sluice_answer *answer)
     return answer->status == SLUICE_CONDITION_FAILED && !answer->replayed;
 }
 
-static void report_missing(struct copying *self)
+static void report_refusal(struct copying *self)
 {
-    large__fail(&self->derive.task, self->missing, "the source of the copy: %s", self->why);
+    large__fail(&self->derive.task, self->refusal, "%s", self->why);
 }
 
-static void on_probed_without_source(void *arg, const struct sluice_answer *answer)
+static void on_probed_before_refusal(void *arg, const struct sluice_answer *answer)
 {
     if (is_unanswered(answer) || answer->status == SLUICE_QUOTA_EXCEEDED)
-        report_missing(arg);
+        report_refusal(arg);
     else
         large__answer(arg, answer);
+}
+
+/* For a refusal that depends on the source, which may have been another when the request first came. */
+static void refuse(struct derive *derive, enum sluice_status status, const char *subject, const char *why)
+{
+    struct copying *self = (struct copying *)derive;
+    self->refusal = status;
+    (void)snprintf(self->why, sizeof(self->why), "%s%s", subject, why);
+    if (derive->write.idempotency_key != NULL)
+        probe(derive, on_probed_before_refusal);
+    else
+        report_refusal(self);
 }
 
 static void on_probed_before_upload(void *arg, const struct sluice_answer *answer)
@@ -60,7 +74,7 @@ static void copy_large(struct large__task *task)
     char place[LARGE_PLACE_DIGITS];
     const char *why = large__place(task->client, self->operation.key, self->operation.key_size, place);
     if (why != NULL)
-        large__fail(task, SLUICE_TOO_LARGE, "%s", why);
+        refuse(self, SLUICE_TOO_LARGE, "", why);
     else if (memcmp(place, self->source.large->id, sizeof(place)) == 0)
         derive__share(self);
     else if (self->write.idempotency_key != NULL)
@@ -69,20 +83,14 @@ static void copy_large(struct large__task *task)
         derive__upload(self);
 }
 
-static void lacks_source(struct copying *self, enum sluice_status status, const char *why)
-{
-    self->missing = status;
-    (void)snprintf(self->why, sizeof(self->why), "%s", why);
-    if (self->derive.write.idempotency_key != NULL)
-        probe(&self->derive, on_probed_without_source);
-    else
-        report_missing(self);
-}
-
 static void copy_from(struct derive *self, const struct sluice_object *source)
 {
-    if (!derive__take_source(self, source))
+    char why[CLIENT_DETAIL_BYTES];
+    const enum sluice_status status = derive__take_source(self, source, why);
+    if (status != SLUICE_OK) {
+        refuse(self, status, "", why);
         return;
+    }
     if (source->large != NULL) {
         large__renew_map(&self->task, copy_large);
         return;
@@ -98,11 +106,11 @@ static void on_source(void *arg, const struct sluice_answer *answer)
     struct copying *self = arg;
     const enum sluice_status status = answer->status;
     if (status == SLUICE_NOT_FOUND || status == SLUICE_DELETED || status == SLUICE_GONE)
-        lacks_source(self, status, answer->detail);
+        refuse(&self->derive, status, OF_SOURCE, answer->detail);
     else if (!derive__found(answer))
         derive__again(&self->derive, answer);
     else if (self->from.epoch != 0 && self->from.epoch != answer->objects[0].epoch)
-        lacks_source(self, SLUICE_GONE, "that version is of another epoch of the key");
+        refuse(&self->derive, SLUICE_GONE, OF_SOURCE, "that version is of another epoch of the key");
     else
         copy_from(&self->derive, &answer->objects[0]);
 }

@@ -1,4 +1,5 @@
 /* The request and the source of a copy or an append. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -79,7 +80,8 @@ bool derive__found(const struct sluice_answer *answer)
            (answer->status == SLUICE_TOO_LARGE && answer->object_count == 1 && answer->objects[0].large != NULL);
 }
 
-bool derive__take_source(struct derive *self, const struct sluice_object *source)
+enum sluice_status derive__take_source(struct derive *self, const struct sluice_object *source,
+                                       char why[CLIENT_DETAIL_BYTES])
 {
     const uint64_t size = source->size + self->operation.data_size;
     self->source = *source;
@@ -92,15 +94,18 @@ bool derive__take_source(struct derive *self, const struct sluice_object *source
         self->source.labels = memcpy(self->source_labels, source->labels, source->labels_size);
     if (source->large != NULL)
         self->source.large = memcpy(&self->source_large, source->large, sizeof(self->source_large));
-    if (size > self->bytes_max)
-        large__fail(&self->task, SLUICE_TOO_LARGE, "the value would have %llu bytes, and the limit is %llu",
-                    (unsigned long long)size, (unsigned long long)self->bytes_max);
-    else if (size > WIRE_VALUE_BYTES_MAX && derive__put(self).content_type_size > SLUICE_LARGE_TYPE_BYTES_MAX)
-        large__fail(&self->task, SLUICE_INVALID, "the content type of a value over 64 MiB is limited to %u bytes",
-                    SLUICE_LARGE_TYPE_BYTES_MAX);
-    else
-        return true;
-    return false;
+    if (size > self->bytes_max) {
+        (void)snprintf(why, CLIENT_DETAIL_BYTES, "the value would have %llu bytes, and the limit is %llu",
+                       (unsigned long long)size, (unsigned long long)self->bytes_max);
+        return SLUICE_TOO_LARGE;
+    }
+    if ((source->large != NULL || size > WIRE_VALUE_BYTES_MAX) &&
+        derive__put(self).content_type_size > SLUICE_LARGE_TYPE_BYTES_MAX) {
+        (void)snprintf(why, CLIENT_DETAIL_BYTES, "the content type of a value over 64 MiB is limited to %u bytes",
+                       SLUICE_LARGE_TYPE_BYTES_MAX);
+        return SLUICE_INVALID;
+    }
+    return SLUICE_OK;
 }
 
 struct sluice_operation derive__put(const struct derive *self)

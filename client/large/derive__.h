@@ -43,8 +43,9 @@ struct derive *derive__create(struct sluice_client *client, size_t size, const s
                               uint64_t bytes_max, sluice_done done, void *arg);
 /* Does this answer to a get have a version that can be a source? */
 bool derive__found(const struct sluice_answer *answer);
-/* Keeps that version. False: the result would be too large, and the task has ended. */
-bool derive__take_source(struct derive *self, const struct sluice_object *source);
+/* Keeps that version. Fails if the result would exceed a limit. */
+enum sluice_status derive__take_source(struct derive *self, const struct sluice_object *source,
+                                       char why[CLIENT_DETAIL_BYTES]);
 /* The put of the new version, without its value. */
 struct sluice_operation derive__put(const struct derive *self);
 /* Writes under the request's idempotency key. The task is the argument of `done`. */

@@ -79,7 +79,7 @@ static bool demand_chunk(struct demand *self, const struct wire_command *command
     struct large_record record;
     if (command->operation_count != 2 || first->operation->key_size <= prefix_size ||
         memcmp(first->key, LARGE_POOL_PREFIX, prefix_size) != 0 ||
-        !large_record_read(first->value, first->operation->value_size, &record) || record.state != LARGE_OPEN)
+        !large_record_read(first->value, first->operation->value_size, &record) || record.state == LARGE_DEAD)
         return false;
     self->chunk = true;
     demand_key(self, (struct slice){(const char *)first->value + sizeof(record), record.key_size},

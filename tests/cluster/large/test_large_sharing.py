@@ -101,6 +101,30 @@ def test_conditions_and_retries(cluster):
     assert client.get("twice", Range="bytes=-3").body == VALUE[-1:] + b"xy"
 
 
+def test_the_longest_append_is_conditional_and_replayed_like_any_other(cluster):
+    client, body = cluster.http(), VALUE[:64 * MIB]
+    assert add(client, "longest", body).status == 404
+    assert client.put("longest", b"").status == 201
+    for version in 1, 2:
+        assert add(client, "longest", body, If_Match='"9"').status == 412
+        for _ in range(2):
+            answer = add(client, "longest", body, If_Match=f'"{version}"', Idempotency_Key=f"longest-{version}")
+            assert (answer.json.get("version"), answer.json.get("size")) == (version + 1, version * len(body)), answer.body
+    assert same(client.get("longest").body, body * 2)
+
+
+def test_a_copy_is_replayed_although_its_source_no_longer_fits(cluster):
+    client = cluster.http()
+    pool(client, "passing", kind="volatile")
+    with Gateway(cluster, "--value-limit", str(MIB)) as low:
+        for number, (through, target) in enumerate([(client, "passing/a"), (low.http(), "limited")]):
+            assert client.put(f"growing-{number}", b"small").status == 201
+            first = copy(through, target, f"growing-{number}", Idempotency_Key="k")
+            assert [first.status, copy(client, f"growing-{number}", "base").status] == [201, 200]
+            assert copy(through, target, f"growing-{number}", Idempotency_Key="k").json == first.json
+            assert copy(through, target, f"growing-{number}", Idempotency_Key="other").status == 413
+
+
 def test_more_copies_at_once_than_a_link_can_queue(cluster):
     assert cluster.http().put("long", VALUE[:60 * MIB]).status == 201
     with concurrent.futures.ThreadPoolExecutor(6) as threads:
@@ -118,7 +142,9 @@ def test_limits(cluster):
     cluster.wait_for(lambda: client.call("GET", "/v1/quotas/rationed").json["state"] == "live", 30, "the quota is not live")
     assert copy(client, "rationed/a", "base").status == 201
     cluster.wait_for(lambda: copy(client, "rationed/b", "base").status == 507, 30, "no copy is refused")
-    assert add(client, "rationed/a", b"refused").status == 507
+    before = stored(cluster)
+    assert add(client, "rationed/a", bytes(CHUNK)).status == 507
+    assert stored(cluster) == before
     assert client.call("DELETE", "/v1/quotas/rationed").status == 200
     cluster.wait_for(lambda: add(client, "rationed/a", b"taken").status == 200, 30, "the quota stays")
     assert client.get("rationed/a", Range="bytes=-6").body == VALUE[-1:] + b"taken"
