@@ -42,7 +42,7 @@ static bool on_moved(void *arg, uint64_t sent, uint64_t received)
         if (call->sent != NULL)
             call->sent(call->arg, call->sent_before + sent);
     }
-    return now < call->deadline_ns + GRACE_NS && !call->remote->stopping;
+    return now < call->deadline_ns + call->work_ns + GRACE_NS && !call->remote->stopping;
 }
 
 static bool has_code(const struct http_answer *answer, const char *code)

@@ -6,9 +6,11 @@
 
 #include "cli/labels.h"
 #include "cli/remote/request__.h"
+#include "core/base/clock.h"
 #include "core/base/random.h"
 
-#define INLINE_BYTES (32u << 10) /* a body up to this size leaves in one packet with the headers */
+#define INLINE_BYTES  (32u << 10) /* a body up to this size leaves in one packet with the headers */
+#define CHUNK_COPY_NS NS_PER_S
 
 void remote_new_id(char out[REMOTE_ID_BYTES])
 {
@@ -211,6 +213,9 @@ int remote_copy(struct remote *self, const struct remote_write *write, const cha
     begin_put(self, &call, write);
     cli_query(&call.path, "copy", from_key);
     cli_query(&call.path, "copy_version", tag);
+    /* The gateway may have to write every chunk. It reports an outage itself, when one chunk exceeds the timeout. */
+    if (from->size > REMOTE_PLAIN_BYTES)
+        call.work_ns = from->size / SLUICE_CHUNK_BYTES * CHUNK_COPY_NS;
     int error = finish_write(self, &call, write, out);
     if (error == 0 && out->version != 0 && out->size != from->size) {
         cli_complain(self->common, "%s: the gateway cannot copy objects; upgrade it", write->key);

@@ -15,7 +15,7 @@ from datetime import timedelta
 from typing import IO, Any, Literal, Self, TypeVar, overload
 
 from . import _http, _labels, _large, _objects, _query, _tensor, _time, _values
-from ._errors import Error
+from ._errors import Error, Unavailable
 from ._http import Progress, Request, Transport
 from ._objects import Listing, Object, Snapshot
 from ._query import Query, Row
@@ -28,6 +28,7 @@ from ._writes import Copy, Delete, Match, Patch, PatchFormat, Put, Write
 T = TypeVar("T")
 DEFAULT_URL = "http://127.0.0.1:8080"
 HISTORY_BYTES = 8 << 20  # of values that `history` holds at a time
+COPY_BYTES_A_SECOND = 4 << 20  # the slowest copy of a large object that is waited for
 UPLOAD_SECONDS = 60  # a node loads a lambda before it responds
 
 
@@ -59,11 +60,11 @@ class Client:
     # Writes.
 
     def _write(self, method: str, write: Write, idempotency_key: str | None, progress: Progress | None = None,
-               query: Mapping[str, object] | None = None) -> Object:
+               query: Mapping[str, object] | None = None, work_seconds: float = 0) -> Object:
         body, headers = write._request()
         if method != "POST":
             headers["Idempotency-Key"] = idempotency_key or uuid.uuid4().hex
-        request = Request(method, _http.path("objects", write.key), query or {}, headers, body, progress, writes=True)
+        request = Request(method, _http.path("objects", write.key), query or {}, headers, body, progress, writes=True, work_seconds=work_seconds)
         facts = self._transport.call(request, _http.read_json)
         if headers.get(_labels.HEADER) and "labels" not in facts:
             raise Error(f"{write.key} was written without its labels; upgrade the gateway")
@@ -90,11 +91,26 @@ class Client:
 
         It copies the latest version, unless `source` is an object or `version` is a number or an ETag. The copy keeps
         the source's content type, labels and event time unless they are given; `labels={}` removes the labels."""
+        size = source.size if isinstance(source, Object) and version is None else None
         if isinstance(source, Object):
             version = source.etag if version is None else version
             source = source.key
         write = Copy(key, event_time=event_time, if_match=if_match, content_type=content_type, content_encoding=content_encoding, labels=labels, if_absent=if_absent)
-        return self._write("PUT", write, idempotency_key, query={"copy": source, "copy_version": None if version is None else str(version).strip('"')})
+        tag = None if version is None else str(version).strip('"')
+        size = self._source_size(source, tag) if size is None else size
+        # The gateway may have to write every chunk. It reports an outage itself, when one chunk exceeds the timeout.
+        return self._write("PUT", write, idempotency_key, query={"copy": source, "copy_version": tag},
+                           work_seconds=size / COPY_BYTES_A_SECOND if size > _large.PLAIN_BYTES_MAX else 0)
+
+    def _source_size(self, key: str, tag: str | None) -> int:
+        """0 if the store refuses the read: the copy then reports the reason, or is replayed."""
+        number = (tag or "").rpartition(".")[2]
+        try:
+            return self.head(key, version=int(number) if number.isdecimal() else None).size
+        except Unavailable:
+            raise
+        except Error:
+            return 0
 
     def patch(self, key: str, patch: Any, format: PatchFormat = "merge", *, event_time: Time | None = None,
               if_match: Match | None = None, labels: _labels.Labels | None = None, idempotency_key: str | None = None) -> Object:

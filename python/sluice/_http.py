@@ -87,6 +87,8 @@ class Request:
     writes: bool = False
     seconds: float | None = None
     """Replaces the client's timeout."""
+    work_seconds: float = 0
+    """For a request whose timeout the gateway applies to each of many steps."""
 
     @property
     def extra_seconds(self) -> float:
@@ -285,7 +287,7 @@ class Transport:
         connection = self._reuse(index) or self._connect(index, seconds)
         response, reusable = None, False
         try:
-            connection.sock.settimeout(seconds + request.extra_seconds)
+            connection.sock.settimeout(seconds + request.extra_seconds + request.work_seconds)
             cancellation.guard(connection.sock)
             response = self._send(connection, index, request, seconds)
             if warning := response.headers.get("Sluice-Warning"):
