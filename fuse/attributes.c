@@ -103,12 +103,12 @@ static int change_draft(struct inode *inode, const struct change *change)
     if (error != 0)
         return error;
     struct draft *draft = inode->draft;
-    struct remote_object facts = remote_object_dup(&draft->facts);
+    struct remote_object facts = remote_object_dup(draft->dirty ? &draft->facts : &inode->entry.object);
     error = apply(change, &facts, &attributes);
     if (error == 0) {
         /* An append cannot change the content type. */
         draft->rewritten = draft->rewritten || strcmp(facts.type, draft->facts.type) != 0;
-        draft->relabeled = true;
+        draft->dirty = draft->relabeled = true; /* an unlinked file may have been clean */
         remote_object_take(&draft->facts, &facts);
         inode->attributes = attributes;
     }
@@ -220,8 +220,7 @@ static int set_attributes(struct inode *inode, struct change *change, struct fus
         handle_of(info)->changed = true;
     else if (error == 0 && resizes)
         error = file_commit_unless_open(inode);
-    if (inode->handles == 0 && !draft_is_dirty(inode))
-        draft_destroy(inode);
+    draft_retire(inode);
     return error;
 }
 

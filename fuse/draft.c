@@ -130,6 +130,26 @@ void draft_destroy(struct inode *inode)
     inode->draft = NULL;
 }
 
+void draft_retire(struct inode *inode)
+{
+    if (inode->handles == 0 && !draft_is_dirty(inode) && (!inode->unlinked || inode->abandoned))
+        draft_destroy(inode);
+}
+
+bool draft_only_appends(const struct draft *draft)
+{
+    return !draft->placed && !draft->rewritten && !draft->exclusive;
+}
+
+struct inode *draft_any_in_doubt(const struct inode *top)
+{
+    const struct draft *draft = drafts;
+    while (draft != NULL && !(draft->attempt.end != 0 && draft_only_appends(draft) && draft_is_dirty(draft->inode) &&
+                              inode_is_within(draft->inode, top)))
+        draft = draft->next;
+    return draft != NULL ? draft->inode : NULL;
+}
+
 struct inode *draft_any_dirty(void)
 {
     const struct draft *draft = drafts;
@@ -176,7 +196,7 @@ int draft_write(struct inode *inode, const void *data, size_t size, uint64_t off
 {
     offset = appends ? inode->size : offset;
     const uint64_t end = offset + size;
-    int error = end > SLUICE_LARGE_BYTES_MAX ? EFBIG : draft_open(inode);
+    int error = inode->abandoned ? ESTALE : end > SLUICE_LARGE_BYTES_MAX ? EFBIG : draft_open(inode);
     if (error == 0 && offset < inode->draft->from)
         error = draft_complete(inode);
     if (error == 0)
@@ -196,7 +216,7 @@ int draft_write(struct inode *inode, const void *data, size_t size, uint64_t off
 
 int draft_truncate(struct inode *inode, uint64_t size)
 {
-    int error = size > SLUICE_LARGE_BYTES_MAX ? EFBIG : draft_open(inode);
+    int error = inode->abandoned ? ESTALE : size > SLUICE_LARGE_BYTES_MAX ? EFBIG : draft_open(inode);
     if (error == 0 && size > inode->size)
         error = make_room(inode, inode->draft->from, size);
     if (error != 0)
@@ -236,6 +256,7 @@ int draft_rebase(struct inode *inode, struct remote_object *latest)
     if (error != 0)
         return error;
     inode->size = inode->size - appended_at + latest->size;
+    inode->overwritten = true;
     self->from = latest->size;
     if (latest->version != 0 && !self->relabeled) {
         struct remote_object facts = remote_object_dup(latest);

@@ -18,9 +18,13 @@ struct draft {
     bool rewritten; /* the inode's object is no longer the beginning of the file */
     bool relabeled;
     bool exclusive; /* the key is reserved, and must not exist */
-    bool shadows;   /* a rename has put the file over an object that is still in the store */
+    bool shadows;   /* the key may have an object, after a rename over it or a commit with an unknown outcome */
     bool failed;    /* the last commit failed, and nothing has changed since */
     bool unnoticed; /* a program may have missed that failure */
+    /* The kernel splits a write into several requests, so the last bytes can be half a record. Another handle's close
+     * leaves them out, or another client's append could land between the halves. */
+    const struct handle *appender; /* or NULL */
+    uint64_t appended;             /* by that handle in a row */
     /* An append whose outcome is unknown. The next commit repeats it first, so that its bytes appear once. */
     struct attempt {
         char id[REMOTE_ID_BYTES];
@@ -38,6 +42,8 @@ bool draft_is_dirty(const struct inode *inode);
 /* Makes the inode's draft, unless it has one. */
 int draft_open(struct inode *inode);
 void draft_destroy(struct inode *inode);
+/* Destroys the draft unless a handle, a commit or an open that is under way may need it. */
+void draft_retire(struct inode *inode);
 int draft_write(struct inode *inode, const void *data, size_t size, uint64_t offset, bool appends);
 int draft_truncate(struct inode *inode, uint64_t size);
 /* The range must be within the file. */
@@ -54,13 +60,21 @@ void draft_rescue(struct inode *inode);
 struct inode *draft_any_dirty(void);
 /* Some inode below the folder that has a reservation, or NULL. */
 struct inode *draft_any_exclusive(const struct inode *folder);
+/* Some inode that is `top` or below it, and has an append with an unknown outcome; or NULL. */
+struct inode *draft_any_in_doubt(const struct inode *top);
+/* O_APPEND alone: the bytes belong behind whichever version is the latest. */
+bool draft_only_appends(const struct draft *draft);
 
 /* --- commit.c --- */
 
 int commit_draft(struct inode *inode);
+/* Leaves the last bytes uncommitted, if the draft only appends. */
+int commit_all_but(struct inode *inode, uint64_t appended);
 /* Releases the file's reservation, if it has one. */
 void commit_end_exclusion(struct inode *inode);
-/* Gives up the file's changes and its name. Its open handles still work. */
+/* The inode has been unlinked or replaced. Its open handles still work. */
+void commit_unlink(struct inode *inode);
+/* Gives up the file's changes and its name, although no program has asked for that. Further writes fail. */
 void commit_abandon(struct inode *inode);
 
 /* --- upload.c: sends a large file while a program writes it from start to end --- */

@@ -11,7 +11,36 @@
 #include "fuse/draft.h"
 
 #define WRITABLE_NS (10 * NS_PER_S)
-#define RETRIES_MAX 64
+#define RETRIES_MAX 512
+
+/* The writable handles with one inode number, which is all that /proc shows of a descriptor. An inode passes its number
+ * to its successor, and an open that was under way can still reach it, so the number can belong to several. */
+static struct tally {
+    uint64_t ino;
+    uint64_t opened, closed, released;
+    UT_hash_handle hh;
+} * tallies;
+
+static struct tally *tally_open(uint64_t ino)
+{
+    struct tally *self;
+    HASH_FIND(hh, tallies, &ino, sizeof(ino), self);
+    if (self == NULL) {
+        self = cli_must(calloc(1, sizeof(*self)));
+        self->ino = ino;
+        HASH_ADD(hh, tallies, ino, sizeof(ino), self);
+    }
+    self->opened++;
+    return self;
+}
+
+static void tally_release(struct tally *self)
+{
+    if (++self->released < self->opened)
+        return;
+    HASH_DEL(tallies, self);
+    free(self);
+}
 
 /* --- Opening --- */
 
@@ -28,7 +57,9 @@ static void retry_begin(pid_t thread, const char *key)
     struct retry *oldest = retries;
     for (struct retry *retry = retries; retry < retries + RETRIES_MAX; retry++)
         oldest = retry->until_ns < oldest->until_ns ? retry : oldest;
-    *oldest = (struct retry){thread, crc32c(key, strlen(key)), clock_monotonic_ns() + NS_PER_S};
+    /* The lookup may have to wait for the store. */
+    const uint64_t patience_ns = 2 * fs.remote.common->timeout_ms * NS_PER_MS + 10 * NS_PER_S;
+    *oldest = (struct retry){thread, crc32c(key, strlen(key)), clock_monotonic_ns() + patience_ns};
 }
 
 bool file_end_retry(pid_t thread, const char *key)
@@ -66,12 +97,26 @@ static void add_handle(fuse_req_t request, struct inode *inode, struct fuse_file
     inode->handles++;
     handle->writable = handle->writable || changed; /* O_RDONLY with O_CREAT or O_TRUNC */
     handle->newest = handle->writable ? descriptors_newest_process() : 0;
+    handle->tally = handle->writable ? tally_open(inode->ino) : NULL;
     inode->writers += handle->writable;
     inode->open_writers += handle->writable;
     info->fh = (uintptr_t)handle;
     info->keep_cache = !inode->overwritten;
     inode->overwritten = false;
     info->noflush = !handle->writable;
+}
+
+static void mark_closed(struct inode *inode, struct handle *handle)
+{
+    if (!handle->writable || handle->closed)
+        return;
+    handle->closed = true;
+    handle->tally->closed++;
+    inode->open_writers--;
+    if (inode->draft != NULL && inode->draft->appender == handle) {
+        inode->draft->appender = NULL;
+        inode->draft->appended = 0;
+    }
 }
 
 static void release(fuse_ino_t ino, struct handle *handle);
@@ -83,20 +128,25 @@ static void on_open(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *i
     struct call call;
     struct inode *inode = call_begin(&call, ino);
     const uint64_t size = inode->size;
-    int error = writes && inode->entry.view != VIEW_LIVE ? EROFS : 0;
-    if (error == 0 && !file_end_retry(thread, inode->entry.key) && (error = lookup_refresh(inode)) == ESTALE)
-        retry_begin(thread, inode->entry.key);
+    const bool repeated = file_end_retry(thread, inode->entry.key);
+    int error = writes && inode->entry.view != VIEW_LIVE ? EROFS : repeated ? 0 : lookup_refresh(inode);
     if (inode->size != size)
         (void)fuse_lowlevel_notify_inval_inode(fs.session, ino, -1, 0);
     if (error == 0 && writes) {
         inode_hold(inode);
-        error = check_writable(inode->parent, inode->entry.key);
+        error = inode->abandoned ? ESTALE : check_writable(inode->parent, inode->entry.key);
         error = error == 0 && truncates ? draft_truncate(inode, 0) : error;
         if (error == 0)
             add_handle(request, inode, info, truncates);
         inode_release(inode);
+    } else if (error == 0 && inode->abandoned) {
+        error = ESTALE;
     } else if (error == 0) {
         add_handle(request, inode, info, false);
+    }
+    if (error == ESTALE && !repeated) {
+        watch_note(inode->entry.key, false); /* a lookup that began earlier is not recent enough */
+        retry_begin(thread, inode->entry.key);
     }
     call_end(&call);
     if (error != 0)
@@ -216,7 +266,15 @@ static void on_write(fuse_req_t request, fuse_ino_t ino, const char *data, size_
     struct call call;
     struct inode *inode = call_begin(&call, ino);
     inode_hold(inode);
-    int error = draft_write(inode, data, size, (uint64_t)offset, (info->flags & O_APPEND) != 0 && !info->writepage);
+    const bool appends = (info->flags & O_APPEND) != 0 && !info->writepage;
+    inode->overwritten = inode->overwritten || (appends && (uint64_t)offset != inode->size);
+    int error = draft_write(inode, data, size, (uint64_t)offset, appends);
+    if (error == 0 && appends && !handle->closed) {
+        inode->draft->appended = (inode->draft->appender == handle ? inode->draft->appended : 0) + size;
+        inode->draft->appender = handle;
+    } else if (error == 0) {
+        inode->draft->appended = 0;
+    }
     handle->changed = handle->written = true;
     handle->writer = info->writepage ? handle->writer : fuse_req_ctx(request)->pid;
     inode_release(inode);
@@ -256,19 +314,23 @@ int file_commit_unless_open(struct inode *inode)
 static bool has_other_descriptors(const struct inode *inode, const struct handle *handle, pid_t closer)
 {
     const pid_t threads[] = {handle->opener, closer, handle->writer};
-    const unsigned others = inode->open_writers - !handle->closed;
+    const struct tally *tally = handle->tally;
+    const uint64_t excluded = tally->closed + !handle->closed; /* handles that open during a search count too */
     if (closer == 0) /* The likely cases are a redirection before the first write, and the last close after it. */
         return !handle->written && !handle->shared;
     for (size_t i = 0; i < sizeof(threads) / sizeof(threads[0]); i++) {
         const bool seen = (i > 0 && threads[i] == threads[0]) || (i > 1 && threads[i] == threads[1]);
-        if (!seen && UNLOCKED(descriptors_writing(threads[i], inode->ino)) > others)
+        const unsigned found = seen ? 0 : UNLOCKED(descriptors_writing(threads[i], inode->ino));
+        if (found > tally->opened - excluded)
             return true;
     }
-    if (closer != handle->opener && UNLOCKED(descriptors_writing_in_parent(closer, inode->ino)) > others)
+    const unsigned found = closer != handle->opener ? UNLOCKED(descriptors_writing_in_parent(closer, inode->ino)) : 0;
+    if (found > tally->opened - excluded)
         return true;
     /* A parent often closes the output file that it has opened for a child, which has yet to write. If the file has
      * other handles, a later process's descriptor could be one of theirs. */
-    return others == 0 && draft_is_dirty(inode) && UNLOCKED(descriptors_inherited(handle->newest, inode->ino));
+    return tally->opened == excluded && draft_is_dirty(inode) &&
+           UNLOCKED(descriptors_inherited(handle->newest, inode->ino)) && tally->opened == excluded;
 }
 
 static void on_flush(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *info)
@@ -282,9 +344,9 @@ static void on_flush(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *
         if (has_other_descriptors(inode, handle, fuse_req_ctx(request)->pid)) {
             handle->shared = true;
         } else {
-            inode->open_writers -= !handle->closed;
-            handle->closed = true;
-            error = handle->changed || inode->open_writers == 0 ? commit_draft(inode) : 0;
+            mark_closed(inode, handle);
+            if (draft_is_dirty(inode) && (handle->changed || inode->open_writers == 0))
+                error = commit_all_but(inode, inode->draft->appended);
             handle->changed = false;
             if (error != 0)
                 inode->draft->unnoticed = handle->shared;
@@ -329,13 +391,15 @@ static void release(fuse_ino_t ino, struct handle *handle)
     struct inode *inode = call_begin(&call, ino);
     inode_hold(inode);
     inode->writers -= handle->writable;
-    inode->open_writers -= handle->writable && !handle->closed;
+    mark_closed(inode, handle);
+    if (handle->writable)
+        tally_release(handle->tally);
     if (inode->writers == 0)
         (void)settle(inode, true);
     else if (handle->changed && inode->open_writers == 0)
         (void)commit_draft(inode);
-    if (--inode->handles == 0)
-        draft_destroy(inode);
+    inode->handles--;
+    draft_retire(inode);
     inode_forget(inode, 1);
     inode_release(inode);
     call_end(&call);

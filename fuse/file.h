@@ -6,6 +6,7 @@
 
 struct handle {
     struct reading reading;
+    struct tally *tally;  /* if it is writable */
     pid_t opener, writer; /* threads; 0 if they are in a namespace that the mount cannot see */
     pid_t newest;         /* the last process that started before the open, and so cannot have inherited it */
     bool writable;

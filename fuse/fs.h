@@ -49,9 +49,10 @@ struct inode {
     bool held;     /* by inode_hold */
     bool unlinked; /* through this mount, so it commits nothing more */
     /* Files. */
-    char *source; /* the key of entry.object, if a rename has left that behind */
+    bool abandoned; /* it counts as unlinked, but no program has removed it */
+    char *source;   /* the key of entry.object, if a rename has left that behind */
     struct draft *draft;
-    bool overwritten; /* it has appended to another client's version, so the next open drops the page cache */
+    bool overwritten; /* appended bytes are not where the kernel put them, so the next open drops the page cache */
     unsigned handles;
     unsigned writers;      /* handles that can write */
     unsigned open_writers; /* those of them whose last close has not come; the release follows it later */
@@ -189,6 +190,8 @@ void statfs_operations(struct fuse_lowlevel_ops *operations);
 
 /* --- names.c --- */
 
+/* Holds the inode that has the name. If it `pauses` a folder, the caller resumes that. */
+int name_hold(struct inode *folder, const char *name, bool pauses, struct inode **out);
 /* ENOTEMPTY unless the folder is empty in the store and in this mount. Sets `own` to the object with its key. */
 int folder_check_empty(struct inode *folder, struct remote_object *own);
 /* Does the folder contain something that only this mount knows? */

@@ -96,20 +96,27 @@ static void add_name(struct entries *entries, const char *name, mode_t kind)
     entries_add(entries, (struct entry){.name = cli_must(strdup(name)), .kind = kind});
 }
 
-static void add_local(struct entries *entries, const struct inode *folder)
+static struct entries local_names(const struct inode *folder)
+{
+    struct entries names = {0};
+    for (const struct inode *child = folder->children; child != NULL; child = child->hh.next)
+        if (draft_is_dirty(child) || child->pinned || folder_has_local(child))
+            add_name(&names, child->entry.name, child->entry.kind);
+    return names;
+}
+
+static void add_local(struct entries *entries, const struct inode *folder, const struct entries *local)
 {
     const size_t listed = entries->count;
     bool own = inode_has_own_object(folder);
-    for (const struct inode *child = folder->children; child != NULL; child = child->hh.next) {
-        const char *name = child->entry.name;
-        if (!draft_is_dirty(child) && !child->pinned && !folder_has_local(child))
-            continue;
+    for (size_t i = 0; i < local->count; i++) {
+        const char *name = local->items[i].name;
         struct entry *entry = listed > 0 ? bsearch(name, entries->items, listed, sizeof(*entry), compare_name) : NULL;
         own = own && strcmp(name, LAYOUT_OWN_OBJECT) != 0;
         if (entry != NULL)
-            entry->kind = child->entry.kind;
+            entry->kind = local->items[i].kind;
         else
-            add_name(entries, name, child->entry.kind);
+            add_name(entries, name, local->items[i].kind);
     }
     if (own)
         add_name(entries, LAYOUT_OWN_OBJECT, layout_kind(&folder->entry.object));
@@ -124,13 +131,15 @@ static int load(struct open_folder *self, struct inode *folder)
     self->listed = moment_now();
     if (view != VIEW_LIVE && view != VIEW_CUT)
         return UNLOCKED(past_list(&folder->entry, &self->entries));
+    struct entries local = local_names(folder); /* first, because a commit can come too late for the listing */
     int error = UNLOCKED(entries_list(&self->entries, &folder->entry, top));
     if (error == 0 && self->entries.count > 0 && memcmp(&touched, &folder->ctime, sizeof(touched)) == 0)
         folder->pinned = false;
     if (error == 0)
         error = lookup_refresh(folder);
     if (error == 0)
-        add_local(&self->entries, folder);
+        add_local(&self->entries, folder, &local);
+    entries_free(&local);
     return error;
 }
 

@@ -137,12 +137,29 @@ static int find_entry(struct inode *folder, const char *name, struct entry *out)
 
 /* --- The inode --- */
 
+/* Waits while a call holds an inode without uncommitted changes. That call may know less than the store does. */
+static void await_holder(struct inode *inode)
+{
+    while (inode->held && !draft_is_dirty(inode))
+        pthread_cond_wait(&fs.changed, &fs.lock);
+}
+
+/* The child after such a wait. */
+static struct inode *settled_child(struct inode *folder, const char *name)
+{
+    struct inode *child;
+    while ((child = inode_child(folder, name)) != NULL && child->held && !draft_is_dirty(child))
+        pthread_cond_wait(&fs.changed, &fs.lock);
+    return child;
+}
+
 /* Lets an open file continue with a later version that extends it. */
 static int follow(struct inode *inode, const struct remote_object *latest, struct moment checked)
 {
     const struct remote_object *own = &inode->entry.object;
-    if (inode->handles == 0 || inode_is_local(inode) || inode->entry.kind != S_IFREG || latest->version == 0 ||
-        latest->size <= own->size || layout_kind(latest) != S_IFREG || inode->checked.sequence > checked.sequence)
+    if (inode->handles == 0 || inode->unlinked || inode_is_local(inode) || inode->entry.kind != S_IFREG ||
+        latest->version == 0 || latest->size <= own->size || layout_kind(latest) != S_IFREG ||
+        inode->checked.sequence > checked.sequence)
         return 0;
     inode_hold(inode);
     const size_t size = own->size < TAIL_BYTES ? own->size : TAIL_BYTES;
@@ -184,12 +201,12 @@ int lookup_child(struct inode *folder, const char *name, struct inode **out)
     const enum view view = folder->entry.view;
     /* An open passes through a link without opening it, so this is the only chance to check the link. */
     const bool cached = child != NULL && child->entry.kind != S_IFLNK && watch_vouches(child);
-    if (child != NULL && (view == VIEW_CUT || (view == VIEW_LIVE && (inode_is_local(child) || cached))))
+    if (child != NULL && (view == VIEW_CUT || (view == VIEW_LIVE && (draft_is_dirty(child) || cached))))
         return 0;
     struct entry entry;
     const struct moment checked = moment_now();
     int error = find_entry(folder, name, &entry);
-    child = inode_child(folder, name);
+    child = settled_child(folder, name);
     if (error == 0 && child != NULL && view == VIEW_LIVE && entry.kind == S_IFREG) {
         error = follow(child, &entry.object, checked);
         child = inode_child(folder, name);
@@ -206,7 +223,7 @@ int lookup_child(struct inode *folder, const char *name, struct inode **out)
 
 int lookup_refresh(struct inode *inode)
 {
-    if (inode->entry.view != VIEW_LIVE || inode == fs.root || inode->unlinked || inode_is_local(inode))
+    if (inode->entry.view != VIEW_LIVE || inode == fs.root || inode->unlinked || draft_is_dirty(inode))
         return 0;
     const struct moment checked = moment_now();
     /* For a file only its own key matters, as for the name @object. */
@@ -215,6 +232,11 @@ int lookup_refresh(struct inode *inode)
     const bool vouched = watch_vouches(inode);
     const struct moment before = inode->checked;
     int error = UNLOCKED(resolve(&entry));
+    await_holder(inode);
+    if (inode->unlinked || strcmp(entry.key, inode->entry.key) != 0) { /* by this mount, meanwhile */
+        entry_free(&entry);
+        return error;
+    }
     if (error == 0)
         error = follow(inode, &entry.object, checked);
     if (error == 0 && !reconcile(inode, &entry, checked)) {
@@ -238,8 +260,8 @@ static void on_lookup(fuse_req_t request, fuse_ino_t parent, const char *name)
     int error = lookup_child(call_begin(&call, parent), name, &child);
     if (error == 0)
         entry = inode_entry(child);
-    else
-        (void)file_end_retry(fuse_req_ctx(request)->pid, NULL);
+    if (error != 0 || child->entry.kind != S_IFREG) /* no open of this key follows */
+        (void)file_end_retry(fuse_req_ctx(request)->pid, error == 0 ? child->entry.key : NULL);
     call_end(&call);
     reply_entry(request, error, &entry);
 }

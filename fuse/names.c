@@ -88,6 +88,27 @@ static void on_readlink(fuse_req_t request, fuse_ino_t ino)
 
 /* --- Removing --- */
 
+int name_hold(struct inode *folder, const char *name, bool pauses, struct inode **out)
+{
+    for (;;) {
+        struct inode *inode = inode_child(folder, name); /* the kernel has just looked it up */
+        int error = inode == NULL ? lookup_child(folder, name, &inode) : 0;
+        if (error != 0)
+            return error;
+        inode->references++;
+        if (pauses && inode->entry.kind == S_IFDIR)
+            folder_pause(inode);
+        inode_hold(inode);
+        inode_forget(inode, 1);
+        *out = inode;
+        if (inode->parent == folder) /* it can lose its name during the wait */
+            return 0;
+        if (pauses)
+            folder_resume(inode);
+        inode_release(inode);
+    }
+}
+
 bool folder_has_local(const struct inode *folder)
 {
     for (const struct inode *child = folder->children; child != NULL; child = child->hh.next)
@@ -136,14 +157,13 @@ static int remove_folder(struct inode *inode)
 static void remove_name(fuse_req_t request, fuse_ino_t parent, const char *name, int (*remove)(struct inode *inode))
 {
     struct call call;
-    struct inode *folder = call_begin(&call, parent), *inode = inode_child(folder, name);
-    int error = folder->entry.view != VIEW_LIVE ? EROFS : inode == NULL ? lookup_child(folder, name, &inode) : 0;
+    struct inode *folder = call_begin(&call, parent), *inode;
+    int error = folder->entry.view != VIEW_LIVE ? EROFS : name_hold(folder, name, false, &inode);
     if (error == 0) {
-        inode_hold(inode);
         error = inode->entry.view != VIEW_LIVE ? EROFS : remove(inode);
         if (error == 0) {
             folder_touch(folder, true);
-            commit_abandon(inode);
+            commit_unlink(inode);
         }
         inode_release(inode);
     }

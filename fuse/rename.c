@@ -44,10 +44,16 @@ static int rename_uncommitted(struct inode *inode, const char *key, bool replace
 {
     struct draft *draft = inode->draft;
     int error = replaces ? 0 : UNLOCKED(reservation_take(key));
-    if (error == 0 && draft->shadows)
-        error = UNLOCKED(remote_delete(&fs.remote, inode->entry.key, NULL));
     if (error != 0 && error != ENOENT)
         return error;
+    error = draft->shadows ? UNLOCKED(remote_delete(&fs.remote, inode->entry.key, NULL)) : 0;
+    if (error != 0 && error != ENOENT) {
+        pthread_mutex_unlock(&fs.lock);
+        if (!replaces)
+            reservation_release(key);
+        pthread_mutex_lock(&fs.lock);
+        return error;
+    }
     watch_note(inode->entry.key, true);
     commit_end_exclusion(inode);
     draft->exclusive = !replaces;
@@ -105,6 +111,7 @@ static int rename_folder(struct inode *inode, struct inode *target, const char *
         return error;
     error = UNLOCKED(move_folder(&moves, inode->entry.key, key));
     note_moves(&moves);
+    watch_note(inode->entry.key, true); /* it may have no object */
     if (error == 0) {
         release_reservations(inode);
         rekey_tree(inode, strlen(inode->entry.key), key, &moves);
@@ -114,6 +121,20 @@ static int rename_folder(struct inode *inode, struct inode *target, const char *
 }
 
 /* --- The operation --- */
+
+/* Under another key, the store would not recognize a repeated append. */
+static int resolve_doubts(struct inode *held)
+{
+    int error = 0;
+    for (struct inode *inode; error == 0 && (inode = draft_any_in_doubt(held)) != NULL;) {
+        if (inode != held)
+            inode_hold(inode);
+        error = commit_draft(inode);
+        if (inode != held)
+            inode_release(inode);
+    }
+    return error;
+}
 
 static int find_target(struct inode *folder, const char *name, struct inode **out, char **key)
 {
@@ -143,7 +164,7 @@ static int rename_inode(struct inode *inode, struct inode *to_folder, const char
     error = inode->entry.kind == S_IFDIR ? rename_folder(inode, target, key)
                                          : rename_file(inode, target, key, replaces || own);
     if (error == 0 && target != NULL)
-        commit_abandon(target);
+        commit_unlink(target);
     if (error == 0) {
         if (inode_child(to_folder, name) != NULL) /* a lookup has found the copy meanwhile */
             inode_detach(inode_child(to_folder, name));
@@ -162,25 +183,20 @@ static void on_rename(fuse_req_t request, fuse_ino_t parent, const char *name, f
 {
     struct call call;
     call_begin_pair(&call, parent, to_parent);
-    struct inode *folder = call.inodes[0], *to_folder = call.inodes[1], *inode = inode_child(folder, name);
+    struct inode *folder = call.inodes[0], *to_folder = call.inodes[1], *inode;
     int error = (flags & ~(unsigned)RENAME_NOREPLACE) != 0 ? EINVAL : 0;
     if (error == 0 && (folder->entry.view != VIEW_LIVE || to_folder->entry.view != VIEW_LIVE))
         error = EROFS;
-    if (error == 0 && inode == NULL)
-        error = lookup_child(folder, name, &inode);
-    if (error == 0 && inode->entry.view != VIEW_LIVE)
-        error = EROFS;
+    if (error == 0)
+        error = name_hold(folder, name, true, &inode);
     if (error == 0) {
-        inode->references++;
-        if (inode->entry.kind == S_IFDIR)
-            folder_pause(inode);
-        inode_hold(inode);
-        error = rename_inode(inode, to_folder, to_name, (flags & RENAME_NOREPLACE) == 0);
+        error = inode->entry.view != VIEW_LIVE ? EROFS : resolve_doubts(inode);
+        if (error == 0)
+            error = rename_inode(inode, to_folder, to_name, (flags & RENAME_NOREPLACE) == 0);
         if (error == 0)
             folder_touch(folder, true);
         folder_resume(inode);
         inode_release(inode);
-        inode_forget(inode, 1);
     }
     call_end(&call);
     fuse_reply_err(request, error);

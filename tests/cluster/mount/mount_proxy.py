@@ -11,7 +11,7 @@ import threading
 from collections.abc import Callable
 
 REQUEST_LINE = re.compile(rb"([A-Z]+) (/\S*) HTTP/1\.1\r\n")
-PASS, HOLD, LOSE_RESPONSE = "pass", "hold", "lose the response"
+PASS, HOLD, LOSE_RESPONSE, FAIL_RESPONSE = "pass", "hold", "lose the response", "replace the response with a 500"
 
 
 class Proxy:
@@ -66,7 +66,7 @@ class Proxy:
 
 class Connection:
     def __init__(self, proxy: Proxy, client: socket.socket, gateway: socket.socket):
-        self.proxy, self.action, self.watch = proxy, PASS, False
+        self.proxy, self.client, self.action, self.watch = proxy, client, PASS, False
         for source, target, passes in (client, gateway, self.request), (gateway, client, self.response):
             target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             threading.Thread(target=self.copy, args=(source, target, passes), daemon=True).start()
@@ -87,7 +87,9 @@ class Connection:
     def response(self, data: bytes) -> bool:
         with self.proxy.lock:
             self.proxy.received += 0 if self.watch else len(data)
-        if self.action == LOSE_RESPONSE and not data.startswith(b"HTTP/1.1 100"):
+        if self.action in (LOSE_RESPONSE, FAIL_RESPONSE) and not data.startswith(b"HTTP/1.1 100"):
+            if self.action == FAIL_RESPONSE:
+                self.client.sendall(b"HTTP/1.1 500 Internal Server Error\r\nConnection: close\r\nContent-Length: 0\r\n\r\n")
             self.proxy.holding.set()
             return False
         return True

@@ -1,0 +1,151 @@
+"""Single interleavings, which a proxy or a descriptor with O_PATH forces."""
+
+import concurrent.futures
+import contextlib
+import errno
+import os
+import stat
+import time
+
+import pytest
+from mount_kit import append, fails, listing, opened, wait_for
+from mount_proxy import FAIL_RESPONSE, HOLD, PASS
+
+pytestmark = pytest.mark.deep
+
+
+@contextlib.contextmanager
+def losing_commits(proxy):
+    """The store applies them, but the mount gets an error."""
+    proxy.rule = lambda method, _: FAIL_RESPONSE if method in ("PUT", "PATCH") else PASS
+    with fails(errno.EIO):
+        yield
+    proxy.rule = lambda method, target: PASS
+
+
+@contextlib.contextmanager
+def pinned(path):
+    """A path that leads to the file's present inode, as an open does that has already looked the name up."""
+    descriptor = os.open(path, os.O_PATH)
+    try:
+        yield f"/proc/self/fd/{descriptor}"
+    finally:
+        os.close(descriptor)
+
+
+@pytest.mark.parametrize(("source", "target", "name"), [("old/log", "old/moved", "old/moved"), ("old", "new", "new/log")])
+def test_an_append_with_an_unknown_outcome_appears_once_after_a_rename(store, proxy, proxied, source, target, name):
+    store.put("old/log", b"start ")
+    with opened(proxied / "old/log", "a") as file:
+        file.write(b"once ")
+        with losing_commits(proxy):
+            os.fsync(file.fileno())
+        (proxied / source).rename(proxied / target)
+        file.write(b"end")
+    assert store.contents() == {name: b"start once end"}
+
+
+def test_unlink_removes_a_new_file_whose_commit_had_an_unknown_outcome(store, proxy, proxied):
+    with opened(proxied / "file", "w") as file:
+        file.write(b"value")
+        with losing_commits(proxy):
+            os.fsync(file.fileno())
+        (proxied / "file").unlink()
+    assert store.values("file") == [b"value", None]
+
+
+def test_an_open_that_reaches_a_file_after_its_failed_commit_does_not_write_into_nothing(store, proxy, proxied):
+    store.put("log", b"start ")
+    with pinned(proxied / "log") as path:
+        with losing_commits(proxy):
+            append(proxied / "log", b"failed ")
+        wait_for(lambda: os.stat(path).st_nlink == 0, "the mount keeps the failed file")
+        with fails(errno.ESTALE):
+            append(path, b"lost")
+    append(proxied / "log", b"end")
+    assert store.get("log") == b"start failed end"
+
+
+def test_an_open_that_reaches_an_unlinked_file_after_its_last_close_reads_it(top):
+    with opened(top / "file", "w") as file, pinned(top / "file") as path:
+        file.write(b"never committed")
+        (top / "file").unlink()
+        file.close()
+        for _ in range(5):  # the release follows the close later
+            time.sleep(0.02)
+            with opened(path, "r") as again:
+                assert again.readall() == b"never committed"
+
+
+def test_close_commits_while_an_earlier_inode_of_the_name_is_open(store, proxy, proxied):
+    store.put("log", b"1")
+    with pinned(proxied / "log") as path:
+        store.put("log", b"22")
+        assert (proxied / "log").read_bytes() == b"22"
+        with opened(path, "a"), losing_commits(proxy):
+            append(proxied / "log", b"3")
+
+
+def test_a_listing_shows_a_file_that_is_committed_meanwhile(store, proxy, proxied):
+    listed = []
+
+    def hold_after_the_listing(method, target):
+        if "delimiter" in target:
+            listed.append(target)
+        return HOLD if listed and method == "HEAD" else PASS
+
+    (proxied / "folder").mkdir()
+    with opened(proxied / "folder/file", "w") as file, concurrent.futures.ThreadPoolExecutor() as threads:
+        proxy.rule = hold_after_the_listing
+        names = threads.submit(listing, proxied / "folder")
+        assert proxy.holding.wait(30)
+        os.fsync(file.fileno())
+        proxy.released.set()
+        assert names.result() == ["file"]
+
+
+def test_an_open_shows_a_commit_while_the_mount_follows_an_earlier_one(store, proxy, proxied):
+    store.put("log", b"1")
+    with opened(proxied / "log", "r"), concurrent.futures.ThreadPoolExecutor() as threads:
+        proxy.rule = lambda method, target: HOLD if method == "GET" and "version=2" in target else PASS
+        store.put("log", b"12")
+        threads.submit((proxied / "log").read_bytes)
+        assert proxy.holding.wait(30)
+        store.put("log", b"123")
+        second = threads.submit((proxied / "log").read_bytes)
+        concurrent.futures.wait([second], 0.3)
+        proxy.released.set()
+        assert second.result() == b"123"
+
+
+def test_an_append_takes_over_the_mode_that_another_mount_has_set(store, top, other):
+    store.put("log", b"1")
+    with opened(top / "log", "a") as file:
+        file.write(b"2")
+        (other / "log").chmod(0o600)
+    assert stat.S_IMODE((top / "log").stat().st_mode) == 0o600
+    os.utime(top / "log", (1, 1))
+    assert int(store.labels("log")["fs.mode"], 8) == 0o600
+
+
+@pytest.mark.parametrize("exists", [True, False])
+def test_a_close_leaves_out_what_another_appender_may_still_be_writing(store, top, other, exists):
+    if exists:
+        store.put("log")
+    with opened(top / "log", "a") as slow:
+        with opened(top / "log", "a") as quick:
+            quick.write(b"quick ")
+            slow.write(b"one ")
+        append(other / "log", b"other ")
+        slow.write(b"record")
+    assert store.values("log")[exists:] == [b"quick ", b"quick other ", b"quick other one record"]
+    assert (top / "log").read_bytes() == b"quick other one record"
+
+
+def test_an_unlinked_file_keeps_its_extended_attributes(store, top):
+    store.put("file", b"1", Sluice_Labels="cow=2716")
+    with opened(top / "file", "r") as file:
+        (top / "file").unlink()
+        os.setxattr(file.fileno(), "user.pen", b"4")
+        assert [os.getxattr(file.fileno(), name) for name in ("user.cow", "user.pen")] == [b"2716", b"4"]
+    assert store.values("file") == [b"1", None]
