@@ -45,15 +45,19 @@ class Side:
         self.descriptors: dict[int, int] = {}
 
     def _adopt(self, slot: int, descriptor: int) -> None:
-        self.close(slot)
-        self.descriptors[slot] = descriptor
+        try:
+            self.close(slot)
+        finally:
+            self.descriptors[slot] = descriptor
 
     def open(self, slot: int, path: str, flags: int, mode: int) -> None:
-        descriptor = os.open(self.top / path, flags, mode)
-        if stat.S_ISDIR(os.fstat(descriptor).st_mode):
-            os.close(descriptor)
-        else:
-            self._adopt(slot, descriptor)
+        self._adopt(slot, os.open(self.top / path, flags, mode))
+        is_file = False
+        try:
+            is_file = stat.S_ISREG(os.fstat(self.descriptors[slot]).st_mode)
+        finally:
+            if not is_file:
+                self.close(slot)
 
     def dup(self, slot: int, target: int) -> None:
         self._adopt(target, os.dup(self.descriptors[slot]))

@@ -1,11 +1,12 @@
 """How many bytes each change moves between the mount and the gateway."""
 
+import errno
 import os
 import random
 
 import pytest
-from mount_kit import KIB, MIB, append, opened, wait_for
-from mount_proxy import LOSE_RESPONSE
+from mount_kit import KIB, MIB, append, fails, opened, wait_for
+from mount_proxy import LOSE_RESPONSE, PASS
 
 HEADERS = 32 * KIB  # for all requests or responses of one change
 TAIL = 256 * KIB  # what the mount may read to tell whether a version extends a file
@@ -110,3 +111,20 @@ def test_a_change_whose_response_is_lost_succeeds_and_is_applied_once(store, pro
         if not proxy.holding.is_set():
             break
     assert 0 < number < 9
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize(("mode", "start"), [("a", b"start "), ("a", None), ("w", None)])
+def test_a_commit_that_failed_with_eio_but_was_applied_is_not_doubled(store, mount, proxy, mode, start):
+    if start:
+        store.put("file", start)
+    with opened(mount("--timeout", 1, port=proxy.port).path / "file", mode) as file:
+        file.write(b"one ")
+        proxy.rule = lambda method, _: PASS if method in ("GET", "HEAD") else LOSE_RESPONSE
+        with fails(errno.EIO):
+            os.fsync(file.fileno())
+        wait_for(lambda: store.get("file") == (start or b"") + b"one ", "the commit is not applied")
+        proxy.rule = lambda *_: PASS
+        file.write(b"two")
+        wait_for(lambda: os.fsync(file.fileno()) is None, "the commit keeps failing", 10)
+    assert store.get("file") == (start or b"") + b"one two"
