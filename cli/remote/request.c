@@ -1,6 +1,7 @@
 /* One request with its retries, and its result as an errno value. */
 #include <errno.h>
 #include <poll.h>
+#include <pthread.h>
 #include <string.h>
 
 #include "cli/remote/request__.h"
@@ -31,6 +32,22 @@ void remote__end(struct remote__call *call)
     bytes_free(&call->path);
 }
 
+static void *probe(void *arg)
+{
+    const struct remote__call *call = arg;
+    struct remote_object object;
+    (void)remote_stat(call->remote, call->request.what, 0, 0, &object);
+    remote_object_free(&object);
+    return NULL;
+}
+
+/* Asks from another thread, because this one's connection is waiting. */
+static bool store_responds(struct remote__call *call)
+{
+    pthread_t thread;
+    return pthread_create(&thread, NULL, probe, call) == 0 && pthread_join(thread, NULL) == 0 && !call->remote->down;
+}
+
 /* A transfer that gets further than any attempt before it restarts the timeout. */
 static bool on_moved(void *arg, uint64_t sent, uint64_t received)
 {
@@ -42,7 +59,12 @@ static bool on_moved(void *arg, uint64_t sent, uint64_t received)
         if (call->sent != NULL)
             call->sent(call->arg, call->sent_before + sent);
     }
-    return now < call->deadline_ns + call->work_ns + GRACE_NS && !call->remote->stopping;
+    if (now >= call->deadline_ns + GRACE_NS && call->work_ns > 0 && store_responds(call)) {
+        const uint64_t more = call->work_ns < call->patience_ns ? call->work_ns : call->patience_ns;
+        call->work_ns -= more;
+        call->deadline_ns = now + more;
+    }
+    return now < call->deadline_ns + GRACE_NS && !call->remote->stopping;
 }
 
 static bool has_code(const struct http_answer *answer, const char *code)

@@ -13,7 +13,7 @@ struct remote__call {
     void (*sent)(void *arg, uint64_t total);
     uint64_t sent_before;
     void *arg;
-    uint64_t work_ns; /* the gateway may be silent for so much longer than the timeout */
+    uint64_t work_ns; /* the response may take so much longer than the timeout, while the key can still be read */
     /* For remote__send alone. */
     struct remote *remote;
     uint64_t deadline_ns, patience_ns, furthest;

@@ -74,6 +74,22 @@ def test_clients_wait_beyond_their_timeout_only_for_the_copy_of_a_large_object()
         assert [client.head(key).size for key in ("by-key", "by-object", "by-cp")] == [len(VALUE)] * 3
 
 
+def test_the_copy_of_a_large_object_ends_when_the_gateway_stops_responding() -> None:
+    with Cluster(nodes=1) as cluster, contextlib.closing(Proxy(cluster.http_port)) as proxy:
+        assert cluster.http().put("large", VALUE).status == 201
+        held = []
+
+        def rule(method: str, target: str) -> str:
+            if not held and "copy=" not in target:
+                return PASS
+            held.append(method)
+            return HOLD
+
+        proxy.rule = rule
+        assert cli(f"http://127.0.0.1:{proxy.port}", "cp", "sluice://large", "sluice://copy", "--timeout", 1).returncode != 0
+        assert held == ["PUT", "HEAD"]
+
+
 def test_a_gateway_with_an_old_map_finds_what_a_new_pool_holds() -> None:
     with Cluster(nodes=1) as cluster, Gateway(cluster) as late:
         for number in range(20):
