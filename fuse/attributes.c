@@ -99,7 +99,7 @@ static bool same_attributes(const struct layout_attributes *a, const struct layo
 static int change_draft(struct inode *inode, const struct change *change)
 {
     struct layout_attributes attributes = inode->attributes;
-    int error = draft_open(inode);
+    int error = inode->abandoned ? ESTALE : draft_open(inode);
     if (error != 0)
         return error;
     struct draft *draft = inode->draft;

@@ -29,7 +29,7 @@ static int send_whole(struct inode *inode, struct remote_write write, uint64_t e
     if (error != 0)
         return error;
     write.if_match = draft_only_appends(draft) && base->version != 0 ? base : NULL;
-    write.if_absent = (draft_only_appends(draft) || draft->exclusive) && base->version == 0;
+    write.if_absent = (draft_only_appends(draft) || (draft->exclusive && !draft->shadows)) && base->version == 0;
     upload_finish(inode, &upload);
     pthread_mutex_unlock(&fs.lock);
     if (upload.offset > end)

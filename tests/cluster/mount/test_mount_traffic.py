@@ -114,7 +114,7 @@ def test_a_change_whose_response_is_lost_succeeds_and_is_applied_once(store, pro
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize(("mode", "start"), [("a", b"start "), ("a", None), ("w", None)])
+@pytest.mark.parametrize(("mode", "start"), [("a", b"start "), ("a", None), ("w", None), ("x", None)])
 def test_a_commit_that_failed_with_eio_but_was_applied_is_not_doubled(store, mount, proxy, mode, start):
     if start:
         store.put("file", start)
