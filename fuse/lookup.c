@@ -187,7 +187,12 @@ static bool reconcile(struct inode *inode, struct entry *entry, struct moment ch
     if (inode->entry.kind != S_IFDIR &&
         (!same || entry->kind != inode->entry.kind || entry->at_ns != inode->entry.at_ns))
         return false;
-    if (inode->entry.kind == S_IFDIR && entry->kind != S_IFDIR && !inode->pinned && !folder_has_local(inode))
+    /* An emptied folder gives way to a file that another client has written under its key. */
+    const struct inode *own = inode_child(inode, LAYOUT_OWN_OBJECT);
+    const bool foreign =
+        entry->kind != 0 && !same && (own == NULL || !remote_object_same(&own->entry.object, &entry->object));
+    if (inode->entry.kind == S_IFDIR && entry->kind != S_IFDIR && (!inode->pinned || foreign) &&
+        !folder_has_local(inode))
         return false;
     if (!same)
         inode_adopt(inode, &entry->object);

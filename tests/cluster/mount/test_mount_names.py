@@ -5,7 +5,7 @@ import os
 import stat
 
 import pytest
-from mount_kit import Store, append, listing, shell
+from mount_kit import Store, append, listing, shell, wait_for
 
 
 def alias(segment):
@@ -110,3 +110,12 @@ def test_a_prefix_is_a_whole_folder(store, mount, form):
     top = mount(prefix=form.format(store.prefix)).path
     (top / "hen").write_bytes(b"2")
     assert (listing(top), store.get("farm/hen")) == (["cow", "hen"], b"2")
+
+
+def test_an_emptied_prefix_gives_way_to_another_clients_file(store, top):
+    store.put("name/child", b"child")
+    (top / "name/child").unlink()
+    assert listing(top / "name") == []
+    store.put("name", b"file")
+    wait_for(lambda: (top / "name").is_file(), "the folder stays")
+    assert (top / "name").read_bytes() == b"file"
