@@ -394,6 +394,8 @@ static void release(fuse_ino_t ino, struct handle *handle)
     mark_closed(inode, handle);
     if (handle->writable)
         tally_release(handle->tally);
+    if (handle->changed && draft_is_dirty(inode)) /* no close has told this handle's program of a failure */
+        inode->draft->unnoticed = true;
     if (inode->writers == 0)
         (void)settle(inode, true);
     else if (handle->changed && inode->open_writers == 0)

@@ -8,8 +8,9 @@ import stat
 import time
 
 import pytest
-from mount_kit import append, fails, listing, opened, wait_for
+from mount_kit import append, fails, listing, mapped, opened, wait_for
 from mount_proxy import FAIL_RESPONSE, HOLD, PASS
+from quota_kit import set_quota
 
 pytestmark = pytest.mark.deep
 
@@ -149,3 +150,14 @@ def test_an_unlinked_file_keeps_its_extended_attributes(store, top):
         os.setxattr(file.fileno(), "user.pen", b"4")
         assert [os.getxattr(file.fileno(), name) for name in ("user.cow", "user.pen")] == [b"2716", b"4"]
     assert store.values("file") == [b"1", None]
+
+
+def test_mapped_writes_are_saved_although_a_reader_has_seen_their_commit_fail(store, mount):
+    store.put("file", b"a" * 5000)
+    set_quota(store.http, store.prefix, bytes=6000)
+    mounted = mount()
+    with mapped(mounted.path / "file") as memory, opened(mounted.path / "file", "r") as reader:
+        memory[:2] = b"bb"
+        with fails(errno.EDQUOT):
+            os.fsync(reader.fileno())
+    wait_for(lambda: list(mounted.saved().values()) == [b"bb" + b"a" * 4998], "the bytes are not saved")

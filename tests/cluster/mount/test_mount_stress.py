@@ -18,6 +18,7 @@ import time
 
 import pytest
 from mount_kit import KIB, LIBC, MIB, Store, opened, wait_for
+from mount_proxy import FAIL_RESPONSE, PASS
 
 pytestmark = pytest.mark.deep
 
@@ -214,3 +215,32 @@ def test_concurrent_use_loses_and_repeats_nothing(cluster, store, mount):
     for each in mounts:
         wait_for(lambda each=each: agrees(each.path), "a mount differs from the store")
         assert (each.unmount(), each.saved()) == (0, {})
+
+
+def test_appends_appear_once_although_responses_fail(store, mount, proxy):
+    """The store applies each append, but the mount gets an error for some."""
+    tops, chance = [mount(port=proxy.port).path for _ in range(2)], random.Random(SEED)
+    store.put("log")
+    proxy.rule = lambda method, _: FAIL_RESPONSE if method == "PATCH" and chance.random() < 0.3 else PASS
+    until, confirmed = time.monotonic() + SECONDS / 3, []
+
+    def write(number):
+        worker = Worker(f"w{number}", tops[number % 2], store.port, store.prefix, until)
+        for step in worker.steps():
+            records = [f"{number} {step} {part} {'.' * worker.random.choice([0, 5000])}\n".encode() for part in range(2)]
+            try:
+                with opened(worker.top / "log", "a") as file:
+                    file.write(records[0])
+                    with contextlib.suppress(OSError):
+                        os.fsync(file.fileno())
+                    file.write(records[1])
+                confirmed.extend(records)
+            except OSError as error:
+                if error.errno not in (errno.EIO, errno.ESTALE):
+                    raise
+
+    with concurrent.futures.ThreadPoolExecutor(6) as threads:
+        list(threads.map(write, range(6)))
+    counts = collections.Counter(store.get("log").splitlines(keepends=True))
+    assert [record[:20] for record in confirmed if record not in counts] == []
+    assert [record[:20] for record, count in counts.items() if count > 1 or record.count(b" ") != 3] == []
