@@ -12,8 +12,8 @@ static int send_tail(struct inode *inode, struct remote_write write, uint64_t en
     write.if_match = draft_only_appends(draft) ? NULL : base;
     write.keeps_labels = draft_only_appends(draft) && !draft->relabeled; /* another client may have changed them */
     int error = UNLOCKED(remote_append(&fs.remote, &write, draft->spool, base->size, end, out));
-    if (error == ESTALE &&
-        draft_only_appends(draft)) /* an earlier attempt made a version that retention has removed since */
+    /* An earlier attempt made a version that retention has removed since. */
+    if (error == ESTALE && draft_only_appends(draft))
         error = UNLOCKED(remote_stat(&fs.remote, write.key, 0, 0, out));
     return error;
 }
@@ -40,15 +40,35 @@ static int send_whole(struct inode *inode, struct remote_write write, uint64_t e
     return error;
 }
 
+/* The version that an append would extend; all zero if there is none. Appending would destroy a link or a folder. */
+static int find_latest(const struct inode *inode, struct remote_object *out)
+{
+    int error = UNLOCKED(remote_stat(&fs.remote, inode->entry.key, 0, 0, out));
+    if (error == ENOENT)
+        remote_object_free(out);
+    if (error != 0 || layout_kind(out) == S_IFREG)
+        return error == ENOENT ? 0 : error;
+    cli_complain(fs.remote.common, "%s: another client has replaced the file with a link or a folder",
+                 inode->entry.key);
+    return ESTALE;
+}
+
+static int check_appendable(const struct inode *inode)
+{
+    struct remote_object latest = {0};
+    const bool doubts = draft_only_appends(inode->draft) && inode->entry.object.version != 0 && !watch_vouches(inode);
+    int error = doubts ? find_latest(inode, &latest) : 0;
+    remote_object_free(&latest);
+    return error;
+}
+
 static int catch_up(struct inode *inode)
 {
     struct remote_object latest;
     struct attempt *attempt = &inode->draft->attempt;
     const uint64_t appended = attempt->end - inode->entry.object.size;
-    int error = UNLOCKED(remote_stat(&fs.remote, inode->entry.key, 0, 0, &latest));
-    if (error == ENOENT)
-        remote_object_free(&latest);
-    if (error == 0 || error == ENOENT)
+    int error = find_latest(inode, &latest);
+    if (error == 0)
         error = draft_rebase(inode, &latest);
     attempt->end = inode->entry.object.size + appended;
     remote_object_free(&latest);
@@ -160,9 +180,12 @@ int commit_all_but(struct inode *inode, uint64_t appended)
     const bool still_in_doubt = error != 0;
     const bool needed = kept == 0 || inode->size > base->size + kept || (inode->size == kept && base->version == 0);
     if (error == 0 && written.type == NULL && needed) {
-        attempt->whole = false;
-        begin_attempt(inode, inode->size - kept);
-        error = send_part(inode, &written);
+        *attempt = (struct attempt){.facts = attempt->facts};
+        error = check_appendable(inode);
+        if (error == 0) {
+            begin_attempt(inode, inode->size - kept);
+            error = send_part(inode, &written);
+        }
     }
     attempt->end = error == EIO || still_in_doubt ? attempt->end : 0;
     draft->shadows = draft->shadows || error == EIO;
@@ -170,7 +193,7 @@ int commit_all_but(struct inode *inode, uint64_t appended)
     /* If this commit's own event has arrived already, the next use checks the inode once more. */
     const bool overtaken = !watch_unchanged(inode->entry.key, begun);
     watch_note(inode->entry.key, false);
-    inode->checked = overtaken ? begun : moment_now();
+    inode->checked = error != 0 ? (struct moment){0} : overtaken ? begun : moment_now();
     if (error == 0 && written.type != NULL)
         committed(inode, &written);
     return error;

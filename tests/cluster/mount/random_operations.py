@@ -27,12 +27,20 @@ def describe(found: os.stat_result) -> tuple[Any, ...]:
     return stat.filemode(found.st_mode), found.st_size, found.st_nlink, found.st_mtime_ns if found.st_mtime_ns < OLD else "recent"
 
 
+def target(link: pathlib.Path) -> str:
+    """An append that races with the creation of a link can leave a zero byte in its target."""
+    try:
+        return os.readlink(link)
+    except OSError as error:
+        return f"error {error.errno}"
+
+
 def tree(top: pathlib.Path, exact_times: bool = False) -> dict[str, Any]:
     """The type, mode, size, time and contents of everything below a folder."""
     found = {}
     for folder, folders, files in os.walk(top, onerror=lambda error: found.update({error.filename: error})):
         for path in (pathlib.Path(folder, name) for name in folders + files):
-            contents = os.readlink(path) if path.is_symlink() else None if path.is_dir() else digest(path.read_bytes())
+            contents = target(path) if path.is_symlink() else None if path.is_dir() else digest(path.read_bytes())
             found[str(path.relative_to(top))] = (contents, *describe(path.lstat()), *([path.lstat().st_mtime_ns] if exact_times else []))
     return found
 

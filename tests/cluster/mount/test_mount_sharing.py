@@ -300,3 +300,16 @@ def test_a_lock_file_protects_a_counter(store, top, other):
     done"""
     together(lambda folder: shell(script, folder), [top, other])
     assert store.contents() == {"counter": b"40\n"}
+
+
+@pytest.mark.deep
+def test_an_append_leaves_a_link_alone_that_has_replaced_its_file(top, other):
+    (top / "log").write_bytes(b"first ")
+    descriptor = os.open(top / "log", os.O_WRONLY | os.O_APPEND)
+    os.write(descriptor, b"second")
+    (other / "link").symlink_to("elsewhere")
+    (other / "link").rename(other / "log")
+    time.sleep(4.1)  # by then the event has arrived, or the mount has stopped trusting its watch
+    with fails(errno.ESTALE):
+        os.close(descriptor)
+    assert os.readlink(top / "log") == "elsewhere"
