@@ -8,10 +8,15 @@ import os
 import re
 import signal
 import subprocess
+import sys
 
 import pytest
 from harness import BUILD, Cluster, free_ports
 from pages import ROOT, blocks, read, source_files
+
+sys.path.insert(0, str(ROOT / "tests/cluster/mount"))
+
+from mount_kit import why_not_mountable
 
 QUICK = ["README.md", "docs/lambdas/tutorial.md", "docs/lambdas/recipes.md"]
 DEEP = [page for page in source_files(r"^docs/.*\.md$") if page not in QUICK and "```sh\n" in read(page)]
@@ -59,6 +64,8 @@ def run_shell(script, directory, address):
 def test_examples_run(page, tmp_path):
     examples = [f"echo '== {page}:{line}'\n{body}" for line, language, body in blocks(read(page)) if language == "sh"]
     assert examples, f"{page} has no sh block"
+    if any("sluice mount" in example for example in examples) and (reason := why_not_mountable()):
+        pytest.skip(reason)
     (tmp_path / "build").symlink_to(BUILD.resolve())
     for folder in ("api", "lambdas", "scripts"):
         (tmp_path / folder).symlink_to(ROOT / folder)
