@@ -165,6 +165,7 @@ struct entries {
 };
 /* Takes the entry. */
 void entries_add(struct entries *self, struct entry entry);
+void entries_add_name(struct entries *self, const char *name, mode_t kind);
 void entries_free(struct entries *self);
 /* Adds a folder's children in the store, sorted by name. Without the lock. */
 int entries_list(struct entries *self, const struct entry *folder, bool top);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/text.h"
 #include "fuse/draft.h"
 
 #define UNKNOWN_INO UINT32_MAX /* libfuse's convention; 0 would hide the entry */
@@ -15,6 +16,11 @@ void entries_add(struct entries *self, struct entry entry)
         self->items = cli_must(reallocarray(self->items, self->capacity, sizeof(entry)));
     }
     self->items[self->count++] = entry;
+}
+
+void entries_add_name(struct entries *self, const char *name, mode_t kind)
+{
+    entries_add(self, (struct entry){.name = cli_must(strdup(name)), .kind = kind});
 }
 
 void entries_free(struct entries *self)
@@ -66,7 +72,7 @@ int entries_list(struct entries *self, const struct entry *folder, bool top)
     char *prefix = key_join(folder->key, "");
     struct collector collector = {.entries = self, .folder = folder, .skipped = strlen(prefix), .top = top};
     struct remote_listing listing = {.prefix = prefix, .grouped = true, .at_ns = folder->at_ns};
-    int error = strlen(prefix) < 1024 ? remote_list(&fs.remote, &listing, on_listed, &collector) : 0;
+    int error = strlen(prefix) < KEY_BYTES_MAX ? remote_list(&fs.remote, &listing, on_listed, &collector) : 0;
     free(prefix);
     if (self->count > 0)
         qsort(self->items, self->count, sizeof(self->items[0]), compare);
@@ -91,17 +97,12 @@ struct open_folder {
     bool read;
 };
 
-static void add_name(struct entries *entries, const char *name, mode_t kind)
-{
-    entries_add(entries, (struct entry){.name = cli_must(strdup(name)), .kind = kind});
-}
-
 static struct entries local_names(const struct inode *folder)
 {
     struct entries names = {0};
     for (const struct inode *child = folder->children; child != NULL; child = child->hh.next)
         if (draft_is_dirty(child) || child->pinned || folder_has_local(child))
-            add_name(&names, child->entry.name, child->entry.kind);
+            entries_add_name(&names, child->entry.name, child->entry.kind);
     return names;
 }
 
@@ -116,10 +117,10 @@ static void add_local(struct entries *entries, const struct inode *folder, const
         if (entry != NULL)
             entry->kind = local->items[i].kind;
         else
-            add_name(entries, name, local->items[i].kind);
+            entries_add_name(entries, name, local->items[i].kind);
     }
     if (own)
-        add_name(entries, LAYOUT_OWN_OBJECT, layout_kind(&folder->entry.object));
+        entries_add_name(entries, LAYOUT_OWN_OBJECT, layout_kind(&folder->entry.object));
 }
 
 static int load(struct open_folder *self, struct inode *folder)

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/text.h"
 #include "core/base/timestamp.h"
 #include "fuse/fs.h"
 
@@ -61,7 +62,7 @@ static int had_children(const char *key, bool *out)
     char *prefix = key_join(key, "");
     cli_must_status(bytes_printf(&path, "/v1/history?limit=1"));
     cli_query(&path, "prefix", prefix);
-    int error = strlen(prefix) < 1024 ? remote_get_json(&fs.remote, cli_text(&path), &page) : 0;
+    int error = strlen(prefix) < KEY_BYTES_MAX ? remote_get_json(&fs.remote, cli_text(&path), &page) : 0;
     *out = json_array_size(json_object_get(page, "versions")) > 0;
     json_decref(page);
     free(prefix);
@@ -116,26 +117,21 @@ int past_resolve(const struct entry *folder, const char *name, struct entry *out
     return 0;
 }
 
-static void add_name(struct entries *entries, const char *name, mode_t kind)
-{
-    entries_add(entries, (struct entry){.name = cli_must(strdup(name)), .kind = kind});
-}
-
 static int on_version(void *arg, const char *key, struct remote_object *object)
 {
     char name[CLI_NUMBER_BYTES];
     (void)key;
     (void)snprintf(name, sizeof(name), "%llu", (unsigned long long)object->version);
     if (layout_kind(object) != S_IFDIR)
-        add_name(arg, name, S_IFREG);
+        entries_add_name(arg, name, S_IFREG);
     return 0;
 }
 
 int past_list(const struct entry *folder, struct entries *out)
 {
     if (folder->view == VIEW_PAST) {
-        add_name(out, "at", S_IFDIR);
-        add_name(out, "versions", S_IFDIR);
+        entries_add_name(out, "at", S_IFDIR);
+        entries_add_name(out, "versions", S_IFDIR);
     }
     if (folder->view != VIEW_VERSIONS)
         return 0;
@@ -145,11 +141,11 @@ int past_list(const struct entry *folder, struct entries *out)
     if (error == 0 && !top)
         error = remote_history(&fs.remote, folder->key, on_version, &versions);
     for (size_t i = 0; i < children.count; i++)
-        add_name(out, children.items[i].name, S_IFDIR);
+        entries_add_name(out, children.items[i].name, S_IFDIR);
     if (children.count > 0 && versions.count > 0) /* their numbers could be the names of children */
-        add_name(out, LAYOUT_OWN_OBJECT, S_IFDIR);
+        entries_add_name(out, LAYOUT_OWN_OBJECT, S_IFDIR);
     for (size_t i = 0; children.count == 0 && i < versions.count; i++)
-        add_name(out, versions.items[i].name, S_IFREG);
+        entries_add_name(out, versions.items[i].name, S_IFREG);
     entries_free(&children);
     entries_free(&versions);
     return error == ENOENT ? 0 : error;
