@@ -322,6 +322,7 @@ fuzzers: $(addprefix $(out)/,$(fuzzers))
 # The gateway is fuzzed in front of the store in memory of its unit tests.
 $(out)/fuzz_http: $(patsubst %,$(out)/%.o,$(wildcard tests/unit/gateway/fake_*.c))
 $(out)/fuzz_layout: $(patsubst %,$(out)/cli/%.c.o,common show remote/layout)
+$(out)/fuzz_operand: $(patsubst %,$(out)/cli/%.c.o,common show copy/operand)
 $(out)/fuzz_%: $(out)/tests/fuzz/fuzz_%.c.o $(libraries)
 	$(call say,LINK,$@)$(subst -no-link,,$(link))
 
