@@ -516,6 +516,8 @@ void cut__deinit(struct cut *self);
 /* For `done`. A node sends a new map ahead of its later replies, so a pool that was created before the call began may
  * have become known only now. True: the map has changed and the cut is deinitialized; choose the shards again. */
 bool cut__outdated(struct cut *self);
+/* The same for a job that keeps the shards it chose: if true, they are freed and reset. */
+bool cut__outdated_shards(struct cut *self, uint32_t **shards, size_t *count);
 
 /* --- A merge over shards (scan.c): the keys below a prefix at one time, in order -------------------------------------
  */

@@ -66,3 +66,13 @@ bool cut__outdated(struct cut *self)
     cut__deinit(self);
     return true;
 }
+
+bool cut__outdated_shards(struct cut *self, uint32_t **shards, size_t *count)
+{
+    if (!cut__outdated(self))
+        return false;
+    free(*shards);
+    *shards = NULL;
+    *count = 0;
+    return true;
+}

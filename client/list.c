@@ -245,10 +245,7 @@ static void cut_known(struct cut *cut, const struct reply *failed)
         job__fail_reply(&self->job, failed);
         return;
     }
-    if (cut__outdated(cut)) {
-        free(self->shards);
-        self->shards = NULL;
-        self->shard_count = 0;
+    if (cut__outdated_shards(cut, &self->shards, &self->shard_count)) {
         go(&self->job);
         return;
     }
