@@ -33,11 +33,6 @@ static bool is_label(const char *name)
     return starts(name, USER) && !starts(name, OWN) && !starts(name + strlen(USER), LAYOUT_LABELS);
 }
 
-static bool find_label(const struct remote_object *facts, const char *name, struct sluice_label *out)
-{
-    return facts->labels != NULL && sluice_labels_find(facts->labels, strlen(facts->labels), name + strlen(USER), out);
-}
-
 /* --- Changes --- */
 
 static int apply_type(const struct change *change, struct remote_object *facts)
@@ -58,7 +53,8 @@ static int apply_type(const struct change *change, struct remote_object *facts)
 static int apply_extended(const struct change *change, struct remote_object *facts)
 {
     struct sluice_label label;
-    const bool is_type = !is_label(change->name), exists = is_type || find_label(facts, change->name, &label);
+    const bool is_type = !is_label(change->name),
+               exists = is_type || layout_find_label(facts, change->name + strlen(USER), &label);
     if (exists && (change->flags & XATTR_CREATE) != 0)
         return EEXIST;
     if (!exists && (change->value == NULL || (change->flags & XATTR_REPLACE) != 0))

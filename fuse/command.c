@@ -3,12 +3,12 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <sys/wait.h>
 #include <syslog.h>
 #include <unistd.h>
 
 #include "cli/http.h"
+#include "core/base/files.h"
 #include "core/base/text.h"
 #include "fuse/draft.h"
 #include "fuse/file.h"
@@ -141,7 +141,7 @@ static void anchor_certificates(void)
 {
     const char *path = getenv("SLUICE_CA");
     char *here = path != NULL && path[0] != '\0' && path[0] != '/' ? getcwd(NULL, 0) : NULL;
-    char *absolute = here != NULL ? key_join(here, path) : NULL; /* links stay, because a renewal may change them */
+    char *absolute = here != NULL ? path_join(here, path) : NULL; /* links stay, because a renewal may change them */
     if (absolute != NULL && setenv("SLUICE_CA", absolute, 1) != 0)
         cli_must(NULL);
     free(absolute);
@@ -153,7 +153,7 @@ static int probe(const struct options *self, const char *parameter, const char *
 {
     struct bytes path = {0};
     struct http_answer answer = {0};
-    char *prefix = key_join(self->prefix, "");
+    char *prefix = path_join(self->prefix, "");
     cli_must_status(bytes_printf(&path, "/v1/objects?limit=1"));
     cli_query(&path, "prefix", prefix);
     cli_query(&path, parameter, value);
@@ -188,7 +188,7 @@ static int check_time(const struct options *self, uint64_t now_ns, struct entry 
 static int check_level(const struct options *self)
 {
     uint64_t now_ns;
-    char *key = key_join(self->prefix, "x");
+    char *key = path_join(self->prefix, "x");
     const bool outdated = remote_release(&fs.remote, key, "probe") == ENOENT;
     free(key);
     if (outdated)
@@ -346,7 +346,6 @@ static void detach(int ready, bool has_log)
 static int mount_and_serve(const struct options *self, const char *folder, int ready)
 {
     struct entry root = {.name = cli_must(strdup("")), .key = cli_must(strdup(self->prefix)), .kind = S_IFDIR};
-    struct rlimit files;
     int code = check_store(self, &root);
     fs.root = inode_create(NULL, &root, moment_now());
     int log =
@@ -357,8 +356,7 @@ static int mount_and_serve(const struct options *self, const char *folder, int r
     }
     if (code != CLI_OK)
         return code;
-    if (getrlimit(RLIMIT_NOFILE, &files) == 0) /* each changed file has a spool */
-        (void)setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max});
+    files_raise_limit(); /* each changed file has a spool */
     /* A signal between the mount and the loop would leave a dead mount point. */
     sigset_t ending;
     sigemptyset(&ending);

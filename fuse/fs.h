@@ -149,7 +149,6 @@ void *watch_run(void *unused);
 
 /* The key that a new name in the folder would have. */
 int lookup_key(const struct inode *folder, const char *name, char **out);
-char *key_join(const char *folder_key, const char *segment);
 /* Without the lock. */
 int lookup_has_children(const char *key, uint64_t at_ns, bool *out);
 /* The child as it is now, from the cache or the store. The caller adds a reference or holds it before unlocking. */

@@ -69,7 +69,7 @@ static int compare_name(const void *name, const void *entry)
 
 int entries_list(struct entries *self, const struct entry *folder, bool top)
 {
-    char *prefix = key_join(folder->key, "");
+    char *prefix = path_join(folder->key, "");
     struct collector collector = {.entries = self, .folder = folder, .skipped = strlen(prefix), .top = top};
     struct remote_listing listing = {.prefix = prefix, .grouped = true, .at_ns = folder->at_ns};
     int error = strlen(prefix) < KEY_BYTES_MAX ? remote_list(&fs.remote, &listing, on_listed, &collector) : 0;

@@ -9,14 +9,6 @@
 
 #define TAIL_BYTES (256u << 10)
 
-char *key_join(const char *folder_key, const char *segment)
-{
-    char *key = NULL;
-    if (asprintf(&key, "%s%s%s", folder_key, folder_key[0] != '\0' ? "/" : "", segment) < 0)
-        cli_must(NULL);
-    return key;
-}
-
 int lookup_key(const struct inode *folder, const char *name, char **out)
 {
     const bool own = strcmp(name, LAYOUT_OWN_OBJECT) == 0;
@@ -25,7 +17,7 @@ int lookup_key(const struct inode *folder, const char *name, char **out)
         return ENAMETOOLONG;
     if (inode_is_top(folder) && (own || strcmp(name, LAYOUT_PAST) == 0))
         return EPERM;
-    char *key = own ? cli_must(strdup(folder->entry.key)) : key_join(folder->entry.key, name);
+    char *key = own ? cli_must(strdup(folder->entry.key)) : path_join(folder->entry.key, name);
     int error = strlen(key) > KEY_BYTES_MAX ? ENAMETOOLONG : text_key_error(key, strlen(key)) != NULL ? EINVAL : 0;
     if (error == 0)
         *out = key;
@@ -36,21 +28,15 @@ int lookup_key(const struct inode *folder, const char *name, char **out)
 
 /* --- The store --- */
 
-static int on_any(void *arg, const char *key, struct remote_object *object)
-{
-    (void)key, (void)object;
-    *(bool *)arg = true;
-    return 0;
-}
-
 int lookup_has_children(const char *key, uint64_t at_ns, bool *out)
 {
     *out = false;
     if (strlen(key) + 2 > KEY_BYTES_MAX)
         return 0;
-    char *prefix = key_join(key, "");
-    int error =
-        remote_list(&fs.remote, &(struct remote_listing){.prefix = prefix, .at_ns = at_ns, .limit = 1}, on_any, out);
+    char *prefix = path_join(key, "");
+    struct remote_listing listing = {.prefix = prefix, .at_ns = at_ns, .limit = 1};
+    int error = remote_list(&fs.remote, &listing, NULL, NULL);
+    *out = listing.count > 0;
     free(prefix);
     return error;
 }
@@ -103,7 +89,7 @@ static int resolve_alias(const struct entry *folder, bool top, struct entry *ent
     const size_t stem = layout_alias_stem(entry->name);
     if (stem == 0)
         return 0;
-    char *prefix = key_join(folder->key, entry->name);
+    char *prefix = path_join(folder->key, entry->name);
     struct alias alias = {.entry = entry, .skipped = strlen(prefix) - strlen(entry->name), .top = top};
     prefix[alias.skipped + stem] = '\0';
     struct remote_listing listing = {.prefix = prefix, .grouped = true, .at_ns = folder->at_ns};

@@ -150,14 +150,14 @@ struct plan {
 static int on_listed(void *arg, const char *key, struct remote_object *object)
 {
     const struct plan *plan = arg;
-    struct move *move = add(plan->moves, key, key_join(plan->to_key, key + plan->skipped), object);
+    struct move *move = add(plan->moves, key, path_join(plan->to_key, key + plan->skipped), object);
     return strlen(move->to_key) > KEY_BYTES_MAX ? ENAMETOOLONG : 0;
 }
 
 int move_folder(struct moves *self, const char *from_key, const char *to_key)
 {
     struct remote_object own;
-    char *prefix = key_join(from_key, "");
+    char *prefix = path_join(from_key, "");
     struct plan plan = {.moves = self, .skipped = strlen(prefix), .to_key = to_key};
     int error = remote_stat(&fs.remote, from_key, 0, 0, &own);
     if (error == 0)

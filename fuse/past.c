@@ -7,17 +7,11 @@
 #include "core/base/timestamp.h"
 #include "fuse/fs.h"
 
-static int ignore(void *arg, const char *key, struct remote_object *object)
-{
-    (void)arg, (void)key, (void)object;
-    return 0;
-}
-
 static int store_time(const char *key, uint64_t *now_ns)
 {
-    char *prefix = key_join(key, "");
+    char *prefix = path_join(key, "");
     struct remote_listing listing = {.prefix = prefix, .limit = 1};
-    int error = remote_list(&fs.remote, &listing, ignore, NULL);
+    int error = remote_list(&fs.remote, &listing, NULL, NULL);
     *now_ns = listing.at_ns;
     free(prefix);
     return error;
@@ -59,7 +53,7 @@ static int had_children(const char *key, bool *out)
 {
     struct bytes path = {0};
     json_t *page = NULL;
-    char *prefix = key_join(key, "");
+    char *prefix = path_join(key, "");
     cli_must_status(bytes_printf(&path, "/v1/history?limit=1"));
     cli_query(&path, "prefix", prefix);
     int error = strlen(prefix) < KEY_BYTES_MAX ? remote_get_json(&fs.remote, cli_text(&path), &page) : 0;

@@ -96,7 +96,7 @@ static void release_reservations(struct inode *folder)
 static void rekey_tree(struct inode *inode, size_t skipped, const char *folder_key, const struct moves *moves)
 {
     const char *rest = inode->entry.key + skipped;
-    rekey(inode, *rest != '\0' ? key_join(folder_key, rest + 1) : cli_must(strdup(folder_key)), moves);
+    rekey(inode, *rest != '\0' ? path_join(folder_key, rest + 1) : cli_must(strdup(folder_key)), moves);
     for (struct inode *child = inode->children; child != NULL; child = child->hh.next)
         rekey_tree(child, skipped, folder_key, moves);
 }

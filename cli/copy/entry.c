@@ -29,20 +29,15 @@ void entry_destroy(struct copy_entry *self)
     free(self);
 }
 
-static bool has_label(const struct remote_object *object, const char *name)
-{
-    struct sluice_label label;
-    return object->labels != NULL && sluice_labels_find(object->labels, strlen(object->labels), name, &label);
-}
-
 void entry_take_object(struct copy_entry *self, struct remote_object *object)
 {
     const mode_t kind = layout_kind(object);
+    struct sluice_label label;
     self->kind = kind == S_IFDIR ? COPY_FOLDER : kind == S_IFLNK ? COPY_LINK : COPY_FILE;
     self->size = kind == S_IFREG ? object->size : 0;
     self->attributes = layout_attributes_of(object);
     /* A file with the default mode has only the label for its mtime. */
-    if (!has_label(object, "fs.mode") && !has_label(object, "fs.mtime"))
+    if (!layout_find_label(object, "fs.mode", &label) && !layout_find_label(object, "fs.mtime", &label))
         self->attributes.mode &= ~self->copy->umask;
     remote_object_take(&self->object, object);
 }

@@ -6,21 +6,15 @@
 #include "cli/copy/copy.h"
 #include "core/base/text.h"
 
-static int ignore(void *arg, const char *key, struct remote_object *object)
-{
-    (void)arg, (void)key, (void)object;
-    return 0;
-}
-
 /* Pools have their own clocks, so the time of one source's listing can precede a write to another source. */
 bool store_advance_cut(struct copy *copy, const char *key)
 {
     char *below = path_join(key, "");
     struct remote_listing listing = {.prefix = key, .limit = 1};
-    int error = remote_list(copy_remote(copy, NULL), &listing, ignore, NULL);
+    int error = remote_list(copy_remote(copy, NULL), &listing, NULL, NULL);
     if (copy_forbidden(error)) { /* a token for the folder alone */
         listing.prefix = below;
-        error = remote_list(copy_remote(copy, NULL), &listing, ignore, NULL);
+        error = remote_list(copy_remote(copy, NULL), &listing, NULL, NULL);
     }
     free(below);
     if (copy_forbidden(error) && key[0] != '\0') { /* a token for the object alone; store_find reports any other */

@@ -12,14 +12,6 @@
 #define LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 #define DIGITS  "0123456789"
 
-char *path_join(const char *folder, const char *name)
-{
-    const size_t length = strlen(folder);
-    char *path = NULL;
-    const bool bare = length == 0 || folder[length - 1] == '/';
-    return cli_must(asprintf(&path, "%s%s%s", folder, bare ? "" : "/", name) < 0 ? NULL : path);
-}
-
 const char *path_last(const char *path)
 {
     const char *slash = strrchr(path, '/');

@@ -16,8 +16,6 @@ struct operand {
 const char *operand_init(struct operand *self, const char *typed);
 void operand_deinit(struct operand *self);
 
-/* "FOLDER/NAME" on the heap, or the name alone if the folder is "". */
-char *path_join(const char *folder, const char *name);
 /* What follows the last slash; borrowed. */
 const char *path_last(const char *path);
 /* What precedes the last slash, on the heap: "" if there is none, and "/" for a name at the root. */

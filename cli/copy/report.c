@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "core/base/clock.h"
+#include "core/base/text.h"
 
 #define SHOW_NS (200 * NS_PER_MS)
 /* One shard can be down while the others work, so one timeout does not stop the command. This many in a row do. */
@@ -115,12 +116,11 @@ void report_moved(struct report *self, int64_t bytes)
 /* A local name can have any bytes. Control characters, and the high bytes of text that is not UTF-8, become \xNN. */
 static const char *escape(const char *text, struct bytes *out)
 {
-    json_t *utf8 = json_string(text);
+    const bool utf8 = text_utf8_valid(text, strlen(text));
     for (const unsigned char *at = (const unsigned char *)text; *at != '\0'; at++) {
-        const bool plain = *at >= 0x20 && *at != 0x7f && (*at < 0x80 || utf8 != NULL);
+        const bool plain = *at >= 0x20 && *at != 0x7f && (*at < 0x80 || utf8);
         cli_must_status(plain ? bytes_append(out, at, 1) : bytes_printf(out, "\\x%02x", *at));
     }
-    json_decref(utf8);
     return cli_text(out);
 }
 

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/sluice_labels.h"
 #include "core/base/clock.h"
+#include "protocol/hex.h"
 
 #define STEM_BYTES  200u
 #define HASH_DIGITS 32u
@@ -39,7 +39,7 @@ static bool parse_digits(const char *text, size_t size, unsigned base, uint64_t 
     return size > 0 && size <= 18;
 }
 
-static bool find_label(const struct remote_object *object, const char *name, struct sluice_label *out)
+bool layout_find_label(const struct remote_object *object, const char *name, struct sluice_label *out)
 {
     return object->labels != NULL && sluice_labels_find(object->labels, strlen(object->labels), name, out);
 }
@@ -47,7 +47,7 @@ static bool find_label(const struct remote_object *object, const char *name, str
 static bool find_number(const struct remote_object *object, const char *name, unsigned base, uint64_t *out)
 {
     struct sluice_label label;
-    return find_label(object, name, &label) && parse_digits(label.value, label.value_size, base, out);
+    return layout_find_label(object, name, &label) && parse_digits(label.value, label.value_size, base, out);
 }
 
 /* Decimal seconds, with a sign before 1970. */
@@ -82,7 +82,7 @@ struct layout_attributes layout_attributes_of(const struct remote_object *object
         attributes.gid = (uint32_t)number;
     /* An API client's append inherits the labels, and must still move the mtime. */
     if (!find_number(object, "fs.size", 10, &number) || number != object->size ||
-        !find_label(object, "fs.mtime", &label) || !parse_time(label.value, label.value_size, &attributes.mtime))
+        !layout_find_label(object, "fs.mtime", &label) || !parse_time(label.value, label.value_size, &attributes.mtime))
         attributes.mtime = (struct timespec){(time_t)(object->time_ns / NS_PER_S), (long)(object->time_ns % NS_PER_S)};
     return attributes;
 }
@@ -158,6 +158,14 @@ bool layout_store_attributes(struct remote_object *object, const struct layout_a
 
 /* --- Names --- */
 
+char *path_join(const char *folder, const char *name)
+{
+    const size_t length = strlen(folder);
+    char *path = NULL;
+    const bool bare = length == 0 || folder[length - 1] == '/';
+    return cli_must(asprintf(&path, "%s%s%s", folder, bare ? "" : "/", name) < 0 ? NULL : path);
+}
+
 static bool is(const char *segment, size_t size, const char *name)
 {
     return size == strlen(name) && memcmp(segment, name, size) == 0;
@@ -177,8 +185,8 @@ void layout_name(const char *segment, size_t size, bool top, char out[NAME_MAX +
     unsigned char hash[SHA256_DIGEST_LENGTH];
     SHA256((const unsigned char *)segment, size, hash);
     out[stem++] = '~';
-    for (size_t i = 0; i < HASH_DIGITS / 2; i++)
-        (void)snprintf(out + stem + 2 * i, 3, "%02x", hash[i]);
+    hex_write(hash, HASH_DIGITS / 2, out + stem);
+    out[stem + HASH_DIGITS] = '\0';
 }
 
 size_t layout_alias_stem(const char *name)

@@ -6,6 +6,7 @@
 #include <limits.h>
 #include <sys/stat.h>
 
+#include "api/sluice_labels.h"
 #include "cli/remote/remote.h"
 
 #define LAYOUT_FOLDER_TYPE "inode/directory"
@@ -30,9 +31,12 @@ struct layout_attributes layout_attributes_of(const struct remote_object *object
 /* Writes them into the labels of a value of `size` bytes. The mtime is left out if the labels have no room for it.
  * False, with no change, if they have none for the mode and the owner. */
 bool layout_store_attributes(struct remote_object *object, const struct layout_attributes *attributes, uint64_t size);
+bool layout_find_label(const struct remote_object *object, const char *name, struct sluice_label *out);
 /* Sets one label, or removes it if `value` is NULL. Returns NULL, or what is wrong. */
 const char *layout_set_label(struct remote_object *object, const char *name, const char *value, size_t value_size);
 
+/* "FOLDER/NAME" on the heap, or the name alone if the folder is "". */
+char *path_join(const char *folder, const char *name);
 /* The file name of a key's segment: the segment itself or its alias. `top`: in the top folder of a mount. */
 void layout_name(const char *segment, size_t size, bool top, char out[NAME_MAX + 1]);
 /* If `name` has the form of an alias, the number of its bytes that begin the segment; otherwise 0. */

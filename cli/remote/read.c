@@ -194,8 +194,8 @@ static int next_page(struct remote *self, struct remote__call *call, unsigned li
 int remote_list(struct remote *self, struct remote_listing *listing, remote_each each, void *arg)
 {
     json_t *page = NULL;
-    size_t count = 0;
     int error;
+    listing->count = 0;
     do {
         struct remote__call call;
         remote__begin(&call, "GET", "/v1/objects", NULL);
@@ -204,18 +204,19 @@ int remote_list(struct remote *self, struct remote_listing *listing, remote_each
         cli_query(&call.path, "delimiter", listing->grouped ? "/" : NULL);
         if (listing->at_ns != 0 && page == NULL)
             remote__query_number(&call, "at", listing->at_ns);
-        error = next_page(self, &call, listing->limit != 0 ? listing->limit - (unsigned)count : PAGE_ENTRIES, &page);
+        error = next_page(self, &call, listing->limit != 0 ? listing->limit - (unsigned)listing->count : PAGE_ENTRIES,
+                          &page);
         const json_t *objects = json_object_get(page, "objects"), *prefixes = json_object_get(page, "prefixes");
         const char *at = json_string_value(json_object_get(page, "at_ns"));
         if (at != NULL)
             listing->at_ns = strtoull(at, NULL, 10);
-        if (error == 0)
+        if (error == 0 && each != NULL)
             error = each_object(objects, each, arg);
-        if (error == 0)
+        if (error == 0 && each != NULL)
             error = each_prefix(prefixes, each, arg);
-        count += json_array_size(objects) + json_array_size(prefixes);
+        listing->count += json_array_size(objects) + json_array_size(prefixes);
         listing->more = json_is_string(json_object_get(page, "cursor"));
-    } while (error == 0 && listing->more && (listing->limit == 0 || count < listing->limit));
+    } while (error == 0 && listing->more && (listing->limit == 0 || listing->count < listing->limit));
     json_decref(page);
     return error;
 }

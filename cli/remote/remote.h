@@ -61,8 +61,9 @@ struct remote_listing {
     uint64_t at_ns; /* 0: now; then set to the time of the cut */
     unsigned limit; /* stops after so many entries; 0: none */
     bool more;      /* set if it stopped at the limit */
+    size_t count;   /* set to the number of entries */
 };
-/* Within a page, all objects come before the prefixes. */
+/* Within a page, all objects come before the prefixes. `each` may be NULL. */
 int remote_list(struct remote *self, struct remote_listing *listing, remote_each each, void *arg);
 /* The retained versions of a key, without deletes. */
 int remote_history(struct remote *self, const char *key, remote_each each, void *arg);
