@@ -69,7 +69,9 @@ static void *keep_painting(void *arg)
     struct report *self = arg;
     pthread_mutex_lock(&self->lock);
     do {
-        const uint64_t next = clock_monotonic_ns() + SHOW_NS;
+        struct timespec now; /* not clock_monotonic_ns, which runs ahead of this clock after a suspend */
+        (void)clock_gettime(CLOCK_MONOTONIC, &now);
+        const uint64_t next = (uint64_t)now.tv_sec * NS_PER_S + (uint64_t)now.tv_nsec + SHOW_NS;
         const struct timespec until = {.tv_sec = (time_t)(next / NS_PER_S), .tv_nsec = (long)(next % NS_PER_S)};
         paint(self);
         if (!self->ended)
