@@ -162,13 +162,26 @@ void server__adopt(struct http_server *self, int fd, const struct sockaddr *addr
 
 /* --- Requests ---------------------------------------------------------------------------------------------------- */
 
+/* The gateway parses its own copy of the query. libmicrohttpd would spend 64 bytes of the connection's pool on each
+ * parameter, and version 0.9.75 never responds if that exhausts the pool. `target` lies in its writable read buffer,
+ * which it parses after this callback. */
+static void hide_query(const char *target)
+{
+    char *mark = strchr(target, '?');
+    if (mark != NULL)
+        mark[1] = '\0';
+}
+
 static void *on_target(void *arg, const char *target, struct MHD_Connection *connection)
 {
     struct http_server *self = arg;
     const union MHD_ConnectionInfo *info = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT);
     if (info == NULL || info->socket_context == NULL)
         return NULL;
-    struct request *request = request__create(self, connection, target != NULL ? target : "");
+    if (target == NULL)
+        target = "";
+    struct request *request = request__create(self, connection, target);
+    hide_query(target);
     if (request != NULL) {
         request->peer = info->socket_context;
         request->peer->unread = true; /* libmicrohttpd refuses some headers by itself */

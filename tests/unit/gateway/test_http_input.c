@@ -333,6 +333,17 @@ Test(http_input, long_targets_and_headers_have_their_own_statuses)
     EXPECT(&server, 431, "GET", "/healthz", enormous, NULL);
 }
 
+Test(http_input, a_query_with_many_parameters_gets_a_response)
+{
+    static char target[10000] = "/v1/objects?";
+    size_t size = strlen(target);
+    for (unsigned count = 1; count <= 2000; count++, size += 4) {
+        memcpy(target + size, "a=b&", 4);
+        if (count % 50 == 0)
+            EXPECT(&server, size + 4 > 6144 ? 414 : 400, "GET", target, NULL, NULL);
+    }
+}
+
 Test(http_input, large_upload_buffers_keep_values_and_limits)
 {
     static struct server large;
