@@ -31,14 +31,16 @@ def run(paths):
         command = [sys.argv[1], "run", ROOT / "openapi.yaml", f"--url=http://127.0.0.1:{cluster.http_port}", f"--checks={CHECKS}",
                    f"--include-path-regex={paths}", *(f"--exclude-operation-id={name}" for name in ENDLESS),
                    "--suppress-health-check=all", "--generation-database=none", "--request-timeout=70", "--no-color",
+                   "--warnings=off",
                    *sys.argv[2:]]
         status = subprocess.run(command, cwd=cluster.directory, env=os.environ | HOOKS, check=False).returncode
+        assert status == 0, paths  # the cluster then prints its logs
         assert cluster.gateway.running() and cluster.nodes[1].running()
-        return status
 
 
 if __name__ == "__main__":
     if [name for _, name in socket.if_nameindex() if name.startswith(("e", "w"))]:
         sys.exit("run this in a network namespace: unshare --map-root-user --net ...")
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    sys.exit(max(map(run, GROUPS)))
+    for group in GROUPS:
+        run(group)

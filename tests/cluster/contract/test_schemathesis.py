@@ -2,6 +2,7 @@
 
 import os
 import pathlib
+import re
 import subprocess
 import sys
 
@@ -32,4 +33,10 @@ def test_generated_requests_get_the_documented_responses(program):
     print(f"seed {SEED}")
     script = pathlib.Path(__file__).with_name("run_schemathesis.py")
     command = [*NAMESPACE, sys.executable, script, program, f"--seed={SEED}", "--max-examples=20", "--phases=examples,coverage,fuzzing", "--no-shrink"]
-    assert subprocess.run(command, timeout=900, check=False).returncode == 0
+    done = subprocess.run(command, timeout=900, stdout=subprocess.PIPE, text=True, errors="replace", check=False)
+    if done.returncode != 0:
+        # The log of a failed step shows only its end, which must name the request and the response.
+        found = re.search(r"= (?:ERRORS|FAILURES) =+\n(.*?)\n=+ SUMMARY", done.stdout, re.DOTALL)
+        lines = [line[:600] for line in (found[1] if found else done.stdout).splitlines() if line.strip()]
+        print(*lines, sep="\n", file=sys.stderr)
+        pytest.fail(f"Schemathesis found a fault with seed {SEED}", pytrace=False)
