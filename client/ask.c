@@ -1,5 +1,6 @@
 /* One request, from its start to its one answer: sent, redirected, repeated, given up. What is repeated is byte for
  * byte what was sent before, so that a shard that has applied it knows it again. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -304,7 +305,7 @@ void ask__start(struct ask *self)
     self->delay_ms = self->hops = self->turn = 0;
     self->silent = 0;
     self->maybe_applied = self->needs_leader = self->scout = false;
-    self->verdict = SLUICE_OK;
+    self->verdict = self->refusal = SLUICE_OK;
     ask__route(self);
 }
 
@@ -398,10 +399,21 @@ void ask__wake_waiting(struct sluice_client *self)
 
 /* --- Time --- */
 
+static void fail_after_refusals(struct ask *self)
+{
+    char detail[CLIENT_DETAIL_BYTES];
+    snprintf(detail, sizeof(detail),
+             "one attempt got no response and may have been applied; a later one was refused: %s",
+             sluice_status_text(self->refusal));
+    ask__fail(self, SLUICE_OUTCOME_UNKNOWN, detail);
+}
+
 static void deadline_passed(struct ask *self)
 {
     if (ask__maybe_applied(self) && is_event(self))
         ask__fail(self, SLUICE_OUTCOME_UNKNOWN, event_lost);
+    else if (self->refusal != SLUICE_OK)
+        fail_after_refusals(self);
     else if (ask__maybe_applied(self))
         ask__fail(self, SLUICE_OUTCOME_UNKNOWN,
                   "no answer came before the deadline; the write may have been applied: repeat it with the same key");
@@ -526,8 +538,12 @@ static void busy(struct ask *self, const struct reply *reply)
 }
 
 /* What a node refuses before it has looked at what it applied: that says nothing about earlier attempts. */
-static bool refused_at_the_door(const struct ask *self, enum sluice_status status)
+static bool refused_at_the_door(const struct ask *self, const struct reply *reply)
 {
+    enum sluice_status status = reply->status;
+    /* A node checks only the time of a map change before it logs it. The log decides the rest, for every attempt. */
+    if (self->type == WIRE_MAP_CHANGE && reply->header->time >= self->after)
+        return false;
     if (status == SLUICE_TOO_LARGE && self->one_patch) /* the log has decided that, and would have replayed a success */
         return false;
     return status == SLUICE_STORAGE_FULL || status == SLUICE_QUOTA_EXCEEDED || status == SLUICE_INVALID ||
@@ -614,7 +630,8 @@ static void answered(struct ask *self, struct peer *peer, const struct reply *re
         }
         break;
     default:
-        if (self->maybe_applied && refused_at_the_door(self, reply->status)) {
+        if (self->maybe_applied && refused_at_the_door(self, reply)) {
+            self->refusal = reply->status;
             wait_a_little(self);
             return;
         }

@@ -337,6 +337,7 @@ struct ask {
     uint64_t silent;            /* nodes that let a stable read wait, by bits: others are asked first */
     bool needs_leader;          /* a replica could not answer a stable read */
     bool scout;                 /* sent to find out who leads */
+    enum sluice_status refusal; /* not OK: a node refused it so after an attempt that may have been applied */
     enum sluice_status verdict; /* not OK: answered with this at the next occasion */
     const char *verdict_detail;
 };

@@ -509,6 +509,34 @@ Test(lambda, what_the_nodes_say_is_added_up)
     got_free(&got);
 }
 
+static enum sluice_status refusal;
+
+/* Is silent on the first attempt, like a node whose disk is slow, and refuses the next. */
+static void slow_to_refuse(struct fake *node, struct fabric_link *link, const struct wire_header *header,
+                           const uint8_t *body)
+{
+    step("change %.*s", (int)header->body_size, (const char *)body);
+    if (step_count > 1)
+        fake_refuse(node, link, header, refusal, "the cause");
+}
+
+Test(control, a_repeated_change_gets_its_refusal_at_once)
+{
+    struct bed bed;
+    struct got got = {0};
+    const enum sluice_status refusals[] = {SLUICE_INVALID, SLUICE_FORBIDDEN, SLUICE_QUOTA_EXCEEDED};
+    bed_open(&bed, 1, slow_to_refuse);
+    for (size_t i = 0; i < sizeof(refusals) / sizeof(*refusals); i++) {
+        refusal = refusals[i];
+        step_count = 0;
+        put_pool(&bed, &got);
+        cr_assert_eq(got.status, refusal, "%s", got.detail);
+        cr_assert_str_eq(got.detail, "the cause");
+    }
+    bed_close(&bed);
+    got_free(&got);
+}
+
 /* Does not know what became of the first attempt, and has nothing by any name. */
 static void gone(struct fake *node, struct fabric_link *link, const struct wire_header *header, const uint8_t *body)
 {

@@ -373,6 +373,19 @@ Test(write, a_patch_that_is_too_large_is_refused_at_once_after_a_lost_attempt)
     got_free(&got);
 }
 
+Test(write, an_unknown_outcome_names_the_refusal_of_later_attempts)
+{
+    struct bed bed;
+    struct got got = {0};
+    bed_open(&bed, 1, loses_then_finds_too_large);
+    start_put(&bed, "farm/cow", "moo", 500, &got);
+    bed_run(&bed, &got.done, 3000);
+    cr_assert_eq(got.status, SLUICE_OUTCOME_UNKNOWN, "%s", got.detail);
+    cr_assert_not_null(strstr(got.detail, sluice_status_text(SLUICE_TOO_LARGE)), "%s", got.detail);
+    bed_close(&bed);
+    got_free(&got);
+}
+
 Test(write, a_client_that_is_there_first_waits_for_the_nodes)
 {
     struct bed bed;
