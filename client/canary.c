@@ -113,10 +113,8 @@ static void shows(struct job *job)
 static void changed(struct ask *ask, const struct reply *reply)
 {
     struct canary_job *self = ask->owner;
-    if (reply->status == SLUICE_OK)
+    if (reply->status == SLUICE_OK || change__was_done(&self->change, reply))
         job__when_changed(&self->job, shows);
-    else if (change__was_done(&self->change, reply))
-        shows(&self->job);
     else
         job__fail_reply(&self->job, reply);
 }

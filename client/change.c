@@ -6,13 +6,14 @@
 #include "client/client__.h"
 
 /* The reply names the map that has the change; an earlier one may have some other change that ours had not seen. Where
- * nothing was to be changed it is the one that is here. */
+ * nothing was to be changed it is the one that is here. A refusal names the map that caused it, which has the change
+ * if an earlier attempt made it. */
 static void answered(struct ask *ask, const struct reply *reply)
 {
     struct change *self = LIST__OF(ask, struct change, ask);
-    if (reply->status == SLUICE_OK && reply->header != NULL && reply->header->map_epoch >= self->epoch &&
-        reply->header->map_epoch != 0)
-        self->epoch = reply->header->map_epoch - 1;
+    uint64_t named = reply->header == NULL ? 0 : reply->header->map_epoch;
+    if (named != 0 && (reply->status != SLUICE_OK || named >= self->epoch))
+        self->epoch = named - 1;
     self->done(ask, reply);
 }
 
@@ -120,10 +121,8 @@ bool change__was_done(const struct change *self, const struct reply *reply)
 static void deleted(struct ask *ask, const struct reply *reply)
 {
     struct job *job = ask->owner;
-    if (reply->status == SLUICE_OK)
+    if (reply->status == SLUICE_OK || change__was_done(job->change, reply))
         job__when_changed(job, deleted_shows);
-    else if (change__was_done(job->change, reply))
-        deleted_shows(job);
     else
         job__fail_reply(job, reply);
 }

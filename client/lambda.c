@@ -140,10 +140,8 @@ static void changed_shows(struct job *job)
 static void changed(struct ask *ask, const struct reply *reply)
 {
     struct lambda_job *self = ask->owner;
-    if (reply->status == SLUICE_OK)
+    if (reply->status == SLUICE_OK || change__was_done(&self->change, reply))
         job__when_changed(&self->job, changed_shows);
-    else if (change__was_done(&self->change, reply))
-        changed_shows(&self->job);
     else
         job__fail_reply(&self->job, reply);
 }
@@ -300,19 +298,21 @@ static void conflict_shows(struct job *job)
     if (lambda != NULL && lambda->version == self->version && strcmp(lambda->sha256, self->sha256) == 0)
         named_shows(job);
     else
-        job__fail(job, SLUICE_CONFLICT, "another version of this lambda was uploaded meanwhile; upload it again");
+        job__fail(job, SLUICE_CONFLICT, self->conflict);
 }
 
 static void named(struct ask *ask, const struct reply *reply)
 {
     struct lambda_job *self = ask->owner;
-    if (reply->status == SLUICE_OK)
+    if (reply->status == SLUICE_OK) {
         job__when_changed(&self->job, named_shows);
-    else if (reply->status == SLUICE_CONFLICT && ask->maybe_applied)
+    } else if (reply->status == SLUICE_CONFLICT && ask->maybe_applied) {
         /* Perhaps it is our own first attempt that is in the way. */
+        snprintf(self->conflict, sizeof(self->conflict), "%s", reply->detail);
         job__when_changed(&self->job, conflict_shows);
-    else
+    } else {
         job__fail_reply(&self->job, reply);
+    }
 }
 
 static void kept(void *arg, const struct sluice_answer *answer)

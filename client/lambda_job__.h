@@ -16,6 +16,7 @@ struct lambda_job {
     struct job *put;    /* the write of the object, while it is under way */
     struct job *notes;  /* what is parked is being read */
     struct timer again;
+    char conflict[CLIENT_DETAIL_BYTES]; /* why the map refused a repeated upload */
     char *check_body; /* u32 size of the configuration, the configuration, the signature, the limits */
     json_t *config;   /* its text */
     json_t *watches;

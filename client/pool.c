@@ -293,10 +293,8 @@ static void deleted(struct ask *ask, const struct reply *reply)
 {
     struct pool_job *self = ask->owner;
     bool gone_before = reply->status == SLUICE_NOT_FOUND && ask->maybe_applied;
-    if (reply->status == SLUICE_OK)
+    if (reply->status == SLUICE_OK || gone_before)
         job__when_changed(&self->job, deleted_shows);
-    else if (gone_before)
-        deleted_shows(&self->job);
     else
         job__fail_reply(&self->job, reply);
 }

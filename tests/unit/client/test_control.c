@@ -465,6 +465,31 @@ Test(lambda, another_upload_that_was_faster_is_a_conflict)
     got_free(&got);
 }
 
+/* Loses the response to the first attempt, and refuses the next. The map does not change. */
+static void stage_in_the_way(struct fake *node, struct fabric_link *link, const struct wire_header *header,
+                             const uint8_t *body)
+{
+    if (header->type != WIRE_MAP_CHANGE) {
+        lambdas(node, link, header, body);
+        return;
+    }
+    fake_refuse(node, link, header, lose_change ? SLUICE_OUTCOME_UNKNOWN : SLUICE_CONFLICT, "thumb is a stage");
+    lose_change = false;
+}
+
+Test(lambda, a_repeated_upload_reports_its_conflict)
+{
+    struct bed bed;
+    struct got got = {0};
+    lose_change = true;
+    bed_open(&bed, 1, stage_in_the_way);
+    upload(&bed, NULL, &got);
+    cr_assert_eq(got.status, SLUICE_CONFLICT, "%s", got.detail);
+    cr_assert_str_eq(got.detail, "thumb is a stage");
+    bed_close(&bed);
+    got_free(&got);
+}
+
 Test(lambda, what_the_nodes_say_is_added_up)
 {
     struct bed bed;
