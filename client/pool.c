@@ -292,8 +292,7 @@ static void deleted_shows(struct job *job)
 static void deleted(struct ask *ask, const struct reply *reply)
 {
     struct pool_job *self = ask->owner;
-    bool gone_before = reply->status == SLUICE_NOT_FOUND && ask->maybe_applied;
-    if (reply->status == SLUICE_OK || gone_before)
+    if (reply->status == SLUICE_OK || change__was_done(&self->change, reply))
         job__when_changed(&self->job, deleted_shows);
     else
         job__fail_reply(&self->job, reply);
@@ -326,6 +325,7 @@ static void delete_go(struct job *job)
 {
     struct pool_job *self = (struct pool_job *)job;
     const struct map_pool *pool = pool_of(self);
+    self->change.there = pool != NULL;
     if (pool == NULL) {
         self->unknown = true;
         deleted_shows(job);
