@@ -286,7 +286,7 @@ def test_where_others_have_room_they_lead_instead_of_a_node_whose_disk_is_full()
             cluster.wait_for(lambda: led() > 0, 20, "node 1 leads nothing")
             fill(f"{directory}/node1")
             # A shard has no leader during a transfer, and node 1 leads again if its successor is slow.
-            cluster.wait_for(lambda: all(shard["leader"] in (2, 3) for shard in cluster.status()["shards"]), 60, "node 1 leads on without room")
+            cluster.wait_for(lambda: all(shard["leader"] in (2, 3) for shard in cluster.status()["shards"]), 20, "node 1 leads on without room")
             http = cluster.http()
             for i in range(50):
                 answer = http.put(f"farm/cow{i}", b"moo")

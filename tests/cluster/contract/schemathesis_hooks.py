@@ -19,12 +19,6 @@ def filter_case(context, case):
 
 
 @schemathesis.hook
-def filter_failure(context, failure, case, response):
-    """The probe rightly reports 503 for a moment after the machine has stalled."""
-    return (case.path, response.status_code, failure.title) != ("/readyz", 503, "Server error")
-
-
-@schemathesis.hook
 def before_call(context, case, kwargs):
     headers = case.headers or {}
     # A request that allows a few milliseconds rightly gets 504.
@@ -35,8 +29,6 @@ def before_call(context, case, kwargs):
     if case.meta.generation.mode.is_positive and next(numbers) % 4 != 0:
         for name in [name for name in headers if name.startswith(("Sluice-", "If-", "Accept-", "Range", "Content-MD5", "Content-Digest"))]:
             del headers[name]
-    # With the longest timeout, a 504 means that the request hangs, and not that the disk is busy.
-    case.headers = {"Sluice-Timeout": "60s", **headers}
     # A recovery that succeeds restarts the node.
     if case.path == "/v1/cluster/recover" and isinstance(case.body, dict) and case.body.get("generation") == 0:
         case.body["generation"] += 1
