@@ -1,0 +1,69 @@
+#!/usr/bin/python3
+"""Measures the write path beside Redis and NATS JetStream, and prints the table of docs/benchmarks.md as Markdown.
+
+A result in bold misses its target. Notes follow the table.
+"""
+
+import argparse
+import dataclasses
+import json
+import os
+import pathlib
+import signal
+import sys
+
+import rates
+from servers import ROOT
+from table import HEADER, Line, Options, Row
+
+ROWS: dict[str, Row] = {**rates.ROWS}
+PEERS = ("redis", "wait", "nats")
+
+
+def names(parser: argparse.ArgumentParser, text: str, known: list[str]) -> list[str]:
+    chosen = [name for name in text.split(",") if name]
+    for name in chosen:
+        if name not in known:
+            parser.error(f'"{name}" is not one of {", ".join(known)}')
+    return chosen
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
+    parser.add_argument("--rows", default=",".join(ROWS), help="the rows to measure")
+    parser.add_argument("--skip", default="", help="the rows to leave out")
+    parser.add_argument("--peers", default=",".join(PEERS), help="of the rate rows; wait is Redis with WAIT 1")
+    parser.add_argument("--rounds", type=int, default=5, help="in each, Sluice and its peers take one turn")
+    parser.add_argument("--seconds", type=float, default=1.5, help="of a turn; twice as long for persistent puts")
+    parser.add_argument("--keys", type=int, default=10_000_000, help="for the row keys, which needs 4 KiB of disk for each")
+    parser.add_argument("--build", type=pathlib.Path, default=os.environ.get("SLUICE_BUILD", ROOT / "build"), help="the programs to measure")
+    parser.add_argument("--disk", type=pathlib.Path, default=ROOT / "build", help="a directory on the disk to measure")
+    parser.add_argument("--json", type=pathlib.Path, help="write every round's figures to this file")
+    given = parser.parse_args()
+    if min(given.rounds, given.seconds, given.keys) <= 0:
+        parser.error("--rounds, --seconds and --keys must be above 0")
+    skipped = names(parser, given.skip, list(ROWS))
+    rows = [name for name in names(parser, given.rows, list(ROWS)) if name not in skipped]
+    options = Options(given.build.resolve(), given.disk.resolve(), given.rounds, given.seconds, given.keys, names(parser, given.peers, list(PEERS)))
+    if not (options.build / "tests/bench/write_load").exists():
+        parser.error(f"{options.build}/tests/bench/write_load is missing: run `make all tests`")
+    lines: list[tuple[str, Line]] = []
+    failures = []
+    print(HEADER, flush=True)
+    for name in rows:
+        try:
+            for line in ROWS[name](options):
+                lines.append((name, line))
+                print(line.markdown(), flush=True)
+        except Exception as error:  # the other rows are still worth having
+            failures.append(f"- The row {name} FAILED: {type(error).__name__}: {error}")
+            print(failures[-1], file=sys.stderr, flush=True)
+        if given.json:
+            given.json.write_text(json.dumps([{"row": row, **dataclasses.asdict(line), "result": line.result(), "met": line.met()} for row, line in lines], indent=1))
+    print("", *(f"- {line.what}. {line.note}." for _, line in lines if line.note), *failures, sep="\n")
+    return int(bool(failures))
+
+
+if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    sys.exit(main())

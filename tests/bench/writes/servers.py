@@ -1,0 +1,175 @@
+"""Three copies of Sluice, Redis or NATS JetStream on this machine, and the load that write_load puts on them."""
+
+import contextlib
+import dataclasses
+import json
+import os
+import pathlib
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+sys.path += [str(ROOT / "tests/cluster"), str(ROOT / "tests/cluster/streams")]
+
+from harness import Cluster, free_ports
+from stream_kit import make_pool
+from table import Options
+
+KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
+PREFIX = "bench/"
+Figures = dict[str, float]
+wait_for = Cluster.wait_for
+
+
+def cpu_seconds(pids: Sequence[int]) -> float:
+    fields = [pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split() for pid in pids]
+    return sum(int(each[11]) + int(each[12]) for each in fields) / os.sysconf("SC_CLK_TCK")
+
+
+@dataclasses.dataclass
+class Server:
+    program: pathlib.Path
+    protocol: str
+    addresses: list[str]
+    pids: list[int]
+
+    def command(self, **load: object) -> list[str]:
+        """`load` names the options of write_load."""
+        flags = [f"--{name.replace('_', '-')}" + ("" if value is True else f"={value}") for name, value in {"prefix": PREFIX, **load}.items()]
+        return [str(self.program), *flags, self.protocol, *self.addresses]
+
+    def parts(self, **load: object) -> list[Figures]:
+        return [json.loads(line) for line in subprocess.run(self.command(**load), stdout=subprocess.PIPE, text=True, check=True).stdout.splitlines()]
+
+    def load(self, **load: object) -> Figures:
+        figures = self.parts(**load)[-1]
+        return {**figures, **self.after_load(), "busy_after_s": self.settle()}
+
+    def after_load(self) -> Figures:
+        return {}
+
+    def settle(self) -> float:
+        """Waits for work that the load left behind, which would slow the next turn. Returns its CPU seconds."""
+        first = used = cpu_seconds(self.pids)
+        for _ in range(100):
+            time.sleep(0.1)
+            before, used = used, cpu_seconds(self.pids)
+            if used - before < 0.025:
+                break
+        return used - first
+
+
+@dataclasses.dataclass
+class Sluice(Server):
+    cluster: Cluster
+
+    def pool(self, prefix: str, **policy: object) -> None:
+        make_pool(self.cluster, prefix.rstrip("/"), **policy)
+        wait_for(lambda: all(shard["leader"] for shard in self.cluster.status()["shards"]), 30, "a shard has no leader")
+
+
+@contextlib.contextmanager
+def sluice(options: Options, *flags: object, fabric: str = "tcp", build: pathlib.Path | None = None) -> Iterator[Sluice]:
+    build = build or options.build
+    with tempfile.TemporaryDirectory(prefix="sluice-bench-", dir=options.disk) as directory:
+        cluster = Cluster(nodes=3, fabric=fabric, directory=directory, sluiced_options=flags)
+        for process in (*cluster.nodes.values(), cluster.gateway):
+            process.command[0] = str(build / pathlib.Path(process.command[0]).name)
+        with cluster:
+            # A node that is not there yet would not lead its share of a new pool's shards.
+            wait_for(lambda: [node["reachable"] for node in cluster.status()["nodes"]] == [True] * 3, 30, "a node is missing")
+            yield Sluice(build / "tests/bench/write_load", "sluice", list(cluster.addresses.values()), [node.child.pid for node in cluster.nodes.values()], cluster)
+
+
+@contextlib.contextmanager
+def running(command: Sequence[object]) -> Iterator[int]:
+    with subprocess.Popen([str(part) for part in command], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as child:
+        try:
+            yield child.pid
+        finally:
+            child.kill()
+
+
+def redis_info(port: int) -> dict[str, str]:
+    with socket.create_connection(("127.0.0.1", port), 30) as connection, connection.makefile("rb") as answer:
+        connection.sendall(b"INFO\r\n")
+        text = answer.read(int(answer.readline()[1:])).decode()
+    return dict(line.split(":", 1) for line in text.splitlines() if ":" in line)
+
+
+@dataclasses.dataclass
+class Redis(Server):
+    replicas: list[int]
+
+    def lag_bytes(self) -> int:
+        written = int(redis_info(int(self.addresses[0]))["master_repl_offset"])
+        return max(0, written - min(int(redis_info(port)["slave_repl_offset"]) for port in self.replicas))
+
+    def after_load(self) -> Figures:
+        """A primary that has lost a replica does less work, so its figure would not count."""
+        lag = self.lag_bytes()
+        wait_for(lambda: self.lag_bytes() == 0, 60, "Redis's replicas do not catch up")
+        info = redis_info(int(self.addresses[0]))
+        if (info["connected_slaves"], info["sync_full"], info["sync_partial_ok"]) != ("2", "2", "0"):
+            raise RuntimeError("a replica of Redis was disconnected during the run")
+        return {"lag_bytes": lag}
+
+    def with_wait(self) -> "Redis":
+        return dataclasses.replace(self, protocol="redis-wait")
+
+
+@contextlib.contextmanager
+def redis(options: Options, persistent: bool) -> Iterator[Redis]:
+    primary, *replicas = ports = free_ports(3)
+    with contextlib.ExitStack() as stack:
+        pids = []
+        for port in ports:
+            directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="redis-bench-", dir=options.disk))
+            pids.append(stack.enter_context(running([
+                "redis-server", "--bind", "127.0.0.1", "--port", port, "--dir", directory, "--save", "", "--repl-diskless-sync-delay", 0,
+                "--client-output-buffer-limit", "replica 0 0 0",
+                *(("--appendonly", "yes", "--appendfsync", "always") if persistent else ()),
+                *(("--replicaof", "127.0.0.1", primary) if port != primary else ())])))
+            wait_for(lambda port=port: redis_info(port), 15, "redis-server does not start")
+        server = Redis(options.build / "tests/bench/write_load", "redis", [str(primary)], pids, replicas)
+        wait_for(lambda: all(redis_info(port)["master_link_status"] == "up" for port in replicas), 30, "Redis's replicas do not connect")
+        server.with_wait().load(count=1)  # the primary streams to a replica only after its first acknowledgement
+        yield server
+
+
+def jetstream(port: int, subject: str, body: object = None) -> dict[str, Any]:
+    payload = "" if body is None else json.dumps(body)
+    with socket.create_connection(("127.0.0.1", port), 1) as connection, connection.makefile("rb") as answer:
+        connection.sendall(f'CONNECT {{"verbose":false}}\r\nSUB answer 1\r\nPUB $JS.API.{subject} answer {len(payload)}\r\n{payload}\r\n'.encode())
+        for line in answer:
+            if line.startswith(b"MSG "):
+                return dict(json.loads(answer.readline()))
+    raise ConnectionError("nats-server closed the connection")
+
+
+@contextlib.contextmanager
+def nats(options: Options, persistent: bool) -> Iterator[Server]:
+    """One stream with three replicas. In memory it keeps 512 MiB, as a volatile pool does by default."""
+    ports, routes = free_ports(3), free_ports(3)
+    stream = {"name": "bench", "subjects": ["bench.>"], "num_replicas": 3, "storage": "file" if persistent else "memory", "max_bytes": -1 if persistent else 512 * MIB}
+    with contextlib.ExitStack() as stack:
+        directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="nats-bench-", dir=options.disk)))
+        pids = []
+        for port, route in zip(ports, routes, strict=True):
+            (directory / f"{port}.conf").write_text(json.dumps({
+                "server_name": str(port), "listen": f"127.0.0.1:{port}", "max_payload": 2 * MIB, "jetstream": {"store_dir": str(directory / str(port))},
+                "cluster": {"name": "bench", "listen": f"127.0.0.1:{route}", "routes": [f"nats://127.0.0.1:{each}" for each in routes if each != route]}}, indent=1))
+            pids.append(stack.enter_context(running(["nats-server", "-c", directory / f"{port}.conf"])))
+        wait_for(lambda: "error" not in jetstream(ports[0], "STREAM.CREATE.bench", stream), 60, "JetStream does not create the stream")
+        wait_for(lambda: jetstream(ports[0], "STREAM.INFO.bench")["cluster"]["leader"], 30, "the stream has no leader")
+        yield Nats(options.build / "tests/bench/write_load", "nats", [jetstream(ports[0], "STREAM.INFO.bench")["cluster"]["leader"]], pids)
+
+
+class Nats(Server):
+    def command(self, **load: object) -> list[str]:
+        return super().command(**{**load, "prefix": "bench.", "connections": 1})
