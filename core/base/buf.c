@@ -9,6 +9,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "core/base/arena.h"
 #include "core/base/panic.h"
 
 static void buf_free(struct buf *self)
@@ -137,9 +138,18 @@ static struct buf *small_create(size_t size)
     return self;
 }
 
+static void free_in_arena(struct buf *self)
+{
+    arena_free(self);
+}
+
 struct buf *buf_create(uint32_t size)
 {
-    struct buf *self = KEEPS_LARGE && size >= LARGE_BYTES_MIN ? large_create(size) : small_create(size);
+    struct buf *self = KEEPS_LARGE ? arena_allocate(sizeof(*self) + size) : NULL;
+    if (self != NULL)
+        self->free = free_in_arena;
+    else
+        self = KEEPS_LARGE && size >= LARGE_BYTES_MIN ? large_create(size) : small_create(size);
     if (self == NULL)
         return NULL;
     atomic_init(&self->refs, 1);

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "core/base/address.h"
+#include "core/base/arena.h"
 #include "core/node/node__.h"
 #include "core/versions/space.h"
 #include "protocol/generation.h"
@@ -636,6 +637,8 @@ static uint64_t sleep_ns(const struct node *self)
     next = self->ready_at_ns < next ? self->ready_at_ns : next;
     uint64_t part = participant_next_ns(self->participant);
     next = part < next ? part : next;
+    uint64_t tend = arena_tend(now);
+    next = tend < next ? tend : next;
     if (self->hand_over_until_ns != 0 && now + HAND_OVER_LOOK_NS < next)
         next = now + HAND_OVER_LOOK_NS;
     return next <= now ? 0 : next - now;
@@ -682,6 +685,7 @@ static void *reactor(void *arg)
 {
     struct node *self = arg;
     pthread_setname_np(pthread_self(), "reactor");
+    (void)arena_attach(); /* a second node in this process uses malloc */
     while (!atomic_load(&self->stopping)) {
         if (log_enabled(LOG_LEVEL_DEBUG))
             measured_round(self);
@@ -696,6 +700,7 @@ static void *reactor(void *arg)
             lambdas__call(self);
         queue_awake(self->tasks);
     }
+    arena_detach();
     atomic_store(&self->gone, true);
     if (self->failed || atomic_load(&self->anew)) {
         uint64_t one = 1;
