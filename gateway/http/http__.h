@@ -186,6 +186,9 @@ void server__adopt(struct http_server *self, int fd, const struct sockaddr *addr
 void server__stop(struct http_server *self);
 /* Pausing is allowed only within a callback of libmicrohttpd for this request. */
 void server__pause_body(struct request *request, bool pause);
+/* Writes past libmicrohttpd, which must have nothing unsent. Returns the bytes that the socket took, or a negative
+ * number if the connection is broken. After 0, TLS requires the next call to offer the same bytes. */
+ssize_t server__send(struct request *request, const void *data, size_t size);
 /* Takes `bytes` of the memory that all requests share; false where there is none left. Given back with the request. */
 bool request__charge(struct request *request, uint64_t bytes);
 

@@ -1,6 +1,7 @@
 /* libmicrohttpd, driven from outside: its epoll descriptor is one of the loop's, and a connection that waits for the
  * store is suspended. Suspending, resuming and queueing happen in the loop's thread alone, so the library's own wake-up
  * channel is not needed (in this mode it does not create one). */
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -242,13 +243,14 @@ static void refuse_body(struct request *request, enum sluice_status status, cons
     reply__problem(request, status, "%s", request->over_limit ? too_large(request, detail) : what);
 }
 
-/* Writes past libmicrohttpd, as far as the socket has room. */
-static void send_directly(struct request *request, const struct bytes *bytes)
+ssize_t server__send(struct request *request, const void *data, size_t size)
 {
-    if (request->peer->pair == NULL)
-        (void)send(request->peer->fd, bytes->data, bytes->size, MSG_DONTWAIT | MSG_NOSIGNAL);
-    else
-        (void)gnutls_record_send(tls_session(request->connection), bytes->data, bytes->size);
+    if (request->peer->pair == NULL) {
+        ssize_t sent = send(request->peer->fd, data, size, MSG_DONTWAIT | MSG_NOSIGNAL);
+        return sent < 0 && (errno == EAGAIN || errno == EINTR) ? 0 : sent;
+    }
+    ssize_t sent = gnutls_record_send(tls_session(request->connection), data, size);
+    return sent == GNUTLS_E_AGAIN || sent == GNUTLS_E_INTERRUPTED ? 0 : sent;
 }
 
 /* libmicrohttpd sends no response in the middle of a body, and a chunked body need never end. */
@@ -275,7 +277,7 @@ static void interrupt_body(struct request *request, enum sluice_status status, c
     emit_text(&out, "\r\n\r\n");
     emit_bytes(&out, problem.out.data, problem.out.size);
     if (!problem.failed && !out.failed)
-        send_directly(request, &out.out);
+        (void)server__send(request, out.out.data, out.out.size);
     request->status = http;
     service_outcome(&request->call, status, detail);
     request->replied = true;

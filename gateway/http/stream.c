@@ -68,32 +68,11 @@ static void leave_wakes(struct stream *self)
     self->waking = false;
 }
 
-void stream__wake_some(struct http_server *server)
+/* Moves queued bytes to `out`, and returns their number. */
+static size_t take(struct stream *self, char *out, size_t size)
 {
-    /* libmicrohttpd looks through all suspended connections for those to resume, so there is a part for their number.
-     */
-    uint64_t most = server->service->metrics.streams / 256 +
-                    (server->service->metrics.in_flight > server->service->metrics.streams ? WAKES_BUSY : WAKES_IDLE);
-    struct stream *self;
-    for (uint64_t i = 0; i < most && (self = server->wakes) != NULL; i++) {
-        leave_wakes(self);
-        self->waiting = false;
-        server->resumed = true;
-        MHD_resume_connection(self->request->connection);
-    }
-}
-
-static ssize_t on_read(void *arg, uint64_t position, char *out, size_t size)
-{
-    (void)position;
-    struct stream *self = arg;
     size_t filled = 0;
     self->read_ns = self->request->call.service->now_ns;
-    if (self->failed) {
-        /* libmicrohttpd would close the socket only at its next event, which on an idle gateway is a minute later. */
-        shutdown(self->request->peer->fd, SHUT_RDWR);
-        return MHD_CONTENT_READER_END_WITH_ERROR;
-    }
     while (self->count > 0 && filled < size) {
         struct chunk *chunk = self->chunks[self->first];
         size_t left = chunk->size - self->taken, part = left < size - filled ? left : size - filled;
@@ -110,6 +89,110 @@ static ssize_t on_read(void *arg, uint64_t position, char *out, size_t size)
     }
     if (self->count == 0 && self->drained != NULL && !self->ended)
         self->drained(self);
+    return filled;
+}
+
+/* A suspended connection is out of libmicrohttpd's sight: that its client has gone is learned here. */
+static bool poll_socket(struct stream *self, int operation, uint32_t events)
+{
+    struct epoll_event event = {.events = EPOLLRDHUP | EPOLLET | events, .data.ptr = self};
+    return epoll_ctl(self->request->server->epoll_fd, operation, self->request->peer->fd, &event) == 0;
+}
+
+/* --- Writing past libmicrohttpd ---
+ *
+ * To resume a connection, libmicrohttpd walks through all suspended ones. So short events are written to the socket
+ * here, as HTTP chunks, while the connection stays suspended. libmicrohttpd suspends a stream only between two chunks,
+ * and gets it back only between two chunks, or to close it. */
+
+#define DIRECT_BYTES_MAX 16000u /* with its framing, one TLS record */
+#define FRAME_HEAD_BYTES 6u     /* four hexadecimal digits and CRLF */
+
+static bool can_send_directly(const struct stream *self)
+{
+    return self->keep_alive && !self->request->http_1_0 && self->queued <= DIRECT_BYTES_MAX;
+}
+
+/* False: the connection is broken, or there is no memory. */
+static bool send_queued(struct stream *self)
+{
+    char frame[FRAME_HEAD_BYTES + DIRECT_BYTES_MAX + 2];
+    char *begin = frame + FRAME_HEAD_BYTES;
+    size_t size = take(self, begin, DIRECT_BYTES_MAX);
+    char *end = begin + size;
+    *end++ = '\r';
+    *end++ = '\n';
+    *--begin = '\n';
+    *--begin = '\r';
+    for (; size > 0; size /= 16)
+        *--begin = "0123456789ABCDEF"[size % 16];
+    ssize_t sent = server__send(self->request, begin, (size_t)(end - begin));
+    if (sent < 0)
+        return false;
+    begin += sent;
+    return begin == end || (bytes_append(&self->unsent, begin, (size_t)(end - begin)) == SLUICE_OK &&
+                            poll_socket(self, EPOLL_CTL_MOD, EPOLLOUT));
+}
+
+/* False: the connection is broken. */
+static bool send_unsent(struct stream *self)
+{
+    struct bytes *unsent = &self->unsent;
+    while (unsent->size > 0) {
+        ssize_t sent = server__send(self->request, unsent->data, unsent->size);
+        if (sent <= 0)
+            return sent == 0;
+        self->read_ns = self->request->call.service->now_ns;
+        unsent->size -= (size_t)sent;
+        memmove(unsent->data, unsent->data + sent, unsent->size);
+    }
+    bytes_free(unsent);
+    return poll_socket(self, EPOLL_CTL_MOD, 0);
+}
+
+/* True: libmicrohttpd has to go on with the connection. */
+static bool serve(struct stream *self)
+{
+    if (!self->failed && self->unsent.size > 0 && !send_unsent(self))
+        self->failed = true;
+    if (!self->failed && self->unsent.size == 0 && self->queued > 0 && can_send_directly(self) && !send_queued(self))
+        self->failed = true;
+    /* At the end of a drain, no connection may stay suspended for a client that does not read. */
+    if (self->unsent.size > 0 && self->request->call.service->closing)
+        self->failed = true;
+    return self->failed || (self->unsent.size == 0 && (self->queued > 0 || self->ended));
+}
+
+void stream__wake_some(struct http_server *server)
+{
+    /* libmicrohttpd looks through all suspended connections for those to resume, so there is a part for their number.
+     */
+    uint64_t most = server->service->metrics.streams / 256 +
+                    (server->service->metrics.in_flight > server->service->metrics.streams ? WAKES_BUSY : WAKES_IDLE);
+    struct stream *self;
+    for (uint64_t i = 0; i < most && (self = server->wakes) != NULL; i++) {
+        leave_wakes(self);
+        if (!serve(self))
+            continue;
+        leave_wakes(self); /* `drained` may have queued more */
+        self->waiting = false;
+        server->resumed = true;
+        MHD_resume_connection(self->request->connection);
+    }
+}
+
+/* --- Writing through libmicrohttpd --- */
+
+static ssize_t on_read(void *arg, uint64_t position, char *out, size_t size)
+{
+    (void)position;
+    struct stream *self = arg;
+    if (self->failed) {
+        /* libmicrohttpd would close the socket only at its next event, which on an idle gateway is a minute later. */
+        shutdown(self->request->peer->fd, SHUT_RDWR);
+        return MHD_CONTENT_READER_END_WITH_ERROR;
+    }
+    size_t filled = take(self, out, size);
     if (filled > 0)
         return (ssize_t)filled;
     if (self->count > 0)
@@ -125,7 +208,7 @@ static void on_tick(struct service_timer *timer)
 {
     struct http_server *server = (struct http_server *)((char *)timer - offsetof(struct http_server, stream_timer));
     for (struct stream *self = server->streams; self != NULL; self = self->next) {
-        if (self->queued > 0 && server->service->now_ns >= self->read_ns + STREAM_CUT_NS) {
+        if (self->queued + self->unsent.size > 0 && server->service->now_ns >= self->read_ns + STREAM_CUT_NS) {
             server->service->metrics.streams_cut++;
             self->read_ns = server->service->now_ns;
             shutdown(self->request->peer->fd, SHUT_RDWR);
@@ -150,9 +233,7 @@ void stream__open(struct stream *self, struct request *request)
     server->stream_timer.run = on_tick;
     if (!server->stream_timer.armed)
         service_timer_set(server->service, &server->stream_timer, server->service->now_ns + STREAM_TICK_NS);
-    /* A suspended connection is out of libmicrohttpd's sight: that its client has gone is learned here. */
-    struct epoll_event event = {.events = EPOLLRDHUP | EPOLLET, .data.ptr = self};
-    (void)epoll_ctl(server->epoll_fd, EPOLL_CTL_ADD, request->peer->fd, &event);
+    (void)poll_socket(self, EPOLL_CTL_ADD, 0);
 }
 
 struct MHD_Response *stream__response(struct stream *self)
@@ -179,6 +260,7 @@ void stream__close(struct stream *self)
         self->first = (self->first + 1) % self->capacity;
     }
     free(self->chunks);
+    bytes_free(&self->unsent);
     *self = (struct stream){0};
 }
 
@@ -253,6 +335,10 @@ void stream__on_socket(void *stream)
     struct stream *self = stream;
     if (!self->keep_alive)
         return;
+    if (self->unsent.size > 0) {
+        wake(self);
+        return;
+    }
     /* Writing to a client that has gone is what shows it; one that has only closed its sending side takes a comment. */
     struct emit comment = {0};
     emit_text(&comment, ":\n\n");

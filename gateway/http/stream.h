@@ -29,6 +29,7 @@ struct stream {
     uint32_t taken;               /* bytes of the first one */
     uint64_t queued;              /* bytes that wait */
     uint64_t read_ns, written_ns; /* when the client last took, when something was last queued */
+    struct bytes unsent;          /* the end of an HTTP chunk that was written past libmicrohttpd */
     bool waiting;                 /* the connection is suspended until there is something */
     bool ended;
     bool keep_alive; /* comments while nothing happens: for server-sent events */
@@ -50,10 +51,10 @@ void stream__push_text(struct stream *self, struct emit *text);
 void stream__end(struct stream *self);
 /* Is there room for more? */
 bool stream__has_room(const struct stream *self);
-/* Resumes some of the connections that have something to send; the others follow in the next turns, so that an event
+/* Serves some of the connections that have something to send; the others follow in the next turns, so that an event
  * for thousands of clients holds up nobody's request. */
 void stream__wake_some(struct http_server *server);
-/* Its socket says that the client has gone, or half gone. */
+/* Its socket says that the client has gone, or half gone, or that there is room for `unsent`. */
 void stream__on_socket(void *stream);
 
 #endif
