@@ -11,8 +11,8 @@ const struct release sluice_release = {
     .fabric = 2,
     .formats = {{.level = 1, .node = 1, .log = 1, .store = 1},
                 {.level = 3, .node = 2, .log = 2, .store = 3},
-                {.level = 4, .node = 3, .log = 2, .store = 4},
-                {.level = 5, .node = 4, .log = 3, .store = 5}},
+                {.level = 4, .node = 3, .log = 3, .store = 4},
+                {.level = 5, .node = 4, .log = 4, .store = 5}},
     .format_count = 4,
 };
 #else
@@ -24,10 +24,10 @@ const struct release sluice_release = {
     .fabric_min = 1,
     .fabric = 1,
     /* 2: content types may be followed by trace contexts. The store's 3: long values lie in pieces. Its 4:
-       deduplication records. */
+       deduplication records. The log's 3: large entries lie in slices. */
     .formats = {{.level = 1, .node = 1, .log = 1, .store = 1},
                 {.level = 3, .node = 2, .log = 2, .store = 3},
-                {.level = 4, .node = 3, .log = 2, .store = 4}},
+                {.level = 4, .node = 3, .log = 3, .store = 4}},
     .format_count = 3,
 };
 #endif

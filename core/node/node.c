@@ -533,15 +533,14 @@ static void store_news_of(void *arg, uint32_t group, uint64_t indexed, uint64_t 
 static void look_at_disk(struct node *self)
 {
     enum sluice_status error = SLUICE_OK;
-    uint64_t ticket = wal_completed(self->wal, &error);
+    struct wal_progress progress;
+    self->ticket = wal_completed(self->wal, &error);
     if (error != SLUICE_OK) {
         node__fail(self, error, "a write to the log failed");
         return;
     }
-    if (ticket != self->ticket) {
-        self->ticket = ticket;
-        host_persisted(self->host, ticket);
-    }
+    if (wal_progress(self->wal, &progress))
+        host_progressed(self->host, &progress);
     error = store_poll(self->store, store_news_of, self);
     if (error != SLUICE_OK) {
         node__fail(self, error, "the store failed");

@@ -293,6 +293,16 @@ void host_persisted(struct host *self, uint64_t ticket)
         replica__persisted(replica, ticket);
 }
 
+void host_progressed(struct host *self, const struct wal_progress *progress)
+{
+    host_persisted(self, progress->all);
+    if (progress->others == progress->all)
+        return;
+    for (struct replica *replica = self->busy; replica != NULL; replica = replica->busy_next)
+        if (!wal_is_behind(progress, replica->group))
+            replica__persisted(replica, progress->others);
+}
+
 void host_indexed(struct host *self, uint32_t group, uint64_t revision)
 {
     struct replica *replica = host__replica(self, group);

@@ -287,6 +287,8 @@ void host_client_down(struct host *self, void *link);
 /* What env.code was asked for. */
 void host_coded(struct host *self, struct host_coding *coding);
 void host_persisted(struct host *self, uint64_t ticket);
+/* The same where some groups' records have passed those of others. */
+void host_progressed(struct host *self, const struct wal_progress *progress);
 void host_indexed(struct host *self, uint32_t group, uint64_t revision);
 /* A round begins, and what happens in it may be timed as of now: reading clocks costs more than most that a round does.
  * A driver that never says so has them read each time. */

@@ -39,6 +39,8 @@ static void release(struct wal *self)
     struct wal__submission *submission;
     free_submission(self->pending);
     free_submission(self->taken);
+    for (uint32_t i = 0; i < self->backlog.count; i++)
+        buf_unref(self->backlog.items[i].record.entry.body);
     while (self->submitted != NULL && (submission = queue_pop(self->submitted)) != NULL)
         free_submission(submission);
     while (self->returned != NULL && (submission = queue_pop(self->returned)) != NULL)
@@ -129,6 +131,7 @@ enum sluice_status wal_open(const struct wal_options *options,
     }
     self->device = options->device;
     self->thread = options->thread;
+    self->slice_bytes = options->slice_bytes == 0 ? WAL_SLICE_BYTES : options->slice_bytes;
     self->damaged = options->damaged;
     self->known = options->known;
     atomic_init(&self->format, release_formats_at(0)->log);
@@ -282,10 +285,26 @@ uint64_t wal_completed(struct wal *self, enum sluice_status *error)
     return atomic_load(&self->completed);
 }
 
-void wal_flush(struct wal *self)
+bool wal_progress(struct wal *self, struct wal_progress *out)
+{
+    if (!atomic_load(&self->progressed))
+        return false;
+    atomic_store(&self->progressed, false);
+    pthread_mutex_lock(&self->mutex);
+    *out = self->progress;
+    pthread_mutex_unlock(&self->mutex);
+    return true;
+}
+
+bool wal_step(struct wal *self)
 {
     ASSERT(!self->thread);
-    while (wal__write_batch(self, 0))
+    return wal__write_batch(self, 0);
+}
+
+void wal_flush(struct wal *self)
+{
+    while (wal_step(self))
         continue;
 }
 

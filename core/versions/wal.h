@@ -6,7 +6,10 @@
  * was acknowledged. Bad bytes with a good batch after them, a missing or swapped segment, a batch in a wrong place, one
  * that was never written though its successor was, and a segment that cannot be read are damage, reported with segment
  * and offset. What this file alone cannot tell from a torn end is the loss of its very end. The encoding
- * and the recovery scan are pure and work on a `wal_device`, so the simulator runs them over a disk of its own. */
+ * and the recovery scan are pure and work on a `wal_device`, so the simulator runs them over a disk of its own.
+ *
+ * A large entry is written in slices over several batches. Meanwhile, ceilings and other groups' entries and hints may
+ * pass it. All other records, and all records of one group, become durable in the order in which they were appended. */
 #ifndef VERSIONS_WAL_H
 #define VERSIONS_WAL_H
 
@@ -58,6 +61,7 @@ struct wal_device {
 };
 #define WAL_SEGMENT_BYTES     (64u << 20)
 #define WAL_SEGMENT_BYTES_MIN (64u << 10)
+#define WAL_SLICE_BYTES       (128u << 10)
 /* Creates the directory if need be, and locks it. segment_bytes 0: 64 MiB. O_DIRECT|O_DSYNC, or O_DSYNC where the file
  * system knows no O_DIRECT. */
 enum sluice_status wal_device_open_directory(const char *path, uint64_t segment_bytes, struct wal_device *out,
@@ -73,6 +77,7 @@ struct wal;
 struct wal_options {
     struct wal_device device; /* taken; closed by wal_close */
     bool thread;              /* false: wal_flush does the work in the caller (tests, simulator) */
+    uint32_t slice_bytes;     /* larger entries are written in slices of at least this size; 0: WAL_SLICE_BYTES */
     /* Called for each damage that is found, before the records. NULL: damage is an error (CORRUPT, or what reading
      * gave): right for who has no peer to be repaired from. */
     void (*damaged)(void *arg, const struct wal_damage *damage);
@@ -112,8 +117,30 @@ int wal_fd(const struct wal *self);
 /* All batches up to this ticket are on stable storage. `*error`: OK, or why the log can't go on: a failed write is
  * never retried; the node must stop. */
 uint64_t wal_completed(struct wal *self, enum sluice_status *error);
+
+#define WAL_BEHIND_MAX 16u
+/* What is on stable storage. */
+struct wal_progress {
+    uint64_t all;    /* every record up to this ticket */
+    uint64_t others; /* every record up to this ticket, except those of the groups in `behind` */
+    uint32_t behind_count;
+    uint32_t behind[WAL_BEHIND_MAX]; /* groups that wait for a large entry */
+};
+static inline bool wal_is_behind(const struct wal_progress *progress, uint32_t group)
+{
+    for (uint32_t i = 0; i < progress->behind_count; i++)
+        if (progress->behind[i] == group)
+            return true;
+    return false;
+}
+/* False, and `out` is unchanged, if there is no news since the last call. Call wal_completed first: it resets wal_fd.
+ */
+bool wal_progress(struct wal *self, struct wal_progress *out);
+
 /* Without a thread: writes what was submitted. */
 void wal_flush(struct wal *self);
+/* Without a thread: writes one batch of it. False: there was nothing to write, or no room. */
+bool wal_step(struct wal *self);
 /* Entries of `group` up to `revision` are durable elsewhere; segments that hold nothing else are recycled (the latest
  * promises and ceilings are carried forward). */
 void wal_release(struct wal *self, uint32_t group, uint64_t revision);

@@ -1,4 +1,4 @@
-/* The log's inside. Private to wal.c, wal_write.c, wal_segments.c and wal_recover.c.
+/* The log's inside. Private to wal.c and wal_*.c.
  *
  * Three parties: the reactor appends and submits; the persist thread gathers, writes and completes; the keeper thread
  * prepares segments ahead and recycles those that nobody needs. Submissions travel through a queue; the table of
@@ -16,6 +16,7 @@
 #define WAL_READY_MAX      2u /* segments prepared ahead */
 #define WAL_FLUSH_SEGMENTS 4u /* so many in use: the store should be flushed */
 #define WAL_SUBMIT_RECORDS 16u
+#define WAL_BACKLOG_MAX    1024u /* records; once it is full, all groups wait */
 #define WAL_FULL_RETRY_NS  250000000
 
 /* Sorted by group (or node). */
@@ -58,13 +59,29 @@ struct wal__submission {
 struct wal__gathered {
     uint32_t records;
     uint64_t payload;
-    uint64_t ticket;      /* complete once the batch is written; 0: none */
     uint32_t checkpoints; /* records of a checkpoint; 0: none */
+};
+
+struct wal__deferred {
+    struct wal_record record;
+    uint64_t ticket;
+    uint32_t written; /* bytes of the body that earlier batches hold */
+};
+
+/* Large entries that are not completely written, and the records behind them in their groups. Oldest first. */
+struct wal__backlog {
+    uint32_t count;
+    uint32_t allowance;   /* bytes of large entries that the batch in the making still takes */
+    uint32_t group;       /* of the large entry that was written last */
+    uint64_t bytes;       /* of the items' bodies */
+    uint64_t alone_bytes; /* of large entries, written since a small entry of another group */
+    struct wal__deferred items[WAL_BACKLOG_MAX];
 };
 
 struct wal {
     struct wal_device device;
     bool thread;
+    uint32_t slice_bytes;
     uint64_t log;       /* identity */
     atomic_uint format; /* that batches are written in: the latest one found, until wal_use_format */
 
@@ -75,7 +92,8 @@ struct wal {
     struct queue *returned;  /* empty submissions on their way back */
 
     atomic_uint_fast64_t completed;
-    atomic_int error; /* enum sluice_status; the first one stays */
+    atomic_int error;       /* enum sluice_status; the first one stays */
+    atomic_bool progressed; /* `progress` has changed since wal_progress */
     atomic_bool rung;
     int completed_fd;
     atomic_bool closing; /* nobody waits for room any more */
@@ -93,12 +111,15 @@ struct wal {
     bool stop_seen;
     struct wal__gathered held; /* of the batch in `buffer` */
     uint32_t held_flags;
-    size_t held_body; /* its size before it was rounded up */
+    size_t held_body;             /* its size before it was rounded up */
+    struct wal_progress gathered; /* holds once that batch is written */
+    struct wal__backlog backlog;
 
     /* Shared. */
     pthread_mutex_t mutex;
     pthread_cond_t keeper_work, ready_changed;
     pthread_t keeper_thread;
+    struct wal_progress progress;    /* only the persist thread changes it */
     bool keeper_stop, keeper_wanted; /* wanted: prepare a segment */
     enum sluice_status keeper_error;
     struct wal__segment *segments; /* in use, oldest first; the last one is written */
@@ -136,6 +157,8 @@ void wal__segment_free(struct wal__segment *segment);
 /* Takes note of a record in a batch of this sequence, which is or will be in `segment`. */
 enum sluice_status wal__note(struct wal *self, struct wal__segment *segment, uint64_t sequence,
                              const struct wal_record *record) SLUICE_MUST_CHECK;
+/* The same for a slice that does not end its entry. */
+enum sluice_status wal__note_slice(struct wal__segment *segment, const struct entry *entry) SLUICE_MUST_CHECK;
 /* Marks what nobody needs any more; true when a checkpoint is due for it. */
 bool wal__mark_dying(struct wal *self);
 /* Adds to `records` how many it wrote. */
@@ -154,6 +177,9 @@ void wal__keep(struct wal *self);
 void wal__retry_full(struct wal *self);
 /* A segment that may be written; waits for the keeper. Under the mutex. */
 enum sluice_status wal__next_segment(struct wal *self, uint64_t *number) SLUICE_MUST_CHECK;
+
+/* wal_gather.c: fills `buffer`, `held` and `gathered` from the backlog and the submissions. */
+void wal__gather(struct wal *self);
 
 /* wal_write.c */
 void *wal__persist_run(void *arg);

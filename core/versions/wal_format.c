@@ -74,6 +74,21 @@ enum sluice_status wal_encode(struct wal_buffer *self, const struct wal_record *
     return SLUICE_OK;
 }
 
+enum sluice_status wal_encode_slice(struct wal_buffer *self, const struct wal_record *record, uint32_t offset,
+                                    uint32_t size)
+{
+    uint8_t *data;
+    struct wal_slice_header header = {.offset = offset};
+    entry_header_write(&record->entry, &header.entry);
+    ASSERT(size > 0 && offset + size <= header.entry.body_size);
+    enum sluice_status status = wal_encode_raw(self, WAL__SLICE, (uint32_t)sizeof(header) + size, &data);
+    if (status != SLUICE_OK)
+        return status;
+    memcpy(data, &header, sizeof(header));
+    memcpy(data + sizeof(header), record->entry.body->data + offset, size);
+    return SLUICE_OK;
+}
+
 enum sluice_status wal_batch_begin(struct wal_buffer *self)
 {
     self->size = 0;
@@ -140,6 +155,12 @@ int wal_record_next(const void *body, size_t size, size_t *offset, struct wal_re
     return 1;
 }
 
+static struct wal_record record_of(const struct entry *entry)
+{
+    return (struct wal_record){
+        .type = WAL_ENTRY, .group = entry->group, .epoch = entry->epoch, .ballot = entry->ballot, .entry = *entry};
+}
+
 static enum sluice_status decode_entry(const uint8_t *data, uint32_t size, struct wal_record *out)
 {
     struct entry entry;
@@ -158,8 +179,40 @@ static enum sluice_status decode_entry(const uint8_t *data, uint32_t size, struc
         if (entry.body == NULL)
             return SLUICE_MEMORY;
     }
-    *out = (struct wal_record){
-        .type = WAL_ENTRY, .group = entry.group, .epoch = entry.epoch, .ballot = entry.ballot, .entry = entry};
+    *out = record_of(&entry);
+    return SLUICE_OK;
+}
+
+enum sluice_status wal_decode_slice(struct wal_assembly *self, const uint8_t *data, uint32_t size,
+                                    struct wal_record *out, bool *last)
+{
+    struct wal_slice_header header;
+    struct entry entry;
+    uint32_t body_size;
+    if (size <= sizeof(header) || entry_header_read(data, size, &entry, &body_size) != SLUICE_OK)
+        return SLUICE_CORRUPT;
+    memcpy(&header, data, sizeof(header));
+    size -= (uint32_t)sizeof(header);
+    if (header.reserved != 0 || (uint64_t)header.offset + size > body_size)
+        return SLUICE_CORRUPT;
+    *out = record_of(&entry);
+    *last = header.offset + size == body_size;
+    if (header.offset != self->filled || memcmp(&header.entry, &self->header, sizeof(self->header)) != 0) {
+        buf_unref(self->body);
+        *self = (struct wal_assembly){.header = header.entry};
+        if (header.offset != 0)
+            return SLUICE_OK;
+    }
+    if (self->body == NULL && (self->body = buf_create(body_size)) == NULL)
+        return SLUICE_MEMORY;
+    memcpy(self->body->data + self->filled, data + sizeof(header), size);
+    self->filled += size;
+    if (!*last)
+        return SLUICE_OK;
+    if (crc32c(self->body->data, body_size) != entry.body_crc)
+        return SLUICE_CORRUPT;
+    out->entry.body = self->body;
+    *self = (struct wal_assembly){0};
     return SLUICE_OK;
 }
 

@@ -19,6 +19,7 @@
  */
 #define WAL_BATCH_FORMAT(flags) ((flags) >> 24)
 #define WAL_FORMAT              release_formats_latest()->log /* that this release reads */
+#define WAL_FORMAT_SLICES       3u                            /* from this format on, a batch may hold WAL__SLICE */
 #define WAL_BATCH_CLOSING       1u                            /* the last one of a log that was closed in order */
 
 struct wal_batch_header {
@@ -65,6 +66,16 @@ _Static_assert(sizeof(struct wal_words) == 24, "frozen layout");
  * WHOLE: the group has got over the damage of that number. */
 #define WAL__LOST  65
 #define WAL__WHOLE 66
+/* A part of a large entry. Data: this, then bytes of the body. The slices of an entry follow each other in order, with
+ * no other entry's slice between them. The entry takes the place of its last slice in the log's order. */
+#define WAL__SLICE 67
+struct wal_slice_header {
+    struct entry_header entry;
+    uint32_t offset;   /* in the body */
+    uint32_t reserved; /* 0 */
+};
+_Static_assert(sizeof(struct wal_slice_header) == 72, "frozen layout");
+
 struct wal_checkpoint {
     uint32_t segment_count;
     uint32_t promise_count; /* group, epoch, ballot: the highest one promised or accepted under */
@@ -92,6 +103,9 @@ void wal_buffer_free(struct wal_buffer *self);
 
 /* Appends one record. */
 enum sluice_status wal_encode(struct wal_buffer *self, const struct wal_record *record) SLUICE_MUST_CHECK;
+/* Appends `size` bytes of an entry's body, from `offset` on. */
+enum sluice_status wal_encode_slice(struct wal_buffer *self, const struct wal_record *record, uint32_t offset,
+                                    uint32_t size) SLUICE_MUST_CHECK;
 /* Appends a record of `size` data bytes, filled by the caller. */
 enum sluice_status wal_encode_raw(struct wal_buffer *self, uint16_t type, uint32_t size,
                                   uint8_t **data) SLUICE_MUST_CHECK;
@@ -111,6 +125,16 @@ int wal_record_next(const void *body, size_t size, size_t *offset, struct wal_re
  * checkpoints. */
 enum sluice_status wal_decode(const struct wal_record_header *header, const uint8_t *data,
                               struct wal_record *out) SLUICE_MUST_CHECK;
+/* An entry that is being put together from its slices. Starts zeroed; the owner releases `body`. */
+struct wal_assembly {
+    struct entry_header header;
+    struct buf *body;
+    uint32_t filled;
+};
+/* Adds a slice, and describes its entry in `out`. `*last`: the slice ends the entry. Only then, and only if no slice
+ * was missing, `out` has the body, with a reference for the caller. CORRUPT, MEMORY. */
+enum sluice_status wal_decode_slice(struct wal_assembly *self, const uint8_t *data, uint32_t size,
+                                    struct wal_record *out, bool *last) SLUICE_MUST_CHECK;
 /* Finds the parts of a checkpoint's data; unaligned. CORRUPT when they do not fill it. */
 struct wal_checkpoint_view {
     struct wal_checkpoint head;

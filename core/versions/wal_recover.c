@@ -28,6 +28,7 @@ struct recovery {
     uint64_t number, start;
     uint64_t checkpoint_sequence; /* 0: none found */
     struct bytes checkpoint;      /* its data */
+    struct wal_assembly assembly;
     uint64_t records;
     uint64_t cut;         /* the lowest sequence that is provably missing; UINT64_MAX: none */
     uint32_t live_count;  /* of `segments`: those that count */
@@ -432,6 +433,27 @@ static enum sluice_status deliver_words(struct recovery *self, struct wal__segme
     return status;
 }
 
+/* An entry without its last slice was never acknowledged. One that lacks earlier slices was released or forgotten, so
+ * their segment was recycled; or it lies behind the cut. Its ballot still counts as a promise. */
+static enum sluice_status deliver_slice(struct recovery *self, struct wal__segment *segment, uint64_t sequence,
+                                        const uint8_t *data, uint32_t size)
+{
+    struct wal_record record;
+    bool last;
+    enum sluice_status status = wal_decode_slice(&self->assembly, data, size, &record, &last);
+    if (status != SLUICE_OK)
+        return status;
+    if (!last)
+        return self->words_only || is_forgotten(self->wal, sequence, &record) ? SLUICE_OK
+                                                                              : wal__note_slice(segment, &record.entry);
+    if (record.entry.body == NULL)
+        record = (struct wal_record){
+            .type = WAL_PROMISE, .group = record.group, .epoch = record.epoch, .ballot = record.ballot};
+    status = deliver(self, segment, sequence, &record);
+    buf_unref(record.entry.body);
+    return status;
+}
+
 static enum sluice_status load_forgotten(struct recovery *self)
 {
     struct wal_checkpoint_view view;
@@ -461,6 +483,8 @@ static enum sluice_status replay_batch(struct recovery *self, struct wal__segmen
             if (status == SLUICE_OK)
                 status =
                     deliver_words(self, segment, header->sequence, WAL_CEILING, view.ceilings, view.head.ceiling_count);
+        } else if (record_header.type == WAL__SLICE) {
+            status = deliver_slice(self, segment, header->sequence, data, record_header.size);
         } else {
             struct wal_record record;
             status = wal_decode(&record_header, data, &record);
@@ -596,5 +620,6 @@ enum sluice_status wal__recover(struct wal *wal, const struct wal__replay *repla
     free(self.segments);
     wal_buffer_free(&self.window);
     bytes_free(&self.checkpoint);
+    buf_unref(self.assembly.body);
     return status;
 }

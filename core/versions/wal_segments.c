@@ -109,6 +109,11 @@ static enum sluice_status note_forget(struct wal *self, uint64_t sequence, const
     return status != SLUICE_OK ? status : wal__rows_raise(&self->forgotten, record->group, record->epoch, sequence);
 }
 
+enum sluice_status wal__note_slice(struct wal__segment *segment, const struct entry *entry)
+{
+    return wal__rows_raise(&segment->highest, entry->group, entry->epoch, entry->index);
+}
+
 enum sluice_status wal__note(struct wal *self, struct wal__segment *segment, uint64_t sequence,
                              const struct wal_record *record)
 {

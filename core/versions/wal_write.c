@@ -39,60 +39,6 @@ void wal__fail(struct wal *self, enum sluice_status status, const char *what)
     ring(self);
 }
 
-static void give_back(struct wal *self, struct wal__submission *submission)
-{
-    submission->count = submission->done = 0;
-    if (!queue_push(self->returned, submission))
-        free(submission);
-}
-
-/* Copies the records into the batch, once, until it is large enough; lets go of their bodies. */
-static void take_records(struct wal *self, struct wal__gathered *gathered)
-{
-    struct wal__submission *taken = self->taken;
-    while (taken->done < taken->count && (failed(self) || self->buffer.size < WAL_GATHER_BYTES)) {
-        struct wal_record *record = &taken->records[taken->done++];
-        enum sluice_status status = SLUICE_OK;
-        if (!failed(self))
-            status = wal_encode(&self->buffer, record);
-        if (status == SLUICE_OK) {
-            pthread_mutex_lock(&self->mutex);
-            status = wal__note(self, &self->fresh, self->sequence + 1, record);
-            pthread_mutex_unlock(&self->mutex);
-        }
-        if (status != SLUICE_OK)
-            wal__fail(self, status, "gathering a batch");
-        gathered->records++;
-        if (record->type == WAL_ENTRY && record->entry.body != NULL) {
-            gathered->payload += record->entry.body->size;
-            buf_unref(record->entry.body);
-        }
-    }
-}
-
-static void gather(struct wal *self, struct wal__gathered *gathered)
-{
-    while (self->buffer.size < WAL_GATHER_BYTES && !self->stop_seen) {
-        if (self->taken == NULL)
-            self->taken = queue_pop(self->submitted);
-        if (self->taken == NULL)
-            return;
-        if (self->taken == &wal__stop || self->taken == &wal__nudge) {
-            self->stop_seen = self->taken == &wal__stop;
-            if (self->stop_seen)
-                atomic_store(&self->ended, true);
-            self->taken = NULL;
-            continue;
-        }
-        take_records(self, gathered);
-        if (self->taken->done == self->taken->count) {
-            gathered->ticket = self->taken->ticket;
-            give_back(self, self->taken);
-            self->taken = NULL;
-        }
-    }
-}
-
 /* Does the batch fit where the last one ended? A block stays for the note that another segment follows. One that fits
  * no segment has one of its own. */
 static bool fits(const struct wal__segment *current, uint64_t size)
@@ -215,6 +161,20 @@ static enum sluice_status write_out(struct wal *self, const struct wal__gathered
     return SLUICE_OK;
 }
 
+/* Tells the reactor what is durable now. A batch with nothing but a slice does not wake it. */
+static void publish(struct wal *self)
+{
+    const struct wal_progress *now = &self->gathered, *before = &self->progress;
+    if (now->all == before->all && now->others == before->others && now->behind_count == before->behind_count)
+        return;
+    pthread_mutex_lock(&self->mutex);
+    self->progress = *now;
+    pthread_mutex_unlock(&self->mutex);
+    atomic_store(&self->completed, now->all);
+    atomic_store(&self->progressed, true);
+    ring(self);
+}
+
 /* Writes the batch in the buffer; keeps it where there is no room for it. False: nothing was done. */
 static bool finish_batch(struct wal *self, uint32_t flags)
 {
@@ -236,10 +196,7 @@ static bool finish_batch(struct wal *self, uint32_t flags)
         wal__fail(self, status, "writing to the log");
         return true;
     }
-    if (gathered->ticket != 0) {
-        atomic_store(&self->completed, gathered->ticket);
-        ring(self);
-    }
+    publish(self);
     return true;
 }
 
@@ -254,7 +211,7 @@ bool wal__write_batch(struct wal *self, uint32_t flags)
     enum sluice_status status = wal_batch_begin(&self->buffer);
     if (status != SLUICE_OK)
         wal__fail(self, status, "beginning a batch");
-    gather(self, gathered);
+    wal__gather(self);
     if (failed(self))
         return gathered->records > 0;
     pthread_mutex_lock(&self->mutex);

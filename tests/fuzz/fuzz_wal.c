@@ -165,7 +165,14 @@ static void put_records(struct input *input, struct wal_buffer *buffer)
                 memset(record.entry.body->data, kind, size);
                 record.entry.body_crc = crc32c(record.entry.body->data, size);
             }
-            ASSERT(wal_encode(buffer, &record) == SLUICE_OK);
+            if (size > 0 && kind >= 128) { /* slices: any choice of the body's fifths, in order */
+                record.entry.index %= 2;
+                for (uint32_t fifths = take(input), i = 0; i < 5; i++)
+                    if ((fifths >> i & 1) != 0)
+                        ASSERT(wal_encode_slice(buffer, &record, i * size / 5, size / 5) == SLUICE_OK);
+            } else {
+                ASSERT(wal_encode(buffer, &record) == SLUICE_OK);
+            }
             buf_unref(record.entry.body);
         }
     }

@@ -1,6 +1,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/release.h"
 #include "tests/sim/sim.h"
 
 /* ---- A list of records: what a crash leaves is what was written, and some first part of what was being written ----
@@ -83,6 +84,21 @@ static void list_crash(struct sim_disk *disk)
 
 static void start_write(struct sim_node *node);
 
+/* In half of the runs on the real log, the longer entries are written in slices. */
+#define SLICE_BYTES 96u
+static bool slices(const struct sim_disk *disk)
+{
+    return disk->wal != NULL && sim.seed % 2 == 1;
+}
+
+/* A slow disk takes several batches at a time: with slices this small, it could not keep up otherwise. */
+static void write_batches(struct sim_disk *disk)
+{
+    uint64_t count = slices(disk) ? 1 + random_below(&sim.random, 1 + sim.faults.disk_ns_max / NS_PER_MS) : UINT64_MAX;
+    while (count > 0 && wal_step(disk->wal))
+        count--;
+}
+
 static void told(struct sim_event *event)
 {
     struct sim_node *node = event->arg;
@@ -93,29 +109,33 @@ static void told(struct sim_event *event)
             free(event);
             return;
         }
-        host_persisted(node->host, event->size);
+        struct wal_progress progress;
+        if (!slices(&node->disk))
+            host_persisted(node->host, event->size);
+        else if (wal_progress(node->disk.wal, &progress))
+            host_progressed(node->host, &progress);
         sim_node_round(node);
     }
     free(event);
 }
 
-/* 0: the process stopped. */
-static uint64_t write_all(struct sim_node *node, uint64_t ticket)
+/* Sets `ticket` to what is durable afterwards. False: the process stopped. */
+static bool write_some(struct sim_node *node, uint64_t *ticket)
 {
     struct sim_disk *disk = &node->disk;
     if (disk->wal == NULL) {
-        while (disk->writing != NULL && disk->writing->ticket <= ticket)
+        while (disk->writing != NULL && disk->writing->ticket <= *ticket)
             list_finish(disk, SIZE_MAX);
-        return ticket;
+        return true;
     }
     enum sluice_status error;
-    wal_flush(disk->wal);
-    ticket = wal_completed(disk->wal, &error);
+    write_batches(disk);
+    *ticket = wal_completed(disk->wal, &error);
     if (error == SLUICE_OK)
-        return ticket;
+        return true;
     /* As the node does: it stops, and says so. */
     if (disk->broken && sim_crash(node))
-        return 0;
+        return false;
     sim_fail("node %u's log can't go on: %s", node->id, sluice_status_text(error));
 }
 
@@ -126,8 +146,8 @@ static void written(struct sim_event *event)
         if (sim_node_hold(node, event))
             return;
         bool ends = node->crash_point == SIM_CRASH_IN_WRITE && sim_crash(node);
-        uint64_t ticket = ends ? 0 : write_all(node, event->size);
-        if (ticket == 0) {
+        uint64_t ticket = event->size;
+        if (ends || !write_some(node, &ticket)) {
             free(event);
             return;
         }
@@ -311,12 +331,16 @@ void sim_disk_open(struct sim_node *node)
         check_damage(node);
     if (sim_fault(sim.faults.lie) && sim_may_lie(node))
         lie(node);
-    const struct wal_options options = {
-        .device = sim_device(disk), .damaged = disk->lied ? found : NULL, .lost = node->rebuild};
+    const struct wal_options options = {.device = sim_device(disk),
+                                        .slice_bytes = SLICE_BYTES,
+                                        .damaged = disk->lied ? found : NULL,
+                                        .lost = node->rebuild};
     char error[256] = "";
     disk->tickets = 0;
     if (wal_open(&options, replay, node, &disk->wal, error, sizeof(error)) != SLUICE_OK)
         sim_fail("node %u cannot open its log: %s", node->id, error);
+    if (slices(disk))
+        wal_use_format(disk->wal, release_formats_latest()->log);
     sim_disk_opened(node);
     if (node->rebuild) {
         node->life = node->incarnation;
@@ -334,7 +358,7 @@ void sim_disk_crash(struct sim_node *node)
     /* What was handed over may be on the disk, in part, or not at all; nothing more gets there. */
     if (disk->busy && random_below(&sim.random, 3) != 0) {
         disk->tear = random_below(&sim.random, 3) != 0;
-        wal_flush(disk->wal);
+        write_batches(disk);
     }
     disk->dead = true;
     wal_close(disk->wal);
