@@ -28,6 +28,7 @@ void feed__accept(struct step *step, uint16_t node, bool with_entries)
     message->closed_index = self->closed_index;
     message->read = self->read_sequence;
     message->lost = follower->lost;
+    message->granted = self->receipts;
     message->peer_instance = follower->instance != 0 ? follower->instance : 1;
     /* It takes no more than a window; what it had to leave would be waited for until it is sent again. */
     uint64_t end = follower->next + self->options.window;

@@ -147,7 +147,7 @@ void follower__accept(struct step *step, const struct paxos_message *message)
         self->closed_ballot = message->ballot;
     }
     look_for_memory(step, message);
-    if (!stored || (self->options.memory_only && !counted_already(step, message, match)))
+    if (!stored || (self->options.memory_only ? !counted_already(step, message, match) : message->granted))
         accepted(step, true);
     /* It was removed, and as it told so itself, it holds no lease any more. Whoever lacks some of what it tells can't
      * know: it may have been added there. */

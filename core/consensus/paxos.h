@@ -91,7 +91,7 @@ struct paxos_message_entry {
 
 struct paxos_message {
     uint8_t type;
-    bool granted; /* PREVOTE_REPLY */
+    bool granted; /* PREVOTE_REPLY. ACCEPT: acknowledge the entries on receipt too; an older release does not */
     bool learner; /* ACCEPTED: the sender has lost its memory and must not be counted */
     bool lost;    /* ACCEPT: the receiver has lost what it had acknowledged, as the leader saw */
     uint16_t from;
@@ -180,7 +180,6 @@ enum paxos_effect_type {
     PAXOS_EFFECT_PERSIST_PROMISE, /* `ballot` is promised: on disk */
     PAXOS_EFFECT_SEND,            /* `message` to `node`; its entries' values are log[message.first …] */
     PAXOS_EFFECT_STABLE,          /* the log is chosen, and durable as the pool promises, up to `first`: apply it */
-    PAXOS_EFFECT_RECEIVED,        /* leader: a quorum has it in memory up to `first` */
     PAXOS_EFFECT_LEADING,   /* this replica leads under `ballot` and its opening no-op is stable: reads may begin */
     PAXOS_EFFECT_FOLLOWING, /* it no longer leads (answer what is in flight with OUTCOME_UNKNOWN), or the leader changed
                                to `node` (0: unknown) */
@@ -362,6 +361,7 @@ struct paxos {
     uint64_t read_heard;               /* follower: the newest under `ballot` */
     uint16_t granted; /* who may place entries here by the direct path: the owner of `promised`, or 0 nobody */
     bool stands;      /* as soon as that has been fenced */
+    bool receipts;    /* leader, set by the caller: followers acknowledge entries on receipt, for paxos_received */
 };
 
 /* `slots` holds options->window zeroed items and outlives self; they are not touched before they are used, so that an
@@ -422,6 +422,8 @@ uint64_t paxos_learners(const struct paxos *self);
 /* Does this replica lead and hold a lease of a quorum at `now_ns`, so that its applied state answers linearizable
  * reads? */
 bool paxos_lease_valid(const struct paxos *self, uint64_t now_ns);
+/* Leader: the index up to which a quorum has its log in memory; never below the stable index. */
+uint64_t paxos_received(const struct paxos *self);
 /* Times of proposals must be above this. */
 uint64_t paxos_time_floor(const struct paxos *self);
 /* Leader: closes time as far as min(`time`, ceiling held by a quorum) allows and returns it; closed_index tells up to

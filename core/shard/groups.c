@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/shard/delivered.h"
 #include "core/shard/host__.h"
 #include "core/shard/quota.h"
 
@@ -310,6 +311,7 @@ static enum sluice_status open_consensus(struct replica *self, const struct host
 
 void group__destroy(struct replica *self)
 {
+    delivered__drop(self);
     struct host *host = self->host;
     for (struct replica **at = &host->busy; self->busy && *at != NULL; at = &(*at)->busy_next)
         if (*at == self) {

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
+#include "core/shard/delivered.h"
 #include "core/shard/host__.h"
 #include "core/shard/quota.h"
 #include "core/shard/unfinished.h"
@@ -441,6 +442,8 @@ void host_flush(struct host *self)
             replica__propose(replica);
         if (replica->stepped)
             replica__propose_members(replica);
+        if (replica->delivered != NULL)
+            delivered__pump(replica);
     }
     for (struct replica *replica = self->busy; replica != NULL; replica = replica->busy_next) {
         if (replica->waiting != NULL)
@@ -467,7 +470,7 @@ void host_flush(struct host *self)
                         replica->dirty || replica->ticket_count > 0 || replica->sendings != NULL ||
                         replica->repairs != NULL || replica->gifts != NULL || replica->late != NULL ||
                         replica->install.asker != 0 || replica->install.owed != 0 || patch__waiting(replica) ||
-                        retain__next_ns(replica) != UINT64_MAX;
+                        replica->delivered != NULL || retain__next_ns(replica) != UINT64_MAX;
         if (replica->busy)
             at = &replica->busy_next;
         else

@@ -44,6 +44,7 @@ struct host__waiting {
     bool leaves;                    /* it can't be read here: another one is to lead and answer it */
     bool asks;                      /* for a round, where there is no lease */
     uint64_t round;                 /* of asking a quorum, in this leadership; 0: none */
+    uint64_t barrier;               /* it waits until this revision is stable: see delivered.h */
     struct wire_header header;
     size_t body_size;
     uint8_t body[] __attribute__((aligned(8)));
@@ -128,6 +129,7 @@ struct replica {
     struct host__queued *queued;
     uint32_t queued_count, queued_capacity;
     struct host__patches *patches; /* patches, from their arrival to their answer; NULL: none yet */
+    struct delivered *delivered;   /* see delivered.h; NULL: no write in flight asks for an early response */
     struct host__waiting *waiting, **waiting_tail;
     struct host__reader *readers;
     struct host__reader *feeds;      /* the readers that are live feeds */

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/shard/delivered.h"
 #include "core/shard/host__.h"
 #include "core/shard/read_cut.h"
 #include "protocol/stored_type.h"
@@ -564,7 +565,7 @@ void read__forget_rounds(struct replica *self)
     self->rounds_done = 0;
     for (struct host__waiting *waiting = self->waiting; waiting != NULL; waiting = waiting->next) {
         waiting->asks = waiting->asks || waiting->round != 0;
-        waiting->round = 0;
+        waiting->round = waiting->barrier = 0;
     }
 }
 
@@ -659,6 +660,15 @@ static void waiting_free(struct replica *self, struct host__waiting *waiting)
     free(waiting);
 }
 
+/* What must be stable before this read, because it was acknowledged early. */
+static uint64_t barrier_of(struct replica *self, const struct wire_header *header, const struct wire_query *query)
+{
+    if (self->delivered == NULL || !needs_lead(self, header, query) ||
+        ((header->flags & WIRE_FLAG_STABLE) != 0 && has_heard(self, header)))
+        return 0;
+    return delivered__barrier(self, header, query);
+}
+
 void read__serve(struct replica *self, void *link, const struct wire_header *header, const uint8_t *body)
 {
     const struct wire_query *query = NULL;
@@ -676,12 +686,16 @@ void read__serve(struct replica *self, void *link, const struct wire_header *hea
         return;
     }
     enum sluice_status gate = read_gate(self, header, query, 0);
-    if (gate == SLUICE_OK)
+    uint64_t barrier = barrier_of(self, header, query);
+    if (gate == SLUICE_OK && barrier <= self->paxos.stable) {
         serve_read_now(self, link, header, query, 0, NULL);
-    else if (gate == SLUICE_AGAIN)
-        (void)wait_for_it(self, link, header, body);
-    else
+    } else if (gate == SLUICE_OK || gate == SLUICE_AGAIN) {
+        struct host__waiting *waiting = wait_for_it(self, link, header, body);
+        if (waiting != NULL)
+            waiting->barrier = barrier;
+    } else {
         serve__elsewhere(self, link, header->request_id);
+    }
 }
 
 static void look_again(struct replica *self, uint64_t now)
@@ -698,6 +712,8 @@ static void look_again(struct replica *self, uint64_t now)
         enum sluice_status gate = repair__pending(self, waiting->repair) || !versions_fetch_done(waiting->fetch)
                                       ? SLUICE_AGAIN
                                       : read_gate(self, &waiting->header, query, waiting->round);
+        if (gate == SLUICE_OK && waiting->barrier > self->paxos.stable)
+            gate = SLUICE_AGAIN;
         if (waiting->leaves)
             gate = self->paxos.role != PAXOS_LEADER ? SLUICE_NOT_LEADER
                    : now < self->leave_ns           ? SLUICE_AGAIN
@@ -728,8 +744,9 @@ static void look_again(struct replica *self, uint64_t now)
             serve__text(self->host, waiting->link, &waiting->header, gate, sluice_status_text(gate));
         else if (gate == SLUICE_AGAIN)
             serve__text(self->host, waiting->link, &waiting->header, SLUICE_DEADLINE,
-                        waiting->fetch != NULL
-                            ? "the value could not be read from the disk before the deadline"
+                        waiting->fetch != NULL ? "the value could not be read from the disk before the deadline"
+                        : waiting->barrier > self->paxos.stable
+                            ? "a write with ack=delivered did not reach a quorum's disks before the read's deadline"
                             : "the shard could not close that time, or reach its quorum, before the deadline");
         else
             serve__elsewhere(self, waiting->link, waiting->header.request_id);

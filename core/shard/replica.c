@@ -330,8 +330,6 @@ static void carry_out(struct replica *self, const struct paxos_effect *effect, s
     case PAXOS_EFFECT_STABLE:
         effect_stable(self, effect->first);
         break;
-    case PAXOS_EFFECT_RECEIVED:
-        break;
     case PAXOS_EFFECT_LEADING:
         self->leading = true;
         lateness__leads(self);

@@ -6,6 +6,7 @@
 #include "core/base/crc.h"
 #include "core/base/shared.h"
 #include "core/base/text.h"
+#include "core/shard/delivered.h"
 #include "core/shard/host__.h"
 #include "core/shard/idempotency.h"
 #include "core/shard/machine_runs.h"
@@ -481,6 +482,8 @@ static void serve_write(struct replica *self, void *link, const struct wire_head
         serve__text(host, link, header, SLUICE_MEMORY, "the node is out of memory; nothing was applied");
         return;
     }
+    if ((who.flags & WIRE_FLAG_DELIVERED) != 0)
+        delivered__want(self);
     host->figures.writes++;
 }
 

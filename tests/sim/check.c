@@ -5,6 +5,7 @@
 
 #include "core/base/crc.h"
 #include "tests/check/check.h"
+#include "tests/sim/delivered.h"
 #include "tests/sim/sim.h"
 
 static void check_entry(struct sim_node *node, uint32_t group, struct versions *versions, const struct entry *entry)
@@ -59,6 +60,7 @@ static void check_closed(struct sim_node *node, const struct replica *replica)
 
 void sim_check_node(struct sim_node *node)
 {
+    sim_delivered_look(node, false);
     sim.looking = true;
     for (uint32_t group = 0; group <= sim.group_count; group++) {
         struct replica *replica = host__replica(node->host, group);

@@ -6,6 +6,7 @@
 #include <zstd.h>
 
 #include "core/base/crc.h"
+#include "tests/sim/delivered.h"
 #include "tests/sim/sim.h"
 
 #define ATTEMPT_NS  (150 * NS_PER_MS)
@@ -187,6 +188,7 @@ static void attempt(struct sim_client *client)
         .request_id = ++client->attempt,
         .time = client->hlc,
         .shard = client->now->group,
+        .flags = sim_delivered_asks(client->now) ? WIRE_FLAG_DELIVERED : 0,
         .timeout_ms = 1000,
         .body_crc = writes ? crc32c(body, size) : 0,
     };
@@ -294,6 +296,7 @@ void sim_client_reply(uint32_t id, const uint8_t *data, size_t size)
     switch (header.status) {
     case SLUICE_OK:
         take_record(now, &header, body);
+        now->provisional = (header.flags & WIRE_FLAG_DELIVERED) != 0;
         break;
     case SLUICE_NOT_FOUND:
         now->failed = now->kind <= SIM_DELETE;

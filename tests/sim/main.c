@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "tests/sim/delivered.h"
 #include "tests/sim/sim.h"
 
 #define COUNT(number) ((unsigned long long)(number))
@@ -76,6 +77,7 @@ int main(int argc, char **argv)
     signal(SIGSEGV, aborted);
     for (; done < seeds && (minutes <= 0 || seconds() - begin < 60 * minutes); done++) {
         sim_run_seed(seed + done, steps);
+        sim_delivered_settle();
         sim_check_history();
         sim_check_end();
         sim_check_users();

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/cluster/participant__.h"
+#include "tests/sim/delivered.h"
 #include "tests/sim/sim.h"
 
 uint64_t sim_link_delay(void)
@@ -242,7 +243,7 @@ void sim_send_client(void *arg, void *link, const struct slice *parts, unsigned 
                      uint32_t offset, uint32_t size)
 {
     struct slice all[8];
-    (void)arg;
+    sim_delivered_sent(arg, parts, count);
     ASSERT(count < 8);
     memcpy(all, parts, count * sizeof(*parts));
     if (payload != NULL)

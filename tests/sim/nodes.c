@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "tests/sim/clocks.h"
+#include "tests/sim/delivered.h"
 #include "tests/sim/sim.h"
 
 static uint64_t env_client_pending(void *arg, void *link)
@@ -362,6 +363,7 @@ void sim_node_crash(struct sim_node *node)
         const struct replica *replica = host__replica(node->host, group);
         node->unsound[group] = replica == NULL || !sim_whole(&replica->paxos);
     }
+    sim_delivered_look(node, true);
     sim_disk_crash(node);
     for (size_t i = 0; i < node->held.count; i++) {
         free(node->held.items[i]->data);

@@ -92,7 +92,7 @@ static struct sim_sight *sight_begin(uint32_t keys)
     for (size_t i = 0; i < sim.history_count; i++) {
         const struct sim_operation *write = &sim.history[i];
         if (write->kind <= SIM_DELETE && write->ended != 0 && !write->failed && (keys >> write->key & 1) &&
-            write->time > sight->since)
+            !write->provisional && write->time > sight->since)
             sight->since = write->time;
     }
     return sight;

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "tests/sim/clocks.h"
+#include "tests/sim/delivered.h"
 #include "tests/sim/expiry.h"
 #include "tests/sim/quotas.h"
 #include "tests/sim/sim.h"
@@ -103,6 +104,7 @@ static void draw(void)
     sim.relays = random_below(&sim.random, 4) != 0;
     sim.faults.overtake = maybe(500000);
     sim_clocks_draw();
+    sim_delivered_draw();
     for (uint32_t id = 1; id <= sim.node_count; id++) {
         struct sim_node *node = &sim.nodes[id];
         node->id = id;
@@ -388,6 +390,7 @@ void sim_clear(void)
     sim_world_free();
     sim_map_free();
     sim_model_free();
+    sim_delivered_free();
     sim_past_free();
     free(sim.sights);
     bool verbose = sim.verbose;

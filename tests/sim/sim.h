@@ -191,7 +191,8 @@ struct sim_operation {
     bool failed;          /* certainly not applied; a condition failed at `version`, where that is known */
     bool seen;            /* version says what was there */
     bool deleted;
-    bool repeated; /* under the same idempotency key */
+    bool provisional; /* acknowledged before it was on disk: see delivered.c */
+    bool repeated;    /* under the same idempotency key */
 };
 
 struct sim_client {
@@ -207,16 +208,18 @@ struct sim_client {
 
 /* What a run did, to be said in one line. */
 #define SIM_TOTALS(x)                                                                                                  \
-    x(operations, "operations") x(expired, "objects expired") x(purged, "purges") x(                                   \
-        acknowledged, "acknowledged writes") x(reads, "reads") x(unknown, "unknown outcomes") x(batches, "batches")    \
-        x(cuts, "cuts") x(cuts_again, "keys of cuts read again") x(ranged, "versions of ranges")                       \
-            x(restores, "backups brought back") x(sights, "reads by object time") x(fixed, "fixed ones") x(            \
-                late, "late versions") x(events, "events watched") x(resumed, "watches resumed")                       \
+    x(operations, "operations") x(delivered, "early responses") x(delivered_lost, "of them lost") x(                   \
+        expired, "objects expired") x(purged, "purges") x(acknowledged, "acknowledged writes") x(reads, "reads")       \
+        x(unknown, "unknown outcomes") x(batches, "batches") x(cuts, "cuts") x(cuts_again, "keys of cuts read again")  \
+            x(ranged, "versions of ranges") x(restores, "backups brought back") x(sights, "reads by object time") x(   \
+                fixed, "fixed ones") x(late, "late versions") x(events, "events watched") x(resumed,                   \
+                                                                                            "watches resumed")         \
                 x(repeated, "writes repeated by key") x(coded, "patches applied by users' code") x(                    \
                     effects, "effects of lambdas") x(effects_again, "effects tried again") x(cursors, "cursors moved") \
                     x(outboxes, "outboxes taken over") x(conflicts, "conflicts over state") x(elections, "elections")  \
                         x(transfers, "transfers") x(placements, "placements") x(maps, "maps") x(                       \
-                            wiped, "nodes made empty") x(relabelled, "nodes relabelled") x(computing, "compute nodes") \
+                            wiped, "nodes made empty") x(relabelled,                                                   \
+                                                         "nodes relabelled") x(computing, "compute nodes")             \
                             x(replaced, "replaced disks") x(rolled_back, "rolled-back disks") x(                       \
                                 member_changes,                                                                        \
                                 "changes of members") x(snapshots, "snapshots")                                        \

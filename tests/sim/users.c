@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/delivered.h"
 #include "tests/sim/quotas.h"
 #include "tests/sim/sim.h"
 
@@ -71,6 +72,7 @@ static void end(struct sim_user *user, bool answered)
     for (int i = 0; i < 2 && all[i] != NULL; i++) {
         all[i]->ended = answered ? sim.now : 0;
         all[i]->failed = user->now->failed;
+        all[i]->provisional = user->now->provisional;
         sim_note(all[i]);
     }
     free(user->now);
@@ -136,6 +138,7 @@ static void done(void *arg, const struct sluice_answer *answer)
         take_object(now, &answer->objects[0]);
         if (user->pair != NULL)
             take_object(user->pair, &answer->objects[1]);
+        now->provisional = writes && !sim.memory_only && !answer->durable;
         now->seen = true;
         break;
     case SLUICE_NOT_FOUND:
@@ -213,6 +216,7 @@ static void send_write(struct sim_user *user)
         .operation_count = user->pair == NULL ? 1 : 2,
         .idempotency_key = user->idempotency[0] == '\0' ? NULL : user->idempotency,
         .idempotency_key_size = strlen(user->idempotency),
+        .ack_delivered = sim_delivered_asks(user->now),
     };
     sluice_write(user->client, &write, done, user);
 }

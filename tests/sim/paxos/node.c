@@ -586,8 +586,6 @@ static void carry_out(struct sim_node *node, uint32_t group, const struct paxos_
     case PAXOS_EFFECT_FOLLOWING:
         node->groups[group].read_count = 0;
         break;
-    case PAXOS_EFFECT_RECEIVED:
-        break;
     }
 }
 
