@@ -5,6 +5,8 @@
  * at:FROM:TO (get at a random time between these, nanoseconds since 1970) or list:FROM:TO (a hundred keys with their
  * values at such a time). Prints one JSON object: calls a second, latency percentiles in microseconds, failures.
  *
+ * KIND delivered: puts with ack_delivered.
+ *
  * KIND rested: puts, one at a time; every two seconds of nothing are followed by 51 of them. Prints the median of the
  * first ones and that of the others. */
 #include <stdio.h>
@@ -29,7 +31,7 @@ static struct {
     struct sluice_value *value;
     const char *prefix;
     enum kind kind;
-    bool rested;
+    bool rested, delivered;
     uint64_t from_ns, to_ns; /* AT, LIST */
     uint64_t random;
     uint32_t size, keys, depth, running;
@@ -83,7 +85,8 @@ static void start(struct slot *slot)
                                                    .content_type_size = 24,
                                                    .value = load.value,
                                                    .data_size = load.size};
-        const struct sluice_write request = {.operations = &operation, .operation_count = 1};
+        const struct sluice_write request = {
+            .operations = &operation, .operation_count = 1, .ack_delivered = load.delivered};
         sluice_write(load.client, &request, done, slot);
     } else {
         const struct sluice_get request = {.key = key,
@@ -125,7 +128,8 @@ static bool read_kind(const char *text)
 {
     static const char *const names[] = {"put", "get", "stable", "at:", "list:"};
     load.rested = strcmp(text, "rested") == 0;
-    if (load.rested)
+    load.delivered = strcmp(text, "delivered") == 0;
+    if (load.rested || load.delivered)
         return true; /* of kind put */
     for (int kind = PUT; kind <= LIST; kind++) {
         size_t size = strlen(names[kind]);
@@ -196,9 +200,10 @@ static void loaded(struct slot *slots, double seconds)
 int main(int argc, char **argv)
 {
     if (argc < 7 || !read_kind(argv[1])) {
-        fprintf(stderr,
-                "core_load put|get|stable|at:FROM:TO|list:FROM:TO|rested DEPTH SECONDS VALUE-BYTES[/KEYS] PREFIX "
-                "ADDRESS…\n");
+        fprintf(
+            stderr,
+            "core_load put|delivered|get|stable|at:FROM:TO|list:FROM:TO|rested DEPTH SECONDS VALUE-BYTES[/KEYS] PREFIX "
+            "ADDRESS…\n");
         return 64;
     }
     const struct sluice_options options = {
