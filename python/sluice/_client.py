@@ -23,13 +23,19 @@ from ._remote import API_CLOCK, RemoteSource
 from ._source import portions
 from ._time import Clock, Time
 from ._watch import Watch
-from ._writes import Copy, Delete, Match, Patch, PatchFormat, Put, Write
+from ._writes import Ack, Copy, Delete, Match, Patch, PatchFormat, Put, Write
 
 T = TypeVar("T")
 DEFAULT_URL = "http://127.0.0.1:8080"
 HISTORY_BYTES = 8 << 20  # of values that `history` holds at a time
 COPY_BYTES_A_SECOND = 4 << 20  # the slowest copy of a large object that is waited for
 UPLOAD_SECONDS = 60  # a node loads a lambda before it responds
+
+
+def _ack(ack: Ack | None) -> dict[str, object]:
+    if ack not in (None, "persisted", "delivered"):
+        raise ValueError(f"ack must be persisted or delivered, not {ack!r}")
+    return {} if ack is None else {"ack": ack}
 
 
 class Client:
@@ -68,20 +74,25 @@ class Client:
         facts = self._transport.call(request, _http.read_json)
         if headers.get(_labels.HEADER) and "labels" not in facts:
             raise Error(f"{write.key} was written without its labels; upgrade the gateway")
-        return _objects.from_json({"content_type": headers["Content-Type"] if isinstance(write, Put) else "", "deleted": method == "DELETE", **facts})
+        return _objects.from_json({"content_type": headers["Content-Type"] if isinstance(write, Put) else "", "deleted": method == "DELETE",
+                                   "durable": method != "POST", **facts})
 
     def put(self, key: str, value: Any, content_type: str | None = None, *, event_time: Time | None = None,
             if_match: Match | None = None, if_absent: bool = False, content_encoding: str | None = None,
-            labels: _labels.Labels | None = None, progress: Progress | None = None, idempotency_key: str | None = None) -> Object:
+            labels: _labels.Labels | None = None, progress: Progress | None = None, idempotency_key: str | None = None,
+            ack: Ack | None = None) -> Object:
         """Writes a new version and returns its metadata. See `sluice.encode` for the types of value.
+
+        With `ack="delivered"` it may return before the version is on disk; the result's `durable` is then False.
 
         A path or a binary file over 64 MiB is read and sent in parts, and continues after a broken connection."""
         with _large.opened(value, content_type) as source:
             write = Put(key, b"" if source.large else source.start, source.content_type, event_time=event_time, if_match=if_match, if_absent=if_absent,
                         content_encoding=content_encoding, labels=labels)
             if not source.large:
-                return self._write("PUT", write, idempotency_key, progress)
+                return self._write("PUT", write, idempotency_key, progress, _ack(ack))
             write._request()  # refuses bad arguments before the transfer
+            _ack(ack)
             return self._write("PUT", write, idempotency_key, query=_large.upload(self._transport, key, source, progress))
 
     def copy(self, source: str | Object, key: str, content_type: str | None = None, *, version: int | str | None = None,
@@ -118,9 +129,9 @@ class Client:
         return self._write("PATCH", Patch(key, patch, format, event_time=event_time, if_match=if_match, labels=labels), idempotency_key)
 
     def delete(self, key: str, *, event_time: Time | None = None, if_match: Match | None = None,
-               idempotency_key: str | None = None) -> Object:
+               idempotency_key: str | None = None, ack: Ack | None = None) -> Object:
         """Writes a tombstone. Older versions stay readable."""
-        return self._write("DELETE", Delete(key, event_time=event_time, if_match=if_match), idempotency_key)
+        return self._write("DELETE", Delete(key, event_time=event_time, if_match=if_match), idempotency_key, query=_ack(ack))
 
     def delete_prefix(self, prefix: str, *, dry_run: bool = False, each: Callable[[str], object] | None = None) -> int:
         """Deletes every object whose key starts with `prefix`, and returns their number. `each` gets each key.
@@ -146,13 +157,15 @@ class Client:
         """Sends an event to a trigger pool, at most once."""
         return self._write("POST", Put(key, value, content_type, event_time=event_time, labels=labels), None)
 
-    def batch(self, writes: Iterable[Put | Patch | Delete], *, idempotency_key: str | None = None) -> builtins.list[Object]:
+    def batch(self, writes: Iterable[Put | Patch | Delete], *, idempotency_key: str | None = None,
+              ack: Ack | None = None) -> builtins.list[Object]:
         """Applies all writes or none. Their keys must be in one shard."""
         operations = [write._operation() for write in writes]
         headers = {"Content-Type": _values.JSON, "Idempotency-Key": idempotency_key or uuid.uuid4().hex}
-        request = Request("POST", "/v1/batch", {}, headers, json_module.dumps({"operations": operations}).encode(), writes=True)
-        results = self._transport.call(request, _http.read_json)["results"]
-        return [_objects.from_json({"deleted": operation["op"] == "delete", **facts}) for operation, facts in zip(operations, results, strict=True)]
+        request = Request("POST", "/v1/batch", _ack(ack), headers, json_module.dumps({"operations": operations}).encode(), writes=True)
+        response = self._transport.call(request, _http.read_json)
+        return [_objects.from_json({"deleted": operation["op"] == "delete", "durable": response.get("durable", True), **facts})
+                for operation, facts in zip(operations, response["results"], strict=True)]
 
     # Reads.
 

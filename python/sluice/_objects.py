@@ -47,6 +47,8 @@ class Object(Timestamped):
     etag: str = ""
     content_encoding: str | None = None
     labels: dict[str, str] = dataclasses.field(default_factory=dict)
+    durable: bool | None = dataclasses.field(default=None, compare=False)
+    """From a write: whether it is on disk on a quorum. None from a read."""
 
     @overload
     def decode(self, kind: None = None) -> Any: ...
@@ -71,7 +73,7 @@ def from_json(facts: dict[str, Any]) -> Object:
     etag = f'"{facts["epoch"]}.{version}"' if "epoch" in facts else f'"{version}"'
     return Object(facts["key"], version, time_ns, int(facts.get("object_time_ns", time_ns)), facts.get("size", 0),
                   facts.get("content_type", ""), value, deleted, facts.get("revision", 0), etag, facts.get("content_encoding"),
-                  facts.get("labels", {}))
+                  facts.get("labels", {}), facts.get("durable"))
 
 
 class _AtCut:

@@ -9,6 +9,7 @@ from typing import Any, Literal, TypeAlias
 from . import _labels, _time, _values
 from ._objects import Object
 
+Ack: TypeAlias = Literal["persisted", "delivered"]
 Match: TypeAlias = Object | str | int
 PatchFormat: TypeAlias = Literal["merge", "append", "zstd", "custom"]
 PATCH_TYPES = {"merge": "application/merge-patch+json", "append": "application/vnd.sluice.append",
