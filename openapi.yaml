@@ -2045,7 +2045,7 @@ components:
     Consistency: {name: consistency, in: query, description: "`stable` is a follower read: any replica serves it, and it may be stale.", schema: {enum: [linearizable, stable], default: linearizable}}
     Offset: {name: offset, in: query, description: "Where in the upload the body begins: a multiple of its `chunk_size`, or, without a body, the number of bytes stored.", schema: {type: integer, format: int64, minimum: 0, maximum: 17179869184, default: 0}}
     Cursor: {name: cursor, in: query, description: The cursor from the previous page., schema: {type: string}}
-    Ack: {name: ack, in: query, description: "The minimum durability before the response: `persisted` (on a quorum's disks) or `delivered` (in a quorum's memory). A persistent pool always waits for the disks. A volatile pool never does, and responds with `durable: false`.", schema: {enum: [persisted, delivered]}}
+    Ack: {name: ack, in: query, description: "The minimum durability before the response: `persisted` (on a quorum's disks) or `delivered` (in a quorum's memory). The default is `persisted`. A volatile pool never waits for disks. In a persistent pool, `delivered` responds with `durable: false`: the write is lost if a replica of that quorum crashes before its disk has it and a new leader is elected by replicas without it. Nothing sees the write until it is on disk, and linearizable reads wait for that. Writes whose outcome the leader cannot predict, such as conditional ones, wait for the disks anyway.", schema: {enum: [persisted, delivered]}}
     Timeout: {name: Sluice-Timeout, in: header, description: "The timeout, such as `250ms` or `2s`; at most 60 s. It counts from the start of the request. The default is 5 s from the end of the body.", schema: {type: string, pattern: "^[0-9]+(\\.[0-9]{1,3})?(ms|s|m)$"}, example: 250ms}
     ProcessingTimeout: {name: Sluice-Processing-Timeout, in: header, description: "Like Sluice-Timeout, but it counts from the end of the body, and takes precedence. Every operation accepts it.", schema: {type: string}}
     After: {name: Sluice-After, in: header, description: "Reflect all writes up to this time, such as the Sluice-Time of a response from another gateway.", schema: {$ref: "#/components/schemas/TimeText"}}
@@ -2239,7 +2239,7 @@ components:
       allOf: [{$ref: "#/components/schemas/Facts"}]
       required: [object_time, object_time_ns]
       properties:
-        durable: {description: "Present only if the write is not on disk, as in a volatile pool.", const: false}
+        durable: {description: "Present only if the write is not on a quorum's disks: in a volatile pool, or with `ack=delivered`, whose version and timestamp are provisional.", const: false}
         warning: {$ref: "#/components/schemas/Warning"}
     Dispatched:
       type: object

@@ -102,8 +102,8 @@ static const struct argp_option put_options[] = {
     {"idempotency-key", OPTION_IDEMPOTENCY, "K", 0,
      "A retry with the same K is applied once and gets the first response (default: a generated key)", 0},
     {"ack", OPTION_ACK, "WHEN", 0,
-     "persisted or delivered. Both wait for a quorum's disks, except in a volatile pool, where persisted prints a "
-     "warning",
+     "persisted (default): wait for a quorum's disks; if given for a volatile pool, it prints a warning. delivered: "
+     "wait only for a quorum's memory, so that a crash before the next disk sync can lose the write",
      0},
     {"label", OPTION_LABEL, "NAME=VALUE", 0, "A label to store with the version; may be repeated", 0},
     {"traceparent", OPTION_TRACEPARENT, "CONTEXT", 0, "W3C trace context to store with the version", 0},
@@ -189,7 +189,8 @@ int cli_put(int argc, char **argv)
         .args_doc = "KEY [FILE|-]",
         .doc = "Writes a new version of an object from FILE, or from standard input.\v"
                "A KEY is a path such as farm/cow2716/photo. In a persistent pool, success means that the version is on "
-               "disk on a quorum of replicas. A value can have up to 16 GiB; over 64 MiB it is sent in parts, and the "
+               "disk on a quorum of replicas, unless --ack is delivered. A value can have up to 16 GiB; over 64 MiB it "
+               "is sent in parts, and the "
                "upload continues after a broken connection.\n"
                "Examples:\n"
                "  sluice put farm/cow2716/photo cow.jpg --label cow=2716\n"
