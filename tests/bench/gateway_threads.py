@@ -2,7 +2,7 @@
 """Compares the HTTP throughput of this gateway, with one and more threads, with that of the released gateway.
 
 All gateways use the same node, and take turns in every round, in rotating order. The released programs come from
-SLUICE_RELEASED or from scripts/released. Build both with the same compiler options."""
+SLUICE_RELEASED_OPTIMIZED or from `scripts/released --optimized`."""
 
 import argparse
 import contextlib
@@ -64,9 +64,9 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=6)
     parser.add_argument("--threads", type=int, nargs="+", default=[1, 2])
     options = parser.parse_args()
-    released = pathlib.Path(os.environ.get("SLUICE_RELEASED", BUILD / "released/build"))
+    released = pathlib.Path(os.environ.get("SLUICE_RELEASED_OPTIMIZED", BUILD / "released-optimized/build"))
     if not (released / "sluice-gateway").exists():
-        sys.exit(f"the released commit is not built in {released}; run scripts/released")
+        sys.exit(f"the released commit is not built in {released}; run scripts/released --optimized")
     with Cluster(nodes=1) as cluster, contextlib.ExitStack() as stack:
         client = cluster.http()
         # A volatile pool keeps the disk out of the measurement.

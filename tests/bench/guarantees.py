@@ -3,7 +3,7 @@
 
     SLUICE_BUILD=build tests/bench/guarantees.py [--rounds N] [--released BUILD]
 
-stages: five relay lambdas on a volatile pool, against the released commit (scripts/released builds it).
+stages: five relay lambdas on a volatile pool, against the released commit (`scripts/released --optimized` builds it).
 state: a counter per key in C, against a lambda that puts one object per event. Both write to persistent pools.
 """
 
@@ -94,7 +94,7 @@ def state(nodes: int, fabric: str, rounds: int) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--released", type=pathlib.Path, default=BUILD / "released/build")
+    parser.add_argument("--released", type=pathlib.Path, default=BUILD / "released-optimized/build")
     options = parser.parse_args()
     for nodes, fabric in LAYOUTS:
         stages(options.released.resolve(), nodes, fabric, 4, options.rounds)

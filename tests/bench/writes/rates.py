@@ -10,6 +10,7 @@ import servers
 from servers import KIB, MIB, PREFIX, Figures
 from table import Line, Options, alternate
 
+PEERS = ("redis", "wait", "nats")
 WARM_S = 0.2
 # With the default budget of 1 GiB, a volatile pool starts to drop history at 512 MiB.
 FILLING_BYTES, STEADY_BYTES = 384 * MIB, 1024 * MIB
@@ -28,9 +29,9 @@ class Workload:
         return {"bytes": self.size, "keys": self.keys, "depth": self.depth, "connections": self.connections}
 
 
-SMALL = Workload("Volatile puts, 1 KiB", KIB, 1000, 256, 4, 1.2)
+SMALL = Workload("Volatile puts, 1 KiB", KIB, 1000, 256, 16, 1.2)
 FRAMES = Workload("Volatile puts, 1 MiB", MIB, 64, 8, 4, 1.5)
-PERSISTENT = Workload("Persistent puts, 1 KiB", KIB, 1000, 256, 4, 2)
+PERSISTENT = Workload("Persistent puts, 1 KiB", KIB, 1000, 256, 16, 2)
 
 
 def peers(stack: contextlib.ExitStack, options: Options, persistent: bool) -> dict[str, servers.Server]:

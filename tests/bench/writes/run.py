@@ -6,18 +6,22 @@ A result in bold misses its target. Notes follow the table.
 
 import argparse
 import dataclasses
+import functools
 import json
 import os
 import pathlib
 import signal
 import sys
 
+import costs
 import rates
+import tail
+from rates import PEERS
 from servers import ROOT
 from table import HEADER, Line, Options, Row
 
-ROWS: dict[str, Row] = {**rates.ROWS}
-PEERS = ("redis", "wait", "nats")
+ROWS: dict[str, Row] = {**rates.ROWS, **tail.ROWS, **costs.ROWS}
+ROWS |= {"keys": costs.new_keys, "random-keys": functools.partial(costs.new_keys, scatter=True)}
 
 
 def names(parser: argparse.ArgumentParser, text: str, known: list[str]) -> list[str]:
@@ -30,12 +34,13 @@ def names(parser: argparse.ArgumentParser, text: str, known: list[str]) -> list[
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
-    parser.add_argument("--rows", default=",".join(ROWS), help="the rows to measure")
+    parser.add_argument("--rows", default=",".join(name for name in ROWS if name != "random-keys"), help="the rows to measure; there is also random-keys")
     parser.add_argument("--skip", default="", help="the rows to leave out")
     parser.add_argument("--peers", default=",".join(PEERS), help="of the rate rows; wait is Redis with WAIT 1")
     parser.add_argument("--rounds", type=int, default=5, help="in each, Sluice and its peers take one turn")
     parser.add_argument("--seconds", type=float, default=1.5, help="of a turn; twice as long for persistent puts")
-    parser.add_argument("--keys", type=int, default=10_000_000, help="for the row keys, which needs 4 KiB of disk for each")
+    parser.add_argument("--keys", type=int, default=10_000_000, help="of the row keys")
+    parser.add_argument("--key-value-bytes", type=int, default=1024, help="the size of their values")
     parser.add_argument("--build", type=pathlib.Path, default=os.environ.get("SLUICE_BUILD", ROOT / "build"), help="the programs to measure")
     parser.add_argument("--disk", type=pathlib.Path, default=ROOT / "build", help="a directory on the disk to measure")
     parser.add_argument("--json", type=pathlib.Path, help="write every round's figures to this file")
@@ -44,7 +49,7 @@ def main() -> int:
         parser.error("--rounds, --seconds and --keys must be above 0")
     skipped = names(parser, given.skip, list(ROWS))
     rows = [name for name in names(parser, given.rows, list(ROWS)) if name not in skipped]
-    options = Options(given.build.resolve(), given.disk.resolve(), given.rounds, given.seconds, given.keys, names(parser, given.peers, list(PEERS)))
+    options = Options(given.build.resolve(), given.disk.resolve(), given.rounds, given.seconds, names(parser, given.peers, list(PEERS)), given.keys, given.key_value_bytes)
     if not (options.build / "tests/bench/write_load").exists():
         parser.error(f"{options.build}/tests/bench/write_load is missing: run `make all tests`")
     lines: list[tuple[str, Line]] = []

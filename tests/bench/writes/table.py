@@ -20,8 +20,9 @@ class Options:
     disk: pathlib.Path  # servers keep their data below this directory
     rounds: int
     seconds: float  # of one turn
-    keys: int
-    peers: Sequence[str]
+    peers: Sequence[str] = ()
+    keys: int = 0
+    key_value_bytes: int = 0
 
 
 @dataclasses.dataclass
