@@ -700,9 +700,7 @@ static void write_start(struct write_job *self, const struct sluice_write *reque
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the write; nothing was applied");
         return;
     }
-    struct wire_operation_view view;
-    size_t offset = 0;
-    (void)wire_operation_next(command, &offset, &view);
+    const struct wire_operation_view view = wire_operation_first(command);
     job__ask(&self->job, &self->ask, WIRE_WRITE, written);
     self->ask.target = self->shard != 0 ? ASK_SHARD : ASK_KEY;
     self->ask.shard = self->shard;

@@ -72,13 +72,12 @@ const struct map_pool *map_pool_find(const struct map *self, const char *prefix,
     while (low < high) {
         size_t middle = low + (high - low) / 2;
         const char *name = self->pools[middle].prefix;
-        size_t length = strlen(name);
-        int order = memcmp(name, prefix, length < size ? length : size);
-        if (order == 0 && length == size)
+        size_t same = 0;
+        while (same < size && name[same] != '\0' && name[same] == prefix[same])
+            same++;
+        if (same == size && name[same] == '\0')
             return &self->pools[middle];
-        if (order == 0)
-            order = length < size ? -1 : 1;
-        if (order < 0)
+        if (same < size && (uint8_t)name[same] <= (uint8_t)prefix[same])
             low = middle + 1;
         else
             high = middle;

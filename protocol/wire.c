@@ -149,6 +149,11 @@ static int keys_differ(const struct wire_command *command)
     return 1;
 }
 
+size_t wire_operations_offset(const struct wire_command *command)
+{
+    return wire_command_head_size(command);
+}
+
 enum sluice_status wire_command_read(const void *data, size_t size, const struct wire_command **out, const char **why)
 {
     const struct wire_command *command = data;
@@ -166,7 +171,8 @@ enum sluice_status wire_command_read(const void *data, size_t size, const struct
         return refuse(SLUICE_INVALID, "the command is not as long as it says", why);
     if (command->operation_count == 0 || command->operation_count > WIRE_OPERATIONS_MAX)
         return refuse(SLUICE_INVALID, "a command has 1 to 1,024 operations", why);
-    const char *run_error = wire_run_error(command);
+    bool plain = command->version == 1 && command->kind == WIRE_COMMAND_WRITE;
+    const char *run_error = plain ? NULL : wire_run_error(command);
     if (run_error != NULL)
         return refuse(SLUICE_INVALID, run_error, why);
     size_t offset = wire_command_head_size(command);
@@ -220,22 +226,6 @@ void wire_traced_put(uint8_t *at, const char *type, size_t type_size, const stru
         return;
     memcpy(at + type_size, trace, sizeof(*trace));
     at[type_size] = 0; /* whatever the caller has as its version */
-}
-
-int wire_operation_next(const struct wire_command *command, size_t *offset, struct wire_operation_view *out)
-{
-    if (*offset == 0)
-        *offset = wire_command_head_size(command);
-    if (*offset >= command->size)
-        return 0;
-    const uint8_t *at = (const uint8_t *)command + *offset;
-    const struct wire_operation *operation = (const struct wire_operation *)(const void *)at;
-    out->operation = operation;
-    out->key = (const char *)(operation + 1);
-    out->content_type = out->key + operation->key_size;
-    out->value = at + wire_operation_value_offset(operation->key_size, operation->content_type_size);
-    *offset += operation->size;
-    return 1;
 }
 
 enum sluice_status wire_query_read(const void *data, size_t size, const struct wire_query **out, const char **why)

@@ -428,8 +428,7 @@ struct wire_operation_view {
     const char *content_type;
     const void *value;
 };
-/* Walks the operations of a checked command: start with *offset = 0; false at the end. */
-int wire_operation_next(const struct wire_command *command, size_t *offset, struct wire_operation_view *out);
+size_t wire_operations_offset(const struct wire_command *command); /* where the first one begins */
 
 /* A command of that kind, on the heap; free it. NULL: no memory. */
 struct wire_command *wire_retain_command(const struct wire_retain *retain, const struct wire_retain_rule *rules,
@@ -485,6 +484,33 @@ static inline size_t wire_operation_bytes(size_t key_size, size_t type_size, siz
 static inline size_t wire_record_bytes(size_t key_size, size_t type_size, size_t value_size)
 {
     return wire_pad(sizeof(struct wire_record) + key_size + type_size + value_size);
+}
+
+/* Walks the operations of a checked command: start with *offset = 0; false at the end. */
+static inline int wire_operation_next(const struct wire_command *command, size_t *offset,
+                                      struct wire_operation_view *out)
+{
+    if (*offset == 0)
+        *offset = command->version == 1 ? sizeof(*command) : wire_operations_offset(command);
+    if (*offset >= command->size)
+        return 0;
+    const uint8_t *at = (const uint8_t *)command + *offset;
+    const struct wire_operation *operation = (const struct wire_operation *)(const void *)at;
+    out->operation = operation;
+    out->key = (const char *)(operation + 1);
+    out->content_type = out->key + operation->key_size;
+    out->value = at + wire_operation_value_offset(operation->key_size, operation->content_type_size);
+    *offset += operation->size;
+    return 1;
+}
+
+/* A checked command has at least one. */
+static inline struct wire_operation_view wire_operation_first(const struct wire_command *command)
+{
+    struct wire_operation_view view = {0};
+    size_t offset = 0;
+    (void)wire_operation_next(command, &offset, &view);
+    return view;
 }
 
 #endif

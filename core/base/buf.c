@@ -165,25 +165,6 @@ struct buf *buf_dup(const void *data, uint32_t size)
     return self;
 }
 
-struct buf *buf_ref(struct buf *self)
-{
-    /* Whoever takes a reference holds one already, so nothing needs to be ordered here. */
-    unsigned before = atomic_fetch_add_explicit(&self->refs, 1, memory_order_relaxed);
-    ASSERT(before > 0 && before < UINT32_MAX);
-    return self;
-}
-
-void buf_unref(struct buf *self)
-{
-    if (self == NULL)
-        return;
-    /* Release what this owner did with the bytes; acquire what all others did before the memory goes. */
-    unsigned before = atomic_fetch_sub_explicit(&self->refs, 1, memory_order_acq_rel);
-    ASSERT(before > 0);
-    if (before == 1)
-        self->free(self);
-}
-
 #define BYTES_CAPACITY_MIN 64
 
 enum sluice_status bytes_reserve(struct bytes *self, size_t extra)

@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "api/sluice_status.h"
+#include "core/base/panic.h"
 
 struct buf {
     atomic_uint refs;
@@ -22,8 +23,24 @@ struct buf *buf_create(uint32_t size);
 /* The same, filled from `data`. */
 struct buf *buf_dup(const void *data, uint32_t size);
 /* Takes a further reference / gives one back. Any thread. NULL is ignored by unref. */
-struct buf *buf_ref(struct buf *self);
-void buf_unref(struct buf *self);
+static inline struct buf *buf_ref(struct buf *self)
+{
+    /* Whoever takes a reference holds one already, so nothing needs to be ordered here. */
+    unsigned before = atomic_fetch_add_explicit(&self->refs, 1, memory_order_relaxed);
+    ASSERT(before > 0 && before < UINT32_MAX);
+    return self;
+}
+
+static inline void buf_unref(struct buf *self)
+{
+    if (self == NULL)
+        return;
+    /* Release what this owner did with the bytes; acquire what all others did before the memory goes. */
+    unsigned before = atomic_fetch_sub_explicit(&self->refs, 1, memory_order_acq_rel);
+    ASSERT(before > 0);
+    if (before == 1)
+        self->free(self);
+}
 
 /* A growable byte string of one owner. Zero-initialise it; bytes_free when done. */
 struct bytes {

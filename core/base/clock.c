@@ -23,19 +23,6 @@ uint64_t clock_realtime_ns(void)
     return clock_read(CLOCK_REALTIME);
 }
 
-uint64_t hlc_now(struct hlc *clock, uint64_t wall_ns)
-{
-    ASSERT(clock->last < UINT64_MAX);
-    clock->last = wall_ns > clock->last ? wall_ns : clock->last + 1;
-    return clock->last;
-}
-
-void hlc_merge(struct hlc *clock, uint64_t seen)
-{
-    if (seen > clock->last)
-        clock->last = seen;
-}
-
 #define DAY_S        UINT64_C(86400)
 #define DAYS_TO_1970 719468u /* from 1 March of year 0 */
 

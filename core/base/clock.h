@@ -6,6 +6,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "core/base/panic.h"
+
 #define NS_PER_US UINT64_C(1000)
 #define NS_PER_MS UINT64_C(1000000)
 #define NS_PER_S  UINT64_C(1000000000)
@@ -22,9 +24,18 @@ struct hlc {
 };
 
 /* A time for a new event: max(wall, last + 1). */
-uint64_t hlc_now(struct hlc *clock, uint64_t wall_ns);
+static inline uint64_t hlc_now(struct hlc *clock, uint64_t wall_ns)
+{
+    ASSERT(clock->last < UINT64_MAX);
+    clock->last = wall_ns > clock->last ? wall_ns : clock->last + 1;
+    return clock->last;
+}
 /* Merges a time seen from outside. */
-void hlc_merge(struct hlc *clock, uint64_t seen);
+static inline void hlc_merge(struct hlc *clock, uint64_t seen)
+{
+    if (seen > clock->last)
+        clock->last = seen;
+}
 
 /* A peer's time may lead ours by this much at most; a client's is refused beyond it. */
 #define HLC_AHEAD_MAX_NS (500 * NS_PER_MS)

@@ -22,7 +22,9 @@ uint32_t crc32c_extend(uint32_t crc, const void *data, size_t len)
 
 uint32_t crc32c(const void *data, size_t len)
 {
-    return crc32c_extend(0, data, len);
+    if (len == 0 || len > CHUNK_BYTES_MAX)
+        return crc32c_extend(0, data, len);
+    return ~crc32_iscsi((unsigned char *)(uintptr_t)data, (int)len, ~0u);
 }
 
 /* Polynomials over GF(2) modulo Castagnoli's, with x^0 in the highest bit. */

@@ -18,11 +18,6 @@ static void measure(struct drain *self, uint64_t now_ns)
     self->bytes = 0;
 }
 
-void drain_begin(struct drain *self, uint64_t now_ns)
-{
-    *self = (struct drain){.since_ns = now_ns};
-}
-
 void drain_done(struct drain *self, uint64_t now_ns, uint64_t bytes)
 {
     self->bytes += bytes;

@@ -13,7 +13,10 @@ struct drain {
 };
 
 /* The queue was empty, and is not any more. What was measured before speaks of another time. */
-void drain_begin(struct drain *self, uint64_t now_ns);
+static inline void drain_begin(struct drain *self, uint64_t now_ns)
+{
+    *self = (struct drain){.since_ns = now_ns};
+}
 void drain_done(struct drain *self, uint64_t now_ns, uint64_t bytes);
 /* May the queue be `bytes` long? Up to `least` it may always; beyond, what gets done within a second. True as long as
  * the rate is not known, which takes a fifth of a second of work. */

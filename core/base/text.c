@@ -44,7 +44,7 @@ static const char *segment_error(const char *segment, size_t len)
 {
     if (len == 0)
         return "a key has no empty segment: two slashes may not follow each other";
-    if (len <= 2 && memcmp(segment, "..", len) == 0)
+    if (len <= 2 && segment[0] == '.' && segment[len - 1] == '.')
         return "a key has no segment \".\" or \"..\"";
     return NULL;
 }
@@ -64,9 +64,10 @@ const char *text_key_error(const char *key, size_t len)
     for (size_t at = 0, size; at < len; at += size) {
         uint32_t point = (uint8_t)key[at];
         size = 1;
-        if (point > '/' && point < 0x7f)
+        if (__builtin_expect(point > '/' && point < 0x7f, 1))
             continue;
-        size = utf8_decode(key + at, len - at, &point);
+        if (point >= 0x80)
+            size = utf8_decode(key + at, len - at, &point);
         if (size == 0)
             return "a key is valid UTF-8";
         if (point < 0x20 || (point >= 0x7f && point <= 0x9f))

@@ -115,12 +115,14 @@ enum sluice_status participant_map_apply(struct participant *self, const struct 
 bool participant_owns(const struct participant *self, uint32_t shard, const char *key, size_t size)
 {
     const struct map *map = participant_map(self);
-    const struct map_shard *entry = map == NULL ? NULL : map_shard_find(map, shard);
-    /* With an affinity the client alone evaluates the regex; the pool is checked here all the same. */
-    const struct map_pool *pool = entry == NULL ? NULL : map_pool_of(map, key, size);
-    if (pool == NULL || pool != &map->pools[entry->pool])
+    const struct map_pool *pool = map == NULL ? NULL : map_pool_of(map, key, size);
+    if (pool == NULL || pool->shard_count == 0)
         return false;
-    return pool->affinity != NULL || map_shard_of(pool, key, size) == shard;
+    if (pool->affinity == NULL)
+        return pool->shard_count == 1 ? pool->shards[0] == shard : map_shard_of(pool, key, size) == shard;
+    /* With an affinity the client alone evaluates the regex; the pool is checked here all the same. */
+    const struct map_shard *entry = map_shard_find(map, shard);
+    return entry != NULL && pool == &map->pools[entry->pool];
 }
 
 /* ---- A round ---- */

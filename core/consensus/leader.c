@@ -102,7 +102,7 @@ void leader__commit(struct step *step)
     /* Everything above the old stable index was proposed again under this ballot, so counting replicas is enough; but a
      * members entry among it changes who counts for what follows. */
     for (;;) {
-        uint64_t reached[PAXOS_NODES_MAX] = {0};
+        uint64_t reached[PAXOS_NODES_MAX]; /* only the voters' are read */
         for (uint64_t rest = self->members.voters; rest != 0; rest &= rest - 1) {
             uint16_t node = (uint16_t)__builtin_ctzll(rest);
             if (node == self->options.node)

@@ -184,7 +184,7 @@ uint64_t paxos_learners(const struct paxos *self)
 {
     uint64_t learners = self->wanted & ~self->members.voters & ~paxos_mask(self->options.node);
     /* No more than one step's messages have room for. */
-    while (paxos_mask_count(learners | self->leaving | self->members.voters) > PAXOS_AUDIENCE_MAX && learners != 0)
+    while (learners != 0 && paxos_mask_count(learners | self->leaving | self->members.voters) > PAXOS_AUDIENCE_MAX)
         learners &= learners - 1;
     return learners;
 }

@@ -16,6 +16,11 @@ static bool emit(struct fabric_link *link, const struct fabric_event *event)
     return !link->closed;
 }
 
+static bool has_bulk(const struct fabric_link *link)
+{
+    return link->bulk.in_first || link->bulk.out_first;
+}
+
 static bool unread(const struct fabric_link *link)
 {
     if (!link->ring.control || link->state < LINK__UP || link->state == LINK__DOWN)
@@ -42,7 +47,8 @@ bool fabric__link_work(const struct fabric_link *link)
         return true;
     if (link->writable_owed && fabric_pending(link) == 0)
         return true;
-    return unread(link) || credit_came(link) || fabric__bulk_work(link) || link->provider->work(link);
+    return unread(link) || credit_came(link) || (has_bulk(link) && fabric__bulk_work(link)) ||
+           link->provider->work(link);
 }
 
 static void return_credit(struct fabric_link *link)
@@ -166,10 +172,12 @@ void fabric__link_visit(struct fabric_link *link, unsigned budget)
         return;
     if (unread(link) && !deaf(link) && !deliver(link, budget))
         return;
-    fabric__bulk_pull(link);
-    if (!deaf(link) && !deliver_bulk(link, budget))
-        return;
-    fabric__bulk_pump(link);
+    if (has_bulk(link)) {
+        fabric__bulk_pull(link);
+        if (!deaf(link) && !deliver_bulk(link, budget))
+            return;
+        fabric__bulk_pump(link);
+    }
     if (link->state == LINK__UP && link->pending_first)
         fabric__pump(link);
     if (link->completions.count && link->reported_up && !report_completions(link))

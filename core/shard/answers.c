@@ -4,23 +4,14 @@
 
 #include "core/shard/machine__.h"
 
-static void answer_name_client(uint8_t name[17], uint64_t client, uint64_t sequence)
-{
-    name[0] = 'c';
-    memcpy(name + 1, &client, 8);
-    memcpy(name + 9, &sequence, 8);
-}
+#define SESSION_NAME_BYTES 9u
 
-static struct answer *answer_find(const struct machine *self, const uint8_t name[17])
+/* Writes come in runs from one client, so the busiest session is usually the one. */
+static inline struct session *session_find(const struct machine *self, uint64_t client)
 {
-    struct answer *found = NULL;
-    HASH_FIND(hh, self->answers, name, 17, found);
-    return found;
-}
-
-static struct session *session_find(const struct machine *self, uint64_t client)
-{
-    struct session *session = NULL;
+    struct session *session = self->busiest;
+    if (session != NULL && session->client == client)
+        return session;
     HASH_FIND(hh, self->sessions, &client, sizeof(client), session);
     return session;
 }
@@ -54,42 +45,74 @@ struct session *answers__session(struct machine *self, uint64_t client)
     return session;
 }
 
-enum sluice_status answers__link(struct machine *self, struct answer *answer)
+static inline struct session *session_of(struct machine *self, uint64_t client)
 {
-    if (answer->name[0] == 'c') {
-        uint64_t client;
-        memcpy(&client, answer->name + 1, 8);
-        struct session *session = answers__session(self, client);
-        if (session == NULL)
-            return SLUICE_MEMORY;
-        if (session->last != NULL)
-            session->last->next_of_client = answer;
-        else
-            session->first = answer;
-        session->last = answer;
-        session->count++;
-        self->answer_count++;
-    } else {
+    return self->busiest != NULL && self->busiest->client == client ? self->busiest : answers__session(self, client);
+}
+
+static inline enum sluice_status answer_add(struct machine *self, uint8_t kind, const uint64_t id[2],
+                                            const struct answer_fact *fact)
+{
+    struct session *session = kind == ANSWER_OF_CLIENT ? session_of(self, id[0]) : NULL;
+    struct answer *answer =
+        kind == ANSWER_OF_CLIENT && session == NULL ? NULL : answer_table_add(&self->answers, kind, id);
+    if (answer == NULL)
+        return SLUICE_MEMORY;
+    answer->fact = *fact;
+    answer->session = session;
+    if (session == NULL) {
         self->keyed_count++;
+        return SLUICE_OK;
     }
-    answer->older = self->newest;
-    if (self->newest != NULL)
-        self->newest->newer = answer;
-    else
-        self->oldest = answer;
-    self->newest = answer;
-    HASH_ADD(hh, self->answers, name, 17, answer);
+    *(session->last != NULL ? &session->last->next_of_client : &session->first) = answer;
+    session->last = answer;
+    session->highest = id[1] > session->highest ? id[1] : session->highest;
+    session->count++;
+    self->answer_count++;
     return SLUICE_OK;
 }
 
-/* Takes the answer out of everything but its session's list, whose head it is when it belongs to one. */
-static void answer_drop(struct machine *self, struct answer *answer)
+enum sluice_status answers__add(struct machine *self, uint8_t kind, const uint64_t id[2],
+                                const struct answer_fact *fact)
 {
-    if (answer->name[0] == 'c') {
-        uint64_t client;
-        memcpy(&client, answer->name + 1, 8);
-        struct session *session = session_find(self, client);
-        ASSERT(session != NULL && session->first == answer);
+    return answer_add(self, kind, id, fact);
+}
+
+static void answer_name(uint8_t name[ANSWER_NAME_BYTES], uint8_t kind, const uint64_t id[2])
+{
+    name[0] = kind;
+    memcpy(name + 1, id, ANSWER_NAME_BYTES - 1);
+}
+
+static void session_name(uint8_t name[SESSION_NAME_BYTES], uint64_t client)
+{
+    name[0] = 'w';
+    memcpy(name + 1, &client, sizeof(client));
+}
+
+/* `value` NULL: the answer is forgotten. */
+static void note_answer(struct facts *facts, uint8_t kind, const uint64_t id[2], const struct answer_fact *value)
+{
+    uint8_t name[ANSWER_NAME_BYTES];
+    answer_name(name, kind, id);
+    facts__add(facts, name, sizeof(name), value, value != NULL ? sizeof(*value) : 0);
+}
+
+static void note_session(struct facts *facts, uint64_t client, const struct session_fact *value)
+{
+    uint8_t name[SESSION_NAME_BYTES];
+    session_name(name, client);
+    facts__add(facts, name, sizeof(name), value, value != NULL ? sizeof(*value) : 0);
+}
+
+/* An answer that belongs to a session is the first of that session's list. */
+static inline void answer_drop(struct machine *self, struct facts *facts, struct answer *answer)
+{
+    struct session *session = answer->session;
+    if (!self->answers_apart)
+        note_answer(facts, answer->kind, answer->id, NULL);
+    if (session != NULL) {
+        ASSERT(session->first == answer);
         session->first = answer->next_of_client;
         if (session->first == NULL)
             session->last = NULL;
@@ -98,95 +121,60 @@ static void answer_drop(struct machine *self, struct answer *answer)
     } else {
         self->keyed_count--;
     }
-    if (answer->older != NULL)
-        answer->older->newer = answer->newer;
-    else
-        self->oldest = answer->newer;
-    if (answer->newer != NULL)
-        answer->newer->older = answer->older;
-    else
-        self->newest = answer->older;
-    HASH_DEL(self->answers, answer);
-    free(answer);
+    answer_table_remove(&self->answers, answer);
 }
 
-static enum sluice_status answer_keep(struct machine *self, struct facts *facts, const uint8_t name[17],
-                                      const struct machine_outcome *outcome, uint64_t digest)
+static inline enum sluice_status answer_keep(struct machine *self, struct facts *facts, uint8_t kind,
+                                             const uint64_t id[2], const struct machine_outcome *outcome,
+                                             uint64_t digest)
 {
-    struct answer *answer = calloc(1, sizeof(*answer));
-    if (answer == NULL)
-        return SLUICE_MEMORY;
-    memcpy(answer->name, name, 17);
-    answer->status = outcome->status;
-    answer->operation = outcome->operation;
-    answer->version = outcome->version;
-    answer->revision = outcome->revision;
-    answer->time = outcome->time;
-    answer->digest = digest;
-    enum sluice_status status = answers__link(self, answer);
-    if (status != SLUICE_OK) {
-        free(answer);
-        return status;
-    }
-    struct answer_fact *value = &facts->values[facts->value_count++];
-    *value = (struct answer_fact){.status = answer->status,
-                                  .operation = answer->operation,
-                                  .version = answer->version,
-                                  .revision = answer->revision,
-                                  .time = answer->time,
+    struct answer_fact *value = &facts->answers[kind == ANSWER_OF_KEY];
+    *value = (struct answer_fact){.status = outcome->status,
+                                  .operation = outcome->operation,
+                                  .version = outcome->version,
+                                  .revision = outcome->revision,
+                                  .time = outcome->time,
                                   .digest = digest};
-    facts__add(facts, name, 17, value, sizeof(*value));
-    return SLUICE_OK;
-}
-
-static void session_fact_name(uint8_t name[9], uint64_t client)
-{
-    name[0] = 'w';
-    memcpy(name + 1, &client, 8);
+    if (!self->answers_apart)
+        note_answer(facts, kind, id, value);
+    return answer_add(self, kind, id, value);
 }
 
 /* Forgets what the client has confirmed; a bounded number at a time, so that no entry pays for many. */
 enum sluice_status answers__advance(struct machine *self, struct facts *facts, const struct wire_command *command,
                                     uint64_t now)
 {
-    struct session *session = answers__session(self, command->client);
+    struct session *session = session_of(self, command->client);
     if (session == NULL)
         return SLUICE_MEMORY;
     session->time = now;
-    session_unlink(self, session);
-    answers__session_append(self, session);
+    if (session != self->busiest) {
+        session_unlink(self, session);
+        answers__session_append(self, session);
+    }
     if (command->watermark > session->watermark)
         session->watermark = command->watermark;
-    for (int i = 0; i < 12 && session->first != NULL; i++) {
-        struct answer *first = session->first;
-        uint64_t sequence;
-        memcpy(&sequence, first->name + 9, 8);
-        if (sequence >= session->watermark)
-            break;
-        facts__add(facts, first->name, 17, NULL, 0);
-        answer_drop(self, first);
-    }
+    for (int i = 0; i < 12 && session->first != NULL && session->first->id[1] < session->watermark; i++)
+        answer_drop(self, facts, session->first);
+    if (self->answers_apart)
+        return SLUICE_OK;
     facts->session = (struct session_fact){.watermark = session->watermark, .time = now};
-    uint8_t name[9];
-    session_fact_name(name, session->client);
-    facts__add(facts, name, sizeof(name), &facts->session, sizeof(facts->session));
+    note_session(facts, session->client, &facts->session);
     return SLUICE_OK;
 }
 
 /* Forgets what is too old for anybody to ask for. */
 void answers__expire(struct machine *self, struct facts *facts, uint64_t now)
 {
-    for (int i = 0; i < 12 && self->oldest != NULL && self->oldest->time + MACHINE_ANSWER_KEPT_NS < now; i++) {
-        facts__add(facts, self->oldest->name, 17, NULL, 0);
-        answer_drop(self, self->oldest);
-    }
+    for (int i = 0;
+         i < 12 && self->answers.oldest != NULL && self->answers.oldest->fact.time + MACHINE_ANSWER_KEPT_NS < now; i++)
+        answer_drop(self, facts, self->answers.oldest);
     for (int i = 0; i < 4 && self->idlest != NULL && self->idlest->first == NULL &&
                     self->idlest->time + MACHINE_ANSWER_KEPT_NS < now;
          i++) {
         struct session *session = self->idlest;
-        uint8_t name[9];
-        session_fact_name(name, session->client);
-        facts__add(facts, name, 9, NULL, 0);
+        if (!self->answers_apart)
+            note_session(facts, session->client, NULL);
         session_unlink(self, session);
         HASH_DEL(self->sessions, session);
         free(session);
@@ -194,7 +182,41 @@ void answers__expire(struct machine *self, struct facts *facts, uint64_t now)
     }
 }
 
-static void outcome_from_answer(const struct answer *answer, struct machine_outcome *outcome)
+void machine_each_answer(const struct machine *self, void (*each)(void *arg, struct slice name, struct slice value),
+                         void *arg)
+{
+    uint8_t name[ANSWER_NAME_BYTES];
+    if (!self->answers_apart)
+        return;
+    for (const struct answer *answer = self->answers.oldest; answer != NULL; answer = answer->newer) {
+        answer_name(name, answer->kind, answer->id);
+        each(arg, (struct slice){name, ANSWER_NAME_BYTES}, (struct slice){&answer->fact, sizeof(answer->fact)});
+    }
+    for (const struct session *session = self->idlest; session != NULL; session = session->newer) {
+        const struct session_fact fact = {.watermark = session->watermark, .time = session->time};
+        session_name(name, session->client);
+        each(arg, (struct slice){name, SESSION_NAME_BYTES}, (struct slice){&fact, sizeof(fact)});
+    }
+}
+
+static void forget_fact(void *versions, struct slice name, struct slice value)
+{
+    (void)value;
+    versions_forget_fact(versions, name);
+}
+
+void machine_hold_answers(struct machine *self)
+{
+    self->answers_apart = true;
+    machine_each_answer(self, forget_fact, self->versions);
+}
+
+uint64_t machine_answer_bytes(const struct machine *self)
+{
+    return self->answers.count * sizeof(struct answer) + self->session_count * sizeof(struct session);
+}
+
+static void outcome_from_answer(const struct answer_fact *answer, struct machine_outcome *outcome)
 {
     outcome->status = (enum sluice_status)answer->status;
     outcome->operation = answer->operation;
@@ -205,13 +227,7 @@ static void outcome_from_answer(const struct answer *answer, struct machine_outc
     outcome->detail = sluice_status_text(outcome->status);
 }
 
-bool answers__keyed(const struct wire_command *command)
-{
-    static const uint8_t none[16];
-    return memcmp(command->idempotency, none, sizeof(none)) != 0;
-}
-
-void answers__keyed_outcome(const struct answer *answer, const struct wire_command *command,
+void answers__keyed_outcome(const struct answer_fact *answer, const struct wire_command *command,
                             struct machine_outcome *outcome)
 {
     outcome_from_answer(answer, outcome);
@@ -226,15 +242,16 @@ void answers__keyed_outcome(const struct answer *answer, const struct wire_comma
 /* Was this very request answered before? Fills the outcome then. */
 bool answers__replay(const struct machine *self, const struct wire_command *command, struct machine_outcome *outcome)
 {
-    uint8_t name[17];
+    uint64_t id[2] = {command->client, command->sequence};
     if (command->client != 0) {
-        answer_name_client(name, command->client, command->sequence);
-        const struct answer *answer = answer_find(self, name);
+        const struct session *session = session_find(self, command->client);
+        const struct answer *answer = session == NULL || command->sequence > session->highest
+                                          ? NULL
+                                          : answer_table_find(&self->answers, ANSWER_OF_CLIENT, id);
         if (answer != NULL) {
-            outcome_from_answer(answer, outcome);
+            outcome_from_answer(&answer->fact, outcome);
             return true;
         }
-        const struct session *session = session_find(self, command->client);
         if (session != NULL && command->sequence < session->watermark) {
             /* Anybody may send a committed run's effects, and needs to know only that they are done with. */
             outcome->replayed = wire_run_of(command) != NULL;
@@ -246,12 +263,11 @@ bool answers__replay(const struct machine *self, const struct wire_command *comm
     }
     if (!answers__keyed(command))
         return false;
-    name[0] = 'i';
-    memcpy(name + 1, command->idempotency, 16);
-    const struct answer *answer = answer_find(self, name);
+    memcpy(id, command->idempotency, sizeof(id));
+    const struct answer *answer = answer_table_find(&self->answers, ANSWER_OF_KEY, id);
     if (answer == NULL)
         return false;
-    answers__keyed_outcome(answer, command, outcome);
+    answers__keyed_outcome(&answer->fact, command, outcome);
     return true;
 }
 
@@ -269,8 +285,7 @@ bool machine_crowded(const struct machine *self, const struct wire_command *comm
     const struct session *session = session_find(self, command->client);
     if (session == NULL || session->count < MACHINE_ANSWERS_CROWD)
         return false;
-    uint64_t first;
-    memcpy(&first, session->first->name + 9, 8);
+    uint64_t first = session->first->id[1];
     return first >= command->watermark && first >= session->watermark && !machine_answered(self, command);
 }
 
@@ -295,22 +310,20 @@ enum sluice_status answers__keep(struct machine *self, const struct wire_command
     if (outcome->status == SLUICE_STALE_MAP || outcome->status == SLUICE_BUSY || outcome->status == SLUICE_DEADLINE ||
         outcome->status == SLUICE_IDEMPOTENCY_MISMATCH)
         return SLUICE_OK;
-    uint8_t name[17];
+    uint64_t id[2] = {command->client, command->sequence};
     enum sluice_status status = SLUICE_OK;
     if (command->client != 0) {
-        answer_name_client(name, command->client, command->sequence);
         const struct wire_run *run = wire_run_of(command);
         bool commits = run != NULL && (run->flags & WIRE_RUN_COMMITS) != 0;
-        status = answer_keep(self, facts, name, outcome, commits ? ANSWER_COMMITS : 0);
+        status = answer_keep(self, facts, ANSWER_OF_CLIENT, id, outcome, commits ? ANSWER_COMMITS : 0);
     }
     if (outcome->status != SLUICE_OK && is_tentative(command))
         return status;
     if (status == SLUICE_OK && answers__keyed(command) && self->dedup.time != 0) {
         status = idempotency__keep(self, command, outcome);
     } else if (status == SLUICE_OK && answers__keyed(command)) {
-        name[0] = 'i';
-        memcpy(name + 1, command->idempotency, 16);
-        status = answer_keep(self, facts, name, outcome, command->request_digest);
+        memcpy(id, command->idempotency, sizeof(id));
+        status = answer_keep(self, facts, ANSWER_OF_KEY, id, outcome, command->request_digest);
     }
     return status;
 }

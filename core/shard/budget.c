@@ -45,7 +45,8 @@ void budget__account(struct replica *self)
 {
     if (!self->memory_only)
         return;
-    uint64_t bytes = versions_hot_bytes(self->versions);
+    uint64_t bytes =
+        versions_hot_bytes(self->versions) + (self->machine != NULL ? machine_answer_bytes(self->machine) : 0);
     self->host->budget.own.bytes += bytes - self->budget_bytes;
     self->budget_bytes = bytes;
     tell(self->host, false);

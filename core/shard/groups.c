@@ -378,6 +378,8 @@ static enum sluice_status open_versions(struct replica *self, const struct host_
     enum sluice_status status = self->versions == NULL ? versions_create(&options, &self->versions) : SLUICE_OK;
     if (status == SLUICE_OK && group->group != MAP_GROUP)
         status = machine_create(self->versions, &self->machine);
+    if (status == SLUICE_OK && self->machine != NULL && group->memory_only)
+        machine_hold_answers(self->machine);
     return status;
 }
 

@@ -16,11 +16,6 @@ uint64_t host__now(const struct host *self)
     return self->env.monotonic_ns(self->env.arg);
 }
 
-uint64_t host__turn(const struct host *self)
-{
-    return self->turn_ns != 0 ? self->turn_ns : host__now(self);
-}
-
 uint64_t host__turn_wall(struct host *self)
 {
     bool current = self->turn_wall != 0 && self->clock.last <= self->turn_wall + STEADY_TOLERANCE_NS;
@@ -33,43 +28,12 @@ void host_begin(struct host *self)
     clock__begin(self);
 }
 
-struct replica *host__replica(const struct host *self, uint32_t group)
-{
-    return group < self->table_size ? self->table[group] : NULL;
-}
-
-void host__busy(struct replica *replica)
-{
-    if (replica->busy)
-        return;
-    replica->busy = true;
-    replica->busy_next = replica->host->busy;
-    replica->host->busy = replica;
-}
-
 /* Of one group; what gets done within a second is taken beyond it. */
 #define LOAD_BYTES_MIN (1u << 20)
 
 void host__drained(struct replica *self, uint64_t bytes)
 {
     drain_done(&self->drain, host__turn(self->host), bytes);
-}
-
-void host__load_add(struct replica *self, uint64_t bytes)
-{
-    if (self->load_bytes == self->read_bytes)
-        drain_begin(&self->drain, host__turn(self->host));
-    self->load_bytes += bytes;
-    self->host->load_bytes += bytes;
-    self->host->budget.load_bytes += self->memory_only ? bytes : 0;
-}
-
-void host__load_drop(struct replica *self, uint64_t bytes)
-{
-    ASSERT(bytes <= self->load_bytes && self->load_bytes <= self->host->load_bytes);
-    self->load_bytes -= bytes;
-    self->host->load_bytes -= bytes;
-    self->host->budget.load_bytes -= self->memory_only ? bytes : 0;
 }
 
 /* One group can use up half of what there is, so that one that has lost its quorum does not stop the others. A single

@@ -317,9 +317,19 @@ struct host {
     struct entry received[PAXOS_MESSAGE_ENTRIES_MAX];
 };
 
-struct replica *host__replica(const struct host *self, uint32_t group);
+static inline struct replica *host__replica(const struct host *self, uint32_t group)
+{
+    return group < self->table_size ? self->table[group] : NULL;
+}
 /* A round, and what the disk has finished, concern this replica from now on. */
-void host__busy(struct replica *replica);
+static inline void host__busy(struct replica *replica)
+{
+    if (replica->busy)
+        return;
+    replica->busy = true;
+    replica->busy_next = replica->host->busy;
+    replica->host->busy = replica;
+}
 /* A group's next tick is due then, or the host has something else to do. */
 void host__due(struct host *self, uint64_t at_ns);
 /* Beats may have gone out with an answer: the node need not wake up for them. */
@@ -331,12 +341,28 @@ void host__pace(struct host *self, uint64_t began_ns, uint64_t bytes, uint64_t e
 uint64_t host__now(const struct host *self);
 /* The same as of the round's beginning: good for everything but leases, which must not look fresher than they are, and
  * for durations within a round. And the cluster time (clock__read) in the same way. */
-uint64_t host__turn(const struct host *self);
+static inline uint64_t host__turn(const struct host *self)
+{
+    return self->turn_ns != 0 ? self->turn_ns : host__now(self);
+}
 uint64_t host__turn_wall(struct host *self);
 /* Bytes that a group holds in memory on behalf of requests. Whoever holds more says so before; nothing new is taken
  * when the group or the host is over its bound, so that queues never grow without one. */
-void host__load_add(struct replica *self, uint64_t bytes);
-void host__load_drop(struct replica *self, uint64_t bytes);
+static inline void host__load_add(struct replica *self, uint64_t bytes)
+{
+    if (self->load_bytes == self->read_bytes)
+        drain_begin(&self->drain, host__turn(self->host));
+    self->load_bytes += bytes;
+    self->host->load_bytes += bytes;
+    self->host->budget.load_bytes += self->memory_only ? bytes : 0;
+}
+static inline void host__load_drop(struct replica *self, uint64_t bytes)
+{
+    ASSERT(bytes <= self->load_bytes && self->load_bytes <= self->host->load_bytes);
+    self->load_bytes -= bytes;
+    self->host->load_bytes -= bytes;
+    self->host->budget.load_bytes -= self->memory_only ? bytes : 0;
+}
 /* Of what was loaded, so much has become stable. */
 void host__drained(struct replica *self, uint64_t bytes);
 bool host__load_room(const struct replica *self, uint64_t bytes);
@@ -498,7 +524,8 @@ void patch__link_down(struct replica *self, void *link);
 void patch__drop_all(struct replica *self);
 
 /* send.c */
-void send__effect(struct replica *self, const struct paxos_effect *effect, const struct paxos_message *message);
+/* Carries out the PAXOS_EFFECT_SEND at `at`, and perhaps some that follow it. Returns how many. */
+uint32_t send__effects(struct replica *self, const struct paxos_effects *effects, uint32_t at);
 /* Messages whose first value had to be read from the disk. */
 void send__late(struct replica *self);
 void send__drop_late(struct replica *self);

@@ -53,12 +53,12 @@ enum sluice_status idempotency__replay(const struct machine *self, const struct 
     enum sluice_status status = dedup_find(self->versions, command->idempotency, &record);
     if (status != SLUICE_OK)
         return status;
-    const struct answer answer = {.status = record.status,
-                                  .operation = record.operation,
-                                  .version = record.version,
-                                  .revision = record.revision,
-                                  .time = record.time,
-                                  .digest = record.request_digest};
+    const struct answer_fact answer = {.status = record.status,
+                                       .operation = record.operation,
+                                       .version = record.version,
+                                       .revision = record.revision,
+                                       .time = record.time,
+                                       .digest = record.request_digest};
     answers__keyed_outcome(&answer, command, outcome);
     return SLUICE_OK;
 }

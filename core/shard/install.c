@@ -241,6 +241,8 @@ static enum sluice_status take_over(struct replica *self, const struct paxos_sna
         enum sluice_status status = machine_create(self->versions, &fresh);
         if (status != SLUICE_OK)
             return status;
+        if (self->memory_only)
+            machine_hold_answers(fresh);
         machine_discard(self->machine, &host->trash);
         self->machine = fresh;
         retain__count_anew(self);

@@ -68,8 +68,8 @@ static bool condition_holds(const struct wire_operation *operation, const struct
     return false;
 }
 
-struct version machine_version(const struct wire_operation_view *view, const struct entry *entry, uint32_t operation,
-                               uint64_t version)
+inline struct version machine_version(const struct wire_operation_view *view, const struct entry *entry,
+                                      uint32_t operation, uint64_t version)
 {
     const struct wire_operation *asked = view->operation;
     struct version made = {
@@ -102,14 +102,15 @@ static enum sluice_status write_prepare(struct machine *self, const struct entry
     int64_t live_change = 0;
     for (uint32_t number = 0; wire_operation_next(command, &offset, &view); number++) {
         const struct wire_operation *operation = view.operation;
-        if (machine_prefix_closed(self, view.key, operation->key_size)) {
+        if (self->closed_count > 0 && machine_prefix_closed(self, view.key, operation->key_size)) {
             outcome->status = SLUICE_STALE_MAP;
             outcome->detail = "the key belongs to another pool by now; fetch the cluster map";
             return SLUICE_OK;
         }
-        struct version latest = {0};
-        enum sluice_status status =
-            versions_latest(self->versions, (struct slice){view.key, operation->key_size}, false, &latest);
+        struct version latest;
+        const struct slice key = {view.key, operation->key_size};
+        enum sluice_status status = operation->kind == WIRE_PUT ? versions_peek(self->versions, key, &latest)
+                                                                : versions_latest(self->versions, key, false, &latest);
         if (status != SLUICE_OK && status != SLUICE_NOT_FOUND)
             return status;
         if (status == SLUICE_NOT_FOUND)
@@ -119,21 +120,30 @@ static enum sluice_status write_prepare(struct machine *self, const struct entry
                      (operation->kind != WIRE_PATCH || machine__patch_holds(&view, &latest, number, outcome));
         made[count] = machine_version(&view, entry, number,
                                       latest.version == 0 ? machine__first_number(self) : latest.version + 1);
-        made[count].flags |= machine__object_time_flags(self, &latest, entry, operation);
-        made[count].flags |= machine__ahead_flags(self, &latest, &made[count]);
+        if ((operation->flags & WIRE_OBJECT_TIME) != 0 || latest.flags != 0) {
+            made[count].flags |= machine__object_time_flags(self, &latest, entry, operation);
+            made[count].flags |= machine__ahead_flags(self, &latest, &made[count]);
+        }
+        if (holds && command->operation_count == 1 && operation->kind != WIRE_PATCH) {
+            outcome->made = made;
+            outcome->created =
+                operation->kind == WIRE_PUT && (latest.version == 0 || (latest.flags & VERSION_TOMBSTONE) != 0);
+        }
         status = holds && (operation->flags & WIRE_PURGE)
                      ? machine__purge_key(self, &latest, &made[count], facts, outcome)
                      : SLUICE_OK;
         if (holds) {
             machine__superseded(self, &latest);
-            live_change += machine__live_change(self, &latest, &made[count++]);
+            live_change += self->live == NULL ? 0 : machine__live_change(self, &latest, &made[count]);
+            count++;
         }
-        version_release(&latest);
+        buf_unref(latest.owner);
         if (status != SLUICE_OK || outcome->status != SLUICE_OK)
             return status;
     }
     *made_count = count;
-    machine__live_add(self, live_change);
+    if (live_change != 0)
+        machine__live_add(self, live_change);
     return SLUICE_OK;
 }
 
@@ -235,7 +245,8 @@ static enum sluice_status apply_write(struct machine *self, const struct entry *
         return SLUICE_OK;
     if (answers__replay(self, command, outcome))
         return SLUICE_OK;
-    enum sluice_status replayed = idempotency__replay(self, command, outcome);
+    enum sluice_status replayed =
+        answers__keyed(command) ? idempotency__replay(self, command, outcome) : SLUICE_NOT_FOUND;
     if (replayed != SLUICE_NOT_FOUND)
         return replayed;
     if (command->kind == WIRE_COMMAND_DEDUP)
@@ -256,7 +267,7 @@ static enum sluice_status apply_write(struct machine *self, const struct entry *
             return status;
     }
     if (command->kind == WIRE_COMMAND_WRITE) {
-        *made = calloc(command->operation_count, sizeof(**made));
+        *made = command->operation_count == 1 ? &self->made : calloc(command->operation_count, sizeof(**made));
         if (*made == NULL)
             return SLUICE_MEMORY;
         enum sluice_status status = write_prepare(self, entry, command, *made, made_count, facts, outcome);
@@ -304,10 +315,13 @@ enum sluice_status machine_apply(struct machine *self, const struct entry *entry
 {
     *outcome = (struct machine_outcome){
         .status = SLUICE_OK, .revision = entry->index, .time = entry->time, .detail = "success"};
-    struct facts facts = {.count = 0};
+    struct facts facts; /* too large to clear for every entry */
+    facts.count = 0;
+    facts.text = (struct bytes){0};
+    facts.runs = (struct runs_facts){0};
     struct version *made = NULL;
     uint32_t made_count = 0;
-    enum sluice_status status = idempotency__advance(self, entry, &facts);
+    enum sluice_status status = self->dedup.time == 0 ? SLUICE_OK : idempotency__advance(self, entry, &facts);
     if (status != SLUICE_OK)
         return status;
     uint64_t superseded = self->superseded;
@@ -350,7 +364,9 @@ enum sluice_status machine_apply(struct machine *self, const struct entry *entry
         runs__facts_free(&facts.runs);
     if (status == SLUICE_OK && self->retention_changed)
         machine__retain(self);
-    bytes_free(&facts.text);
-    free(made);
+    if (facts.text.data != NULL)
+        bytes_free(&facts.text);
+    if (made != &self->made)
+        free(made);
     return status;
 }

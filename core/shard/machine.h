@@ -25,6 +25,13 @@ void machine_destroy(struct machine *self);
 /* The same through the trash. */
 void machine_discard(struct machine *self, struct trash *trash);
 
+/* For a shard without a store: from now on the machine alone holds its answers and sessions, which saves each write
+ * three changes of facts. A snapshot must then add those that machine_each_answer lists to the versions' facts. */
+void machine_hold_answers(struct machine *self);
+void machine_each_answer(const struct machine *self, void (*each)(void *arg, struct slice name, struct slice value),
+                         void *arg);
+uint64_t machine_answer_bytes(const struct machine *self);
+
 /* What came of one entry. With AGAIN nothing did: another write came between a patch and the version that the leader
  * had settled it on, which is the leader's business and nobody's answer. */
 struct machine_outcome {
@@ -36,6 +43,9 @@ struct machine_outcome {
     uint64_t revision;  /* where it was applied first */
     uint64_t time;
     const char *detail; /* static */
+    /* The version that a single put or delete made just now, valid until the next entry is applied; else NULL. */
+    const struct version *made;
+    bool created; /* with `made`: the key had no object before */
 };
 /* Applies the entry (index = versions_applied + 1). A failure return means that this replica can't go on (memory, disk,
  * corruption); what the entry's author did wrong is in `outcome`. */

@@ -5,27 +5,12 @@
 #include <string.h>
 
 #include "core/base/panic.h"
+#include "core/shard/answer_table.h"
 #include "core/shard/idempotency.h"
 #include "core/shard/machine.h"
 #include "core/shard/machine_runs.h"
 
 #include <uthash.h>
-
-/* An answer that may be asked for again: by (client, sequence) or by Idempotency-Key. */
-struct answer {
-    uint8_t name[17]; /* 'c' client sequence, or 'i' digest: the fact's name and the hash key */
-    uint32_t status;
-    uint32_t operation;
-    uint64_t version;
-    uint64_t revision;
-    uint64_t time;
-    uint64_t digest;               /* of the request, or in an answer to a client: 0 or ANSWER_COMMITS */
-    struct answer *older, *newer;  /* all answers, in log order */
-    struct answer *next_of_client; /* a client's answers, in log order */
-    UT_hash_handle hh;
-};
-
-#define ANSWER_COMMITS 1u /* the command had WIRE_RUN_COMMITS */
 
 /* What is known of a client: its answers that it has not confirmed, and up to where it has. A request below the
  * watermark was answered before: it is a late double, and must not be applied again now that its answer is forgotten.
@@ -33,7 +18,8 @@ struct answer {
 struct session {
     uint64_t client;
     uint64_t watermark;
-    uint64_t time; /* of its latest entry */
+    uint64_t time;    /* of its latest entry */
+    uint64_t highest; /* none of its answers has a higher sequence number */
     struct answer *first, *last;
     uint32_t count;                /* of them */
     struct session *older, *newer; /* all sessions, by time */
@@ -104,11 +90,12 @@ struct machine {
     uint64_t superseded;     /* bytes */
     struct samples_fact samples;
     struct machine_live *live; /* NULL: nobody has asked for the size of the objects */
-    struct answer *answers;
+    struct answer_table answers;
     struct session *sessions;
+    bool answers_apart;  /* answers and sessions are not among the versions' facts: see machine_each_answer */
+    struct version made; /* by the last entry, if it made one version */
     struct cursor *cursors;
     struct runs runs;
-    struct answer *oldest, *newest;
     struct session *idlest, *busiest;
     uint32_t keyed_count, answer_count, session_count;
     char **closed;
@@ -118,25 +105,13 @@ struct machine {
     uint64_t began;            /* see machine_began */
 };
 
-/* The frozen value of an answer's fact. */
-struct answer_fact {
-    uint32_t status;
-    uint32_t operation;
-    uint64_t version;
-    uint64_t revision;
-    uint64_t time;
-    uint64_t digest;
-};
-_Static_assert(sizeof(struct answer_fact) == 40, "frozen layout");
-
 /* Facts that one entry changes, gathered before they go to the store with it. */
 #define FACTS_MAX 40
 struct facts {
     struct versions_fact items[FACTS_MAX];
     uint32_t count;
     uint8_t names[FACTS_MAX][24];
-    struct answer_fact values[4];
-    uint32_t value_count;
+    struct answer_fact answers[2]; /* to the client, and for the idempotency key */
     struct session_fact session;
     struct machine_restored restored;
     uint64_t revision;
@@ -157,13 +132,19 @@ static inline void facts__add(struct facts *facts, const void *name, size_t name
 /* answers.c */
 struct session *answers__session(struct machine *self, uint64_t client); /* made if need be; NULL: no memory */
 void answers__session_append(struct machine *self, struct session *session);
-enum sluice_status answers__link(struct machine *self, struct answer *answer);
+enum sluice_status answers__add(struct machine *self, uint8_t kind, const uint64_t id[2],
+                                const struct answer_fact *fact);
 /* Was this very request answered before? Fills the outcome then. */
 bool answers__replay(const struct machine *self, const struct wire_command *command, struct machine_outcome *outcome);
 /* Does the command carry an idempotency key? */
-bool answers__keyed(const struct wire_command *command);
+static inline bool answers__keyed(const struct wire_command *command)
+{
+    uint64_t id[2];
+    memcpy(id, command->idempotency, sizeof(id));
+    return (id[0] | id[1]) != 0;
+}
 /* The response to a command whose idempotency key got `answer` before. */
-void answers__keyed_outcome(const struct answer *answer, const struct wire_command *command,
+void answers__keyed_outcome(const struct answer_fact *answer, const struct wire_command *command,
                             struct machine_outcome *outcome);
 bool answers__full(const struct machine *self, const struct wire_command *command);
 enum sluice_status answers__keep(struct machine *self, const struct wire_command *command, struct facts *facts,

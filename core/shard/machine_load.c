@@ -5,10 +5,16 @@
 #include "core/shard/machine__.h"
 #include "core/versions/floors.h"
 
+struct loaded_answer {
+    uint8_t kind;
+    uint64_t id[2];
+    struct answer_fact fact;
+};
+
 /* Answers come back from the store in the order of their names; log order is restored by revision. */
 struct loading {
     struct machine *self;
-    struct answer **answers;
+    struct loaded_answer *answers;
     size_t count, capacity;
     enum sluice_status status;
 };
@@ -21,7 +27,7 @@ static void load_answer(struct loading *loading, const uint8_t *name, struct sli
     }
     if (loading->count == loading->capacity) {
         size_t capacity = loading->capacity == 0 ? 1024 : loading->capacity * 2;
-        struct answer **grown = realloc(loading->answers, capacity * sizeof(*grown));
+        struct loaded_answer *grown = realloc(loading->answers, capacity * sizeof(*grown));
         if (grown == NULL) {
             loading->status = SLUICE_MEMORY;
             return;
@@ -29,21 +35,10 @@ static void load_answer(struct loading *loading, const uint8_t *name, struct sli
         loading->answers = grown;
         loading->capacity = capacity;
     }
-    struct answer_fact fact;
-    memcpy(&fact, value.data, sizeof(fact));
-    struct answer *answer = calloc(1, sizeof(*answer));
-    if (answer == NULL) {
-        loading->status = SLUICE_MEMORY;
-        return;
-    }
-    memcpy(answer->name, name, 17);
-    answer->status = fact.status;
-    answer->operation = fact.operation;
-    answer->version = fact.version;
-    answer->revision = fact.revision;
-    answer->time = fact.time;
-    answer->digest = fact.digest;
-    loading->answers[loading->count++] = answer;
+    struct loaded_answer *answer = &loading->answers[loading->count++];
+    answer->kind = name[0];
+    memcpy(answer->id, name + 1, sizeof(answer->id));
+    memcpy(&answer->fact, value.data, sizeof(answer->fact));
 }
 
 static void load_session(struct loading *loading, const uint8_t *name, struct slice value)
@@ -83,7 +78,7 @@ static void load_fact(void *arg, struct slice name, struct slice value)
         machine__purge_load(loading->self, name, value, &loading->status) ||
         runs__load(&loading->self->runs, name, value, &loading->status))
         return;
-    if ((bytes[0] == 'c' || bytes[0] == 'i') && name.size == 17) {
+    if ((bytes[0] == ANSWER_OF_CLIENT || bytes[0] == ANSWER_OF_KEY) && name.size == ANSWER_NAME_BYTES) {
         load_answer(loading, bytes, value);
     } else if (bytes[0] == 'w' && name.size == 9) {
         load_session(loading, bytes, value);
@@ -108,8 +103,10 @@ static void load_fact(void *arg, struct slice name, struct slice value)
 
 static int answer_order(const void *a, const void *b)
 {
-    const struct answer *left = *(struct answer *const *)a, *right = *(struct answer *const *)b;
-    return left->revision < right->revision ? -1 : left->revision > right->revision;
+    const struct loaded_answer *left = a, *right = b;
+    if (left->fact.revision != right->fact.revision)
+        return left->fact.revision < right->fact.revision ? -1 : 1;
+    return left->kind - right->kind; /* as one entry adds them */
 }
 
 static int session_order(struct session *a, struct session *b)
@@ -145,12 +142,8 @@ enum sluice_status machine_create(struct versions *versions, struct machine **ou
         status = runs__loaded(&self->runs);
     if (loading.count > 0)
         qsort(loading.answers, loading.count, sizeof(*loading.answers), answer_order);
-    for (size_t i = 0; i < loading.count; i++) {
-        if (status == SLUICE_OK)
-            status = answers__link(self, loading.answers[i]);
-        else
-            free(loading.answers[i]);
-    }
+    for (size_t i = 0; i < loading.count && status == SLUICE_OK; i++)
+        status = answers__add(self, loading.answers[i].kind, loading.answers[i].id, &loading.answers[i].fact);
     free(loading.answers);
     order_sessions(self);
     if (status == SLUICE_OK)
@@ -168,14 +161,8 @@ enum sluice_status machine_create(struct versions *versions, struct machine **ou
 static bool release(void *arg, int64_t *steps)
 {
     struct machine *self = *(struct machine **)arg;
-    struct answer *answer, *next_answer;
-    HASH_ITER(hh, self->answers, answer, next_answer)
-    {
-        if (--*steps < 0)
-            return false;
-        HASH_DEL(self->answers, answer);
-        free(answer);
-    }
+    if (!answer_table_release(&self->answers, steps))
+        return false;
     struct session *session, *next_session;
     HASH_ITER(hh, self->sessions, session, next_session)
     {

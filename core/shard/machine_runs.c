@@ -289,9 +289,7 @@ static bool has_target(const struct runs_feed *feed, uint64_t shard)
 static enum sluice_status fence(struct runs *self, const struct wire_command *command, struct runs_facts *facts)
 {
     const struct wire_run *run = wire_run_of(command);
-    struct wire_operation_view view;
-    size_t offset = 0;
-    (void)wire_operation_next(command, &offset, &view);
+    const struct wire_operation_view view = wire_operation_first(command);
     struct runs_feed *feed = feed_get(self, run->feed);
     if (feed == NULL)
         return SLUICE_MEMORY;
@@ -434,10 +432,8 @@ static enum sluice_status list_commits(const struct machine *self, uint64_t clie
     HASH_FIND(hh, self->sessions, &client, sizeof(client), session);
     for (const struct answer *answer = session == NULL ? NULL : session->first; answer != NULL && status == SLUICE_OK;
          answer = answer->next_of_client) {
-        uint64_t sequence;
-        memcpy(&sequence, answer->name + 9, sizeof(sequence));
-        const struct wire_commit commit = {.event = run_sequence_event(sequence)};
-        if (answer->digest == ANSWER_COMMITS && run_event_revision(commit.event) > settled)
+        const struct wire_commit commit = {.event = run_sequence_event(answer->id[1])};
+        if (answer->fact.digest == ANSWER_COMMITS && run_event_revision(commit.event) > settled)
             status = bytes_append(out, &commit, sizeof(commit));
     }
     return status;
@@ -447,9 +443,7 @@ enum sluice_status machine_fenced(const struct machine *self, const struct wire_
 {
     const struct wire_run *run = wire_run_of(command);
     const struct runs_feed *feed = feed_find(&self->runs, run->feed);
-    struct wire_operation_view view;
-    size_t offset = 0;
-    (void)wire_operation_next(command, &offset, &view);
+    const struct wire_operation_view view = wire_operation_first(command);
     struct wire_fenced head = {.cursor = machine_cursor(self, view.key, view.operation->key_size),
                                .covered = feed->fact->covered,
                                .target_count = feed->target_count};

@@ -80,6 +80,8 @@ bool patch__concerns(const struct replica *self, const struct wire_command *comm
     size_t offset = 0;
     if (command->kind != WIRE_COMMAND_WRITE)
         return false;
+    if (self->patches == NULL && command->operation_count == 1)
+        return wire_operation_first(command).operation->kind == WIRE_PATCH;
     while (wire_operation_next(command, &offset, &view)) {
         if (view.operation->kind == WIRE_PATCH)
             return true;

@@ -36,11 +36,13 @@ static uint32_t body_size(const struct entry *entry)
     return entry->body == NULL ? 0 : entry->body->size;
 }
 
-static void place(struct replica *self, uint64_t index, struct entry *entry)
+static inline void place(struct replica *self, uint64_t index, struct entry *entry)
 {
     struct entry *held = slot(self, index);
-    host__load_drop(self, body_size(held));
-    buf_unref(held->body);
+    if (held->body != NULL) {
+        host__load_drop(self, held->body->size);
+        buf_unref(held->body);
+    }
     *held = *entry;
     host__load_add(self, body_size(held));
     entry->body = NULL;
@@ -257,7 +259,8 @@ static void effect_stable(struct replica *self, uint64_t stable)
         drained += body_size(&done);
         answer_pending(self, &done, &outcome, reply);
         buf_unref(done.body);
-        free(reply);
+        if (reply != NULL)
+            free(reply);
     }
     if (drained > 0)
         host__drained(self, drained);
@@ -308,9 +311,10 @@ static void effect_following(struct replica *self)
     }
 }
 
-static void carry_out(struct replica *self, const struct paxos_effect *effect, struct entry *entries,
-                      const struct paxos_effects *effects)
+/* Returns how many effects it has carried out, from `at` on. */
+static uint32_t carry_out(struct replica *self, const struct paxos_effects *effects, uint32_t at, struct entry *entries)
 {
+    const struct paxos_effect *effect = &effects->items[at];
     switch (effect->type) {
     case PAXOS_EFFECT_STORE:
         effect_store(self, effect, entries);
@@ -325,8 +329,7 @@ static void carry_out(struct replica *self, const struct paxos_effect *effect, s
         persist_promise(self, effect->ballot, effect->sequence);
         break;
     case PAXOS_EFFECT_SEND:
-        send__effect(self, effect, &effects->messages[effect->message]);
-        break;
+        return send__effects(self, effects, at);
     case PAXOS_EFFECT_STABLE:
         effect_stable(self, effect->first);
         break;
@@ -358,6 +361,7 @@ static void carry_out(struct replica *self, const struct paxos_effect *effect, s
         effect_caught_up(self);
         break;
     }
+    return 1;
 }
 
 void replica__step(struct replica *self, struct paxos_event *event, struct entry *entries,
@@ -388,8 +392,8 @@ void replica__step(struct replica *self, struct paxos_event *event, struct entry
     for (uint32_t i = 0; who != NULL && i < event->proposal_count; i++)
         *pending_slot(self, first + i) = who[i];
     /* Effects may be long-lived while callbacks never step the group again: replies and feeds only queue. */
-    for (uint32_t i = 0; i < host->effects.count; i++)
-        carry_out(self, &host->effects.items[i], entries, &host->effects);
+    for (uint32_t i = 0; i < host->effects.count;)
+        i += carry_out(self, &host->effects, i, entries);
     if (fence != 0)
         direct__fence(self, fence);
     if (self->paxos.role == PAXOS_LEADER && self->paxos.wanted != 0) {

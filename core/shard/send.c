@@ -57,14 +57,42 @@ static void late_put(struct replica *self, const struct paxos_effect *effect, co
     host__busy(self);
 }
 
+/* `parts` holds `gathered` entries from its third slice on. */
+static void transmit(struct replica *self, const struct paxos_effect *effect, const struct paxos_message *message,
+                     struct slice *parts, unsigned count, uint32_t gathered, struct buf *payload)
+{
+    uint16_t node = effect->node;
+    struct peer_header header = {.kind = PEER_PAXOS, .group = self->group};
+    struct peer_paxos body;
+    peer_paxos_write(message, &body);
+    body.entry_count = gathered;
+    parts[1] = (struct slice){&body, sizeof(body)};
+    /* A message that lost its first value says nothing. */
+    bool direct = effect->direct && gathered > 0 && paxos_places(&self->paxos, node, message->first) &&
+                  direct__send(self, node, message->ballot, message->first + gathered - 1, &header, parts, count);
+    if (!direct && (gathered > 0 || message->entry_count == 0)) {
+        if (message->type == PAXOS_ACCEPT)
+            relay__send(self, effect, &header, parts, count, payload);
+        else
+            peers__send_stream(self->host, node, 0, &header, parts, count, payload);
+    }
+}
+
+static unsigned add_body(struct slice *parts, unsigned count, const struct buf *body)
+{
+    static const uint8_t padding[8];
+    size_t rest = wire_pad(body->size) - body->size;
+    parts[count++] = (struct slice){body->data, body->size};
+    if (rest != 0)
+        parts[count++] = (struct slice){padding, rest};
+    return count;
+}
+
 /* Sends one consensus message with its values. What lies at or below the stable index comes from the store. */
-void send__effect(struct replica *self, const struct paxos_effect *effect, const struct paxos_message *message)
+static void send_one(struct replica *self, const struct paxos_effect *effect, const struct paxos_message *message)
 {
     uint16_t node = effect->node;
     bool direct = effect->direct;
-    static const uint8_t padding[8];
-    struct peer_header header = {.kind = PEER_PAXOS, .group = self->group};
-    struct peer_paxos body;
     struct slice parts[3 + 3 * PAXOS_MESSAGE_ENTRIES_MAX];
     struct entry_header headers[PAXOS_MESSAGE_ENTRIES_MAX];
     struct entry entries[PAXOS_MESSAGE_ENTRIES_MAX];
@@ -75,7 +103,6 @@ void send__effect(struct replica *self, const struct paxos_effect *effect, const
     bool chosen = message->entry_count > 0 && message->first <= self->paxos.stable;
     if (chosen)
         began = host__now(self->host);
-    peer_paxos_write(message, &body);
     for (; gathered < message->entry_count && payload == NULL; gathered++) {
         struct entry *entry = &entries[gathered];
         if (chosen)
@@ -112,29 +139,54 @@ void send__effect(struct replica *self, const struct paxos_effect *effect, const
         if (!direct && apart(self, size, gathered, message, chosen)) {
             payload = entry->body; /* the last of its page, then; the padding behind it means nothing */
         } else if (entry->body != NULL) {
-            parts[count++] = (struct slice){entry->body->data, entry->body->size};
-            size_t rest = wire_pad(entry->body->size) - entry->body->size;
-            if (rest != 0)
-                parts[count++] = (struct slice){padding, rest};
+            count = add_body(parts, count, entry->body);
         }
     }
-    body.entry_count = gathered;
-    parts[1] = (struct slice){&body, sizeof(body)};
-    /* A message that lost its first value says nothing. */
-    direct = direct && gathered > 0 && paxos_places(&self->paxos, node, message->first) &&
-             direct__send(self, node, message->ballot, message->first + gathered - 1, &header, parts, count);
-    if (!direct && (gathered > 0 || message->entry_count == 0)) {
-        if (message->type == PAXOS_ACCEPT)
-            relay__send(self, effect, &header, parts, count, payload);
-        else
-            peers__send_stream(self->host, node, 0, &header, parts, count, payload);
-    }
+    transmit(self, effect, message, parts, count, gathered, payload);
     if (chosen || gathered < message->entry_count)
         paxos_fed(&self->paxos, node, message->first, gathered, bytes);
     if (chosen)
         host__pace(self->host, began, bytes, gathered);
     for (uint32_t i = 0; i < gathered; i++)
         buf_unref(entries[i].body);
+}
+
+static bool same_entries(const struct paxos_message *a, const struct paxos_message *b)
+{
+    return b->type == PAXOS_ACCEPT && a->first == b->first && a->entry_count == b->entry_count &&
+           a->ballot == b->ballot;
+}
+
+/* New small entries go to every follower alike, so their headers are written once, and their bodies are borrowed from
+ * the window. */
+uint32_t send__effects(struct replica *self, const struct paxos_effects *effects, uint32_t at)
+{
+    const struct paxos_effect *effect = &effects->items[at];
+    const struct paxos_message *message = &effects->messages[effect->message];
+    struct slice parts[3 + 3 * PAXOS_MESSAGE_ENTRIES_MAX];
+    struct entry_header headers[PAXOS_MESSAGE_ENTRIES_MAX];
+    uint32_t gathered = 0, sent = 0;
+    unsigned count = 2;
+    bool fresh = message->type == PAXOS_ACCEPT && message->first > self->paxos.stable;
+    for (; fresh && gathered < message->entry_count; gathered++) {
+        uint64_t index = message->first + gathered;
+        const struct entry *entry = &self->log[index & (self->host->options.window - 1)];
+        if (entry->index != index || entry->ballot != message->ballot || entry->body == NULL ||
+            entry->body->size >= self->host->options.large_bytes)
+            break;
+        entry_header_write(entry, &headers[gathered]);
+        parts[count++] = (struct slice){&headers[gathered], sizeof(headers[gathered])};
+        count = add_body(parts, count, entry->body);
+    }
+    if (gathered == 0 || gathered < message->entry_count) {
+        send_one(self, effect, message);
+        return 1;
+    }
+    do
+        transmit(self, &effect[sent], &effects->messages[effect[sent].message], parts, count, gathered, NULL);
+    while (at + ++sent < effects->count && effect[sent].type == PAXOS_EFFECT_SEND &&
+           same_entries(message, &effects->messages[effect[sent].message]));
+    return sent;
 }
 
 /* Is it still this replica's word? */
@@ -156,7 +208,7 @@ void send__late(struct replica *self)
             continue;
         }
         if (holds(&self->paxos, &list->message))
-            send__effect(self, &list->effect, &list->message);
+            send_one(self, &list->effect, &list->message);
         late_free(list);
     }
 }

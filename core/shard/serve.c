@@ -25,8 +25,8 @@ void serve__send(struct host *self, void *link, const struct wire_header *header
     self->env.send_client(self->env.arg, link, all, count + 1, payload, offset, size);
 }
 
-struct wire_header serve__header(struct host *self, uint64_t request_id, uint32_t shard, enum sluice_status status,
-                                 uint32_t flags, size_t body_size)
+inline struct wire_header serve__header(struct host *self, uint64_t request_id, uint32_t shard,
+                                        enum sluice_status status, uint32_t flags, size_t body_size)
 {
     return (struct wire_header){
         .magic = WIRE_MAGIC,
@@ -107,8 +107,8 @@ void serve__lost(struct replica *self, const struct host__pending *who)
     serve__send(self->host, who->link, &header, &part, 1, NULL, 0, 0);
 }
 
-void serve__record(const struct replica *self, const struct version *version, size_t type_size, uint32_t carried,
-                   struct wire_record *record)
+inline void serve__record(const struct replica *self, const struct version *version, size_t type_size, uint32_t carried,
+                          struct wire_record *record)
 {
     *record = (struct wire_record){
         .flags =
@@ -232,12 +232,40 @@ static enum sluice_status refusal_record(struct replica *self, const struct mach
     return serve__append(out, self, &version, 0, false);
 }
 
+/* The response to a single put or delete that was applied just now, without lookups or allocation. */
+static void send_made(struct replica *self, const struct host__pending *who, const struct machine_outcome *outcome)
+{
+    const struct version *made = outcome->made;
+    struct {
+        struct wire_header header;
+        struct wire_record record;
+        char text[WIRE_KEY_BYTES_MAX + WIRE_STORED_TYPE_BYTES_MAX + 2 * sizeof(uint64_t)];
+    } reply;
+    char scratch[WIRE_CONTENT_TYPE_BYTES_MAX];
+    size_t type_size = made->content_type_size;
+    const char *type = stored_type_shown(made->content_type, &type_size, who->flags, scratch);
+    size_t size = wire_record_bytes(made->key_size, type_size, 0);
+    serve__record(self, made, type_size, 0, &reply.record);
+    reply.record.flags =
+        (uint16_t)((reply.record.flags & ~WIRE_RECORD_VALUE) | (outcome->created ? WIRE_RECORD_CREATED : 0));
+    memcpy(reply.text, made->key, made->key_size);
+    memcpy(reply.text + made->key_size, type, type_size);
+    memset(reply.text + made->key_size + type_size, 0, sizeof(uint64_t));
+    reply.header = serve__header(self->host, who->request_id, self->group, SLUICE_OK, 0, size);
+    const struct slice whole = {&reply, sizeof(reply.header) + size};
+    self->host->env.send_client(self->host->env.arg, who->link, &whole, 1, NULL, 0, 0);
+}
+
 void serve__written(struct replica *self, const struct host__pending *who, const struct entry *entry,
                     const struct machine_outcome *outcome, char *reply)
 {
     struct host *host = self->host;
     if (who->link == NULL)
         return;
+    if (outcome->status == SLUICE_OK && outcome->made != NULL) {
+        send_made(self, who, outcome);
+        return;
+    }
     struct bytes body = {0};
     uint32_t flags = outcome->replayed ? WIRE_FLAG_REPLAYED : 0;
     enum sluice_status status = outcome->status, built = SLUICE_OK;

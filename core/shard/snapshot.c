@@ -355,6 +355,8 @@ static enum sluice_status begin_second_lap(struct replica *self, struct host__se
     }
     if (status == SLUICE_OK)
         status = versions_facts(self->versions, gather_other_fact, &gathering);
+    if (self->machine != NULL)
+        machine_each_answer(self->machine, gather_fact, &gathering);
     const struct host__opened at_end = {sending->end, sending->opened};
     const struct versions_fact members = replica__members_fact(self), opened = replica__opened_fact(&at_end);
     gather_fact(&gathering, members.name, members.value);

@@ -64,9 +64,7 @@ void trigger__serve(struct replica *self, void *link, const struct wire_header *
         serve__text(host, link, header, SLUICE_DEADLINE, "the event came after its deadline; it was not dispatched");
         return;
     }
-    struct wire_operation_view view;
-    size_t offset = 0;
-    (void)wire_operation_next(command, &offset, &view);
+    const struct wire_operation_view view = wire_operation_first(command);
     struct version event = machine_version(&view, &entry, 0, 0);
     /* Readers within the process may keep the request's own bytes. */
     if (host->arriving != NULL && host->arriving->data == (const uint8_t *)command)

@@ -87,7 +87,7 @@ static void grow(struct facts *self)
     free(old.buckets);
 }
 
-static void forget(struct facts *self, struct slice name)
+void facts_forget(struct facts *self, struct slice name)
 {
     uint32_t hash = crc32c(name.data, name.size);
     struct fact **link = &self->buckets[hash & self->mask];
@@ -147,7 +147,7 @@ enum sluice_status facts_prepare(const struct versions_fact *facts, uint32_t cou
 void facts_commit(struct facts *self, const struct versions_fact *facts, uint32_t count, struct fact *prepared)
 {
     for (uint32_t i = 0; i < count; i++) {
-        forget(self, facts[i].name);
+        facts_forget(self, facts[i].name);
         if (facts[i].value.size == 0)
             continue;
         struct fact *fact = prepared;

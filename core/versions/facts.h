@@ -25,6 +25,7 @@ enum sluice_status facts_prepare(const struct versions_fact *facts, uint32_t cou
                                  struct fact **out) SLUICE_MUST_CHECK;
 void facts_commit(struct facts *self, const struct versions_fact *facts, uint32_t count, struct fact *prepared);
 void facts_discard(struct fact *prepared);
+void facts_forget(struct facts *self, struct slice name);
 void facts_each(const struct facts *self, void (*each)(void *arg, struct slice name, struct slice value), void *arg);
 
 #endif

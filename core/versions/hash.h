@@ -33,10 +33,16 @@ static inline uint64_t hash_key(uint64_t seed, struct slice key)
         bytes += 16;
         left -= 16;
     }
-    uint8_t rest[16] = {0};
-    if (left > 0)
-        memcpy(rest, bytes, left);
-    hash = hash__fold(hash__load(rest) ^ odd ^ hash, hash__load(rest + 8) ^ seed);
+    /* Two loads that may overlap cover the rest; the size is in the hash already. */
+    uint64_t first = 0, last = 0;
+    if (left >= 8) {
+        first = hash__load(bytes);
+        last = hash__load(bytes + left - 8);
+    } else {
+        for (size_t i = 0; i < left; i++)
+            first = first << 8 | bytes[i];
+    }
+    hash = hash__fold(first ^ odd ^ hash, last ^ seed);
     return hash__fold(hash ^ seed, odd);
 }
 

@@ -76,7 +76,7 @@ static void table_grow(struct hot *self)
     self->table = (struct hot_table){.buckets = buckets, .mask = count - 1};
 }
 
-static struct hot_object *table_find(const struct hot *self, uint64_t hash, struct slice key)
+static inline struct hot_object *table_find(const struct hot *self, uint64_t hash, struct slice key)
 {
     struct hot_object *object = *bucket_of(self, hash);
     while (object != NULL) {
@@ -94,11 +94,12 @@ void hot__table_remove(struct hot *self, struct hot_object *object)
         link = &(*link)->next;
     *link = object->next;
     self->objects--;
+    self->found = NULL;
 }
 
 struct hot_object *hot_find(struct hot *self, struct slice key)
 {
-    return table_find(self, hash_key(self->hash_seed, key), key);
+    return self->found = table_find(self, hash_key(self->hash_seed, key), key);
 }
 
 static uint64_t object_cost(const struct hot_object *object)
@@ -184,8 +185,8 @@ static uint32_t offset_in(const struct buf *body, const void *data, size_t size)
     return (uint32_t)(at - body->data);
 }
 
-static void version_place(struct hot *self, struct hot_object *object, uint64_t number,
-                          const struct hot_version *version)
+static inline void version_place(struct hot *self, struct hot_object *object, uint64_t number,
+                                 const struct hot_version *version)
 {
     if (object->count > 0 && number != hot_last(object) + 1)
         hot__set_all_aside(object);
@@ -240,15 +241,16 @@ static enum sluice_status apply_reserve(struct hot *self, const struct version *
 {
     for (uint32_t i = 0; i < made_count; i++) {
         struct slice key = {made[i].key, made[i].key_size};
-        uint64_t hash = hash_key(self->hash_seed, key);
-        struct hot_object *object = table_find(self, hash, key);
+        struct hot_object *object = self->found;
+        if (object == NULL || object->key_size != key.size || memcmp(hot_key(object), key.data, key.size) != 0)
+            object = hot_find(self, key);
         enum sluice_status status = SLUICE_OK;
         /* The store's index ends a key with a zero byte. No valid key holds one; a caller that let it pass must hear of
          * it. */
         bool valid =
             object != NULL || (key.size > 0 && key.size <= KEY_BYTES_MAX && memchr(key.data, 0, key.size) == NULL);
         if (object == NULL && valid)
-            object = object_create(self, hash, key);
+            object = object_create(self, hash_key(self->hash_seed, key), key);
         if (!valid) {
             status = SLUICE_INVALID;
         } else if (object == NULL) {

@@ -117,6 +117,7 @@ struct hot_table {
 
 struct hot {
     struct hot_table table, old; /* old: while the table grows, its buckets move over a few at a time */
+    struct hot_object *found;    /* by the last hot_find: a write looks its key up, then applies to it */
     uint64_t moved;              /* buckets of `old` below this have moved */
     uint64_t objects;
     uint64_t hand;      /* of the clock, a bucket of `table` */

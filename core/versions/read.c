@@ -92,6 +92,19 @@ enum sluice_status versions__latest(struct versions *self, struct slice key, boo
     return status;
 }
 
+enum sluice_status versions_peek(struct versions *self, struct slice key, struct version *out)
+{
+    struct hot_object *object = hot_find(&self->hot, key);
+    const struct hot_version *newest = object == NULL ? NULL : hot_at(object, hot_last(object));
+    if (newest == NULL || (newest->flags & VERSION_TOMBSTONE) != 0)
+        return versions_latest(self, key, false, out);
+    count(self, true);
+    object->referenced = true;
+    hot_view_of(object, newest, hot_last(object), false, out);
+    out->owner = NULL;
+    return SLUICE_OK;
+}
+
 enum sluice_status versions__by_version(struct versions *self, struct slice key, uint64_t version, bool with_value,
                                         struct version *out)
 {

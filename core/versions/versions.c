@@ -156,7 +156,7 @@ enum sluice_status versions_apply(struct versions *self, const struct entry *ent
         item = store__item_create(self->stored, entry, made, made_count, facts, fact_count);
         if (item == NULL)
             return SLUICE_MEMORY;
-    } else {
+    } else if (fact_count > 0) {
         status = facts_prepare(facts, fact_count, &prepared);
         if (status != SLUICE_OK)
             return status;
@@ -176,7 +176,8 @@ enum sluice_status versions_apply(struct versions *self, const struct entry *ent
     if (self->held != 0 || self->next != NULL)
         versions__ingest_passed(self);
     if (self->stored == NULL) {
-        facts_commit(&self->facts, facts, fact_count, prepared);
+        if (fact_count > 0)
+            facts_commit(&self->facts, facts, fact_count, prepared);
         return SLUICE_OK;
     }
     status = store__push(self->stored, item);
@@ -250,6 +251,12 @@ enum sluice_status versions_facts(struct versions *self, void (*each)(void *arg,
     if (status != SLUICE_OK)
         return status;
     return cold_facts(self->cold, self->group, each, arg);
+}
+
+void versions_forget_fact(struct versions *self, struct slice name)
+{
+    ASSERT(self->stored == NULL);
+    facts_forget(&self->facts, name);
 }
 
 enum sluice_status versions_entry(struct versions *self, uint64_t revision, struct entry *out)

@@ -118,11 +118,16 @@ void versions_indexed(struct versions *self, uint64_t revision);
  * one fact at a time is in memory. */
 enum sluice_status versions_facts(struct versions *self, void (*each)(void *arg, struct slice name, struct slice value),
                                   void *arg) SLUICE_MUST_CHECK;
+/* Without a store: drops a fact that its owner holds by itself from now on. */
+void versions_forget_fact(struct versions *self, struct slice name);
 
 /* Reads. Values are whole: what was kept as deltas is rebuilt. OK fills `out` (release it); NOT_FOUND: no such key or
  * version, ever; a tombstone is OK with its flag set. GONE: retention dropped it. CORRUPT: found damaged. */
 enum sluice_status versions_latest(struct versions *self, struct slice key, bool with_value,
                                    struct version *out) SLUICE_MUST_CHECK;
+/* The same without the value. It may borrow instead of taking a reference: use it before any other call on `self`, and
+ * release it all the same. */
+enum sluice_status versions_peek(struct versions *self, struct slice key, struct version *out) SLUICE_MUST_CHECK;
 enum sluice_status versions_by_version(struct versions *self, struct slice key, uint64_t version, bool with_value,
                                        struct version *out) SLUICE_MUST_CHECK;
 /* Puts of these keys are about to be applied, as after a start: what they follow is looked up for many at once, by
