@@ -152,7 +152,7 @@ $(out)/tests/unit-client: LDFLAGS += -Wl,--wrap=clock_monotonic_ns
 # The CLI is a program and no archive: its tests see what its commands share.
 $(out)/tests/unit-cli: $(patsubst %,$(out)/cli/%.c.o,common draw show sse remote/layout)
 # So is fabric-perf.
-$(out)/tests/unit-rdma: $(patsubst %,$(out)/core/rdma/main/%.c.o,histogram judge)
+$(out)/tests/unit-rdma: $(out)/core/rdma/main/judge.c.o
 # A card made of memory stands in for libibverbs and librdmacm, between peers like those of the other providers' tests.
 $(out)/tests/unit-verbs: $(patsubst %,$(out)/tests/unit/rdma/%.c.o,peer certificates)
 $(unit_programs): LDLIBS += -lcriterion
@@ -267,7 +267,7 @@ chaos: ## real processes in network namespaces, faults from SEED= for MINUTES=1 
 
 rdma-vm: ## the fabric on real verbs: a virtual machine with RDMA devices (NAME= one part)
 	@scripts/deps build test
-	@$(MAKE) --no-print-directory -j$(jobs) all units
+	@$(MAKE) --no-print-directory -j$(jobs) all units $(addprefix $(out)/,$(filter tests/rdma-vm/%,$(single)))
 	@exec tests/rdma-vm/run $(out) $(NAME)
 
 .PHONY: test-libraries

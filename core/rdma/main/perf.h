@@ -8,8 +8,8 @@
 #include <stdint.h>
 
 #include "core/base/clock.h"
+#include "core/base/histogram.h"
 #include "core/rdma/fabric.h"
-#include "core/rdma/main/histogram.h"
 
 #define PERF_SIZES_MAX   16u
 #define PERF_SIZE_MAX    (64u << 20)

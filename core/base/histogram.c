@@ -1,4 +1,4 @@
-#include "core/rdma/main/histogram.h"
+#include "core/base/histogram.h"
 
 #include "core/base/panic.h"
 

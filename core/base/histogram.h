@@ -1,7 +1,7 @@
 /* Durations counted in fixed memory, however long one measures: 64 steps for each doubling, so a percentile is at most
  * 1.6% too large. The least and the greatest are exact. */
-#ifndef RDMA_PERF_HISTOGRAM_H
-#define RDMA_PERF_HISTOGRAM_H
+#ifndef BASE_HISTOGRAM_H
+#define BASE_HISTOGRAM_H
 
 #include <stdint.h>
 
