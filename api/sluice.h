@@ -45,6 +45,9 @@ struct sluice_options {
     size_t error_size;
     bool trust_verbs_network; /* verbs carries everything in the clear, tls or not; without this word a verbs address in
                                  `nodes` is refused, and those in the map are passed over */
+    /* The ToS byte of links over verbs (4 * DSCP + ECN bits), up to 255; 0: the device's default. It is 64 bits wide so
+     * that it lies beyond the padding of callers that were compiled without it. */
+    uint64_t verbs_traffic_class;
 };
 
 /* Never waits: connecting goes on in the background, calls wait for it until their deadline. */

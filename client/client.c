@@ -35,6 +35,12 @@ void client__saw_time(struct sluice_client *self, uint64_t time)
     }
 }
 
+static uint64_t traffic_class(const struct sluice_options *options)
+{
+    bool given = options->size >= offsetof(struct sluice_options, verbs_traffic_class) + sizeof(uint64_t);
+    return given ? options->verbs_traffic_class : 0;
+}
+
 /* What the user names must be good; what the map names is tried. */
 static enum sluice_status check_nodes(const struct sluice_options *options, char *error, size_t error_size)
 {
@@ -66,6 +72,7 @@ static enum sluice_status open_fabric(struct sluice_client *self, const struct s
         .identity = {.role = FABRIC_ROLE_CLIENT, .incarnation = self->id},
         .spin_ns = UINT32_MAX,
         .trust_verbs_network = self->trust_verbs_network,
+        .verbs_traffic_class = (uint8_t)traffic_class(given),
         .nodes_expected = (uint32_t)given->node_count,
         .detaches = true,
     };
@@ -80,10 +87,15 @@ static enum sluice_status open_fabric(struct sluice_client *self, const struct s
 
 enum sluice_status sluice_open(const struct sluice_options *options, struct sluice_client **out)
 {
-    if (options->size < sizeof(struct sluice_options) || options->node_count == 0)
+    if (options->size < offsetof(struct sluice_options, verbs_traffic_class) || options->node_count == 0)
         return SLUICE_INVALID;
     char nowhere[256], *error = options->error ? options->error : nowhere;
     size_t error_size = options->error ? options->error_size : sizeof(nowhere);
+    if (traffic_class(options) > UINT8_MAX) {
+        (void)snprintf(error, error_size, "verbs_traffic_class must be from 0 to 255, but is %llu",
+                       (unsigned long long)traffic_class(options));
+        return SLUICE_INVALID;
+    }
     enum sluice_status status = check_nodes(options, error, error_size);
     if (status != SLUICE_OK)
         return status;

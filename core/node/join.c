@@ -139,6 +139,7 @@ static struct sluice_options client_of(const struct node *self, const char *cons
         .node_count = count,
         .tls = {self->options.tls_ca, self->options.tls_certificate, self->options.tls_key},
         .trust_verbs_network = self->options.trust_verbs_network,
+        .verbs_traffic_class = self->options.verbs_traffic_class,
         .error = why,
         .error_size = why_size,
     };

@@ -54,6 +54,7 @@ enum sluice_status lambdas__start(struct node *self)
         .node_count = 1,
         .tls = {self->options.tls_ca, self->options.tls_certificate, self->options.tls_key},
         .trust_verbs_network = self->options.trust_verbs_network,
+        .verbs_traffic_class = self->options.verbs_traffic_class,
     };
     enum sluice_status status = inner_create(&client, &lambdas->inner);
     if (status == SLUICE_OK)

@@ -20,6 +20,7 @@ enum sluice_status links__open_fabric(const struct node *self, const struct fabr
         .identity = *identity,
         .spin_ns = UINT32_MAX,
         .trust_verbs_network = given->trust_verbs_network,
+        .verbs_traffic_class = (uint8_t)given->verbs_traffic_class,
         .nodes_expected = (uint32_t)self->member_count,
     };
     enum sluice_status status =

@@ -51,7 +51,8 @@ struct node_options {
     const char *tls_key;         /* start, and not again */
     bool trust_verbs_network; /* verbs carries everything in the clear, TLS or not; without this word its addresses are
                                  refused */
-    const char *advertise;    /* where the others reach this node, unless a peer says so; NULL: where it listens */
+    uint32_t verbs_traffic_class; /* see sluice_options */
+    const char *advertise;        /* where the others reach this node, unless a peer says so; NULL: where it listens */
     enum node_bootstrap bootstrap;
     const char *bootstrap_marker; /* a file that is created once the cluster exists, and then means NEVER; or NULL */
     bool relays_off; /* large values go from their leader to every follower; else to every second, which passes them on

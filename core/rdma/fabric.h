@@ -51,6 +51,7 @@ struct fabric_options {
     uint64_t bulk_bytes_max; /* memory for messages in bulk that are on their way here, of all nodes together, and as
                                 much again of all clients; one is always taken. 0: 512 MiB */
     bool detaches;           /* the handler understands fabric_event.detached */
+    uint8_t verbs_traffic_class; /* ToS byte, both ways, of the verbs links that this side opens; 0: the default */
 };
 
 /* Reads PEM files: certificates that sign the peers', our own with its chain, its key. All three or none (then *out is

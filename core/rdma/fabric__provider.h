@@ -428,6 +428,7 @@ struct fabric {
 
     struct verbs *verbs;              /* NULL until a verbs address is used */
     bool clear_told;                  /* that verbs addresses are not trusted was said */
+    bool unusable_told;               /* why this host cannot connect over verbs was logged */
     struct fabric__node bulk_waiting; /* links with messages that wait for memory, in turn */
     uint64_t bulk_bytes[2];           /* held for messages on their way from nodes, and from clients */
     unsigned bulk_pulled;             /* messages that are being read, on all links */

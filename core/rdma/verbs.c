@@ -194,7 +194,7 @@ static void service_up(struct fabric_link *link, unsigned flags)
     if (flags & LINK__TIMER)
         verbs__beat(queue);
     if (link->timer_at == 0) /* all links beat together: one wake-up for all of them */
-        fabric__set_timer(link, (clock_monotonic_ns() / BEAT_NS + 2) * BEAT_NS);
+        fabric__set_timer(link, (clock_monotonic_ns() / BEAT_NS + (flags & LINK__TIMER ? 1 : 2)) * BEAT_NS);
     verbs__go_on(queue);
 }
 

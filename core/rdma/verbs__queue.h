@@ -115,7 +115,7 @@ struct verbs__queue {
     bool rude; /* the peer did what no correct peer does */
     enum ibv_wc_status error;
     uint64_t deadline; /* of closing */
-    uint64_t beat;     /* `done` at the last beat */
+    uint64_t beat;     /* `posted` at the last beat */
 };
 
 /* Completions of a number of queue pairs, never more than it has room for. */
@@ -157,6 +157,8 @@ struct verbs {
 /* Makes the fabric's verbs state. UNAVAILABLE: there is no RDMA on this host; `error` says what to do. */
 enum sluice_status verbs__open(struct fabric *self, char *error, size_t error_size) SLUICE_MUST_CHECK;
 void verbs__shut(struct fabric *self);
+/* Can the provider use this device? If not, `error` names it and says why. */
+bool verbs__supported(struct ibv_device *device, char *error, size_t error_size);
 /* The device of a connection, opened on first use. NULL: it could not be. */
 struct verbs__device *verbs__device(struct verbs *self, struct ibv_context *context);
 /* A completion queue with room for one more queue pair. */
@@ -221,7 +223,7 @@ void verbs__ask(struct verbs__queue *self);
 enum sluice_status verbs__message(struct verbs__queue *self, const void *data, uint32_t size) SLUICE_MUST_CHECK;
 /* After completions were taken in: goes on with what waited for them. */
 void verbs__go_on(struct verbs__queue *self);
-/* Sends something if nothing has been heard for a while, so that a dead peer shows. */
+/* Sends something if nothing was sent since the last call, so that a dead peer shows. */
 void verbs__beat(struct verbs__queue *self);
 
 enum sluice_status verbs__place(struct fabric_link *link, const struct ring__plan *plan,

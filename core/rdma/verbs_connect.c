@@ -107,6 +107,11 @@ enum sluice_status verbs__listen(struct fabric__listener *listener, const char *
         (void)snprintf(error, error_size, "can't listen on verbs:%s: %s%s", rest, strerror(why), listen_advice(why));
         return SLUICE_IO;
     }
+    /* A wildcard address has no device. There, take_request checks each connection. */
+    if (listener->id->verbs && !verbs__supported(listener->id->verbs->device, error, error_size)) {
+        verbs__unlisten(listener);
+        return SLUICE_IO;
+    }
     listener->fd = listener->id->channel->fd;
     /* Should it have to listen again, then there. */
     if (listener->bound.ss_family == AF_INET6)
@@ -174,6 +179,11 @@ static enum sluice_status take_request(struct fabric__listener *listener, struct
     if (!verbs->channel || rdma_migrate_id(id, verbs->channel) != 0 || !watch(link)) {
         fabric_link_close(link);
         return SLUICE_MEMORY;
+    }
+    char error[FABRIC__TEXT_BYTES];
+    if (!verbs__supported(id->verbs->device, error, sizeof(error))) {
+        fabric__fail(link, FABRIC_DOWN_REFUSED, "%s", error);
+        return SLUICE_OK;
     }
     if (!make_queue(link))
         return SLUICE_OK;
@@ -265,6 +275,15 @@ static void drop_attempt(struct fabric_link *link)
     link->verbs.resolving = false;
 }
 
+/* Logs once why this host cannot connect. A client retries without reporting each failure, and may have a tcp address
+ * to fall back on, so nobody would learn of it otherwise. */
+static void tell_unusable(struct fabric_link *link, const char *why)
+{
+    if (!link->fabric->unusable_told)
+        fabric__complain(link->fabric, "%s is not used: %s", link->name, why);
+    link->fabric->unusable_told = true;
+}
+
 static void connect_next(struct fabric_link *link, const char *why)
 {
     struct fabric__verbs *verbs = &link->verbs;
@@ -297,6 +316,7 @@ void verbs__on_lookup(struct fabric_link *link)
         return;
     }
     if (verbs__open(link->fabric, error, sizeof(error)) != SLUICE_OK) {
+        tell_unusable(link, error);
         fabric__fail(link, FABRIC_DOWN_REFUSED, "can't connect to %s: %s", link->name, error);
         return;
     }
@@ -324,6 +344,25 @@ enum sluice_status verbs__connect(struct fabric_link *link, const char *rest)
         return status;
     fabric__activate(link); /* poll looks whether the look-up is done */
     return SLUICE_OK;
+}
+
+/* The traffic class is set before the route is resolved, because the kernel copies it into the path then. The
+ * connection request carries that path to the peer, whose queue pair therefore uses the same class. */
+static void on_address(struct fabric_link *link)
+{
+    struct rdma_cm_id *id = link->verbs.id;
+    uint8_t tos = link->fabric->options.verbs_traffic_class;
+    char error[FABRIC__TEXT_BYTES];
+    if (!verbs__supported(id->verbs->device, error, sizeof(error))) {
+        tell_unusable(link, error);
+        connect_next(link, error);
+    } else if (tos != 0 && rdma_set_option(id, RDMA_OPTION_ID, RDMA_OPTION_ID_TOS, &tos, sizeof(tos)) != 0) {
+        (void)snprintf(error, sizeof(error), "traffic class %u cannot be set: %s", tos, strerror(errno));
+        tell_unusable(link, error);
+        connect_next(link, error);
+    } else if (rdma_resolve_route(id, (int)link->fabric->options.connect_timeout_ms) != 0) {
+        connect_next(link, strerror(errno));
+    }
 }
 
 static void on_route(struct fabric_link *link)
@@ -367,8 +406,8 @@ static void on_event(struct fabric_link *link, enum rdma_cm_event_type type, int
     bool connecting = link->state == LINK__OPENING && link->verbs.resolving;
     switch (type) {
     case RDMA_CM_EVENT_ADDR_RESOLVED:
-        if (connecting && rdma_resolve_route(link->verbs.id, (int)link->fabric->options.connect_timeout_ms) != 0)
-            connect_next(link, strerror(errno));
+        if (connecting)
+            on_address(link);
         return;
     case RDMA_CM_EVENT_ROUTE_RESOLVED:
         if (connecting)

@@ -17,6 +17,7 @@
 #include "core/rdma/verbs__queue.h"
 
 #define QUEUES_FIRST   16u /* queue pairs of the first completion queue; each further one has twice as many */
+#define LINKS_PER_PEER 3u  /* between two nodes: the link, and a lane in each direction */
 #define CQ_ENTRIES_PER (VERBS__SENDS + VERBS__RECEIVES)
 
 #define RAISE_LIMIT                                                                                                    \
@@ -88,50 +89,75 @@ void verbs__unregister(struct ibv_mr **mr)
 
 /* --- opening --- */
 
-/* What the links that are expected will pin. A node has one to each other node, one as a client to each (its lambdas
- * write), and one from each of those. */
+/* What the links that are expected will pin. A node has a link to each other node and a lane in each direction (the
+ * direct path of volatile pools), a link as a client to each node (its lambdas write), and one from each of those. */
 static size_t bytes_expected(const struct fabric *self)
 {
     const struct fabric_options *options = &self->options;
     size_t between = fabric__ring_bytes(self, FABRIC_ROLE_NODE), client = fabric__ring_bytes(self, FABRIC_ROLE_CLIENT);
     size_t count = options->nodes_expected;
     if (count == 0)
-        return link_bytes(client, client);
+        return link_bytes(between, between);
     if (options->identity.role != FABRIC_ROLE_NODE)
         return count * link_bytes(client, client);
-    return (count - 1) * link_bytes(between, between) + 2 * count * link_bytes(client, client);
+    return (count - 1) * LINKS_PER_PEER * link_bytes(between, between) + 2 * count * link_bytes(client, client);
 }
 
 static enum sluice_status check_memory(const struct fabric *self, char *error, size_t error_size)
 {
-    size_t bytes = bytes_expected(self), held = atomic_load(&registered);
+    size_t bytes = bytes_expected(self) + atomic_load(&registered);
     uint64_t limit = memory_limit();
-    if (bytes + held <= limit)
+    if (bytes <= limit)
         return SLUICE_OK;
-    (void)snprintf(
-        error, error_size,
-        "verbs will pin %zu KiB of memory for links with %u nodes, %zu KiB are pinned already, and the limit "
-        "of locked memory is %lu KiB: " RAISE_LIMIT,
-        bytes >> 10, self->options.nodes_expected, held >> 10, limit >> 10);
+    char links[64] = "";
+    if (self->options.identity.role == FABRIC_ROLE_NODE && self->options.nodes_expected > 1)
+        (void)snprintf(links, sizeof(links), " for links and the direct path among %u nodes",
+                       self->options.nodes_expected);
+    (void)snprintf(error, error_size, "verbs needs %zu KiB of locked memory%s, but the limit is %lu KiB: " RAISE_LIMIT,
+                   bytes >> 10, links, limit >> 10);
     return SLUICE_IO;
+}
+
+/* RoCE has InfiniBand's transport. EFA reports an unspecified one, as some other vendors' devices do. */
+bool verbs__supported(struct ibv_device *device, char *error, size_t error_size)
+{
+    if (device->transport_type == IBV_TRANSPORT_IB)
+        return true;
+    (void)snprintf(error, error_size, "RDMA device %.32s %s; verbs needs RoCE or InfiniBand, so use a tcp: address",
+                   ibv_get_device_name(device),
+                   device->transport_type == IBV_TRANSPORT_IWARP
+                       ? "is iWARP, which is not supported"
+                       : "has a vendor's own transport, such as EFA or usNIC, which is not supported");
+    return false;
+}
+
+/* One usable device is enough here. Each listener and connection checks the device that its address leads to. */
+static bool find_device(char *error, size_t error_size)
+{
+    int count = 0;
+    struct ibv_device **devices = ibv_get_device_list(&count);
+    if (!devices || count == 0)
+        (void)snprintf(error, error_size,
+                       "there is no RDMA device here (%s): see `rdma link`, load its driver and ib_uverbs, rdma_ucm; "
+                       "in a container hand in /dev/infiniband; or use a tcp: address",
+                       devices ? "none is registered" : strerror(errno));
+    bool found = false;
+    char why[FABRIC__TEXT_BYTES];
+    for (int i = 0; devices && i < count && !found; i++)
+        found = verbs__supported(devices[i], why, sizeof(why));
+    if (devices && count > 0 && !found)
+        (void)snprintf(error, error_size, "%s", why);
+    if (devices)
+        ibv_free_device_list(devices);
+    return found;
 }
 
 enum sluice_status verbs__open(struct fabric *self, char *error, size_t error_size)
 {
     if (self->verbs)
         return SLUICE_OK;
-    int count = 0;
-    struct ibv_device **devices = ibv_get_device_list(&count);
-    int why = errno;
-    if (devices)
-        ibv_free_device_list(devices);
-    if (!devices || count == 0) {
-        (void)snprintf(error, error_size,
-                       "there is no RDMA device here (%s): see `rdma link`, load its driver and ib_uverbs, rdma_ucm; "
-                       "in a container hand in /dev/infiniband; or use a tcp: address",
-                       devices ? "none is registered" : strerror(why));
+    if (!find_device(error, error_size))
         return SLUICE_IO;
-    }
     enum sluice_status status = check_memory(self, error, error_size);
     if (status != SLUICE_OK)
         return status;

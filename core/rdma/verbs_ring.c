@@ -207,9 +207,11 @@ void verbs__ask(struct verbs__queue *self)
 
 void verbs__beat(struct verbs__queue *self)
 {
-    if (self->done == self->beat && self->posted == self->done && has_room(self, 1))
+    /* Any request fails if the peer is dead, signalled or not. `done` cannot tell an idle link from a busy one: it
+     * stays behind `posted` for as long as the last requests were unsignalled. */
+    if (self->posted == self->beat && has_room(self, 1))
         verbs__ask(self);
-    self->beat = self->done;
+    self->beat = self->posted;
 }
 
 /* --- regions --- */

@@ -14,8 +14,9 @@ struct gateway_options {
     const char *grpc_listen;  /* "HOST:PORT" of gRPC; NULL: none */
     const char *const *nodes; /* fabric addresses of some core nodes: "shm:NAME", "tcp:HOST:PORT", "verbs:HOST:PORT" */
     size_t node_count;
-    bool prefer_tcp;          /* ignore shm addresses in the cluster map */
-    bool trust_verbs_network; /* verbs carries everything in the clear, TLS or not; without it they are refused */
+    bool prefer_tcp;              /* ignore shm addresses in the cluster map */
+    bool trust_verbs_network;     /* verbs carries everything in the clear, TLS or not; without it they are refused */
+    uint32_t verbs_traffic_class; /* see sluice_options */
     const char *core_tls_ca, *core_tls_certificate, *core_tls_key; /* TLS with the nodes; PEM; all three or none */
     uint64_t value_bytes_max;                                      /* 0: 16 GiB, which is also the most */
     uint64_t memory_max; /* of bodies and answers under way, all requests together; beyond it they get 429; 0: 1 GiB */

@@ -140,6 +140,7 @@ enum sluice_status service_init(struct service *self, const struct gateway_optio
                                     .in_flight_max = options->connections_max + 4096,
                                     .prefer_tcp = options->prefer_tcp,
                                     .trust_verbs_network = options->trust_verbs_network,
+                                    .verbs_traffic_class = options->verbs_traffic_class,
                                     .tls = {options->core_tls_ca, options->core_tls_certificate, options->core_tls_key},
                                     .error = why,
                                     .error_size = sizeof(why)};

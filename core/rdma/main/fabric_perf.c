@@ -13,6 +13,7 @@
 #include "api/sluice_version.h"
 #include "core/base/address.h"
 #include "core/base/log.h"
+#include "core/base/option.h"
 #include "core/base/panic.h"
 #include "core/rdma/main/perf.h"
 #include "protocol/release.h"
@@ -24,10 +25,11 @@ enum { EXIT_FIT = 0, EXIT_FAILED = 1, EXIT_UNFIT = 2 };
 struct settings {
     struct perf_options perf;
     bool serve, self;
+    uint64_t traffic_class;
     const char *tls_ca, *tls_certificate, *tls_key;
 };
 
-enum { KEY_SPIN = 256, KEY_JSON, KEY_SELF, KEY_TLS_CA, KEY_TLS_CERT, KEY_TLS_KEY };
+enum { KEY_SPIN = 256, KEY_JSON, KEY_SELF, KEY_TLS_CA, KEY_TLS_CERT, KEY_TLS_KEY, KEY_TRAFFIC_CLASS };
 
 static const struct argp_option options[] = {
     {NULL, 0, NULL, 0, "Role", 1},
@@ -44,6 +46,8 @@ static const struct argp_option options[] = {
     {"seconds", 'n', "SECONDS", 0, "Duration of each test and size (default: 1)", 2},
     {"spin", KEY_SPIN, "MICROSECONDS", 0,
      "How long to poll before sleeping (default: as in nodes, about the duration of a wake-up)", 2},
+    {"verbs-traffic-class", KEY_TRAFFIC_CLASS, "N", 0,
+     "ToS byte of the RDMA link, as for sluiced; the measuring side sets it for both directions", 2},
     {NULL, 0, NULL, 0, "TLS (on both sides)", 3},
     {"tls-ca", KEY_TLS_CA, "FILE", 0, "CA certificates to trust (PEM)", 3},
     {"tls-cert", KEY_TLS_CERT, "FILE", 0, "A node certificate with its chain (PEM)", 3},
@@ -132,6 +136,7 @@ static error_t parse(int key, char *text, struct argp_state *state)
     static const char *const directions[] = {"there", "back", "both"};
     struct settings *settings = state->input;
     struct perf_options *perf = &settings->perf;
+    char error[OPTION_ERROR_BYTES];
     unsigned word;
     switch (key) {
     case 's':
@@ -156,6 +161,10 @@ static error_t parse(int key, char *text, struct argp_state *state)
         break;
     case KEY_SPIN:
         perf->spin_ns = (uint32_t)(parse_number(state, "spin", text, 0, 1e6) * (double)NS_PER_US);
+        break;
+    case KEY_TRAFFIC_CLASS:
+        if (!option_parse_number(text, 0, UINT8_MAX, &settings->traffic_class, error))
+            argp_error(state, "--verbs-traffic-class: %s", error);
         break;
     case KEY_TLS_CA:
         settings->tls_ca = text;
@@ -283,6 +292,7 @@ int main(int argc, char **argv)
         .message_bytes_max = PERF_SIZE_MAX,
         .spin_ns = perf->spin_ns,
         .trust_verbs_network = true, /* what is measured with is no secret */
+        .verbs_traffic_class = (uint8_t)settings.traffic_class,
     };
     struct sigaction action = {.sa_handler = on_signal};
     (void)sigaction(SIGINT, &action, NULL);

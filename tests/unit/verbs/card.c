@@ -1,6 +1,7 @@
 /* The verbs of the card: regions, completion queues, queue pairs and what passes between them. */
 #include "tests/unit/verbs/card__.h"
 
+#include <arpa/inet.h>
 #include <criterion/criterion.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -50,6 +51,7 @@ struct channel {
 };
 
 static struct ibv_device device = {.name = "card0", .dev_name = "uverbs0"};
+static struct ibv_device second_device = {.name = "card1", .transport_type = IBV_TRANSPORT_UNKNOWN};
 static struct pair *pairs[PAIRS_MAX];
 static struct ibv_mr *regions[REGIONS_MAX];
 static struct context *contexts[CONTEXTS];
@@ -300,11 +302,14 @@ static int post_recv(struct ibv_qp *qp, struct ibv_recv_wr *wr, struct ibv_recv_
 
 struct ibv_device **(ibv_get_device_list)(int *count)
 {
-    struct ibv_device **list = calloc(2, sizeof(struct ibv_device *));
+    struct ibv_device **list = calloc(3, sizeof(struct ibv_device *));
+    int found = 0;
     if (list && !card__absent)
-        list[0] = &device;
+        list[found++] = &device;
+    if (list && !card__absent && second_device.transport_type != IBV_TRANSPORT_UNKNOWN)
+        list[found++] = &second_device;
     if (count)
-        *count = !card__absent;
+        *count = found;
     return list;
 }
 void ibv_free_device_list(struct ibv_device **list)
@@ -350,10 +355,17 @@ int ibv_close_device(struct ibv_context *ctx)
     return 0;
 }
 
-struct ibv_context *card__context(void)
+struct ibv_context *card__context(const struct sockaddr *address)
 {
-    static struct ibv_context ctx = {.device = &device};
-    return &ctx;
+    static struct ibv_context first = {.device = &device}, second = {.device = &second_device};
+    in_addr_t host = ((const struct sockaddr_in *)(const void *)address)->sin_addr.s_addr;
+    return host == htonl(INADDR_LOOPBACK + 1) ? &second : &first;
+}
+
+void card_transports(enum ibv_transport_type first, enum ibv_transport_type second)
+{
+    device.transport_type = first;
+    second_device.transport_type = second;
 }
 
 int ibv_query_device(struct ibv_context *ctx, struct ibv_device_attr *out)
@@ -646,5 +658,8 @@ void card_present(bool present)
 struct card_figures card_figures(void)
 {
     LOCKED;
+    card__figures.pinned = 0;
+    for (unsigned i = 0; i < REGIONS_MAX; i++)
+        card__figures.pinned += regions[i] ? regions[i]->length : 0;
     return card__figures;
 }

@@ -28,10 +28,17 @@ void card_event(enum ibv_event_type type);
 /* Takes the device away, as a hot-unplug does: all connections and listeners hear of it, then the device is fatal, and
  * destroying what belonged to it gives EIO. The other way round it is there anew. */
 void card_present(bool present);
+/* Sets the transport of the card, and of a second device that serves 127.0.0.2. IBV_TRANSPORT_UNKNOWN: there is no
+ * second one, as at the start. */
+void card_transports(enum ibv_transport_type first, enum ibv_transport_type second);
+/* rdma_set_option fails with `error` from now on; 0: it works. */
+void card_refuse_options(int error);
 
 struct card_figures {
     unsigned contexts, domains, channels, queues, pairs, regions, event_channels, ids; /* that exist */
     unsigned registrations, posts;                                                     /* that ever were */
+    size_t pinned;     /* bytes that are registered now */
+    int traffic_class; /* of the last route that was resolved; -1: none was set */
 };
 struct card_figures card_figures(void);
 

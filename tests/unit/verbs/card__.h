@@ -21,8 +21,8 @@ void *card__queue_pop(struct card_event_queue *self);
 extern pthread_mutex_t card__lock;
 extern struct card_figures card__figures;
 extern bool card__absent;
-/* The device as the connection manager has it open. */
-struct ibv_context *card__context(void);
+/* The device that serves an address, as the connection manager has it open. */
+struct ibv_context *card__context(const struct sockaddr *address);
 void card__removed(void); /* the connection manager's part */
 
 #endif

@@ -17,11 +17,13 @@ struct id {
     struct rdma_cm_id id;
     struct id *peer;
     uint32_t number, peer_number; /* of the queue pairs */
+    int traffic_class;            /* -1: not set */
     bool listens;
 };
 
 static struct id *ids[IDS_MAX];
 static uint16_t next_port = 20000;
+static int option_error;
 
 #define LOCKED                                                                                                         \
     __attribute__((cleanup(unlock))) pthread_mutex_t *locked = &card__lock;                                            \
@@ -65,6 +67,7 @@ static struct id *create(struct rdma_event_channel *channel)
         cr_assert_lt(++i, IDS_MAX);
     ids[i] = self;
     self->id.channel = channel;
+    self->traffic_class = -1;
     card__figures.ids++;
     return self;
 }
@@ -138,6 +141,7 @@ int rdma_bind_addr(struct rdma_cm_id *id, struct sockaddr *address)
         return -1;
     }
     memcpy(&id->route.addr.src_addr, address, sizeof(struct sockaddr_in));
+    id->verbs = v4(address)->sin_addr.s_addr == INADDR_ANY ? NULL : card__context(address);
     in_port_t *port = &v4(&id->route.addr.src_addr)->sin_port;
     if (*port == 0)
         *port = htons(next_port++);
@@ -172,13 +176,29 @@ int rdma_resolve_addr(struct rdma_cm_id *id, struct sockaddr *from, struct socka
     if (from)
         memcpy(&id->route.addr.src_addr, from, sizeof(struct sockaddr_in));
     memcpy(&id->route.addr.dst_addr, to, sizeof(struct sockaddr_in));
-    id->verbs = card__context();
+    id->verbs = card__context(from ? from : to);
     tell((struct id *)id, RDMA_CM_EVENT_ADDR_RESOLVED, 0);
+    return 0;
+}
+void card_refuse_options(int error)
+{
+    option_error = error;
+}
+int rdma_set_option(struct rdma_cm_id *id, int level, int name, void *value, size_t size)
+{
+    LOCKED;
+    cr_assert(level == RDMA_OPTION_ID && name == RDMA_OPTION_ID_TOS && size == sizeof(uint8_t));
+    if (option_error != 0) {
+        errno = option_error;
+        return -1;
+    }
+    ((struct id *)id)->traffic_class = *(const uint8_t *)value;
     return 0;
 }
 int rdma_resolve_route(struct rdma_cm_id *id, int timeout_ms)
 {
     LOCKED;
+    card__figures.traffic_class = ((struct id *)id)->traffic_class;
     (void)timeout_ms;
     tell((struct id *)id, RDMA_CM_EVENT_ROUTE_RESOLVED, 0);
     return 0;
@@ -198,7 +218,7 @@ int rdma_connect(struct rdma_cm_id *id, struct rdma_conn_param *param)
         return 0;
     }
     struct id *request = create(listener->id.channel);
-    request->id.verbs = card__context();
+    request->id.verbs = card__context(&id->route.addr.dst_addr);
     request->id.route.addr = id->route.addr;
     v4(&request->id.route.addr.dst_addr)->sin_family = AF_INET;
     request->peer = self;

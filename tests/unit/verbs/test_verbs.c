@@ -10,6 +10,7 @@
 
 #include "core/base/log.h"
 #include "core/base/random.h"
+#include "core/rdma/fabric__provider.h"
 #include "tests/unit/rdma/peer.h"
 #include "tests/unit/verbs/card.h"
 
@@ -380,6 +381,153 @@ Test(verbs, locked_memory_is_summed_up_at_the_start_and_what_is_missing_is_said)
     peer_create(&peer, &node);
     cr_assert_eq(fabric_listen(peer.fabric, "verbs:127.0.0.1:0", error, sizeof(error)), SLUICE_OK, "%s", error);
     peer_destroy(&peer);
+}
+
+static enum sluice_status listen_with_limit(const struct fabric_options *options, size_t bytes, char error[256])
+{
+    struct peer peer = {0};
+    struct rlimit limit;
+    cr_assert_eq(getrlimit(RLIMIT_MEMLOCK, &limit), 0);
+    limit.rlim_cur = bytes;
+    cr_assert_eq(setrlimit(RLIMIT_MEMLOCK, &limit), 0);
+    peer_create(&peer, options);
+    enum sluice_status status = fabric_listen(peer.fabric, "verbs:127.0.0.1:0", error, 256);
+    peer_destroy(&peer);
+    return status;
+}
+
+Test(verbs, the_estimate_of_locked_memory_covers_the_lanes_of_the_direct_path)
+{
+    struct peer left = {0}, right = {0};
+    struct fabric_options node = peer_options(FABRIC_ROLE_NODE);
+    struct fabric_link *lane;
+    char error[256] = "";
+    node.nodes_expected = 2;
+    peers_connect(&left, &node, &right, &node, "verbs");
+    size_t link = card_figures().pinned / 2; /* both ends are in this process */
+    const char *addresses[] = {peer_listen(&left, "verbs"), fabric_listen_address(right.fabric, 0)};
+    cr_assert_eq(fabric_connect_lane(left.fabric, addresses[1], 1, NULL, &lane), SLUICE_OK);
+    cr_assert_eq(fabric_connect_lane(right.fabric, addresses[0], 1, NULL, &lane), SLUICE_OK);
+    POLL_UNTIL(&left, &right, left.ups == 3 && right.ups == 3);
+    /* These options give all links the same rings. Each node is also a client of each node. */
+    size_t needed = card_figures().pinned / 2 + 4 * link;
+    peer_destroy(&left);
+    peer_destroy(&right);
+
+    give_up_the_right_to_lock();
+    cr_assert_eq(listen_with_limit(&node, needed, error), SLUICE_OK, "%s", error);
+    cr_assert_eq(listen_with_limit(&node, needed - 1, error), SLUICE_IO);
+
+    node.ring_bytes = 0;
+    node.nodes_expected = 3;
+    cr_assert_eq(listen_with_limit(&node, needed, error), SLUICE_IO);
+    cr_assert_not_null(strstr(error, "direct path"), "%s", error);
+    cr_assert_not_null(strstr(error, "memlock=-1)"), "the message is cut off: %s", error);
+    cr_assert_eq(strtoul(error + strlen("verbs needs "), NULL, 10) >> 10, 60, "the manual says 60 MiB: %s", error);
+}
+
+/* --- idle links --- */
+
+/* Runs the left link's timer now, instead of in five seconds. */
+static void beat(struct bed *self)
+{
+    struct fabric_link *link = self->left.link;
+    POLL_UNTIL(&self->left, &self->right, link->timer_at != 0);
+    fabric__set_timer(link, 1);
+    POLL_UNTIL(&self->left, &self->right, self->left.downs > 0 || link->timer_at > 1);
+}
+
+Test(verbs, an_idle_link_finds_a_dead_peer_although_its_last_writes_were_unsignalled)
+{
+    struct bed bed;
+    bed_open(&bed);
+    cr_assert_eq(peer_send(&bed.left, "moo", 3), SLUICE_OK);
+    POLL_UNTIL(&bed.left, &bed.right, bed.right.messages == 1);
+    beat(&bed);
+    for (unsigned i = 0; i < 3; i++) {
+        unsigned posts = card_figures().posts;
+        beat(&bed);
+        cr_assert_gt(card_figures().posts, posts, "idle interval %u ended without a probe", i);
+        cr_assert_leq(bed.left.link->timer_at, clock_monotonic_ns() + 5 * NS_PER_S);
+    }
+    cr_assert_eq(bed.left.downs + bed.right.downs, 0);
+    card_fail_request(1, IBV_WC_RETRY_EXC_ERR);
+    beat(&bed);
+    POLL_UNTIL(&bed.left, &bed.right, bed.left.downs == 1 && bed.right.downs == 1);
+    bed_close(&bed);
+}
+
+/* --- the traffic class --- */
+
+Test(verbs, the_traffic_class_is_set_before_the_route_is_resolved_and_only_if_it_is_given)
+{
+    struct peer left = {0}, right = {0};
+    struct fabric_options plain = peer_options(FABRIC_ROLE_NODE), marked = plain;
+    marked.verbs_traffic_class = 106;
+    peers_connect(&left, &marked, &right, &plain, "verbs");
+    cr_assert_eq(card_figures().traffic_class, 106);
+    peer_connect(&right, peer_listen(&left, "verbs"));
+    POLL_UNTIL(&left, &right, left.ups == 2 && right.ups == 2);
+    cr_assert_eq(card_figures().traffic_class, -1);
+
+    card_refuse_options(ENOSYS);
+    peer_connect(&left, fabric_listen_address(right.fabric, 0));
+    POLL_UNTIL(&left, &right, left.downs == 1);
+    cr_assert_not_null(strstr(left.text, "traffic class 106 cannot be set"), "%s", left.text);
+    peer_destroy(&left);
+    peer_destroy(&right);
+}
+
+/* --- devices of other kinds --- */
+
+/* 127.0.0.1 is an address of card0, which must be refused as a device of this kind. */
+static void refused(struct peer *peer, const char *kind)
+{
+    const struct fabric_options options = peer_options(FABRIC_ROLE_NODE);
+    char error[256] = "";
+    peer_create(peer, &options);
+    cr_assert_eq(fabric_listen(peer->fabric, "verbs:127.0.0.1:0", error, sizeof(error)), SLUICE_IO);
+    peer_connect(peer, "verbs:127.0.0.1:7000");
+    POLL_UNTIL(peer, NULL, peer->downs == 1);
+    cr_assert_eq(peer->reason, FABRIC_DOWN_REFUSED);
+    const char *const texts[] = {error, peer->text};
+    for (unsigned i = 0; i < 2; i++)
+        cr_assert(strstr(texts[i], "card0") && strstr(texts[i], kind) && strstr(texts[i], "use a tcp: address"), "%s",
+                  texts[i]);
+}
+
+Test(verbs, iwarp_and_efa_devices_are_refused_by_name)
+{
+    struct peer iwarp = {0}, efa = {0};
+    card_transports(IBV_TRANSPORT_IWARP, IBV_TRANSPORT_UNKNOWN);
+    refused(&iwarp, "iWARP");
+    card_transports(IBV_TRANSPORT_UNSPECIFIED, IBV_TRANSPORT_UNKNOWN);
+    refused(&efa, "EFA");
+    peer_destroy(&iwarp);
+    peer_destroy(&efa);
+}
+
+Test(verbs, a_roce_device_is_usable_beside_one_that_is_refused)
+{
+    struct peer left = {0}, right = {0};
+    const struct fabric_options options = peer_options(FABRIC_ROLE_NODE);
+    char error[256] = "";
+    card_transports(IBV_TRANSPORT_IWARP, IBV_TRANSPORT_IB);
+    refused(&left, "iWARP");
+    peer_create(&right, &options);
+    cr_assert_eq(fabric_listen(right.fabric, "verbs:0.0.0.0:7000", error, sizeof(error)), SLUICE_OK, "%s", error);
+    cr_assert_eq(fabric_listen(left.fabric, "verbs:127.0.0.2:0", error, sizeof(error)), SLUICE_OK, "%s", error);
+
+    peer_connect(&left, "verbs:127.0.0.1:7000"); /* leaves through RoCE, and arrives at the wildcard through iWARP */
+    POLL_UNTIL(&left, &right, left.downs == 2);
+    cr_assert_eq(left.ups + right.ups, 0);
+
+    peer_connect(&left, "verbs:127.0.0.2:7000");
+    POLL_UNTIL(&left, &right, left.ups == 1 && right.ups == 1);
+    cr_assert_eq(peer_send(&left, "moo", 3), SLUICE_OK);
+    POLL_UNTIL(&left, &right, right.messages == 1);
+    peer_destroy(&left);
+    peer_destroy(&right);
 }
 
 /* --- what happens to a device --- */
