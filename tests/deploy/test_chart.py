@@ -52,6 +52,21 @@ def test_the_logs_and_a_token_for_scrapers_can_be_chosen(default):
     assert json.loads(secret["tokens.json"])["tokens"][1] == {"token": secret["metrics-token"], "role": "metrics", "subject": "metrics"}
 
 
+def test_rdma_reaches_every_node_and_gateway(default):
+    assert "verbs:" not in json.dumps([workload(default, "StatefulSet"), workload(default, "Deployment")])
+    objects = manifests("--set", "rdma.enabled=true,rdma.trafficClass=106,compute.gpu.firstId=32,compute.gpu.replicas=1,compute.gpu.labels.gpu=a")
+    nodes = [variables(each) for each in objects if each["kind"] == "StatefulSet"]
+    assert len(nodes) == 2
+    for node in nodes:
+        assert (node["SLUICE_TRUST_VERBS_NETWORK"], node["SLUICE_VERBS_TRAFFIC_CLASS"]) == ("yes", "106")
+        assert node["SLUICE_LISTEN"] == "verbs:0.0.0.0:7000" and "tcp:" not in json.dumps(node)
+    arguments = container(workload(objects, "Deployment"))["args"]
+    assert {"--trust-verbs-network", "--verbs-traffic-class=106"} <= set(arguments) and "tcp:" not in " ".join(arguments)
+    for values, message in (("rdma.trafficClass=106", "without rdma.enabled"), ("rdma.enabled=true,rdma.trafficClass=256", "trafficClass"),
+                            ("rdma.enabled=true,fabricTls.nodesSecret=a,fabricTls.gatewaysSecret=b", "never encrypted")):
+        assert message in template("--set", values, check=False).stderr
+
+
 def test_nodes_read_the_bootstrap_mode_from_outside_their_volume(default):
     state = workload(default, "ConfigMap")
     source = {"name": state["metadata"]["name"], "key": "bootstrap", "optional": True}

@@ -20,6 +20,11 @@ fabricTls:
   nodesSecret: ""
   gatewaysSecret: ""
 
+# RDMA instead of TCP between all nodes and gateways. It is never encrypted. See deploy/kubernetes.md for what the pods need.
+rdma:
+  enabled: false
+  trafficClass: 0 # the ToS byte for lossless RoCE, such as 106; 0: the device's default
+
 core:
   # The number of initial members: 1, 3, 5 or 7. It cannot change after the installation.
   founders: 3

@@ -66,10 +66,21 @@ app.kubernetes.io/component: {{ .component }}
 {{ $core }}-{{ .ordinal }}.{{ $core }}-headless.{{ .root.Release.Namespace }}.svc
 {{- end }}
 
+{{/* The scheme of all fabric addresses. An upgrade with --reuse-values may have no rdma section. */}}
+{{- define "sluice.scheme" -}}
+{{- $rdma := .Values.rdma | default dict }}
+{{- if and $rdma.enabled .Values.fabricTls.nodesSecret }}
+{{- fail "rdma.enabled cannot be combined with fabricTls: RDMA links are never encrypted" }}
+{{- else if and $rdma.trafficClass (not $rdma.enabled) }}
+{{- fail "rdma.trafficClass has no effect without rdma.enabled" }}
+{{- end }}
+{{- if $rdma.enabled }}verbs{{ else }}tcp{{ end }}
+{{- end }}
+
 {{/* The fabric address of the core node with an ordinal: its pod's name in the headless service, which outlives the pod.
      Called with (dict "root" $ "ordinal" 0). */}}
 {{- define "sluice.address" -}}
-tcp:{{ include "sluice.host" . }}:{{ .root.Values.core.ports.fabric }}
+{{ include "sluice.scheme" .root }}:{{ include "sluice.host" . }}:{{ .root.Values.core.ports.fabric }}
 {{- end }}
 
 {{/* 1=tcp:…,2=tcp:…: node numbers are ordinals plus one. The founders alone, whatever the number of replicas: a node that
@@ -161,6 +172,12 @@ resources:
 
 {{/* The variables that core and compute nodes share. Called with (dict "root" $ "node" VALUES). */}}
 {{- define "sluice.nodeEnv" -}}
+{{- if eq (include "sluice.scheme" .root) "verbs" }}
+- name: SLUICE_TRUST_VERBS_NETWORK
+  value: "yes"
+- name: SLUICE_VERBS_TRAFFIC_CLASS
+  value: {{ int .root.Values.rdma.trafficClass | toString | quote }}
+{{ end -}}
 {{- $root := .root }}
 {{- with .node }}
 - name: SLUICE_PEER_TIMEOUT_MS

@@ -81,11 +81,11 @@ spec:
             - name: SLUICE_DATA
               value: /var/lib/sluice
             - name: SLUICE_LISTEN
-              value: {{ printf "tcp:0.0.0.0:%d" (int $root.Values.core.ports.fabric) | quote }}
+              value: {{ printf "%s:0.0.0.0:%d" (include "sluice.scheme" $root) (int $root.Values.core.ports.fabric) | quote }}
             - name: SLUICE_JOIN
               value: {{ include "sluice.nodes" $root | quote }}
             - name: SLUICE_ADVERTISE
-              value: {{ printf "tcp:$(POD_NAME).%s.%s.svc:%d" $service $root.Release.Namespace (int $root.Values.core.ports.fabric) | quote }}
+              value: {{ printf "%s:$(POD_NAME).%s.%s.svc:%d" (include "sluice.scheme" $root) $service $root.Release.Namespace (int $root.Values.core.ports.fabric) | quote }}
             - name: SLUICE_HEALTH
               value: {{ printf "0.0.0.0:%d" (int $root.Values.core.ports.health) | quote }}
             {{- include "sluice.nodeEnv" (dict "root" $root "node" $node) | trim | nindent 12 }}

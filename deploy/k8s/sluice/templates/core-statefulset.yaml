@@ -60,7 +60,7 @@ spec:
             - name: SLUICE_DATA
               value: /var/lib/sluice
             - name: SLUICE_LISTEN
-              value: {{ printf "tcp:0.0.0.0:%d" (int .ports.fabric) | quote }}
+              value: {{ printf "%s:0.0.0.0:%d" (include "sluice.scheme" $root) (int .ports.fabric) | quote }}
             - name: SLUICE_PEERS
               value: {{ include "sluice.peers" $root | quote }}
             - name: POD_NAME
@@ -68,7 +68,7 @@ spec:
                 fieldRef:
                   fieldPath: metadata.name
             - name: SLUICE_ADVERTISE # of a node that is no founder
-              value: {{ printf "tcp:$(POD_NAME).%s-headless.%s.svc:%d" (include "sluice.core" $root) $root.Release.Namespace (int .ports.fabric) | quote }}
+              value: {{ printf "%s:$(POD_NAME).%s-headless.%s.svc:%d" (include "sluice.scheme" $root) (include "sluice.core" $root) $root.Release.Namespace (int .ports.fabric) | quote }}
             - name: SLUICE_HEALTH
               value: {{ printf "0.0.0.0:%d" (int .ports.health) | quote }}
             - name: SLUICE_CLUSTER_NAME

@@ -64,6 +64,10 @@ spec:
             - --core-tls-cert=/etc/sluice/fabric-tls/tls.crt
             - --core-tls-key=/etc/sluice/fabric-tls/tls.key
             {{- end }}
+            {{- if eq (include "sluice.scheme" $root) "verbs" }}
+            - --trust-verbs-network
+            - --verbs-traffic-class={{ int $root.Values.rdma.trafficClass }}
+            {{- end }}
             {{- range .origins }}
             - --allow-origin={{ . }}
             {{- end }}
