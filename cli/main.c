@@ -1,6 +1,7 @@
 /* sluice: the command line. Picks the command and lists what there is; each group of commands has a file. */
 #include <string.h>
 
+#include "cli/bench/command.h"
 #include "cli/copy/command.h"
 #include "cli/http.h"
 #include "cli/quota.h"
@@ -41,6 +42,7 @@ static const struct cli_command commands[] = {
     {"graph", "manage pipelines of lambdas", cli_graph},
     {"token", "manage tokens, and tickets for browsers", cli_token},
     {"cluster", "show and change nodes, shards and leaders", cli_cluster},
+    {"bench", "measure the rate and latency of a running cluster", cli_bench},
     {"version", "print this program's version", version},
     {0},
 };

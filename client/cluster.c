@@ -128,6 +128,13 @@ static bool linked(const struct cluster_job *self, uint16_t node)
     return peer != NULL && peer->link != NULL;
 }
 
+/* How this client reaches a node that it is linked to. */
+static const char *transport(const struct cluster_job *self, uint16_t node)
+{
+    const struct peer *peer = link__peer(self->job.client, node);
+    return peer->local ? "shm" : fabric_link_places(peer->link) ? "verbs" : "tcp";
+}
+
 static json_t *node_json(const struct map_node *node, const struct cluster_job *self)
 {
     static const char *const kept[] = {"uptime_ms",  "storage",    "peers",     "figures", "log",
@@ -143,6 +150,8 @@ static json_t *node_json(const struct map_node *node, const struct cluster_job *
                   : linked(self, node->id) ? "silent"
                                            : "unreachable",
                   "reachable", told != NULL, "addresses", addresses, "incarnation", number_text(node->incarnation));
+    if (linked(self, node->id))
+        json_object_set_new(document, "transport", json_string(transport(self, node->id)));
     json_object_set_new(document, "membership", json_string(map_node_state_name(node->state)));
     json_object_set_new(document, "role", json_string(map_role_name(node->compute)));
     json_object_set_new(document, "labels", labels_json(node->labels));

@@ -384,7 +384,7 @@ void sluice_pool_delete(struct sluice_client *client, const struct sluice_call *
         job__refuse(&self->job, SLUICE_CONFLICT, "the root pool cannot be removed");
         return;
     }
-    if (run_is_internal_pool(self->prefix)) {
+    if (run_is_internal_pool(self->prefix) && !bench_is_pool(self->prefix)) {
         job__refuse(&self->job, SLUICE_CONFLICT, "the pools below _sluice/ cannot be removed");
         return;
     }

@@ -6,6 +6,7 @@
 #ifndef SLUICE_RUN_H
 #define SLUICE_RUN_H
 
+#include "protocol/bench.h"
 #include "protocol/large.h"
 #include "protocol/reservation.h"
 #include "protocol/wheels.h"
@@ -19,12 +20,12 @@
 #define RUN_STATE_POOL     "_sluice/state"
 #define RUN_STATE_SHARDS   4u
 #define RUN_STATE_AFFINITY "(_sluice/state/[^/]+)/.*"
-/* That pool, WHEELS_POOL, RESERVATION_POOL and those of chunks keep no history, so they stay out of whatever covers
- * "all pools" and does not name them. */
+/* That pool, WHEELS_POOL, RESERVATION_POOL and those of chunks and of benchmarks keep no history, so they stay out of
+ * whatever covers "all pools" and does not name them. */
 static inline bool run_is_internal_pool(const char *prefix)
 {
     return strcmp(prefix, RUN_STATE_POOL) == 0 || strcmp(prefix, WHEELS_POOL) == 0 ||
-           strcmp(prefix, RESERVATION_POOL) == 0 || large_pool_replicas(prefix) != 0;
+           strcmp(prefix, RESERVATION_POOL) == 0 || large_pool_replicas(prefix) != 0 || bench_is_pool(prefix);
 }
 
 /* An event's number within its feed, and the parts of a sequence number. */

@@ -312,6 +312,8 @@ static bool is_internal_pool(const struct map *map, const char *prefix, const st
 {
     if (strcmp(prefix, RESERVATION_POOL) == 0)
         return map->level >= RESERVATION_LEVEL && policy->kind == MAP_POOL_VOLATILE && policy->retention.count == 1;
+    if (bench_is_pool(prefix))
+        return map->level >= BENCH_LEVEL && policy->kind != MAP_POOL_TRIGGER;
     if (map->level < RUN_LEVEL || policy->kind != MAP_POOL_PERSISTENT)
         return false;
     if (strcmp(prefix, WHEELS_POOL) == 0)
@@ -435,7 +437,7 @@ enum sluice_status change__pool_remove(struct edit *edit, bool abort_only)
         change__refuse(edit, SLUICE_CONFLICT, "the root pool cannot be removed");
         return SLUICE_OK;
     }
-    if (!abort_only && run_is_internal_pool(pool->prefix)) {
+    if (!abort_only && run_is_internal_pool(pool->prefix) && !bench_is_pool(pool->prefix)) {
         change__refuse(edit, SLUICE_CONFLICT, "the pools below _sluice/ cannot be removed");
         return SLUICE_OK;
     }
@@ -443,7 +445,7 @@ enum sluice_status change__pool_remove(struct edit *edit, bool abort_only)
         change__refuse(edit, SLUICE_CONFLICT, "the pool is live by now");
         return SLUICE_OK;
     }
-    enum sluice_status status = change__history_pool_removed(edit, pool);
+    enum sluice_status status = bench_is_pool(pool->prefix) ? SLUICE_OK : change__history_pool_removed(edit, pool);
     remove_pool(edit->next, pool);
     return status;
 }

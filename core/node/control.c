@@ -176,6 +176,8 @@ static void reply_status(struct node *self, struct fabric_link *link, const stru
         "whole", whole(self), "figures", figures_json(self), "log", "bytes_written", number_text(log.bytes_written),
         "bytes_payload", number_text(log.bytes_payload), "batches", (json_int_t)log.batches, "records",
         (json_int_t)log.records, "shards", groups);
+    json_object_set_new(json_object_get(document, "storage"), "min_free_bytes",
+                        number_text(self->total_bytes / 100 * self->options.free_percent_min));
     json_object_set_new(document, "generation", json_integer((json_int_t)generation_of(self->identity.incarnation)));
     json_object_set_new(document, "rebuilding", json_boolean(participant_rebuilding(self->participant)));
     json_object_set_new(document, "not_ready", json_string(atomic_load(&self->unready)));
