@@ -2,10 +2,12 @@
  *
  * values put FIRST LAST ADDRESS…      puts each of these values until it is acknowledged
  * values check FIRST LAST ADDRESS…    reads each, and compares every byte
+ * values volatile ADDRESS…            creates the volatile pool, which holds every value with an odd number
  * values whole NODES ADDRESS…         waits until so many nodes are up and no replica of any shard lags
  *
  * Values are told apart by their number: their size and all their bytes follow from it. Addresses are verbs addresses,
- * and nothing else is used. Exit status: 0 done; 1 a value was lost or is another, or the time was up. */
+ * and nothing else is used, with the traffic class in TRAFFIC_CLASS. Exit status: 0 done; 1 a value was lost or is
+ * another, or the time was up. */
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,6 +20,7 @@
 #define SIZE_MAX_  (96u << 10)
 #define PATIENCE_S 60 /* for everything: an emulated processor is slow, and leases have to run out */
 #define CALL_MS    5000u
+#define VOLATILE   "memory"
 
 static struct {
     struct sluice_client *client;
@@ -55,7 +58,7 @@ static void done(void *arg, const struct sluice_answer *answer);
 
 static void start(struct slot *slot)
 {
-    int size = snprintf(slot->key, sizeof(slot->key), "vm/%u", slot->number);
+    int size = snprintf(slot->key, sizeof(slot->key), slot->number % 2 ? VOLATILE "/%u" : "vm/%u", slot->number);
     if (!work.put) {
         const struct sluice_get request = {.key = slot->key, .key_size = (size_t)size};
         sluice_get(work.client, &request, done, slot);
@@ -218,12 +221,26 @@ static int wait_whole(size_t nodes)
     return good ? 0 : 1;
 }
 
+static int create_volatile_pool(void)
+{
+    const struct sluice_call call = {.timeout_ms = PATIENCE_S * 1000u};
+    struct view view = {0};
+    sluice_pool_put(work.client, &call, VOLATILE, "{\"kind\": \"volatile\", \"shards\": 3}", seen, &view);
+    (void)wait_until(&view.came);
+    int code = view.json != NULL ? 0 : 1;
+    json_decref(view.json);
+    return code;
+}
+
 int main(int argc, char **argv)
 {
     bool is_whole = argc > 3 && strcmp(argv[1], "whole") == 0;
-    int from = is_whole ? 3 : 4;
-    if (argc <= from || (!is_whole && strcmp(argv[1], "put") != 0 && strcmp(argv[1], "check") != 0)) {
-        fprintf(stderr, "values put|check FIRST LAST ADDRESS… or values whole NODES ADDRESS…\n");
+    bool is_volatile = argc > 2 && strcmp(argv[1], "volatile") == 0;
+    int from = is_volatile ? 2 : is_whole ? 3 : 4;
+    const char *traffic_class = getenv("TRAFFIC_CLASS");
+    if (argc <= from || (from == 4 && strcmp(argv[1], "put") != 0 && strcmp(argv[1], "check") != 0)) {
+        fprintf(stderr,
+                "values put|check FIRST LAST ADDRESS…, values volatile ADDRESS… or values whole NODES ADDRESS…\n");
         return 64;
     }
     char error[256] = "";
@@ -233,6 +250,7 @@ int main(int argc, char **argv)
                                            .node_count = (size_t)(argc - from),
                                            .timeout_ms = CALL_MS,
                                            .trust_verbs_network = true,
+                                           .verbs_traffic_class = traffic_class ? strtoul(traffic_class, NULL, 10) : 0,
                                            .error = error,
                                            .error_size = sizeof(error)};
     if (sluice_open(&options, &work.client) != SLUICE_OK) {
@@ -240,8 +258,9 @@ int main(int argc, char **argv)
         return 1;
     }
     work.put = strcmp(argv[1], "put") == 0;
-    int code = is_whole ? wait_whole(strtoul(argv[2], NULL, 10))
-                        : values((uint32_t)strtoul(argv[2], NULL, 10), (uint32_t)strtoul(argv[3], NULL, 10));
+    int code = is_volatile ? create_volatile_pool()
+               : is_whole  ? wait_whole(strtoul(argv[2], NULL, 10))
+                           : values((uint32_t)strtoul(argv[2], NULL, 10), (uint32_t)strtoul(argv[3], NULL, 10));
     sluice_close(work.client);
     return code;
 }
