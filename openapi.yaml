@@ -1765,6 +1765,7 @@ paths:
                         labels: {type: object, additionalProperties: {type: string}, examples: [{gpu: a100, site: barn}]}
                         levels: {description: The lowest and highest cluster level that the node last registered., type: array, items: {type: integer}, minItems: 2, maxItems: 2}
                         addresses: {$ref: "#/components/schemas/NodeAddresses"}
+                        transport: {description: How the gateway is connected to the node; absent if it is not., enum: [shm, tcp, verbs]}
                         not_ready: {description: Why the node is not ready; absent if it is., type: string}
                         clock:
                           type: object
@@ -1779,6 +1780,7 @@ paths:
                           type: object
                           properties:
                             state: {description: "`full`: the node refuses writes until it has free space. `damaged`: it has corrupt data, redirects the affected reads, and rebuilds once all other nodes are healthy.", enum: [ok, full, damaged]}
+                            min_free_bytes: {description: "The free disk space below which the node refuses writes, from its `--free-percent`.", type: string}
                             whole: {description: "The node is healthy: its replicas hold all the data that they should.", type: boolean}
                   shards: {type: array, items: {$ref: "#/components/schemas/ShardState"}}
         "400": {$ref: "#/components/responses/BadRequest"}
