@@ -18,7 +18,7 @@ uint64_t paxos_received(const struct paxos *self)
 {
     uint64_t received[PAXOS_NODES_MAX] = {0};
     /* Once the ballot has opened, a later leader that adopts an entry of it also adopts all entries before that. */
-    if (self->role != PAXOS_LEADER || !self->leading)
+    if (!self->leading)
         return self->stable;
     for (uint64_t rest = self->members.voters; rest != 0; rest &= rest - 1)
         received[__builtin_ctzll(rest)] = received_by(self, (uint16_t)__builtin_ctzll(rest));
