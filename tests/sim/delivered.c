@@ -54,12 +54,13 @@ static struct held *held_at(const struct replica *replica, uint64_t index)
     const struct identity identity = {
         .index = index, .time = entry->time, .group = replica->group, .crc = entry->body_crc};
     struct held *held = NULL;
-    HASH_FIND(hh, table, &identity, sizeof(identity), held);
+    unsigned hash = (unsigned)(index ^ entry->time);
+    HASH_FIND_BYHASHVALUE(hh, table, &identity, sizeof(identity), hash, held);
     if (held == NULL) {
         held = calloc(1, sizeof(*held));
         ASSERT(held != NULL);
         held->identity = identity;
-        HASH_ADD(hh, table, identity, sizeof(identity), held);
+        HASH_ADD_BYHASHVALUE(hh, table, identity, sizeof(identity), hash, held);
     }
     return held;
 }
