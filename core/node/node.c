@@ -539,13 +539,15 @@ static void look_at_disk(struct node *self)
         node__fail(self, error, "a write to the log failed");
         return;
     }
-    if (wal_progress(self->wal, &progress))
-        host_progressed(self->host, &progress);
     error = store_poll(self->store, store_news_of, self);
     if (error != SLUICE_OK) {
         node__fail(self, error, "the store failed");
         return;
     }
+    /* While the index thread is behind, the node acts as if its disk were slow. Commits then wait, and the reactor,
+     * which would otherwise come to wait in versions_apply, goes on serving. */
+    if (!store_behind(self->store) && wal_progress(self->wal, &progress))
+        host_progressed(self->host, &progress);
     bool wanted = wal_wants_flush(self->wal);
     if (wanted && !self->wal_flush_asked)
         store_flush(self->store);

@@ -96,6 +96,7 @@ static void note_answer(struct facts *facts, uint8_t kind, const uint64_t id[2],
     uint8_t name[ANSWER_NAME_BYTES];
     answer_name(name, kind, id);
     facts__add(facts, name, sizeof(name), value, value != NULL ? sizeof(*value) : 0);
+    facts->items[facts->count - 1].fresh = value != NULL; /* a request that has an answer is never applied again */
 }
 
 static void note_session(struct facts *facts, uint64_t client, const struct session_fact *value)

@@ -29,7 +29,7 @@ static enum sluice_status start_threads(struct store *self)
     bool flush = index && pthread_create(&self->flush_thread, NULL, store__flush_run, self) == 0;
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     if (index && !flush) {
-        bool pushed = queue_push(self->queue, &self->stop_item);
+        bool pushed = store__queue_now(self, &self->stop_item);
         ASSERT(pushed);
         pthread_join(self->index_thread, NULL);
     }
@@ -89,6 +89,7 @@ enum sluice_status store_open(const struct store_options *options, struct store 
     pthread_cond_init(&self->reclaim_wanted, NULL);
     pthread_cond_init(&self->progress, NULL);
     pthread_cond_init(&self->flush_wanted, NULL);
+    sem_init(&self->hurry, 0, 0);
     self->stop_item.type = ITEM_STOP;
     self->flush_item.type = ITEM_FLUSH;
     self->news_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
@@ -137,7 +138,7 @@ void store_close(struct store *self)
         return;
     ASSERT(self->groups == NULL);
     fetcher_destroy(self->fetcher);
-    bool pushed = queue_push(self->queue, &self->stop_item);
+    bool pushed = store__queue_now(self, &self->stop_item);
     ASSERT(pushed);
     pthread_join(self->index_thread, NULL);
     pthread_mutex_lock(&self->mutex);
@@ -154,6 +155,7 @@ void store_close(struct store *self)
     queue_destroy(self->queue);
     free(self->path);
     close(self->news_fd);
+    sem_destroy(&self->hurry);
     pthread_cond_destroy(&self->flush_wanted);
     pthread_cond_destroy(&self->progress);
     pthread_cond_destroy(&self->reclaim_wanted);
@@ -198,12 +200,15 @@ enum sluice_status store_poll(struct store *self, store_news news, void *arg)
 {
     uint64_t count;
     ssize_t got;
+    if (atomic_load(&self->rung) == self->heard)
+        return (enum sluice_status)atomic_load(&self->error);
     do
         got = read(self->news_fd, &count, sizeof(count));
     while (got < 0 && errno == EINTR);
     ASSERT(got == (ssize_t)sizeof(count) || errno == EAGAIN);
     if (got < 0)
         return (enum sluice_status)atomic_load(&self->error); /* whoever has news rings after noting them */
+    self->heard += count;
     /* A group joins and leaves on this same thread, so the list stands while the callback runs without the lock. */
     pthread_mutex_lock(&self->mutex);
     struct store_group *group = self->groups;
@@ -226,7 +231,7 @@ void store_flush(struct store *self)
 {
     if (atomic_exchange(&self->flush_queued, true))
         return;
-    bool pushed = queue_push(self->queue, &self->flush_item);
+    bool pushed = store__queue_now(self, &self->flush_item);
     ASSERT(pushed);
 }
 
@@ -255,14 +260,12 @@ static enum sluice_status reach_item(struct store *self, struct store_item *item
 {
     bool reached = false;
     item->reached = &reached;
-    (void)atomic_fetch_add(&self->awaited, 1);
-    bool pushed = queue_push(self->queue, item);
+    bool pushed = store__queue_now(self, item);
     ASSERT(pushed);
     pthread_mutex_lock(&self->mutex);
     while (!reached)
         pthread_cond_wait(&self->progress, &self->mutex);
     pthread_mutex_unlock(&self->mutex);
-    (void)atomic_fetch_sub(&self->awaited, 1);
     return (enum sluice_status)atomic_load(&self->error);
 }
 
@@ -301,7 +304,7 @@ enum sluice_status store__compact(struct store_group *group, uint64_t upto, uint
     item->group = group;
     item->upto = upto;
     item->gaps = gaps;
-    bool pushed = queue_push(group->store->queue, item);
+    bool pushed = store__queue_now(group->store, item);
     if (!pushed)
         store__item_destroy(item);
     return pushed ? SLUICE_OK : SLUICE_BUSY;
@@ -347,7 +350,7 @@ static void close_later(struct store_group *group)
         item->type = ITEM_CLOSE;
         item->group = group;
         pthread_mutex_lock(&self->mutex);
-        bool pushed = queue_push(self->queue, item);
+        bool pushed = store__queue_now(self, item);
         if (pushed) {
             group->next = self->closing;
             self->closing = group;
@@ -494,6 +497,12 @@ static bool has_room(struct store *self)
            atomic_load(&self->behind_entries) < STORE_BEHIND_ENTRIES_MAX;
 }
 
+bool store_behind(const struct store *self)
+{
+    return atomic_load(&self->behind_bytes) >= STORE_BEHIND_BYTES_MAX / 4 * 3 ||
+           atomic_load(&self->behind_entries) >= STORE_BEHIND_ENTRIES_MAX / 4 * 3;
+}
+
 bool store__crowded(const struct store_group *group)
 {
     return atomic_load(&group->store->behind_bytes) >= STORE_BEHIND_BYTES_MAX / 4 ||
@@ -520,9 +529,11 @@ enum sluice_status store__push(struct store_group *group, struct store_item *ite
         store__item_destroy(item);
         return status;
     }
-    atomic_fetch_add(&self->behind_bytes, item->cost);
-    atomic_fetch_add(&self->behind_entries, 1);
+    uint64_t bytes = atomic_fetch_add(&self->behind_bytes, item->cost) + item->cost;
+    uint64_t entries = atomic_fetch_add(&self->behind_entries, 1) + 1;
     bool pushed = queue_push(self->queue, item);
     ASSERT(pushed);
+    if (bytes >= STORE_BATCH_BYTES_MAX / 2 || entries >= STORE_BATCH_ENTRIES / 4 * 3)
+        store__hurry(self);
     return SLUICE_OK;
 }

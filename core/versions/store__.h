@@ -3,6 +3,7 @@
 #define VERSIONS_STORE___H
 
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdatomic.h>
 
 #include "core/base/queue.h"
@@ -12,13 +13,16 @@
 #include "core/versions/store.h"
 
 #define STORE_BATCH_BYTES_MAX (4u << 20)
-/* Some 50 us of work, since others may wait for the processor meanwhile; more where much has piled up. */
-#define STORE_BATCH_ENTRIES 2u
-#define STORE_BATCH_SHARE   64u /* of what waits */
+#define STORE_BATCH_ENTRIES   2048u
 /* Written to RocksDB's memory since the last flush: then it is flushed, so that at most twice this waits in memory. */
 #define STORE_FLUSH_BYTES (8u << 20)
 /* Nothing waits for the index, so after waking the thread lets a batch gather. */
 #define STORE_GATHER_NS 2000000
+/* If so many entries have come by then, it waits for a full batch, which costs less for each of them. */
+#define STORE_GATHER_BUSY    16u
+#define STORE_GATHER_BUSY_NS 64000000
+/* Versions or facts that are sorted at a time. */
+#define STORE_SORTED_MAX (4 * STORE_BATCH_ENTRIES)
 
 struct store_group {
     struct store_group *next;
@@ -33,9 +37,10 @@ struct store_group {
     bool news;
     bool erases; /* of a closing group: its data goes too */
     /* The index thread's. */
-    uint64_t written, written_time; /* in the batch that is being built */
-    uint64_t ingested;              /* of snapshots, up to here; 0: nothing since the last batch */
-    uint64_t marked;                /* the last revision of a snapshot that a mark was made for */
+    uint64_t written, written_time;  /* in the batch that is being built */
+    uint64_t ingested;               /* of snapshots, up to here; 0: nothing since the last batch */
+    uint64_t marked;                 /* the last revision of a snapshot that a mark was made for */
+    struct store_item *first, *last; /* its entries in the batch that is being built */
     bool touched;
     struct store_group *next_touched;
     struct hot_place swept; /* the next object that a sweep looks at */
@@ -76,6 +81,7 @@ enum item_type {
 struct store_item {
     enum item_type type;
     struct store_group *group;
+    struct store_item *next; /* of the group, in a batch */
     bool *reached; /* ITEM_BARRIER, ITEM_ERASE, ITEM_FINISH, ITEM_REPAIR: set under the store's mutex when the index
                       thread has come here */
     struct entry entry;  /* one reference */
@@ -93,6 +99,17 @@ struct store_item {
 
 struct item_fact {
     uint32_t name_size, value_size;
+    bool fresh;
+};
+
+/* A version or a fact of a batch, while those of its group are sorted. */
+struct store_sorted {
+    const uint8_t *name; /* a fact's value follows it */
+    const struct store_item *item;
+    uint32_t name_size;
+    uint32_t order; /* of arrival */
+    uint32_t which; /* of the item's versions; the size of a fact's value */
+    bool fresh;
 };
 
 struct store {
@@ -100,6 +117,8 @@ struct store {
     struct queue *queue;
     pthread_t index_thread, flush_thread;
     int news_fd;
+    _Atomic uint64_t rung; /* counted before each write of it, so that store_poll reads only when it has to */
+    uint64_t heard;        /* store_poll's: the sum of what it has read */
     rocksdb_writeoptions_t *write_options;
     atomic_uint_fast64_t behind_bytes, behind_entries;
     atomic_int error;        /* enum sluice_status; not OK: nothing more is written */
@@ -130,22 +149,28 @@ struct store {
     char *path;
     struct store_item stop_item, flush_item; /* the latter is queued at most once */
     atomic_bool flush_queued;
-    atomic_uint awaited; /* control items that somebody waits for: the index thread does not dally */
+    sem_t hurry;         /* ends the index thread's wait for a batch */
+    atomic_bool hurried; /* that is posted */
     /* The index thread's. */
     rocksdb_writebatch_t *batch;
     struct store_group *touched;
+    struct store_sorted sorted[STORE_SORTED_MAX];
 };
 
 /* store.c. Under the mutex. */
 void store__unlink_group(struct store_group **list, const struct store_group *group);
 /* store_item.c */
+/* All of an item but its versions and facts. */
 void store__item_encode(struct store *self, const struct store_item *item);
+void store__version_encode(struct store *self, const struct store_item *item, const struct item_made *made);
 void store__state_encode(struct store *self, struct store_group *group);
 void store__progress_encode(struct store *self, struct store_group *group, char kind, uint64_t revision);
 void store__fact_encode(struct store *self, uint32_t group, struct slice name, const uint8_t *value, size_t size);
 void store__entry_encode(struct store *self, uint32_t group, const struct entry *entry, bool pieces);
 /* Marks an entry as gone, in the batch; `value_size`: of the last version that it had. */
 void store__entry_delete(struct store *self, uint32_t group, uint64_t revision, uint32_t value_size);
+/* store_batch.c. Adds the group's waiting entries to the batch, and frees them. */
+void store__group_encode(struct store *self, struct store_group *group);
 /* store_dedup.c */
 void store__dedup_encode(struct store *self, const struct store_item *item);
 /* store_ingest.c, for the index thread: what these items ask for. */
@@ -158,7 +183,8 @@ void store__run_sweep(struct store *self, const struct store_item *item);
 bool store__stale_encode(struct store *self, const struct store_item *item);
 /* How many versions an entry made, where that is more than one. */
 void store__count_encode(struct store *self, uint32_t group, uint64_t revision, uint32_t count);
-/* store_records.c, likewise. The batch, one of entries, was written: the record cache takes its records. */
+/* store_records.c, likewise. The batch, one of entries, was written: the record cache and the key filter take its
+ * records. */
 void store__records_written(struct store *self);
 /* Reading the index into that cache after a start. NULL: it can't be, and reads go to RocksDB. */
 struct store_load *store__load_create(const struct cold *cold);
@@ -170,6 +196,9 @@ void store__load_destroy(struct store_load *self);
 bool store__was_set_aside(const char *path);
 enum sluice_status store__set_aside(const char *path, char *error, size_t error_size) SLUICE_MUST_CHECK;
 /* store_index.c */
+/* Queues an item that does not wait for a batch to gather. False: the queue is full. */
+bool store__queue_now(struct store *self, struct store_item *item);
+void store__hurry(struct store *self);
 /* Marks all keys of a kind as gone, in the batch. */
 void store__delete_kind(struct store *self, char kind, uint32_t group);
 /* Writes the batch as it is; false: it failed, and the store with it. */

@@ -15,6 +15,7 @@ void store__ring_news(struct store *self)
 {
     uint64_t one = 1;
     ssize_t written;
+    (void)atomic_fetch_add(&self->rung, 1);
     do
         written = write(self->news_fd, &one, sizeof(one));
     while (written < 0 && errno == EINTR);
@@ -61,6 +62,7 @@ static void write_batch(struct store *self, uint64_t entries, uint64_t bytes)
     if (self->touched == NULL)
         return;
     for (struct store_group *group = self->touched; group != NULL; group = group->next_touched) {
+        store__group_encode(self, group);
         if (group->written > 0)
             store__state_encode(self, group);
         if (group->ingested > 0)
@@ -98,16 +100,24 @@ static void write_batch(struct store *self, uint64_t entries, uint64_t bytes)
     store__ring_news(self);
 }
 
+static void append(struct store_group *group, struct store_item *item)
+{
+    *(group->first == NULL ? &group->first : &group->last->next) = item;
+    group->last = item;
+}
+
+/* Takes the item. */
 static void add_entry(struct store *self, struct store_item *item)
 {
     struct store_group *group = item->group;
     if (item->type == ITEM_DEDUP) {
         store__dedup_encode(self, item);
+        store__item_destroy(item);
     } else if (item->type == ITEM_INGEST) {
-        store__item_encode(self, item);
+        append(group, item);
         group->ingested = item->held;
     } else {
-        store__item_encode(self, item);
+        append(group, item);
         group->written = item->entry.index;
         group->written_time = item->entry.time;
     }
@@ -206,12 +216,6 @@ static void close_group(struct store *self, struct store_group *group)
     free(group);
 }
 
-static bool batch_full(const struct store *self, uint64_t entries, uint64_t bytes)
-{
-    uint64_t wait = atomic_load_explicit(&self->behind_entries, memory_order_relaxed);
-    return bytes >= STORE_BATCH_BYTES_MAX || (entries >= STORE_BATCH_ENTRIES && entries >= wait / STORE_BATCH_SHARE);
-}
-
 /* Takes what is queued, a batch at a time. False once it is told to stop. */
 static bool drain(struct store *self)
 {
@@ -222,12 +226,11 @@ static bool drain(struct store *self)
         enum item_type type = item->type;
         bool is_entry = type == ITEM_ENTRY || type == ITEM_INGEST || type == ITEM_DEDUP;
         if (is_entry) {
-            add_entry(self, item);
             entries++;
             bytes += item->cost;
-            store__item_destroy(item);
+            add_entry(self, item);
         }
-        if (!is_entry || batch_full(self, entries, bytes)) {
+        if (!is_entry || entries >= STORE_BATCH_ENTRIES || bytes >= STORE_BATCH_BYTES_MAX) {
             write_batch(self, entries, bytes);
             entries = bytes = 0;
             sched_yield(); /* whoever answers requests on this processor goes first */
@@ -263,6 +266,34 @@ static bool load_records(struct store *self)
     return goes_on;
 }
 
+void store__hurry(struct store *self)
+{
+    if (!atomic_exchange(&self->hurried, true))
+        sem_post(&self->hurry);
+}
+
+bool store__queue_now(struct store *self, struct store_item *item)
+{
+    if (!queue_push(self->queue, item))
+        return false;
+    store__hurry(self);
+    return true;
+}
+
+/* False: store__hurry has ended the wait. */
+static bool gather(struct store *self, uint64_t wait_ns)
+{
+    struct timespec until;
+    (void)clock_gettime(CLOCK_MONOTONIC, &until);
+    wait_ns += (uint64_t)until.tv_nsec;
+    until.tv_sec += (time_t)(wait_ns / NS_PER_S);
+    until.tv_nsec = (long)(wait_ns % NS_PER_S);
+    if (sem_clockwait(&self->hurry, CLOCK_MONOTONIC, &until) != 0)
+        return true;
+    atomic_store(&self->hurried, false);
+    return false;
+}
+
 void *store__index_run(void *arg)
 {
     struct store *self = arg;
@@ -270,15 +301,14 @@ void *store__index_run(void *arg)
     if (!load_records(self))
         return NULL;
     while (drain(self)) {
-        if (!queue_prepare_sleep(self->queue))
-            continue;
-        struct pollfd bell = {.fd = queue_fd(self->queue), .events = POLLIN};
-        while (poll(&bell, 1, -1) < 0)
-            ASSERT(errno == EINTR);
-        queue_awake(self->queue);
-        const struct timespec gather = {.tv_nsec = STORE_GATHER_NS};
-        if (atomic_load(&self->awaited) == 0)
-            nanosleep(&gather, NULL);
+        if (queue_prepare_sleep(self->queue)) {
+            struct pollfd bell = {.fd = queue_fd(self->queue), .events = POLLIN};
+            while (poll(&bell, 1, -1) < 0)
+                ASSERT(errno == EINTR);
+            queue_awake(self->queue);
+        }
+        if (gather(self, STORE_GATHER_NS) && atomic_load(&self->behind_entries) >= STORE_GATHER_BUSY)
+            (void)gather(self, STORE_GATHER_BUSY_NS);
     }
     return NULL;
 }

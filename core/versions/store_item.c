@@ -23,7 +23,8 @@ static void facts_copy(uint8_t *at, const struct versions_fact *facts, uint32_t 
 {
     for (uint32_t i = 0; i < count; i++) {
         const struct item_fact head = {.name_size = (uint32_t)facts[i].name.size,
-                                       .value_size = (uint32_t)facts[i].value.size};
+                                       .value_size = (uint32_t)facts[i].value.size,
+                                       .fresh = facts[i].fresh};
         memcpy(at, &head, sizeof(head));
         at += sizeof(head);
         memcpy(at, facts[i].name.data, head.name_size);
@@ -101,7 +102,7 @@ static bool in_pieces(struct store *self, const struct store_item *item)
            item->entry.body->size >= COLD_LONG_BYTES && atomic_load(&self->pieces);
 }
 
-static void encode_version(struct store *self, const struct store_item *item, const struct item_made *made)
+void store__version_encode(struct store *self, const struct store_item *item, const struct item_made *made)
 {
     cold_key name;
     struct cold_record record = made->record;
@@ -129,21 +130,6 @@ void store__fact_encode(struct store *self, uint32_t group, struct slice name, c
         rocksdb_writebatch_delete(self->batch, (const char *)key, key_size);
     else
         put_parts(self, key, key_size, value, size, &crc, sizeof(crc));
-}
-
-static void encode_facts(struct store *self, const struct store_item *item)
-{
-    const uint8_t *at = (const uint8_t *)&item->made[item->made_count];
-    const uint8_t *end = at + item->facts_size;
-    while (at < end) {
-        struct item_fact head;
-        memcpy(&head, at, sizeof(head));
-        at += sizeof(head);
-        struct slice name = {at, head.name_size};
-        const uint8_t *value = at + head.name_size;
-        at = value + head.value_size;
-        store__fact_encode(self, item->group->group, name, value, head.value_size);
-    }
 }
 
 static void encode_pieces(struct store *self, uint32_t group, uint64_t revision, const struct buf *body)
@@ -190,15 +176,12 @@ void store__item_encode(struct store *self, const struct store_item *item)
     struct store_group *group = item->group;
     cold_key key;
     store__entry_encode(self, group->group, entry, in_pieces(self, item));
-    for (uint32_t i = 0; i < item->made_count; i++)
-        encode_version(self, item, &item->made[i]);
     if (item->made_count > 1)
         store__count_encode(self, group->group, entry->index, item->made_count);
     if (item->made_count == 0) {
         size_t size = cold__dropable_key(key, group->group, entry->index);
         rocksdb_writebatch_put(self->batch, (const char *)key, size, "", 0);
     }
-    encode_facts(self, item);
     /* A snapshot has gaps: there each first entry of a run is marked. */
     bool mark = item->type == ITEM_INGEST ? entry->index / COLD_MARK_EVERY != group->marked / COLD_MARK_EVERY
                                           : entry->index % COLD_MARK_EVERY == 0;

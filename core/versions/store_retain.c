@@ -25,7 +25,7 @@ static enum sluice_status queue_sweep(struct store_group *group, const struct it
     item->upto = upto;
     memcpy(item->made, sweep, sizeof(*sweep));
     int before = atomic_exchange(state, SWEEP_RUNS);
-    if (queue_push(group->store->queue, item))
+    if (store__queue_now(group->store, item))
         return SLUICE_OK;
     atomic_store(state, before);
     store__item_destroy(item);

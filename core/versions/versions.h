@@ -75,6 +75,7 @@ static inline bool version_time_fits(uint32_t flags, uint64_t time, uint64_t ent
 struct versions_fact {
     struct slice name;  /* at most 64 bytes */
     struct slice value; /* at most 64 KiB */
+    bool fresh;         /* the shard has no fact of this name: if it is forgotten soon, it need not be written */
 };
 
 /* The cache that the shards of one thread share: one may have all of it while the others need little, and each keeps
@@ -374,6 +375,8 @@ typedef void (*store_news)(void *arg, uint32_t group, uint64_t indexed, uint64_t
 enum sluice_status store_poll(struct store *self, store_news news, void *arg) SLUICE_MUST_CHECK;
 /* Asks the index thread to flush what it has, so that segments can be recycled; news follow. */
 void store_flush(struct store *self);
+/* Is the index thread so far behind that versions_apply may soon wait? store_fd rings as it catches up. */
+bool store_behind(const struct store *self);
 /* Of the part of the index that is kept in memory. Any thread. */
 struct store_figures {
     uint64_t index_hits, index_misses; /* looks for one version that it answered, and that went to RocksDB */

@@ -301,7 +301,7 @@ static void apply(struct model *self)
     uint8_t name = (uint8_t)random_below(&self->random, FACTS), value[30];
     uint8_t fact_value = (uint8_t)random_below(&self->random, 10);
     memset(value, fact_value, sizeof(value));
-    const struct versions_fact fact = {{&name, 1}, {value, (size_t)fact_value * 3}};
+    const struct versions_fact fact = {.name = {&name, 1}, .value = {value, (size_t)fact_value * 3}};
     uint32_t fact_count = (uint32_t)random_below(&self->random, 2);
     cr_assert_eq(twin_apply(&self->twin, time, puts, count, &fact, fact_count), SLUICE_OK);
     self->count += count;
@@ -401,7 +401,8 @@ static void fail_each_allocation(enum twin_kind kind)
             if (status == SLUICE_OK)
                 version_release(&before);
         }
-        const struct versions_fact facts[] = {{slice_of("f"), slice_of("1")}, {slice_of("g"), slice_of("1")}};
+        const struct versions_fact facts[] = {{.name = slice_of("f"), .value = slice_of("1")},
+                                              {.name = slice_of("g"), .value = slice_of("1")}};
         enum sluice_status status = SLUICE_MEMORY;
         for (long after = 0; status != SLUICE_OK; after++) {
             uint64_t bytes = versions_hot_bytes(twin.versions), count;

@@ -102,7 +102,7 @@ static enum sluice_status apply_numbered(struct versions *versions, uint32_t gro
                                  .revision = revision,
                                  .time = revision,
                                  .object_time = revision};
-    const struct versions_fact fact = {{"r", 1}, {&revision, 8}};
+    const struct versions_fact fact = {.name = {"r", 1}, .value = {&revision, 8}};
     enum sluice_status status = versions_apply(versions, &entry, &made, 1, &fact, 1);
     buf_unref(body);
     return status;

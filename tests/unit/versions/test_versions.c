@@ -328,13 +328,14 @@ static void see_fact(void *arg, struct slice name, struct slice value)
 
 TWIN_TEST(SUITE, facts_are_what_was_said_last)
 {
-    const struct versions_fact first[] = {
-        {slice_of("fa"), slice_of("1")}, {slice_of("fb"), slice_of("1")}, {slice_of("fc"), slice_of("1")}};
-    const struct versions_fact second[] = {{slice_of("fb"), slice_of("")},
-                                           {slice_of("fc"), slice_of("2")},
-                                           {slice_of("fd"), slice_of("")},
-                                           {slice_of("fe"), slice_of("")},
-                                           {slice_of("fe"), slice_of("3")}};
+    const struct versions_fact first[] = {{.name = slice_of("fa"), .value = slice_of("1")},
+                                          {.name = slice_of("fb"), .value = slice_of("1")},
+                                          {.name = slice_of("fc"), .value = slice_of("1")}};
+    const struct versions_fact second[] = {{.name = slice_of("fb"), .value = slice_of("")},
+                                           {.name = slice_of("fc"), .value = slice_of("2")},
+                                           {.name = slice_of("fd"), .value = slice_of("")},
+                                           {.name = slice_of("fe"), .value = slice_of("")},
+                                           {.name = slice_of("fe"), .value = slice_of("3")}};
     cr_assert_eq(twin_apply(twin, 1, NULL, 0, first, 3), SLUICE_OK);
     twin_settle(twin);
     cr_assert_eq(twin_apply(twin, 2, NULL, 0, second, 5), SLUICE_OK);
@@ -351,7 +352,7 @@ TWIN_TEST(SUITE, after_erasing_nothing_is_left_and_the_shard_begins_anew)
 {
     struct version version;
     struct facts_seen seen = {0};
-    const struct versions_fact fact = {slice_of("fa"), slice_of("1")};
+    const struct versions_fact fact = {.name = slice_of("fa"), .value = slice_of("1")};
     uint64_t count;
     for (uint64_t i = 1; i <= 100; i++)
         twin_put(twin, "k", i, "value");
