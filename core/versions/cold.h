@@ -106,6 +106,7 @@ _Static_assert(sizeof(struct cold_record) == 56 && offsetof(struct cold_record, 
 #define COLD_RECORD_PIECES 2u /* the entry's body was written in pieces */
 
 struct fetches;
+struct key_filter;
 struct records;
 
 struct cold {
@@ -118,7 +119,8 @@ struct cold {
     rocksdb_cache_t *value_cache; /* of entries in blob files: apart, since each would drive out fifty records */
     uint64_t cache_bytes;         /* of those two together, and as many of … */
     struct records *records;      /* … the record cache */
-    uint32_t format;              /* that the store says it has */
+    struct key_filter *filter;
+    uint32_t format; /* that the store says it has */
     /* A shard's own copy of this struct says what its reads may see. */
     uint64_t until;  /* records of later revisions belong to a snapshot that is not whole: they are not there */
     uint64_t gaps;   /* up to here revisions may be missing, beyond it none is */

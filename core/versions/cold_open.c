@@ -10,10 +10,12 @@
 #include "core/base/log.h"
 #include "core/base/panic.h"
 #include "core/versions/cold.h"
+#include "core/versions/key_filter.h"
 #include "core/versions/records.h"
 
 #define CACHE_BYTES        (128u << 20)
 #define VALUES_PART        8u          /* of the cache */
+#define FILTER_PART        8u          /* of its size, beside it */
 #define WRITE_BUFFER_BYTES (64u << 20) /* the index thread flushes long before */
 #define BLOB_BYTES_MIN     512u
 #define INFO_LOG_BYTES     (1u << 20)
@@ -232,7 +234,10 @@ enum sluice_status cold_open(struct cold *self, const struct store_options *opti
     }
     self->cache_bytes = options->cache_bytes == 0 ? CACHE_BYTES : options->cache_bytes;
     self->records = records_create(self->cache_bytes);
-    if (self->records == NULL) {
+    self->filter = key_filter_create(self->cache_bytes / FILTER_PART);
+    if (self->records == NULL || self->filter == NULL) {
+        records_destroy(self->records);
+        key_filter_destroy(self->filter);
         snprintf(error, error_size, "no memory for the store");
         return SLUICE_MEMORY;
     }
@@ -265,6 +270,7 @@ enum sluice_status cold_open(struct cold *self, const struct store_options *opti
 
 void cold_close(struct cold *self)
 {
+    key_filter_destroy(self->filter);
     if (self->db != NULL)
         rocksdb_close(self->db);
     rocksdb_options_destroy(self->options);

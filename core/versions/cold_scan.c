@@ -4,6 +4,7 @@
 
 #include "core/base/panic.h"
 #include "core/versions/cold.h"
+#include "core/versions/key_filter.h"
 #include "core/versions/memory.h"
 
 #define NEXT_BEFORE_SEEK 8 /* stepping over a few records is cheaper than seeking past them */
@@ -139,9 +140,15 @@ enum sluice_status cold_by_time(const struct cold *self, uint32_t group, struct 
                                 uint64_t below, bool with_value, struct version *out)
 {
     struct cold_found newest;
+    cold_key prefix;
+    if (key.size > KEY_BYTES_MAX ||
+        key_filter_excludes(self->filter, (struct slice){prefix, cold__index_prefix(prefix, group, key)}))
+        return SLUICE_NOT_FOUND;
     rocksdb_iterator_t *iterator = rocksdb_create_iterator(self->db, self->point);
     enum sluice_status status = cold__newest(self, iterator, group, key, below, &newest);
     rocksdb_iter_destroy(iterator);
+    if (status == SLUICE_NOT_FOUND)
+        key_filter_missed(self->filter);
     if (status != SLUICE_OK)
         return status;
     if (newest.record.time > time)

@@ -9,6 +9,7 @@
 #include "core/base/clock.h"
 #include "core/base/log.h"
 #include "core/base/panic.h"
+#include "core/versions/key_filter.h"
 #include "core/versions/store__.h"
 
 #define RECORD_BYTES 10u /* in the cache, about */
@@ -19,16 +20,19 @@
 
 static void was_put(void *arg, const char *key, size_t key_size, const char *value, size_t value_size)
 {
+    const struct cold *cold = arg;
     struct cold_record record;
     const struct slice name = {key, key_size};
     if (key[0] != 'I')
         return;
     ASSERT(value_size >= sizeof(record));
     memcpy(&record, value, sizeof(record));
-    if (cold__index_key_version(key, key_size) == 1)
-        records_forget(arg, name);
+    bool first = cold__index_key_version(key, key_size) == 1;
+    key_filter_add(cold->filter, (struct slice){key, key_size - sizeof(uint64_t)}, first);
+    if (first)
+        records_forget(cold->records, name);
     else
-        records_put(arg, name, &record, value + sizeof(record));
+        records_put(cold->records, name, &record, value + sizeof(record));
 }
 
 static void was_deleted(void *arg, const char *key, size_t key_size)
@@ -39,7 +43,8 @@ static void was_deleted(void *arg, const char *key, size_t key_size)
 
 void store__records_written(struct store *self)
 {
-    rocksdb_writebatch_iterate(self->batch, self->cold.records, was_put, was_deleted);
+    rocksdb_writebatch_iterate(self->batch, &self->cold, was_put, was_deleted);
+    key_filter_maintain(self->cold.filter, &self->cold);
 }
 
 struct store_load {
