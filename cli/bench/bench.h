@@ -30,6 +30,7 @@ struct bench_options {
     uint64_t duration_ns, disk_bytes;
     uint32_t rate; /* requests per second; 0: a closed loop */
     uint32_t shards;
+    uint32_t keys; /* 0: by the size of the values */
 };
 
 struct bench {
@@ -55,7 +56,7 @@ struct bench_row {
     uint64_t room_bytes; /* what its puts may add, as bench_room found before it */
 
     struct histogram latency; /* of the requests that succeeded */
-    uint64_t elapsed_ns, failed, unsent, retries;
+    uint64_t elapsed_ns, refused, failed, unsent, retries;
     bool limited;                   /* it ended early for lack of room */
     char error[BENCH_TEXT_BYTES];   /* of the first failure */
     char skipped[BENCH_TEXT_BYTES]; /* why it did not run, or "" */

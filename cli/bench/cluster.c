@@ -147,7 +147,8 @@ int bench_connect(struct bench *self)
 
 static int exit_code(enum sluice_status status)
 {
-    bool away = status == SLUICE_UNAVAILABLE || status == SLUICE_OUTCOME_UNKNOWN || status == SLUICE_BUSY;
+    bool away = status == SLUICE_UNAVAILABLE || status == SLUICE_OUTCOME_UNKNOWN || status == SLUICE_BUSY ||
+                status == SLUICE_DEADLINE;
     return status == SLUICE_OK ? CLI_OK : away ? CLI_UNAVAILABLE : CLI_ERROR;
 }
 

@@ -12,8 +12,9 @@
 #define KEYS_MIN       2u
 #define KEYS_MAX       1024u
 #define KEYS_BYTES     (16u << 20)
-#define FILL_IN_FLIGHT 16u
-#define SETTLE_MS_MAX  250u /* after the fill, for the nodes to open the lanes of a first volatile pool */
+#define FILL_IN_FLIGHT 64u
+#define FILL_BYTES     (256u << 10) /* in flight */
+#define SETTLE_MS_MAX  250u         /* after the fill, for the nodes to open the lanes of a first volatile pool */
 
 volatile sig_atomic_t bench_signal;
 
@@ -35,14 +36,18 @@ static void catch_signals(void)
     }
 }
 
-static void pool_init(struct bench_pool *self, bool is_volatile, uint32_t size)
+/* How many values of `size` fit in `bytes`, within bounds. */
+static uint32_t values_in(uint32_t bytes, uint32_t size, uint32_t least, uint32_t most)
 {
-    uint32_t keys = KEYS_BYTES / size;
+    uint32_t count = bytes / size;
+    return count < least ? least : count > most ? most : count;
+}
+
+static void pool_init(struct bench_pool *self, bool is_volatile, uint32_t size, uint32_t keys)
+{
     *self = (struct bench_pool){.is_volatile = is_volatile,
                                 .size = size,
-                                .keys = keys < KEYS_MIN   ? KEYS_MIN
-                                        : keys > KEYS_MAX ? KEYS_MAX
-                                                          : keys,
+                                .keys = keys != 0 ? keys : values_in(KEYS_BYTES, size, KEYS_MIN, KEYS_MAX),
                                 .value = cli_must(sluice_value_create(size))};
     snprintf(self->name, sizeof(self->name), BENCH_POOL_PREFIX "%016llx", (unsigned long long)random_os());
     struct random random;
@@ -57,7 +62,8 @@ static void pool_init(struct bench_pool *self, bool is_volatile, uint32_t size)
 /* Writes each key, which also waits until each shard has a leader. On failure `why` says so. */
 static void fill(struct bench *self, const struct bench_pool *pool, char why[BENCH_TEXT_BYTES])
 {
-    struct bench_row row = {.pool = pool, .op = BENCH_FILL, .in_flight = FILL_IN_FLIGHT};
+    struct bench_row row = {
+        .pool = pool, .op = BENCH_FILL, .in_flight = values_in(FILL_BYTES, pool->size, 1, FILL_IN_FLIGHT)};
     bench_run(self, &row);
     if (row.failed > 0)
         snprintf(why, BENCH_TEXT_BYTES, "the keys could not be written: %.400s", row.error);
@@ -81,7 +87,9 @@ static bool run_rows(struct bench *self, const struct bench_pool *pool, uint32_t
             bench_run(self, &row);
         if (bench_signal == 0)
             bench_print_row(self, &row);
-        good = good && row.skipped[0] == '\0' && row.failed == 0 && row.unsent == 0;
+        /* A closed loop looks for the cluster's limit, so it may meet backpressure. A given rate must not. */
+        bool sustained = self->options.rate == 0 || row.refused + row.unsent == 0;
+        good = good && row.latency.count > 0 && row.failed == 0 && sustained;
     }
     return good;
 }
@@ -110,7 +118,7 @@ static int run_kind(struct bench *self, bool is_volatile, bool *good)
     int code = CLI_OK;
     for (size_t i = 0; i < sizes->count * in_flight->count && code == CLI_OK && bench_signal == 0; i++) {
         struct bench_pool pool;
-        pool_init(&pool, is_volatile, sizes->items[i / in_flight->count]);
+        pool_init(&pool, is_volatile, sizes->items[i / in_flight->count], self->options.keys);
         code = run_pool(self, &pool, in_flight->items[i % in_flight->count], good);
         sluice_value_unref(pool.value);
     }

@@ -21,6 +21,7 @@ struct key {
 struct slot {
     struct load *load;
     struct slot *next_free;
+    const struct key *key;
     uint64_t since_ns;
 };
 
@@ -36,7 +37,7 @@ struct load {
     bool stopped;
     bool wake; /* the loop in bench_run has something to do */
 
-    /* Counted in puts: `sent` may reach `allowed`, and the nodes are asked for their room again at `ask_at`. */
+    /* Counted in puts that were not refused: they may reach `allowed`, and the nodes are asked again at `ask_at`. */
     uint64_t allowed, ask_at, answered_when_asked;
     bool asking;
 };
@@ -48,7 +49,7 @@ static void allow(struct load *self, uint64_t from, uint64_t bytes)
     uint64_t puts = bytes / (self->row->pool->size + BENCH_PUT_OVERHEAD);
     self->allowed = from + puts;
     /* Retention frees volatile memory while the row runs. A persistent pool keeps its last minute. */
-    self->ask_at = self->row->pool->is_volatile ? self->sent + puts / 4 : UINT64_MAX;
+    self->ask_at = self->row->pool->is_volatile ? self->sent - self->row->refused + puts / 4 : UINT64_MAX;
 }
 
 static void on_status(void *arg, const struct sluice_answer *answer)
@@ -62,13 +63,14 @@ static void on_status(void *arg, const struct sluice_answer *answer)
 
 static bool has_room(struct load *self)
 {
-    if (self->sent >= self->ask_at && !self->asking) {
+    uint64_t taken = self->sent - self->row->refused;
+    if (taken >= self->ask_at && !self->asking) {
         const struct sluice_call call = {.admin = true};
         self->asking = true;
-        self->answered_when_asked = self->answered;
+        self->answered_when_asked = self->answered - self->row->refused;
         sluice_cluster(self->bench->client, &call, on_status, self);
     }
-    return self->sent < self->allowed;
+    return taken < self->allowed;
 }
 
 /* --- Requests --- */
@@ -82,43 +84,49 @@ static bool is_our_value(const struct bench_pool *pool, const struct sluice_answ
     return memcmp(got, put, size) == 0 && memcmp(got + last, put + last, size) == 0;
 }
 
-static void fail(struct load *self, const char *code, const char *detail, bool stop)
+static void fail(struct load *self, const char *code, const char *detail)
 {
-    if (self->row->failed++ == 0 || (stop && !self->stopped))
+    if (self->row->failed++ == 0)
         snprintf(self->row->error, sizeof(self->row->error), "%s: %s", code, detail);
-    self->stopped = self->stopped || stop;
+    self->stopped = true;
 }
 
+static void submit(struct slot *slot);
 static void send_due(struct load *self, uint64_t now);
 
 static void on_answer(void *arg, const struct sluice_answer *answer)
 {
     struct slot *slot = arg;
     struct load *self = slot->load;
-    uint64_t now = clock_monotonic_ns();
-    if (answer->status != SLUICE_OK)
-        fail(self, sluice_status_code(answer->status), answer->detail, answer->status != SLUICE_BUSY);
+    uint64_t now = clock_monotonic_ns(), timeout_ns = self->bench->options.client.timeout_ms * NS_PER_MS;
+    bool busy = answer->status == SLUICE_BUSY, fill = self->row->op == BENCH_FILL;
+    if (busy && fill && now - slot->since_ns < timeout_ns && bench_signal == 0) {
+        submit(slot); /* the gets need every key */
+        return;
+    }
+    if (busy && !fill)
+        self->row->refused++;
+    else if (answer->status != SLUICE_OK)
+        fail(self, sluice_status_code(answer->status), answer->detail);
     else if (self->row->op == BENCH_GET && !is_our_value(self->row->pool, answer))
-        fail(self, "wrong_value", "a get returned other bytes than were put", true);
+        fail(self, "wrong_value", "a get returned other bytes than were put");
     else
         histogram_add(&self->row->latency, now - slot->since_ns);
     self->last_ns = now;
     self->answered++;
     slot->next_free = self->free;
     self->free = slot;
-    /* After a failure the loop sends the next request: a refusal that comes at once must not starve it. */
+    /* After a refusal the loop sends the next request: one that comes at once must not starve it. */
     if (answer->status == SLUICE_OK)
         send_due(self, now);
     self->wake = self->wake || self->free != NULL;
 }
 
-static void send_one(struct load *self, uint64_t since_ns)
+static void submit(struct slot *slot)
 {
+    const struct load *self = slot->load;
     const struct bench_pool *pool = self->row->pool;
-    const struct key *key = &self->keys[self->sent++ % pool->keys];
-    struct slot *slot = self->free;
-    self->free = slot->next_free;
-    slot->since_ns = since_ns;
+    const struct key *key = slot->key;
     if (self->row->op == BENCH_GET) {
         const struct sluice_get request = {.call.admin = true, .key = key->text, .key_size = key->size};
         sluice_get(self->bench->client, &request, on_answer, slot);
@@ -135,6 +143,15 @@ static void send_one(struct load *self, uint64_t since_ns)
     sluice_write(self->bench->client, &request, on_answer, slot);
 }
 
+static void send_one(struct load *self, uint64_t since_ns)
+{
+    struct slot *slot = self->free;
+    self->free = slot->next_free;
+    slot->key = &self->keys[self->sent++ % self->row->pool->keys];
+    slot->since_ns = since_ns;
+    submit(slot);
+}
+
 static uint64_t next_due_ns(const struct load *self)
 {
     return self->begin_ns + self->sent / self->rate * NS_PER_S + self->sent % self->rate * NS_PER_S / self->rate;
@@ -147,7 +164,7 @@ static bool sends_more(const struct load *self)
 
 static void send_due(struct load *self, uint64_t now)
 {
-    if (self->rate == 0 && now >= self->end_ns)
+    if (self->rate == 0 && now >= self->end_ns && self->sent > 0)
         self->stopped = true;
     while (sends_more(self) && self->free != NULL && (self->rate == 0 || next_due_ns(self) <= now)) {
         if (self->row->op == BENCH_PUT && !has_room(self))

@@ -137,6 +137,8 @@ static const struct option_row table[] = {
      .help = "Start N requests per second without waiting for responses (default: as fast as responses come)"},
     {.name = "shards", .kind = OPTION_NUMBER, .argument = "COUNT", MEMBER(shards), .low = 1, .high = 256,
      .help = "Shards of each pool (default: 8)"},
+    {.name = "keys", .kind = OPTION_NUMBER, .argument = "COUNT", MEMBER(keys), .low = 1, .high = 1000000,
+     .help = "Keys that requests cycle through (default: 1024, or as many as hold 16M)"},
     {.name = "disk-bytes", .kind = OPTION_SIZE, .argument = "SIZE", MEMBER(disk_bytes), .low = 1u << 20,
      .high = UINT64_MAX,
      .help = "The most that a row may write to a persistent pool, if the disks have ample space (default: 4G)"},
@@ -177,7 +179,8 @@ static const char doc[] =
     "  sluice bench --nodes tcp:10.0.0.1:7000,tcp:10.0.0.2:7000\n"
     "  sluice bench --nodes verbs:10.1.0.1:7000 --trust-verbs-network\n"
     "  sluice bench --nodes shm:node1 --op put --size 100K --rate 480 --json\n\n"
-    "Exit status: 0 success; 1 a request failed or was not sent, or a row was skipped; 2 invalid usage; 5 the cluster "
+    "Exit status: 0 success; 1 a request failed, a row was skipped, or --rate was not sustained; 2 invalid usage; 5 "
+    "the cluster "
     "is unreachable or has no quorum.";
 
 void bench_options_read(struct bench_options *self, int argc, char **argv)

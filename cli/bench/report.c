@@ -49,8 +49,8 @@ void bench_print_heading(const struct bench *self)
     printf("\nShards per pool: %u. Seconds per row: %g.", options->shards, (double)options->duration_ns / 1e9);
     if (options->rate != 0)
         printf(" Requests started per second: %u.", options->rate);
-    printf("\n\n" ROW_HEAD "  %9s  %8s  %9s  %9s  %9s  %6s\n", "POOL", "OP", "SIZE", "IN FLIGHT", "OPS/S", "MB/S",
-           "P50 MS", "P99 MS", "P99.9 MS", "FAILED");
+    printf("\n\n" ROW_HEAD "  %9s  %8s  %9s  %9s  %9s  %7s  %6s\n", "POOL", "OP", "SIZE", "IN FLIGHT", "OPS/S", "MB/S",
+           "P50 MS", "P99 MS", "P99.9 MS", "REFUSED", "FAILED");
     fflush(stdout);
 }
 
@@ -78,7 +78,7 @@ static void print_text(const struct bench_row *row)
         else
             printf("  %9.3f", (double)histogram_at(&row->latency, percentiles[i].per_million) / 1e6);
     }
-    printf("  %6" PRIu64 "\n", row->failed);
+    printf("  %7" PRIu64 "  %6" PRIu64 "\n", row->refused, row->failed);
     if (row->failed > 0)
         print_note("failed", row->error);
     if (row->unsent > 0)
@@ -103,11 +103,12 @@ static void print_json(const struct bench *self, const struct bench_row *row)
             json_object_set_new(latency, percentiles[i].name,
                                 json_integer((json_int_t)histogram_at(&row->latency, percentiles[i].per_million)));
         json_object_update_new(
-            document, cli_must(json_pack("{s:f, s:I, s:f, s:f, s:o, s:I, s:I, s:I, s:b}", "seconds", seconds_of(row),
-                                         "ops", (json_int_t)row->latency.count, "ops_per_second", rate_of(row),
-                                         "bytes_per_second", rate_of(row) * row->pool->size, "latency_ns", latency,
-                                         "failed", (json_int_t)row->failed, "unsent", (json_int_t)row->unsent,
-                                         "retries", (json_int_t)row->retries, "ended_early", row->limited)));
+            document, cli_must(json_pack("{s:f, s:I, s:f, s:f, s:o, s:I, s:I, s:I, s:I, s:b}", "seconds",
+                                         seconds_of(row), "ops", (json_int_t)row->latency.count, "ops_per_second",
+                                         rate_of(row), "bytes_per_second", rate_of(row) * row->pool->size, "latency_ns",
+                                         latency, "refused", (json_int_t)row->refused, "failed",
+                                         (json_int_t)row->failed, "unsent", (json_int_t)row->unsent, "retries",
+                                         (json_int_t)row->retries, "ended_early", row->limited)));
     }
     if (row->failed > 0)
         json_object_set_new(document, "error", json_string(row->error));

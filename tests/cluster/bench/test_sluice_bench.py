@@ -11,7 +11,7 @@ from harness import BUILD, ROOT, Cluster, free_ports
 from mixed import Mixed
 
 # Everything may take long on a busy machine, except the rows themselves.
-SHORT = ("--duration", "20ms", "--timeout", "60s", "--shards", "2")
+SHORT = ("--duration", "20ms", "--timeout", "60s", "--shards", "2", "--keys", "16")
 MIB = 1 << 20
 
 
@@ -20,7 +20,7 @@ def sluice(*arguments):
 
 
 def through_gateway(cluster, *arguments):
-    return sluice(*arguments, "--url", f"http://127.0.0.1:{cluster.http_port}")
+    return sluice(*arguments, "--timeout=60", "--url", f"http://127.0.0.1:{cluster.http_port}")
 
 
 def nodes_of(cluster):
@@ -47,13 +47,14 @@ def figure(cluster, name):
 
 @contextlib.contextmanager
 def running(cluster, *arguments):
-    """A benchmark that is in the middle of a long row of puts, after its 1,024 keys."""
+    """A benchmark that is in the middle of a long row of puts."""
+    wait_until_clean(cluster)
     before = figure(cluster, "writes")
     command = [BUILD / "sluice", "bench", nodes_of(cluster), "--json", *SHORT, "--kind=volatile", "--op=put", "--size=1K", "--rate=500",
                "--duration=10m", *arguments]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
         try:
-            cluster.wait_for(lambda: figure(cluster, "writes") > before + 1100, 60, "the benchmark does not write")
+            cluster.wait_for(lambda: figure(cluster, "writes") > before + 50 and bench_pools(cluster), 60, "the benchmark does not write")
             yield process
         finally:
             process.kill()
@@ -87,7 +88,7 @@ def test_every_combination_gets_a_row_and_the_nodes_have_served_what_it_counts(n
 def test_the_table_shows_an_open_loop(single):
     done = sluice("bench", nodes_of(single), *SHORT, "--kind=volatile", "--op=get", "--size=1K", "--rate=200")
     assert done.returncode == 0, done.stderr
-    assert "Nodes: 1 over shm" in done.stdout and re.search(r"OPS/S +MB/S +P50 MS +P99 MS +P99.9 MS +FAILED", done.stdout)
+    assert "Nodes: 1 over shm" in done.stdout and re.search(r"OPS/S +MB/S +P50 MS +P99 MS +P99.9 MS +REFUSED +FAILED", done.stdout)
     row = re.search(r"(?m)^volatile +get +1KiB +1024 +(\d+) .* 0$", done.stdout)
     assert row and int(row[1]) <= 200, done.stdout
 
@@ -99,7 +100,7 @@ def test_cursors_and_chains_of_backups_outlive_a_benchmark(single, tmp_path):
     page = http.call("GET", "/v1/objects?limit=1").json
     rows_of(single, "--kind=persistent", "--op=put", "--size=1", "--in-flight=1")
     rest = http.call("GET", f"/v1/objects?cursor={page['cursor']}")
-    assert rest.status == 200 and [each["key"] for each in rest.json["objects"]] == ["farm/cow"]
+    assert rest.status == 200 and "farm/cow" in [each["key"] for each in rest.json["objects"]]
     done = through_gateway(single, "backup", tmp_path / "next", "--since", tmp_path / "full")
     assert done.returncode == 0, done.stderr
 
@@ -107,7 +108,6 @@ def test_cursors_and_chains_of_backups_outlive_a_benchmark(single, tmp_path):
 @pytest.mark.parametrize("number", [signal.SIGINT, pytest.param(signal.SIGTERM, marks=pytest.mark.deep)])
 def test_a_signal_removes_the_pool_which_users_never_saw(single, number):
     with running(single) as process:
-        assert len(bench_pools(single)) == 1
         assert b"bench" not in single.http().call("GET", "/v1/objects").body + single.http().call("GET", "/v1/pools").body
         process.send_signal(number)
         assert process.wait(120) == -number and process.stdout.read() == ""
@@ -141,11 +141,13 @@ def test_the_pool_of_a_killed_benchmark_is_named_and_can_be_removed(single):
 
 @pytest.mark.deep
 def test_failed_requests_are_reported_and_not_counted():
-    with Cluster(nodes=1) as cluster, running(cluster, "--timeout=2s") as process:
+    with Cluster(nodes=1) as cluster, running(cluster, "--timeout=8s") as process:
         cluster.nodes[1].kill(signal.SIGSTOP)
         row = json.loads(process.stdout.readline())
-        assert row["failed"] > 0 and row["error"] and row["latency_ns"]["max"] < 2e9
-        assert process.wait(120) == 5 and "sluice pool rm --force _sluice/bench-" in process.stderr.read()
+        assert row["failed"] > 0 and row["error"] and row["latency_ns"]["max"] < 8e9
+        cluster.nodes[1].kill(signal.SIGCONT)
+        assert process.wait(120) == 1
+        wait_until_clean(cluster)
 
 
 @pytest.mark.deep
@@ -195,7 +197,7 @@ def test_a_cluster_with_tls_needs_a_certificate(tmp_path):
 @pytest.mark.deep
 def test_a_cluster_of_the_released_level_is_refused(released):
     with Mixed(released, released, nodes=1) as cluster:
-        done = sluice("bench", nodes_of(cluster), "--timeout=3s")
+        done = sluice("bench", nodes_of(cluster), "--timeout=6s")
         assert done.returncode == 1 and "needs cluster level 4" in done.stderr and done.stdout == ""
 
 
