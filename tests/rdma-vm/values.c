@@ -94,7 +94,7 @@ static bool same(const struct slot *slot, const struct sluice_answer *answer)
 static bool again(const struct sluice_answer *answer)
 {
     return answer->status == SLUICE_UNAVAILABLE || answer->status == SLUICE_BUSY ||
-           answer->status == SLUICE_OUTCOME_UNKNOWN;
+           answer->status == SLUICE_OUTCOME_UNKNOWN || answer->status == SLUICE_DEADLINE;
 }
 
 static void done(void *arg, const struct sluice_answer *answer)
