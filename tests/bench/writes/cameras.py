@@ -26,7 +26,7 @@ from typing import IO
 
 import servers
 from servers import MIB, ROOT, Figures, Sluice
-from stream_kit import lambda_status
+from stream_kit import figures, lambda_status
 from table import Options, figure
 
 STREAMS = {"frames": {"keys": 16, "bytes": 100_000, "rate": 16 * 30, "depth": 1024},
@@ -36,7 +36,7 @@ LATE_MS = 100
 # A figure is flat if its median in the last third is at most this factor, plus this amount, of that in the first third.
 GROWTH = {**{f"{stream} {name} ms": bound for stream in STREAMS for name, bound in (("p50", (1.25, 0.2)), ("p99", (1.5, 2)), ("p99.9", (2, 10)))},
           "memory MiB": (1.1, 32), "disk MiB": (1.25, 64)}
-COLUMNS = ["second", *GROWTH, "nodes' CPU %", "other CPU %", "refused", "late"]
+COLUMNS = ["second", *GROWTH, "volatile pools MiB", "nodes' CPU %", "other CPU %", "refused", "late"]
 DISK_FREE_MIN = 0.07
 
 
@@ -56,6 +56,13 @@ def machine_cpu_seconds() -> float:
 
 def memory_bytes(ours: Sluice) -> int:
     return sum(int(pathlib.Path(f"/proc/{pid}/statm").read_text().split()[1]) for pid in ours.pids) * os.sysconf("SC_PAGE_SIZE")
+
+
+def volatile_bytes(ours: Sluice) -> float:
+    try:
+        return sum(figures(ours.cluster, "volatile_bytes"))
+    except (OSError, KeyError):  # an overloaded node may not report
+        return float("nan")
 
 
 def disk_bytes(ours: Sluice) -> int:
@@ -91,7 +98,7 @@ def watch(ours: Sluice, loads: list[IO[str]], samples: IO[bytes], count: int, se
                 raise SystemExit(f"FAILED: the disk is nearly full, and the nodes use {disk / MIB:,.0f} MiB of it")
         parts = [json.loads(load.readline()) for load in loads]
         nodes, machine = servers.cpu_seconds(ours.pids) - before[0], machine_cpu_seconds() - before[1]
-        yield {"second": number * seconds, **latencies(samples), "memory MiB": memory / MIB, "disk MiB": disk / MIB,
+        yield {"second": number * seconds, **latencies(samples), "memory MiB": memory / MIB, "disk MiB": disk / MIB, "volatile pools MiB": volatile_bytes(ours) / MIB,
                "nodes' CPU %": 100 * nodes / seconds, "other CPU %": 100 * (machine - nodes) / seconds,
                "refused": sum(part["refused"] + part["failed"] for part in parts)}
 
@@ -129,8 +136,8 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seconds", type=float, default=1800, help="default: 1800")
     parser.add_argument("--every", type=float, default=60, help="seconds per line (default: 60)")
-    parser.add_argument("--keep", type=int, default=30, help="seconds of history that the pools keep (default: 30); twice that is the warm-up")
-    parser.add_argument("--frames", choices=("persistent", "volatile"), default="persistent", help="their pool; readings are always persistent")
+    parser.add_argument("--keep", type=int, default=30, help="seconds of history that the pools keep (default: 30)")
+    parser.add_argument("--frames", choices=("persistent", "volatile"), default="volatile", help="their pool (default: volatile); readings are always persistent")
     parser.add_argument("--build", type=pathlib.Path, default=os.environ.get("SLUICE_BUILD", ROOT / "build"))
     parser.add_argument("--disk", type=pathlib.Path, default=ROOT / "build", help="a directory on the disk to use")
     parser.add_argument("--json", type=pathlib.Path, help="write the lines to this file too")
@@ -139,6 +146,7 @@ def main() -> int:
         parser.error("--every must be above 0 and at most --seconds, and --keep at least 1")
     count = int(given.seconds / given.every)
     seconds = count * given.every
+    warm_up = max(2 * given.keep, seconds / 6)  # history and caches fill
     options = Options(given.build.resolve(), given.disk.resolve(), 1, seconds)
     lines = []
     with servers.sluice(options, "--history-ms-min", min(given.keep, 60) * 1000) as ours, \
@@ -159,7 +167,7 @@ def main() -> int:
             if given.json:
                 given.json.write_text(json.dumps(lines, indent=1))
         print(f"\n- late: the lambda started more than {LATE_MS} ms after the put was due")
-        faults = growth([line for line in lines if line["second"] - given.every >= 2 * given.keep])
+        faults = growth([line for line in lines if line["second"] - given.every >= warm_up])
         faults += losses(ours, {stream: json.loads(load.readlines()[-1]) for stream, load in loads.items()}, samples, seconds)
         print(*(f"FAILED: {fault}" for fault in faults), *["Flat, and nothing was lost."] * (not faults), sep="\n", flush=True)
     return int(bool(faults))

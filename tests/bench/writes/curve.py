@@ -83,7 +83,7 @@ def main() -> None:
     given = parser.parse_args()
     if min(given.rounds, given.seconds) <= 0:
         parser.error("--rounds and --seconds must be above 0")
-    options = Options(given.build.resolve(), given.disk.resolve(), given.rounds, given.seconds, rates.PEERS)
+    options = Options(given.build.resolve(), given.disk.resolve(), given.rounds, given.seconds, ("redis", "wait", "nats"))
     kinds = json.loads(given.redraw.read_text()) if given.redraw else {kind: measure(options, kind) for kind in RATES if given.pool in (None, kind)}
     if given.json:
         given.json.write_text(json.dumps(kinds, indent=1))

@@ -10,7 +10,7 @@ import servers
 from servers import KIB, MIB, PREFIX, Figures
 from table import Line, Options, alternate
 
-PEERS = ("redis", "wait", "nats")
+PEERS = ("redis", "single", "wait", "nats")
 WARM_S = 0.2
 # With the default budget of 1 GiB, a volatile pool starts to drop history at 512 MiB.
 FILLING_BYTES, STEADY_BYTES = 384 * MIB, 1024 * MIB
@@ -22,7 +22,7 @@ class Workload:
     size: int
     keys: int
     depth: int
-    connections: int  # to Redis: the number at which it is fastest
+    connections: int  # to Redis: the number at which it was fastest
     target: float
 
     def shape(self) -> dict[str, object]:
@@ -36,10 +36,12 @@ PERSISTENT = Workload("Persistent puts, 1 KiB", KIB, 1000, 256, 16, 2)
 
 def peers(stack: contextlib.ExitStack, options: Options, persistent: bool) -> dict[str, servers.Server]:
     found: dict[str, servers.Server] = {}
-    if {"redis", "wait"} & set(options.peers):
+    if {"redis", "single", "wait"} & set(options.peers):
         redis = stack.enter_context(servers.redis(options, persistent))
         if "redis" in options.peers:
             found["Redis"] = redis
+        if "single" in options.peers:
+            found["Redis over one connection"] = dataclasses.replace(redis, fixed={"connections": 1})
         if "wait" in options.peers:
             found["Redis with `WAIT 1`"] = redis.with_wait()
     if "nats" in options.peers:

@@ -10,7 +10,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
@@ -37,10 +37,11 @@ class Server:
     protocol: str
     addresses: list[str]
     pids: list[int]
+    fixed: Mapping[str, object] = dataclasses.field(default_factory=dict, kw_only=True)  # options of every load
 
     def command(self, **load: object) -> list[str]:
         """`load` names the options of write_load."""
-        flags = [f"--{name.replace('_', '-')}" + ("" if value is True else f"={value}") for name, value in {"prefix": PREFIX, **load}.items()]
+        flags = [f"--{name.replace('_', '-')}" + ("" if value is True else f"={value}") for name, value in {"prefix": PREFIX, **load, **self.fixed}.items()]
         return [str(self.program), *flags, self.protocol, *self.addresses]
 
     def parts(self, **load: object) -> list[Figures]:
@@ -167,9 +168,5 @@ def nats(options: Options, persistent: bool) -> Iterator[Server]:
             pids.append(stack.enter_context(running(["nats-server", "-c", directory / f"{port}.conf"])))
         wait_for(lambda: "error" not in jetstream(ports[0], "STREAM.CREATE.bench", stream), 60, "JetStream does not create the stream")
         wait_for(lambda: jetstream(ports[0], "STREAM.INFO.bench")["cluster"]["leader"], 30, "the stream has no leader")
-        yield Nats(options.build / "tests/bench/write_load", "nats", [jetstream(ports[0], "STREAM.INFO.bench")["cluster"]["leader"]], pids)
-
-
-class Nats(Server):
-    def command(self, **load: object) -> list[str]:
-        return super().command(**{**load, "prefix": "bench.", "connections": 1})
+        leader = jetstream(ports[0], "STREAM.INFO.bench")["cluster"]["leader"]
+        yield Server(options.build / "tests/bench/write_load", "nats", [leader], pids, fixed={"prefix": "bench.", "connections": 1})

@@ -90,6 +90,7 @@ def beside_raw_writes(small: RawFile, large: list[RawFile], rate: float, seconds
 
 
 def tail(options: Options) -> Iterator[Line]:
+    seconds = 2 * options.seconds
     with servers.sluice(options) as ours, tempfile.TemporaryDirectory(prefix="raw-bench-", dir=options.disk) as directory, contextlib.ExitStack() as stack:
         for pool in ("small", "large"):
             ours.pool(pool, kind="persistent", shards=1)
@@ -98,11 +99,11 @@ def tail(options: Options) -> Iterator[Line]:
         raw: list[Figures] = []
 
         def beside() -> Figures:
-            figures = beside_large_puts(ours, options.seconds)
-            raw.append(beside_raw_writes(small, large, figures["disk_rate"], options.seconds))
+            figures = beside_large_puts(ours, seconds)
+            raw.append(beside_raw_writes(small, large, figures["disk_rate"], seconds))
             return figures
 
-        turns = alternate(options.rounds, {"alone": lambda: small_puts(ours, options.seconds), "beside": beside, "raw alone": lambda: {"p99_us": small.p99_us(options.seconds / 2)}})
+        turns = alternate(options.rounds, {"alone": lambda: small_puts(ours, seconds / 2), "beside": beside, "raw alone": lambda: {"p99_us": small.p99_us(seconds / 4)}})
     turns["raw beside"] = raw
     p99 = {name: [turn["p99_us"] for turn in each] for name, each in turns.items()}
 
