@@ -8,6 +8,7 @@
 #include "core/rdma/fabric__provider.h"
 
 #define RING_SLICE_SHARE 8u /* a slice takes so much of the ring at most, and all that are under way twice that */
+#define TAIL_BYTES_MAX   (16u << 10)
 
 static uint64_t weight(const struct fabric__bulk_out *out)
 {
@@ -258,12 +259,17 @@ static uint32_t window(const struct fabric_link *link)
     return link->writer.size / RING_SLICE_SHARE * 2;
 }
 
-static uint32_t slice_max(const struct fabric_link *link)
+/* Of `left` bytes, with `room` in the window. On a socket each slice costs a system call and a reply, so a slice is
+ * larger if the window allows, and takes a short tail with it: a value of a round size has one, after its header. */
+static uint32_t slice_size(const struct fabric_link *link, uint32_t left, uint64_t room)
 {
-    if (link->provider->push)
-        return BULK__SLICE_BYTES;
+    if (link->provider->push) {
+        uint32_t most = room >= 2 * BULK__SLICE_BYTES ? 2 * BULK__SLICE_BYTES : BULK__SLICE_BYTES;
+        return left <= most + TAIL_BYTES_MAX ? left : most;
+    }
     uint32_t share = link->writer.size / RING_SLICE_SHARE - 64;
-    return share < BULK__SLICE_BYTES ? share : BULK__SLICE_BYTES;
+    uint32_t most = share < BULK__SLICE_BYTES ? share : BULK__SLICE_BYTES;
+    return left < most ? left : most;
 }
 
 static bool push_through_ring(struct fabric_link *link, const struct fabric__bulk_out *out, uint32_t size)
@@ -287,8 +293,7 @@ void bulk__push_slice(struct fabric_link *link)
     uint32_t most = out ? window(link) : 0;
     if (!out || bulk->flight >= most)
         return;
-    uint32_t size = out->payload_size - out->sent, slice = slice_max(link);
-    size = size < slice ? size : slice;
+    uint32_t size = slice_size(link, out->payload_size - out->sent, most - bulk->flight);
     if (link->provider->push) {
         enum sluice_status status =
             link->provider->push(link, out->id, out->sent, out->buf, out->payload + out->sent, size);
