@@ -407,9 +407,10 @@ static uint32_t find_window(const struct fabric_link *link)
     return tcp__window(info.min_rtt_us, info.delivery_rate);
 }
 
+/* The first slice is small, since the path may be slow. Sending it measures the window. */
 uint32_t tcp__push_window(const struct fabric_link *link)
 {
-    return link->tcp.push_window ? link->tcp.push_window : PUSH_BYTES;
+    return link->tcp.push_window ? link->tcp.push_window : BULK__SLICE_BYTES;
 }
 
 /* The payload goes from where it lies to the socket. */
