@@ -11,9 +11,10 @@
 #include "protocol/large.h"
 #include "protocol/run.h"
 
-enum name_kind { NAME_KEY, NAME_CLIENT, NAME_IDEMPOTENCY, NAME_KINDS };
+enum name_kind { NAME_KEY, NAME_CLIENT, NAME_REQUEST, NAME_IDEMPOTENCY, NAME_KINDS };
 
-/* A key, a client or an idempotency key that scanned entries mention. It lives until the last of them is applied. */
+/* A key, a client, one of its requests or an idempotency key that scanned entries mention. It lives until the last of
+ * them is applied. */
 struct name {
     UT_hash_handle hh;
     enum name_kind kind;
@@ -23,7 +24,7 @@ struct name {
     uint64_t latest;    /* the last entry that mentions it */
     uint64_t uncertain; /* key: the last entry that may or may not write it */
     uint64_t answered;  /* key: the last entry that was answered early */
-    uint64_t sequence;  /* client: its highest sequence number or watermark */
+    uint64_t watermark; /* client: its highest */
     char text[];
 };
 
@@ -107,10 +108,13 @@ static bool note_identity(struct delivered *self, const struct wire_command *com
     bool first = true;
     if (command->client != 0) {
         struct name *client = name_use(self, NAME_CLIENT, &command->client, sizeof(command->client), index);
-        uint64_t highest = command->sequence > command->watermark ? command->sequence : command->watermark;
-        first = client != NULL && command->sequence > client->sequence;
-        if (client != NULL && highest > client->sequence)
-            client->sequence = highest;
+        const uint64_t id[2] = {command->client, command->sequence};
+        const struct name *request = name_use(self, NAME_REQUEST, id, sizeof(id), index);
+        if (client == NULL || request == NULL)
+            return false;
+        first = request->uses == 1 && command->sequence >= client->watermark;
+        if (command->watermark > client->watermark)
+            client->watermark = command->watermark;
     }
     if (memcmp(command->idempotency, none, sizeof(none)) != 0) {
         const struct name *key = name_use(self, NAME_IDEMPOTENCY, command->idempotency, sizeof(none), index);

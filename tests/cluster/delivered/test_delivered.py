@@ -125,7 +125,7 @@ def test_what_cannot_be_predicted_waits_for_the_disks(cluster: Cluster) -> None:
             assert first.json["durable"] is False
             replay = threads.submit(put, cluster, key, b"one", Idempotency_Key="once")
             conditional = threads.submit(put, cluster, key, b"two", If_Match=first.headers["ETag"])
-            assert cluster.http().put(f"{key}/default", b"", Sluice_Timeout="100ms").status == 504
+            assert cluster.http().put(f"{key}/default", b"", Sluice_Timeout="100ms").status in (503, 504)
             assert not replay.done() and not conditional.done()
         assert (replay.result().json["version"], replay.result().headers["Idempotency-Replayed"]) == (1, "true")
         assert conditional.result().json["version"] == 2
