@@ -14,13 +14,14 @@ import signal
 import sys
 
 import costs
+import edge
 import rates
 import tail
 from rates import PEERS
 from servers import ROOT
 from table import HEADER, Line, Options, Row
 
-ROWS: dict[str, Row] = {**rates.ROWS, **tail.ROWS, **costs.ROWS}
+ROWS: dict[str, Row] = {**rates.ROWS, **tail.ROWS, **costs.ROWS, **edge.ROWS}
 ROWS |= {"keys": costs.new_keys, "random-keys": functools.partial(costs.new_keys, scatter=True)}
 
 
