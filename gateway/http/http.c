@@ -10,6 +10,7 @@
 #include "core/base/panic.h"
 #include "gateway/http/linger.h"
 #include "gateway/http/listener.h"
+#include "gateway/http/send_ring.h"
 #include "gateway/http/stream.h"
 
 static bool add_fd(struct http_server *self, int fd, void *mark)
@@ -34,8 +35,9 @@ enum sluice_status http_start(struct service *service, struct listener *listener
         return status;
     const union MHD_DaemonInfo *info = MHD_get_daemon_info(self->daemon, MHD_DAEMON_INFO_EPOLL_FD);
     self->linger = linger_create(service);
-    if (info != NULL && self->linger != NULL && add_fd(self, linger_fd(self->linger), self->linger) &&
-        add_fd(self, info->epoll_fd, self->daemon))
+    self->ring = send_ring_create();
+    if (info != NULL && self->ring != NULL && self->linger != NULL &&
+        add_fd(self, linger_fd(self->linger), self->linger) && add_fd(self, info->epoll_fd, self->daemon))
         return SLUICE_OK;
     (void)snprintf(error, error_size, "cannot set up the loop: %s", strerror(errno));
     return SLUICE_IO;
@@ -100,6 +102,7 @@ void http_destroy(struct http_server *self)
     for (int i = 0; i < 8 && self->daemon != NULL; i++)
         (void)MHD_run(self->daemon);
     server__stop(self);
+    send_ring_destroy(self->ring);
     linger_destroy(self->linger);
     ASSERT(http_requests(self) == 0);
     free(self);

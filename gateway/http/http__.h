@@ -164,6 +164,7 @@ struct http_server {
     struct service *service;
     struct MHD_Daemon *daemon;
     struct linger_set *linger;
+    struct send_ring *ring;
     struct request *in_flight;
     struct listener *listener;
     int epoll_fd;

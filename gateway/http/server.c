@@ -1,7 +1,6 @@
 /* libmicrohttpd, driven from outside: its epoll descriptor is one of the loop's, and a connection that waits for the
  * store is suspended. Suspending, resuming and queueing happen in the loop's thread alone, so the library's own wake-up
  * channel is not needed (in this mode it does not create one). */
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +14,7 @@
 #include "gateway/http/large.h"
 #include "gateway/http/linger.h"
 #include "gateway/http/listener.h"
+#include "gateway/http/send_ring.h"
 #include "gateway/service/certificate.h"
 
 #define CUT_LINES_MAX 100u
@@ -245,10 +245,8 @@ static void refuse_body(struct request *request, enum sluice_status status, cons
 
 ssize_t server__send(struct request *request, const void *data, size_t size)
 {
-    if (request->peer->pair == NULL) {
-        ssize_t sent = send(request->peer->fd, data, size, MSG_DONTWAIT | MSG_NOSIGNAL);
-        return sent < 0 && (errno == EAGAIN || errno == EINTR) ? 0 : sent;
-    }
+    if (request->peer->pair == NULL)
+        return send_now(request->peer->fd, data, size);
     ssize_t sent = gnutls_record_send(tls_session(request->connection), data, size);
     return sent == GNUTLS_E_AGAIN || sent == GNUTLS_E_INTERRUPTED ? 0 : sent;
 }

@@ -6,6 +6,7 @@
 #include <sys/socket.h>
 
 #include "core/base/panic.h"
+#include "gateway/http/send_ring.h"
 
 #define STREAM_TICK_NS (5 * NS_PER_S)
 
@@ -107,18 +108,20 @@ static bool poll_socket(struct stream *self, int operation, uint32_t events)
 
 #define DIRECT_BYTES_MAX 16000u /* with its framing, one TLS record */
 #define FRAME_HEAD_BYTES 6u     /* four hexadecimal digits and CRLF */
+#define FRAME_BYTES      (FRAME_HEAD_BYTES + 2u)
+#define BATCH_BYTES      (32u << 10)
+_Static_assert(DIRECT_BYTES_MAX + FRAME_BYTES <= BATCH_BYTES, "every frame fits into an empty batch");
 
 static bool can_send_directly(const struct stream *self)
 {
     return self->keep_alive && !self->request->http_1_0 && self->queued <= DIRECT_BYTES_MAX;
 }
 
-/* False: the connection is broken, or there is no memory. */
-static bool send_queued(struct stream *self)
+/* Takes what is queued, and makes an HTTP chunk of it in `out`, which has room for FRAME_BYTES more. */
+static struct send_item frame(struct stream *self, char *out)
 {
-    char frame[FRAME_HEAD_BYTES + DIRECT_BYTES_MAX + 2];
-    char *begin = frame + FRAME_HEAD_BYTES;
-    size_t size = take(self, begin, DIRECT_BYTES_MAX);
+    char *begin = out + FRAME_HEAD_BYTES;
+    size_t size = take(self, begin, self->queued);
     char *end = begin + size;
     *end++ = '\r';
     *end++ = '\n';
@@ -126,12 +129,17 @@ static bool send_queued(struct stream *self)
     *--begin = '\r';
     for (; size > 0; size /= 16)
         *--begin = "0123456789ABCDEF"[size % 16];
-    ssize_t sent = server__send(self->request, begin, (size_t)(end - begin));
-    if (sent < 0)
+    return (struct send_item){.fd = self->request->peer->fd, .data = begin, .size = (size_t)(end - begin)};
+}
+
+/* False: the connection is broken, or there is no memory. */
+static bool keep_unsent(struct stream *self, const struct send_item *item)
+{
+    if (item->sent < 0)
         return false;
-    begin += sent;
-    return begin == end || (bytes_append(&self->unsent, begin, (size_t)(end - begin)) == SLUICE_OK &&
-                            poll_socket(self, EPOLL_CTL_MOD, EPOLLOUT));
+    size_t left = item->size - (size_t)item->sent;
+    return left == 0 || (bytes_append(&self->unsent, item->data + item->sent, left) == SLUICE_OK &&
+                         poll_socket(self, EPOLL_CTL_MOD, EPOLLOUT));
 }
 
 /* False: the connection is broken. */
@@ -150,35 +158,79 @@ static bool send_unsent(struct stream *self)
     return poll_socket(self, EPOLL_CTL_MOD, 0);
 }
 
-/* True: libmicrohttpd has to go on with the connection. */
-static bool serve(struct stream *self)
+/* After its turn, a stream waits again or goes back to libmicrohttpd. `item`: what was sent; NULL: nothing. */
+static void settle(struct stream *self, const struct send_item *item)
 {
-    if (!self->failed && self->unsent.size > 0 && !send_unsent(self))
-        self->failed = true;
-    if (!self->failed && self->unsent.size == 0 && self->queued > 0 && can_send_directly(self) && !send_queued(self))
+    if (item != NULL && !keep_unsent(self, item))
         self->failed = true;
     /* At the end of a drain, no connection may stay suspended for a client that does not read. */
     if (self->unsent.size > 0 && self->request->call.service->closing)
         self->failed = true;
-    return self->failed || (self->unsent.size == 0 && (self->queued > 0 || self->ended));
+    self->waiting = !self->failed && (self->unsent.size > 0 || (self->queued == 0 && !self->ended));
+    if (self->waiting)
+        return;
+    self->request->server->resumed = true;
+    MHD_resume_connection(self->request->connection);
+}
+
+/* The frames of one turn. */
+struct batch {
+    unsigned count;
+    size_t used;
+    struct stream *streams[SEND_RING_ITEMS_MAX];
+    struct send_item items[SEND_RING_ITEMS_MAX];
+    char bytes[BATCH_BYTES];
+};
+
+static void flush(struct http_server *server, struct batch *batch)
+{
+    send_ring_run(server->ring, batch->items, batch->count);
+    for (unsigned i = 0; i < batch->count; i++)
+        settle(batch->streams[i], &batch->items[i]);
+    batch->count = 0;
+    batch->used = 0;
+}
+
+static void serve(struct stream *self, struct batch *batch)
+{
+    self->waiting = false; /* until `settle`, so that it is not served again before its frame has left */
+    if (!self->failed && self->unsent.size > 0 && !send_unsent(self))
+        self->failed = true;
+    if (self->failed || self->unsent.size > 0 || self->queued == 0 || !can_send_directly(self)) {
+        settle(self, NULL);
+        return;
+    }
+    size_t room = self->queued + FRAME_BYTES;
+    if (batch->count == SEND_RING_ITEMS_MAX || batch->used + room > BATCH_BYTES)
+        flush(self->request->server, batch);
+    struct send_item item = frame(self, batch->bytes + batch->used);
+    if (self->request->peer->pair != NULL) {
+        item.sent = server__send(self->request, item.data, item.size);
+        settle(self, &item);
+        return;
+    }
+    batch->used += room;
+    batch->streams[batch->count] = self;
+    batch->items[batch->count++] = item;
 }
 
 void stream__wake_some(struct http_server *server)
 {
+    if (server->wakes == NULL)
+        return;
     /* libmicrohttpd looks through all suspended connections for those to resume, so there is a part for their number.
      */
     uint64_t most = server->service->metrics.streams / 256 +
                     (server->service->metrics.in_flight > server->service->metrics.streams ? WAKES_BUSY : WAKES_IDLE);
+    struct batch batch;
+    batch.count = 0;
+    batch.used = 0;
     struct stream *self;
     for (uint64_t i = 0; i < most && (self = server->wakes) != NULL; i++) {
         leave_wakes(self);
-        if (!serve(self))
-            continue;
-        leave_wakes(self); /* `drained` may have queued more */
-        self->waiting = false;
-        server->resumed = true;
-        MHD_resume_connection(self->request->connection);
+        serve(self, &batch);
     }
+    flush(server, &batch);
 }
 
 /* --- Writing through libmicrohttpd --- */
