@@ -382,6 +382,16 @@ static bool tick_changed(struct fabric *self)
     return true;
 }
 
+/* What came by a lane while this side slept is older than the message that woke it. */
+static void lanes_first(struct fabric *self)
+{
+    for (struct fabric__node *node = self->active.next, *next; node != &self->active; node = next) {
+        next = node->next;
+        if (FABRIC__LINK_OF(node, active)->lane != 0 && node != self->active.next)
+            fabric__list_push(self->active.next, node);
+    }
+}
+
 unsigned fabric_poll(struct fabric *self, unsigned budget, fabric_handler handler, void *arg)
 {
     ASSERT(!self->in_poll);
@@ -390,7 +400,7 @@ unsigned fabric_poll(struct fabric *self, unsigned budget, fabric_handler handle
     self->handler = handler;
     self->handler_arg = arg;
     self->events = 0;
-    bool slept = self->armed;
+    bool slept = self->armed, woken = slept || self->fresh;
     fabric__disarm(self);
     if (!self->fresh && (slept || self->urgent || tick_changed(self)))
         (void)fabric__collect(self, 0);
@@ -402,6 +412,8 @@ unsigned fabric_poll(struct fabric *self, unsigned budget, fabric_handler handle
     fabric__bell_scan(self);
     if (self->verbs)
         fabric__verbs_scan(self);
+    if (woken)
+        lanes_first(self);
     /* Each link once, from where the last poll stopped: whoever was visited goes to the end of the list. */
     for (unsigned left = self->active_count; left > 0 && self->events < budget && !fabric__list_empty(&self->active);
          left--) {
@@ -426,7 +438,7 @@ void fabric_flush(struct fabric *self)
         link->provider->publish(link);
     }
     if (owed)
-        fabric__wake_owed(self);
+        (void)fabric__wake_owed(self, false);
 }
 
 void fabric__link_free(struct fabric_link *link)

@@ -120,7 +120,7 @@ bool fabric_places(const char *address);
 bool fabric_link_places(const struct fabric_link *link);
 /* How many of the messages sent on this link lie in the peer's memory for certain: its process hands them up before it
  * seals the link or reports it down, unless it ends itself. Moves on in fabric_flush and fabric_poll. A peer that
- * sleeps is woken by the flush after the one that placed them, or by fabric_wait. */
+ * sleeps is woken within half a millisecond, by a later flush, fabric_wait or fabric_sleep. */
 uint64_t fabric_placed(const struct fabric_link *link);
 /* The accepting side ends a lane: from now on the peer places nothing more (it sees the link go down), what it has
  * placed is given to `handler` at once, all of it, and the link is closed. Allowed in handlers, but not while a message

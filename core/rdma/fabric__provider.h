@@ -194,6 +194,9 @@ struct fabric__shm {
     struct fabric__bell *bell; /* the peer's */
     int wake_fd;               /* the peer's eventfd */
     uint32_t peer_slot;
+    struct {
+        uint64_t sleep, sent, tail;
+    } unwoken;     /* a lane: the peer's sleep, and what had been published before it */
     uint32_t slot; /* our own bit for this link */
     int pidfd;
     int pid;       /* of the peer */
@@ -395,7 +398,8 @@ struct verbs;
 struct fabric {
     struct fabric_options options;
     struct fabric__node links, active, dirty, timed, dead, regions;
-    struct fabric__node waking; /* lanes whose peers sleep on what was placed: woken behind everything else */
+    struct fabric__node waking; /* lanes whose peers sleep on what was placed */
+    uint64_t wake_at;           /* when they are woken */
     unsigned active_count;
     struct fabric__listener *listeners;
 
@@ -425,6 +429,11 @@ struct fabric {
     uint32_t spin_backoff; /* how many it will be when the next spin does not pay either */
     bool woke_peer;        /* since the last wait a sleeper was sent something: its answer takes a wake-up longer */
     bool spin_adapts;
+    struct fabric__turns {
+        uint64_t period_end, pause_end, pause_ns;
+        uint32_t waits; /* in this period */
+        bool on;
+    } turns;
 
     struct verbs *verbs;              /* NULL until a verbs address is used */
     bool clear_told;                  /* that verbs addresses are not trusted was said */
@@ -532,7 +541,13 @@ void fabric__timers_run(struct fabric *self);
 void fabric__disarm(struct fabric *self);
 
 /* shm_memory.c */
-void fabric__wake_owed(struct fabric *self);
+bool fabric__has_work(struct fabric *self);
+/* turns.c. Call the first for each wait. The second polls until there is work; it returns 0 then, or the part of the
+ * timeout that is left to sleep. */
+bool fabric__takes_turns(struct fabric *self, uint64_t now);
+uint64_t fabric__take_turns(struct fabric *self, uint64_t began, uint64_t timeout_ns);
+/* Wakes the peers of `waking` if that is due. Returns the time until it is; UINT64_MAX: none is left. */
+uint64_t fabric__wake_owed(struct fabric *self, bool at_once);
 void fabric__bell_scan(struct fabric *self);
 bool fabric__bell_work(const struct fabric *self);
 

@@ -5,11 +5,15 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "core/base/clock.h"
 #include "core/rdma/shm__memory.h"
 
 #define COLD_VISITS         1000u /* visits that find nothing before a link is no longer looked at */
 #define COLD_VISITS_CROWDED 16u   /* the same when many are looked at */
 #define CROWD               32u
+#define LANE_WAKE_NS        (500 * NS_PER_US)
+#define LANE_WAKE_FRAMES    32u
+#define LANE_WAKE_SHARE     16u   /* of the ring */
 #define WINDOWS_MAX         1024u /* of one link: a peer can't make us map without bound */
 
 /* --- slots and the bell --- */
@@ -99,13 +103,18 @@ void fabric__bell_scan(struct fabric *self)
     }
 }
 
-static void ring_bell(struct fabric_link *link)
+static void mark_bell(struct fabric_link *link)
 {
-    struct fabric__bell *bell = link->shm.bell;
-    _Atomic uint64_t *word = &bell->words[link->shm.peer_slot / 64];
+    _Atomic uint64_t *word = &link->shm.bell->words[link->shm.peer_slot / 64];
     uint64_t bit = UINT64_C(1) << (link->shm.peer_slot % 64);
     if (!(atomic_load(word) & bit))
         atomic_fetch_or(word, bit);
+}
+
+static void ring_bell(struct fabric_link *link)
+{
+    struct fabric__bell *bell = link->shm.bell;
+    mark_bell(link);
     uint64_t sleep = atomic_load(&bell->sleeping);
     if (sleep) {
         uint64_t one = 1;
@@ -151,6 +160,27 @@ bool shm__place_whole(struct fabric_link *link, const struct fabric__message *me
     return true;
 }
 
+/* Nobody waits for a follower to read its lane, and waking it takes longer than a whole put. It sleeps on until
+ * LANE_WAKE_NS have passed, or the lane holds enough for a round. */
+static void wake_later(struct fabric_link *link)
+{
+    struct fabric *self = link->fabric;
+    struct fabric__shm *shm = &link->shm;
+    uint64_t sleep = atomic_load(&shm->bell->sleeping);
+    mark_bell(link);
+    if (fabric__list_empty(&self->waking))
+        self->wake_at = clock_monotonic_ns() + LANE_WAKE_NS;
+    if (fabric__list_empty(&link->waking) || sleep != shm->unwoken.sleep) {
+        shm->unwoken.sleep = sleep;
+        shm->unwoken.sent = link->placed;
+        shm->unwoken.tail = link->writer.published;
+    }
+    fabric__list_push(&self->waking, &link->waking);
+    if (link->sent - shm->unwoken.sent >= LANE_WAKE_FRAMES ||
+        link->writer.tail - shm->unwoken.tail >= link->writer.size / LANE_WAKE_SHARE)
+        self->wake_at = 0;
+}
+
 void shm__publish(struct fabric_link *link)
 {
     struct ring__control *control = link->shm.peer.control;
@@ -165,22 +195,27 @@ void shm__publish(struct fabric_link *link)
         fabric__fail(link, FABRIC_DOWN_CLOSED, "the peer has closed the link");
         return;
     }
-    link->writer.published = link->writer.tail;
-    link->placed = link->sent;
-    /* What is placed by a lane counts before anybody is woken for it. */
     if (link->lane != 0 && !link->accepted && atomic_load(&link->shm.bell->sleeping))
-        fabric__list_push(&link->fabric->waking, &link->waking);
+        wake_later(link);
     else
         ring_bell(link);
+    link->writer.published = link->writer.tail;
+    link->placed = link->sent;
 }
 
-void fabric__wake_owed(struct fabric *self)
+uint64_t fabric__wake_owed(struct fabric *self, bool at_once)
 {
+    if (fabric__list_empty(&self->waking))
+        return UINT64_MAX;
+    uint64_t now = at_once ? UINT64_MAX : clock_monotonic_ns();
+    if (now < self->wake_at)
+        return self->wake_at - now;
     while (!fabric__list_empty(&self->waking)) {
         struct fabric_link *link = FABRIC__LINK_OF(self->waking.next, waking);
         fabric__list_remove(&link->waking);
         ring_bell(link);
     }
+    return UINT64_MAX;
 }
 
 void shm__seal(struct fabric_link *link)

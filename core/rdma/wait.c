@@ -289,7 +289,7 @@ void fabric__timers_run(struct fabric *self)
 
 /* --- sleeping --- */
 
-static bool has_work(struct fabric *self)
+bool fabric__has_work(struct fabric *self)
 {
     if (self->timer_fired || self->listener_ready || self->bulk_freed || fabric__bell_work(self))
         return true;
@@ -310,21 +310,26 @@ void fabric__disarm(struct fabric *self)
     atomic_store_explicit(&self->bell->sleeping, 0, memory_order_relaxed);
 }
 
-bool fabric_arm(struct fabric *self)
+static bool arm(struct fabric *self)
 {
-    ASSERT(!self->in_poll);
-    fabric_flush(self);
-    fabric__wake_owed(self);
     self->armed = true;
     /* Sequentially consistent, against the same in a sender: it stores its tail and then looks here, we store here and
      * then look at its tail; one of the two sees the other. */
     atomic_store(&self->bell->sleeping, ++self->sleeps);
     if (self->verbs)
         fabric__verbs_arm(self);
-    if (!has_work(self))
+    if (!fabric__has_work(self))
         return true;
     fabric__disarm(self);
     return false;
+}
+
+bool fabric_arm(struct fabric *self)
+{
+    ASSERT(!self->in_poll);
+    fabric_flush(self);
+    (void)fabric__wake_owed(self, true); /* the caller may sleep for any time */
+    return arm(self);
 }
 
 static bool spin(struct fabric *self, uint64_t until)
@@ -332,7 +337,7 @@ static bool spin(struct fabric *self, uint64_t until)
     unsigned round = 0;
     do {
         for (int i = 0; i < SPIN_CHECKS; i++) {
-            if (has_work(self))
+            if (fabric__has_work(self))
                 return true;
             relax();
         }
@@ -371,9 +376,12 @@ static void spin_learn(struct fabric *self, bool paid)
 
 void fabric_sleep(struct fabric *self, uint64_t timeout_ns)
 {
-    if (!fabric_arm(self))
+    ASSERT(!self->in_poll);
+    fabric_flush(self);
+    uint64_t owed_ns = fabric__wake_owed(self, false);
+    if (!arm(self))
         return;
-    (void)fabric__collect(self, timeout_ns);
+    (void)fabric__collect(self, owed_ns < timeout_ns ? owed_ns : timeout_ns);
     self->fresh = true;
     fabric__disarm(self);
     self->woke_peer = false;
@@ -383,14 +391,20 @@ void fabric_wait(struct fabric *self, uint64_t timeout_ns)
 {
     ASSERT(!self->in_poll);
     fabric_flush(self);
-    fabric__wake_owed(self);
-    if (has_work(self))
+    if (fabric__has_work(self))
         return;
+    uint64_t now = clock_monotonic_ns();
+    if (self->spin_adapts && !self->urgent && !self->verbs && fabric__takes_turns(self, now)) {
+        uint64_t left_ns = fabric__take_turns(self, now, timeout_ns);
+        if (left_ns > 0)
+            fabric_sleep(self, left_ns);
+        return;
+    }
     uint64_t spin_ns = spin_worth(self);
     self->woke_peer = false;
     if (spin_ns > timeout_ns)
         spin_ns = timeout_ns;
-    bool paid = spin_ns > 0 && spin(self, clock_monotonic_ns() + spin_ns);
+    bool paid = spin_ns > 0 && spin(self, now + spin_ns);
     if (spin_ns > 0)
         spin_learn(self, paid);
     if (!paid)

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "api/sluice.h"
+#include "core/base/arena.h"
 #include "core/base/clock.h"
 #include "core/base/log.h"
 #include "core/base/panic.h"
@@ -236,6 +237,7 @@ int main(int argc, char **argv)
         return 64;
     }
     log_set_level(LOG_LEVEL_ERROR);
+    (void)arena_attach(); /* as a reactor does */
     start(argv[1], argv[2]);
     for (unsigned i = 0; !sluice_ready(client) || participant_unready(nodes[0]->participant, false) != NULL; i++) {
         if (i == STEPS_MAX)

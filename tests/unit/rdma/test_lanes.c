@@ -1,4 +1,5 @@
 /* Lanes: what lies in the receiver's memory counts, and whoever seals a lane gets all of it. */
+#include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -247,6 +248,28 @@ OVER_LANES(a_closed_lane_takes_nothing_more)
         cr_assert(status == SLUICE_OK || status == SLUICE_AGAIN || status == SLUICE_CLOSED);
         peers_rest();
     }
+    destroy(&left, &right);
+}
+
+Test(lanes, a_sleeping_receiver_is_woken_while_the_sender_waits_for_long)
+{
+    struct peer left = {0}, right = {0};
+    uint32_t next = 0;
+    connect_lane(&left, &right, &next, 1u << 20, "shm");
+    struct pollfd woken = {.fd = fabric_fd(right.fabric), .events = POLLIN};
+    cr_assert_eq(fabric_watch(left.fabric, woken.fd), SLUICE_OK); /* ends the sender's wait */
+    for (uint32_t number = 0; number < 3; number++) {
+        POLL_UNTIL(&left, &right, poll(&woken, 1, 0) == 0 && fabric_arm(right.fabric));
+        cr_assert_eq(place(left.link, number), SLUICE_OK);
+        fabric_flush(left.fabric);
+        cr_assert_eq(fabric_placed(left.link), number + 1);
+        while (poll(&woken, 1, 0) == 0) {
+            fabric_wait(left.fabric, UINT64_MAX);
+            fabric_flush(left.fabric);
+        }
+        POLL_UNTIL(&right, NULL, next == number + 1);
+    }
+    fabric_unwatch(left.fabric, woken.fd);
     destroy(&left, &right);
 }
 
