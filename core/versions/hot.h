@@ -120,8 +120,8 @@ struct hot {
     struct hot_object *found;    /* by the last hot_find: a write looks its key up, then applies to it */
     uint64_t moved;              /* buckets of `old` below this have moved */
     uint64_t objects;
-    uint64_t hand;      /* of the clock, a bucket of `table` */
-    uint64_t fruitless; /* buckets that it passed since it last found an object that may go */
+    struct hot_object *hand; /* of the clock, which goes round in key order; NULL: at the first */
+    uint64_t fruitless;      /* objects that it passed since it last found one that may go */
     uint64_t hash_seed;
     uint64_t level_state;
     struct hot_object *head[HOT_HEIGHT_MAX];

@@ -103,27 +103,25 @@ static void pop_entry(struct hot *self)
     hot__ring_pop(self);
 }
 
-/* One step of the clock: looks at a bucket, drops what was not asked for since the hand's last round, values first. An
- * object that an entry of the deque still names must stay, since the deque points at it. */
+/* One step of the clock: drops what was not asked for since the hand's last round, values first. An object that an
+ * entry of the deque still names must stay, since the deque points at it. In key order, each removal from the skip list
+ * takes nearly the path of the previous one, which is still in the processor's cache. */
 static void clock_step(struct hot *self)
 {
-    hot__table_move(self, 1);
-    struct hot_object *object = self->table.buckets[self->hand];
+    struct hot_object *object = self->hand != NULL ? self->hand : self->head[0];
     self->fruitless++;
-    while (object != NULL) {
-        struct hot_object *next = object->next;
-        if (hot_at(object, hot_last(object))->revision < self->first) {
-            self->fruitless = 0;
-            if (object->referenced) {
-                object->referenced = false;
-            } else if (object->count > 1 || !version_bare(self, &object->versions[object->start], object->key_size)) {
-                self->all_keys = self->whole = false;
-                hot__object_destroy(self, object);
-            }
-        }
-        object = next;
+    if (object == NULL)
+        return;
+    self->hand = hot_next(object);
+    if (hot_at(object, hot_last(object))->revision >= self->first)
+        return;
+    self->fruitless = 0;
+    if (object->referenced) {
+        object->referenced = false;
+    } else if (object->count > 1 || !version_bare(self, &object->versions[object->start], object->key_size)) {
+        self->all_keys = self->whole = false;
+        hot__object_destroy(self, object);
     }
-    self->hand = (self->hand + 1) & self->table.mask;
 }
 
 void hot_evict(struct hot *self, uint64_t indexed, uint64_t bytes_max, uint32_t steps_max)
@@ -135,7 +133,7 @@ void hot_evict(struct hot *self, uint64_t indexed, uint64_t bytes_max, uint32_t 
         if (can_pop && (self->window_bytes > bytes_max / 2 || self->fruitless >= CLOCK_STEPS_PER_POP)) {
             pop_entry(self);
             self->fruitless = 0;
-        } else if (self->fruitless <= self->table.mask) {
+        } else if (self->fruitless < self->objects + CLOCK_STEPS_PER_POP) {
             clock_step(self);
         } else {
             break; /* a whole round found nothing: all the rest is named by entries that the store lacks */

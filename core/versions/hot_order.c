@@ -59,6 +59,8 @@ void hot__order_insert(struct hot *self, struct hot_object *object)
 void hot__order_remove(struct hot *self, struct hot_object *object)
 {
     struct hot_object **links[HOT_HEIGHT_MAX];
+    if (self->hand == object)
+        self->hand = hot_next(object);
     find_links(self, (struct slice){hot_key(object), object->key_size}, false, links);
     for (uint32_t level = 0; level < object->height; level++) {
         ASSERT(*links[level] == object);
