@@ -529,11 +529,12 @@ enum sluice_status store__push(struct store_group *group, struct store_item *ite
         store__item_destroy(item);
         return status;
     }
-    uint64_t bytes = atomic_fetch_add(&self->behind_bytes, item->cost) + item->cost;
-    uint64_t entries = atomic_fetch_add(&self->behind_entries, 1) + 1;
+    uint64_t cost = item->cost, bytes = atomic_fetch_add(&self->behind_bytes, cost);
+    uint64_t entries = atomic_fetch_add(&self->behind_entries, 1);
     bool pushed = queue_push(self->queue, item);
     ASSERT(pushed);
-    if (bytes >= STORE_BATCH_BYTES_MAX / 2 || entries >= STORE_BATCH_ENTRIES / 4 * 3)
+    /* Once: what is behind includes the batch that is being written, and the next one should gather all the same. */
+    if (store__gathered(entries + 1, bytes + cost) && !store__gathered(entries, bytes))
         store__hurry(self);
     return SLUICE_OK;
 }

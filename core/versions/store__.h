@@ -24,6 +24,12 @@
 /* Versions or facts that are sorted at a time. */
 #define STORE_SORTED_MAX (4 * STORE_BATCH_ENTRIES)
 
+/* Is it enough for a batch? Some more comes until the index thread runs. */
+static inline bool store__gathered(uint64_t entries, uint64_t bytes)
+{
+    return entries >= STORE_BATCH_ENTRIES / 4 * 3 || bytes >= STORE_BATCH_BYTES_MAX / 2;
+}
+
 struct store_group {
     struct store_group *next;
     struct store *store;

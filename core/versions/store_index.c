@@ -280,10 +280,12 @@ bool store__queue_now(struct store *self, struct store_item *item)
     return true;
 }
 
-/* False: store__hurry has ended the wait. */
+/* False: the wait has ended early, since a batch is there or somebody waits. */
 static bool gather(struct store *self, uint64_t wait_ns)
 {
     struct timespec until;
+    if (store__gathered(atomic_load(&self->behind_entries), atomic_load(&self->behind_bytes)))
+        return false;
     (void)clock_gettime(CLOCK_MONOTONIC, &until);
     wait_ns += (uint64_t)until.tv_nsec;
     until.tv_sec += (time_t)(wait_ns / NS_PER_S);
