@@ -23,7 +23,7 @@ import servers
 from servers import PREFIX, ROOT, Figures
 from table import Options, alternate
 
-RATES = {"volatile": (5, 25, 50, 100, 150, 200, 250, 300, 400, 500), "persistent": (2, 10, 20, 30, 45, 60, 80, 100, 130, 160)}  # thousands
+RATES = {"volatile": (5, 20, 50, 75, 100, 125, 150, 200, 250, 300, 400), "persistent": (2, 5, 10, 15, 20, 30, 45, 60, 80, 100, 130, 160)}  # thousands
 SERVED_MIN = 0.95
 COLORS = {"Sluice": "#0072b2", "Redis": "#d55e00", "Redis with `WAIT 1`": "#e69f00", "NATS JetStream": "#009e73"}
 Curves = dict[str, list[Figures]]
@@ -66,7 +66,8 @@ def draw(kinds: dict[str, Curves], path: pathlib.Path) -> None:
     first.set_ylabel("Latency from the intended send time, ms")
     for style, label in (("o-", "p99"), (":", "p50"), ("x", "overloaded")):
         first.plot([], [], style, markersize=6 if style == "x" else 3, color="gray", label=label)
-    first.legend(loc="lower right", fontsize=8, ncols=2)
+    figure.get_layout_engine().set(rect=(0, 0, 1, 0.93))
+    figure.legend(*first.get_legend_handles_labels(), loc="upper center", ncols=7, frameon=False)
     figure.savefig(path, dpi=100)
 
 
