@@ -12,7 +12,6 @@ import os
 import pathlib
 import signal
 import statistics
-import sys
 
 import matplotlib
 import matplotlib.figure
@@ -92,5 +91,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    signal.signal(signal.SIGTERM, servers.stop)
     main()

@@ -16,6 +16,7 @@ import sys
 import costs
 import edge
 import rates
+import servers
 import tail
 from rates import PEERS
 from servers import ROOT
@@ -71,5 +72,5 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    signal.signal(signal.SIGTERM, servers.stop)
     sys.exit(main())

@@ -5,6 +5,7 @@ import dataclasses
 import json
 import os
 import pathlib
+import signal
 import socket
 import subprocess
 import sys
@@ -24,6 +25,12 @@ KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
 PREFIX = "bench/"
 Figures = dict[str, float]
 wait_for = Cluster.wait_for
+
+
+def stop(*_: object) -> None:
+    """The handler of SIGTERM. A second signal must not interrupt the removal of servers and their data."""
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)
+    sys.exit(1)
 
 
 def cpu_seconds(pids: Sequence[int]) -> float:
