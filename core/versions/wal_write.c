@@ -11,6 +11,8 @@
 #include "core/versions/wal__.h"
 
 #define BUFFER_BYTES_KEPT (2 * (size_t)WAL_GATHER_BYTES) /* one that grew for a large batch is given back */
+#define SLICE_PAUSE_NS    500000
+#define PAUSED_SLICES     2u
 
 struct wal__submission wal__stop, wal__nudge;
 
@@ -230,12 +232,26 @@ bool wal__write_batch(struct wal *self, uint32_t flags)
     return finish_batch(self, flags);
 }
 
+/* `timeout` NULL: no limit. */
+static void await_submission(struct wal *self, const struct timespec *timeout)
+{
+    if (!queue_prepare_sleep(self->submitted))
+        return;
+    struct pollfd bell = {.fd = queue_fd(self->submitted), .events = POLLIN};
+    while (ppoll(&bell, 1, timeout, NULL) < 0)
+        ASSERT(errno == EINTR);
+    queue_awake(self->submitted);
+}
+
 void *wal__persist_run(void *arg)
 {
     struct wal *self = arg;
     pthread_setname_np(pthread_self(), "persist");
     thread_prompt();
     for (;;) {
+        /* Another group wrote a moment ago. Its next entry should share the next slice's write, not wait for it. */
+        if (self->backlog.count > 0 && self->backlog.alone_bytes <= PAUSED_SLICES * (uint64_t)self->slice_bytes)
+            await_submission(self, &(struct timespec){.tv_nsec = SLICE_PAUSE_NS});
         if (wal__write_batch(self, 0))
             continue;
         if (self->stop_seen || atomic_load(&self->closing))
@@ -244,11 +260,6 @@ void *wal__persist_run(void *arg)
             nanosleep(&(struct timespec){.tv_nsec = WAL_FULL_RETRY_NS}, NULL);
             continue;
         }
-        if (!queue_prepare_sleep(self->submitted))
-            continue;
-        struct pollfd bell = {.fd = queue_fd(self->submitted), .events = POLLIN};
-        while (poll(&bell, 1, -1) < 0)
-            ASSERT(errno == EINTR);
-        queue_awake(self->submitted);
+        await_submission(self, NULL);
     }
 }

@@ -185,10 +185,11 @@ Test(wal_slices, slices_grow_while_no_other_group_writes_and_shrink_when_one_doe
         put(log, 0, SMALL);
         wal_flush(log->wal);
     }
-    uint64_t large = put(log, 0, LARGE), small = put(log, 1, SMALL);
+    put(log, 0, LARGE);
+    uint64_t small = put(log, 1, SMALL);
     cr_assert(wal_step(log->wal));
     cr_assert_eq(durable(log, 0), small);
-    large = put(log, 0, LARGE);
+    uint64_t large = put(log, 0, LARGE);
     cr_assert(wal_step(log->wal));
     cr_assert_lt(durable(log, 0), large);
     destroy(log);
