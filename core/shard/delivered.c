@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "core/shard/machine_predict.h"
+#include "core/shard/quota.h"
 #include "protocol/large.h"
 #include "protocol/run.h"
 
@@ -163,7 +164,8 @@ static bool succeeds(const struct replica *self, const struct name *name, const 
            (key_state(self, name, (struct slice){view->key, operation->key_size}, &number, &live) && live);
 }
 
-/* Builds the response to a certain write, whose keys are `uses`. False: a version number is not known. */
+/* Builds the response to a certain write, whose keys are `uses`. False: a version number is not known, or a
+ * delete frees room in a quota, which the writer's next put would not find before the delete is applied. */
 static bool predict(struct replica *self, const struct entry *entry, const struct wire_command *command,
                     const struct use *uses, uint32_t flags)
 {
@@ -174,7 +176,9 @@ static bool predict(struct replica *self, const struct entry *entry, const struc
     for (uint32_t i = 0; wire_operation_next(command, &offset, &view); i++) {
         uint64_t number;
         bool live;
-        if (!key_state(self, uses[i].name, (struct slice){view.key, view.operation->key_size}, &number, &live))
+        const struct slice key = {view.key, view.operation->key_size};
+        if (!key_state(self, uses[i].name, key, &number, &live) ||
+            (view.operation->kind == WIRE_DELETE && quota__limits_objects(self->host, key)))
             return false;
         struct version version = machine_version(&view, entry, i, number + 1);
         version.flags |= machine_late_flag(self->machine, entry, view.operation);

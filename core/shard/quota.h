@@ -26,6 +26,8 @@ uint64_t quota__next_ns(const struct host *host);
 /* True: the write was refused, and its client has the reply. Otherwise room is reserved for it. */
 bool quota__refuses(struct replica *replica, void *link, const struct wire_header *header,
                     const struct wire_command *command);
+/* Does a quota limit the number of objects below a prefix of this key? */
+bool quota__limits_objects(const struct host *host, struct slice key);
 /* A PEER_QUOTA, and a WIRE_QUOTA_USAGE. */
 void quota__heard(struct host *host, uint16_t from, const void *data, size_t size);
 void quota__serve(struct host *host, void *link, const struct wire_header *header, const void *prefix);

@@ -52,6 +52,17 @@ static void demand_key(struct demand *self, struct slice key, uint64_t bytes)
     }
 }
 
+bool quota__limits_objects(const struct host *host, struct slice key)
+{
+    const char *text = key.data;
+    for (size_t end = 1; host->quotas != NULL && end < key.size && end <= QUOTA_PREFIX_BYTES_MAX; end++) {
+        const struct quota__account *account = text[end] == '/' ? quota__account_of(host->quotas, text, end) : NULL;
+        if (account != NULL && account->quota.limits[QUOTA_OBJECTS] != QUOTA_UNLIMITED)
+            return true;
+    }
+    return false;
+}
+
 static uint64_t bytes_of(const struct wire_command *command, const struct wire_operation_view *view)
 {
     const struct wire_operation *operation = view->operation;

@@ -132,6 +132,24 @@ def test_what_cannot_be_predicted_waits_for_the_disks(cluster: Cluster) -> None:
     assert "durable" not in replay.result().json and "durable" not in conditional.result().json
 
 
+def test_an_acknowledged_delete_has_made_room_in_its_quota(cluster: Cluster) -> None:
+    prefix, client = f"{POOL}/limited", cluster.http(2 * PATIENCE_S)
+    assert client.put(f"{prefix}/old", b"old").status == 201
+    assert client.call("PUT", f"/v1/quotas/{prefix}", b'{"objects": 1}', Content_Type="application/json").status < 300
+    cluster.wait_for(lambda: client.call("GET", f"/v1/quotas/{prefix}").json["state"] == "live", PATIENCE_S, "the quota is not counted")
+    assert put(cluster, f"{prefix}/new", b"new").status == 507
+
+    def replace() -> tuple[int, int]:
+        deleted = client.call("DELETE", f"/v1/objects/{prefix}/old?ack=delivered", Sluice_Timeout=f"{PATIENCE_S}s")
+        return deleted.status, put(cluster, f"{prefix}/new", b"new").status
+
+    with concurrent.futures.ThreadPoolExecutor(1) as threads:
+        with stalled(cluster):
+            replaced = threads.submit(replace)
+            concurrent.futures.wait([replaced], timeout=0.2)
+        assert replaced.result() == (200, 201)
+
+
 @pytest.mark.deep
 def test_the_write_survives_a_leader_that_dies_before_any_disk_has_it(stall_library: str) -> None:
     key = f"{POOL}/survivor"
