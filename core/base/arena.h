@@ -18,7 +18,7 @@ void arena_detach(void);
 
 /* Aligned to 16, contents undefined. NULL: the caller is not the owner, the size exceeds ARENA_BYTES_MAX, or the kernel
  * has no memory. */
-void *arena_allocate(size_t size);
+void *arena_allocate(size_t bytes);
 /* Any thread. */
 void arena_free(void *memory);
 
