@@ -282,16 +282,16 @@ static void apply_slot(struct hot *self, const struct entry *entry, uint32_t mad
         .epoch = entry->epoch,
         .body = entry->body == NULL ? NULL : buf_ref(entry->body),
         .body_crc = entry->body_crc,
+        .body_size = entry->body == NULL ? 0 : entry->body->size,
         .kind = entry->kind,
-        .made_count = made_count,
+        .made_count = (uint16_t)made_count,
     };
     if (made_count > 1)
         slot->made.many = many;
     else if (made_count == 1)
         slot->made.one = many[0];
-    uint32_t body_size = entry->body == NULL ? 0 : entry->body->size;
-    self->bytes += sizeof(*slot) + (made_count == 0 ? body_size : 0);
-    self->window_bytes += sizeof(*slot) + body_size;
+    self->bytes += sizeof(*slot) + (made_count == 0 ? slot->body_size : 0);
+    self->window_bytes += sizeof(*slot) + slot->body_size;
 }
 
 enum sluice_status hot_apply(struct hot *self, const struct entry *entry, const struct version *made,
@@ -383,12 +383,9 @@ void hot_dress(struct hot *self, struct hot_object *object, const struct version
     hot__version_own(self, bare, object->key_size);
 }
 
-uint32_t hot_count_until(const struct hot_object *object, uint64_t time)
+/* The count lies between `low` and `high`. */
+static uint32_t count_between(const struct hot_version *versions, uint32_t low, uint32_t high, uint64_t time)
 {
-    const struct hot_version *versions = &object->versions[object->start];
-    uint32_t low = 0, high = object->count;
-    if (versions[high - 1].time <= time)
-        return high;
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
         if (versions[middle].time <= time)
@@ -397,6 +394,21 @@ uint32_t hot_count_until(const struct hot_object *object, uint64_t time)
             high = middle;
     }
     return low;
+}
+
+uint32_t hot_count_until(const struct hot_object *object, uint64_t time)
+{
+    const struct hot_version *versions = &object->versions[object->start];
+    return versions[object->count - 1].time <= time ? object->count : count_between(versions, 0, object->count, time);
+}
+
+uint32_t hot_count_oldest(const struct hot_object *object, uint64_t time)
+{
+    const struct hot_version *versions = &object->versions[object->start];
+    uint32_t low = 0, high = 1;
+    for (; high <= object->count && versions[high - 1].time <= time; high *= 2)
+        low = high;
+    return count_between(versions, low, high <= object->count ? high - 1 : object->count, time);
 }
 
 void hot_view(const struct hot_object *object, uint64_t number, bool with_value, struct version *out)

@@ -92,9 +92,9 @@ struct hot_slot {
     uint64_t ballot, opened, time, epoch;
     struct buf *body; /* one reference, or NULL */
     uint32_t body_crc;
+    uint32_t body_size; /* so that adding up sizes touches no body */
     uint16_t kind;
-    uint16_t reserved;
-    uint32_t made_count;
+    uint16_t made_count;
     union {
         struct hot_object *one;
         struct hot_object **many; /* made_count > 1: heap */
@@ -218,6 +218,8 @@ static inline uint64_t hot_last(const struct hot_object *object)
 }
 /* How many of the object's versions have a time <= `time`: they are the first so many. */
 uint32_t hot_count_until(const struct hot_object *object, uint64_t time);
+/* The same, faster where they are few. */
+uint32_t hot_count_oldest(const struct hot_object *object, uint64_t time);
 /* Fills `out` with borrowed views: owner is the body, without a reference of its own. A bare version has no value. */
 void hot_view(const struct hot_object *object, uint64_t number, bool with_value, struct version *out);
 void hot_view_of(const struct hot_object *object, const struct hot_version *version, uint64_t number, bool with_value,

@@ -87,7 +87,7 @@ enum sluice_status hot_settle(struct hot *self, uint64_t upto, uint32_t most)
             if (status != SLUICE_OK)
                 return status;
             self->kept[self->kept_count++] = (struct hot_kept){.revision = self->first, .slot = *slot};
-            self->window_bytes -= slot->body == NULL ? 0 : slot->body->size;
+            self->window_bytes -= slot->body_size;
         }
         self->bytes -= sizeof(*slot);
         self->window_bytes -= sizeof(*slot);
@@ -98,9 +98,8 @@ enum sluice_status hot_settle(struct hot *self, uint64_t upto, uint32_t most)
 
 void hot__slot_clear(struct hot *self, struct hot_slot *slot, bool in_window)
 {
-    uint32_t size = slot->body == NULL ? 0 : slot->body->size;
     if (in_window)
-        self->window_bytes -= size;
+        self->window_bytes -= slot->body_size;
     else
         self->kept_gaps++;
     buf_unref(slot->body);

@@ -73,7 +73,7 @@ void hot__aside_deinit(struct hot *self, struct hot_object *object)
 static enum sluice_status newest_at(void *arg, uint64_t time, struct retention__newest *out)
 {
     const struct hot_object *object = arg;
-    uint32_t count = hot_count_until(object, time);
+    uint32_t count = hot_count_oldest(object, time);
     if (count == 0)
         return SLUICE_NOT_FOUND;
     const struct hot_version *version = &object->versions[object->start + count - 1];
@@ -214,14 +214,13 @@ enum sluice_status hot_sweep(struct hot *self, const struct versions_retention *
     enum sluice_status status = SLUICE_OK;
     for (uint32_t i = 0; object != NULL && i < HOT_SWEEP_OBJECTS && dropped < HOT_SWEEP_VERSIONS; i++) {
         struct hot_object *next = hot_next(object);
+        uint64_t objects = self->objects;
         status = sweep_object(self, object, retention, upto, HOT_SWEEP_VERSIONS, &dropped);
-        if (status != SLUICE_OK || dropped >= HOT_SWEEP_VERSIONS)
-            break; /* this one is looked at again, if it is still there */
+        if (self->objects == objects && (status != SLUICE_OK || dropped >= HOT_SWEEP_VERSIONS))
+            break; /* the next piece looks at this one again */
         object = next;
     }
     *more = object != NULL;
-    if (dropped >= HOT_SWEEP_VERSIONS && object != NULL)
-        return status; /* from where this piece began: what went is not met again */
     place->size = 0;
     if (object != NULL) {
         memcpy(place->key, hot_key(object), object->key_size);

@@ -232,8 +232,7 @@ uint64_t versions_tail(const struct versions *self, uint64_t bytes, uint64_t mos
 {
     uint64_t taken = 0;
     for (uint64_t count = 0; count < most && count < self->hot.last + 1 - self->hot.first; count++) {
-        const struct buf *body = hot_slot(&self->hot, self->hot.last - count)->body;
-        taken += body == NULL ? 0 : body->size;
+        taken += hot_slot(&self->hot, self->hot.last - count)->body_size;
         if (taken > bytes)
             return count;
     }
