@@ -1,5 +1,8 @@
 /* Blocks are managed by two-level segregated fit (Masmano et al., "TLSF", 2004): constant time, sizes exact to 16
- * bytes, and free neighbors merge at once. The pages below them are managed in chunks of one huge page. */
+ * bytes, and free neighbors merge at once. The pages below them are managed in chunks of one huge page.
+ *
+ * Small, medium and large blocks have separate heaps. Otherwise readings that stay for long would lie between frames
+ * that go soon, and leave holes that no frame fits. */
 #include "core/base/arena.h"
 
 #include <stdatomic.h>
@@ -19,7 +22,10 @@
 #define LINEAR_SHIFT (LIST_SHIFT + 4u) /* below this power of two, each size has its own list */
 #define LEVELS       (REGION_SHIFT - LINEAR_SHIFT + 2u)
 
-#define SMALL_CHUNKS     2u /* the first ones have small pages, so that a node with little data stays small */
+#define MEDIUM_BYTES_MIN (8u << 10)
+#define LARGE_BYTES_MIN  (256u << 10)
+
+#define SMALL_CHUNKS     2u /* a heap's first ones have small pages, so that a node with little data stays small */
 #define SPARE_CHUNKS_MAX 8u /* beyond these, a spare chunk is released for each new one */
 #define SWEEP_NS         NS_PER_S
 #define RELEASES_MAX     2u    /* chunks per arena_tend: 0.3 ms with small pages */
@@ -36,9 +42,18 @@ struct block {
 #define HEADER_BYTES    offsetof(struct block, next)
 #define BLOCK_BYTES_MIN 32u
 
+struct heap {
+    uint32_t levels;        /* bits of those that have a block */
+    uint32_t lists[LEVELS]; /* likewise */
+    struct block *first[LEVELS][LISTS];
+    bool used;
+};
+
 /* Aligned to its size. Its blocks follow, and end with a header of size 0 that is never free. */
 struct region {
     struct region *next;
+    struct heap *heap;
+    uint64_t padding;
     uint64_t resident; /* chunks that may have pages */
     uint64_t spare;    /* resident, and wholly within the unused part of a free block */
     uint64_t stale;    /* spare since the last sweep */
@@ -47,9 +62,7 @@ struct region {
 _Static_assert((sizeof(struct region) + HEADER_BYTES) % ALIGNMENT == 0, "the first allocation is aligned");
 
 static struct {
-    uint32_t levels;        /* bits of those that have a block */
-    uint32_t lists[LEVELS]; /* likewise */
-    struct block *first[LEVELS][LISTS];
+    struct heap small, medium, large;
     struct region *regions;
     size_t spare_count;
     struct region *releasing; /* the next that may have doomed chunks */
@@ -80,22 +93,22 @@ static inline struct block *block_at(struct block *block, ptrdiff_t offset)
     return (struct block *)(void *)((char *)block + offset);
 }
 
-static inline void enlist(struct block *block, uint32_t size)
+static inline void enlist(struct heap *heap, struct block *block, uint32_t size)
 {
     struct place at = place_of(size);
-    struct block *next = arena.first[at.level][at.list];
+    struct block *next = heap->first[at.level][at.list];
     *block = (struct block){.size = size | FREE, .next = next};
     block_at(block, size)->before = size;
-    arena.first[at.level][at.list] = block;
+    heap->first[at.level][at.list] = block;
     if (next != NULL) {
         next->previous = block;
         return;
     }
-    arena.lists[at.level] |= 1u << at.list;
-    arena.levels |= 1u << at.level;
+    heap->lists[at.level] |= 1u << at.list;
+    heap->levels |= 1u << at.level;
 }
 
-static inline void unlist(struct block *block, struct place at)
+static inline void unlist(struct heap *heap, struct block *block, struct place at)
 {
     if (block->next != NULL)
         block->next->previous = block->previous;
@@ -103,29 +116,29 @@ static inline void unlist(struct block *block, struct place at)
         block->previous->next = block->next;
         return;
     }
-    arena.first[at.level][at.list] = block->next;
-    if (block->next == NULL && (arena.lists[at.level] &= ~(1u << at.list)) == 0)
-        arena.levels &= ~(1u << at.level);
+    heap->first[at.level][at.list] = block->next;
+    if (block->next == NULL && (heap->lists[at.level] &= ~(1u << at.list)) == 0)
+        heap->levels &= ~(1u << at.level);
 }
 
 /* Values often have one size, so the first block of the size's own list is tried before the larger lists. */
-static inline struct block *find(uint32_t size, struct place *out)
+static inline struct block *find(const struct heap *heap, uint32_t size, struct place *out)
 {
     struct place at = place_of(size);
-    const struct block *same = arena.first[at.level][at.list];
+    const struct block *same = heap->first[at.level][at.list];
     if (same == NULL || same->size < size) {
-        uint32_t lists = arena.lists[at.level] & (~1u << at.list);
+        uint32_t lists = heap->lists[at.level] & (~1u << at.list);
         if (lists == 0) {
-            uint32_t levels = arena.levels & (~1u << at.level);
+            uint32_t levels = heap->levels & (~1u << at.level);
             if (levels == 0)
                 return NULL;
             at.level = (unsigned)__builtin_ctz(levels);
-            lists = arena.lists[at.level];
+            lists = heap->lists[at.level];
         }
         at.list = (unsigned)__builtin_ctz(lists);
     }
     *out = at;
-    return arena.first[at.level][at.list];
+    return heap->first[at.level][at.list];
 }
 
 /* ---- Chunks ---- */
@@ -190,7 +203,7 @@ static __attribute__((noinline)) void vacate(struct block *block, uint32_t size)
     }
 }
 
-static bool grow(void)
+static bool grow(struct heap *heap)
 {
     char *mapped = mmap(NULL, 2 * REGION_BYTES, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (mapped == MAP_FAILED)
@@ -205,13 +218,14 @@ static bool grow(void)
         return false;
     }
     /* The last chunk holds the closing header, which must not cost a huge page. */
-    size_t small = arena.regions == NULL ? SMALL_CHUNKS * CHUNK_BYTES : 0;
+    size_t small = heap->used ? 0 : SMALL_CHUNKS * CHUNK_BYTES;
+    heap->used = true;
     (void)madvise(start, REGION_BYTES, MADV_NOHUGEPAGE);
     (void)madvise(start + small, REGION_BYTES - small - CHUNK_BYTES, MADV_HUGEPAGE);
     struct region *region = (struct region *)(void *)start;
-    *region = (struct region){.next = arena.regions, .resident = 1};
+    *region = (struct region){.next = arena.regions, .heap = heap, .resident = 1};
     arena.regions = region;
-    enlist((struct block *)(void *)(region + 1), (uint32_t)(REGION_BYTES - sizeof(*region) - HEADER_BYTES));
+    enlist(heap, (struct block *)(void *)(region + 1), (uint32_t)(REGION_BYTES - sizeof(*region) - HEADER_BYTES));
     return true;
 }
 
@@ -219,20 +233,21 @@ static bool grow(void)
 
 static void free_block(struct block *block)
 {
+    struct heap *heap = region_of(block)->heap;
     uint32_t size = block->size, before = block->before;
     ASSERT((size & FREE) == 0);
     struct block *after = block_at(block, size);
     if (after->size & FREE) {
-        unlist(after, place_of(after->size - FREE));
+        unlist(heap, after, place_of(after->size - FREE));
         size += after->size - FREE;
     }
     if (before != 0) {
         block->size |= FREE; /* for the assertion, should it be freed again */
         block = block_at(block, -(ptrdiff_t)before);
-        unlist(block, place_of(before));
+        unlist(heap, block, place_of(before));
         size += before;
     }
-    enlist(block, size);
+    enlist(heap, block, size);
     if (size >= CHUNK_BYTES)
         vacate(block, size);
 }
@@ -256,12 +271,13 @@ void *arena_allocate(size_t bytes)
         return NULL;
     uint32_t size = (uint32_t)(bytes + HEADER_BYTES + ALIGNMENT - 1) & ~(ALIGNMENT - 1);
     size = size < BLOCK_BYTES_MIN ? BLOCK_BYTES_MIN : size;
+    struct heap *heap = size < MEDIUM_BYTES_MIN ? &arena.small : size < LARGE_BYTES_MIN ? &arena.medium : &arena.large;
     struct place at;
     struct block *block;
-    while ((block = find(size, &at)) == NULL)
-        if (!grow())
+    while ((block = find(heap, size, &at)) == NULL)
+        if (!grow(heap))
             return NULL;
-    unlist(block, at);
+    unlist(heap, block, at);
     uint32_t whole = block->size - FREE;
     if (whole - size < BLOCK_BYTES_MIN)
         size = whole;
@@ -274,7 +290,7 @@ void *arena_allocate(size_t bytes)
     }
     block->size = size;
     if (size < whole)
-        enlist(block_at(block, size), whole - size);
+        enlist(heap, block_at(block, size), whole - size);
     else
         block_at(block, size)->before = 0;
     return &block->next;

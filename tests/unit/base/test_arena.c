@@ -103,6 +103,22 @@ Test(arena, a_freed_block_is_reused_for_the_same_size_and_neighbors_merge)
     cr_assert_eq(arena_allocate(3300), blocks[0]);
 }
 
+Test(arena, small_values_that_stay_do_not_split_the_room_of_frames)
+{
+    enum { FRAMES = 50, FRAME_BYTES = 100000 };
+    char *frames[FRAMES];
+    for (unsigned round = 0; round < 20; round++) {
+        const char *first = round == 0 ? NULL : frames[0];
+        for (unsigned i = 0; i < FRAMES; i++) {
+            frames[i] = arena_allocate(FRAME_BYTES + 16 * round);
+            cr_assert_not_null(arena_allocate(200));
+        }
+        cr_assert(first == NULL || frames[0] == first, "round %u took new room", round);
+        for (unsigned i = 0; i < FRAMES; i++)
+            arena_free(frames[i]);
+    }
+}
+
 Test(arena, it_grows_by_regions_and_refuses_what_is_too_large)
 {
     cr_assert_null(arena_allocate(ARENA_BYTES_MAX + 1));
@@ -138,7 +154,7 @@ Test(arena, unused_memory_is_kept_for_a_second_and_then_returned)
 Test(arena, spare_memory_is_returned_when_an_allocation_needs_new_pages)
 {
     void *memory = filled(30 * MIB);
-    (void)filled(1);
+    (void)filled(MIB);
     arena_free(memory);
     cr_assert_not_null(arena_allocate(32 * MIB));
     cr_assert_leq(resident_bytes(memory, 30 * MIB), 20 * MIB);
@@ -174,5 +190,5 @@ Test(arena, other_threads_can_only_free)
         cr_assert_null(failed);
     }
     pass_seconds(2);
-    cr_assert_eq(arena_allocate(2 * MIB), blocks[0][0], "all blocks have merged into one");
+    cr_assert_eq(arena_allocate(8000), blocks[0][0], "all blocks have merged into one");
 }
