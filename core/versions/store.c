@@ -161,6 +161,7 @@ void store_close(struct store *self)
     pthread_cond_destroy(&self->reclaim_wanted);
     pthread_mutex_destroy(&self->space_mutex);
     pthread_mutex_destroy(&self->mutex);
+    free(self->sweep_marks);
     free(self);
 }
 

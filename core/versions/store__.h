@@ -132,11 +132,12 @@ struct store {
     pthread_cond_t progress; /* the index thread got on, or a barrier was reached */
     pthread_cond_t flush_wanted;
     struct store_group *groups;
-    struct store_group *closing; /* the index thread frees them when it reaches their ITEM_CLOSE */
-    uint64_t waiters;            /* for room */
-    uint64_t since_flush;        /* bytes written */
-    uint64_t flush_bytes;        /* that the flush covers which runs */
-    uint64_t dropped_bytes;      /* the index thread's: by sweeps, since space was given back last */
+    struct store_group *closing;    /* the index thread frees them when it reaches their ITEM_CLOSE */
+    uint64_t waiters;               /* for room */
+    uint64_t since_flush;           /* bytes written */
+    uint64_t flush_bytes;           /* that the flush covers which runs */
+    struct sweep_mark *sweep_marks; /* store_retain.c */
+    uint64_t dropped_bytes;         /* the index thread's: by sweeps, since space was given back last */
     uint64_t (*free_bytes)(const char *path, uint64_t *total);
     atomic_bool damaged; /* see store_damaged */
     atomic_bool full;    /* the flush thread waits for room */

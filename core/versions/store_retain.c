@@ -5,12 +5,16 @@
 
 #include "core/base/log.h"
 #include "core/base/panic.h"
+#include "core/versions/hash.h"
 #include "core/versions/memory.h"
 #include "core/versions/retention.h"
 #include "core/versions/store__.h"
 
 #define SWEEP_OBJECTS     1024u
 #define SWEEP_VERSIONS    4096u
+#define MARKS             8192u
+#define MARK_NUMBER_MIN   32u /* below, a key has too few deleted records to matter */
+#define MARK_USES         256u
 #define ENTRY_COST        128u        /* what a small entry takes beside its value */
 #define RECLAIM_BYTES_MIN (64u << 20) /* dropped: then the space is asked back */
 
@@ -212,20 +216,62 @@ static struct chain chain_from(const struct sweep *self, struct slice key, const
     return chain;
 }
 
+/* Where the last sweep left the oldest version of a key. RocksDB keeps deleted records until it compacts them, and a
+ * search from the key's end steps over all of them. */
+struct sweep_mark {
+    uint64_t name; /* a hash of the group and the key */
+    uint64_t number, time;
+    uint64_t uses;
+};
+
+/* NULL: no memory. */
+static struct sweep_mark *mark_of(const struct sweep *self, struct slice key)
+{
+    struct store *store = self->store;
+    uint64_t name = hash_key(~(uint64_t)self->group, key);
+    if (store->sweep_marks == NULL)
+        store->sweep_marks = calloc(MARKS, sizeof(*store->sweep_marks));
+    if (store->sweep_marks == NULL)
+        return NULL;
+    struct sweep_mark *mark = &store->sweep_marks[name % MARKS];
+    if (mark->name != name)
+        *mark = (struct sweep_mark){.name = name};
+    return mark;
+}
+
+static void meet_oldest(const struct sweep *self, struct slice key, struct sweep_mark *mark, struct met *out)
+{
+    cold_key name;
+    /* A restore or a snapshot may have brought older versions back, so a mark is not trusted for ever. */
+    if (mark != NULL && mark->number > MARK_NUMBER_MIN && ++mark->uses % MARK_USES != 0) {
+        rocksdb_iter_seek_for_prev(self->iterator, (const char *)name,
+                                   cold__index_key(name, self->group, key, mark->number));
+        meet(self, key, out);
+        if (out->number == mark->number && out->time == mark->time)
+            return;
+    }
+    rocksdb_iter_seek_for_prev(self->iterator, (const char *)name, cold__index_key(name, self->group, key, 0));
+    meet(self, key, out);
+}
+
 /* From the oldest version on, which is last in the index. What comes after one says until when that was there. */
 static void sweep_object(struct sweep *self, struct slice key)
 {
     uint64_t first = 1;
-    cold_key name;
     struct met version, next;
     struct chain chain = {0};
-    bool held_before = false;
+    bool held_before = false, kept = false;
     if (cold__first_kept(&self->cold, self->group, key, self->retention, &first) != SLUICE_OK || first <= 1)
         return;
     first = back_to_whole(self, key, first);
-    size_t size = cold__index_key(name, self->group, key, 0);
-    rocksdb_iter_seek_for_prev(self->iterator, (const char *)name, size);
-    for (meet(self, key, &version); version.number != 0 && version.number < first; version = next) {
+    struct sweep_mark *mark = first > MARK_NUMBER_MIN ? mark_of(self, key) : NULL;
+    for (meet_oldest(self, key, mark, &version); version.number != 0; version = next) {
+        if (mark != NULL && !kept) {
+            mark->number = version.number;
+            mark->time = version.time;
+        }
+        if (version.number >= first)
+            return;
         if (self->retention->hold_count > 0 && version.number > chain.last)
             chain = chain_from(self, key, &version);
         rocksdb_iter_prev(self->iterator);
@@ -234,6 +280,8 @@ static void sweep_object(struct sweep *self, struct slice key)
             return;
         if (version.number > chain.held && !held_before)
             drop(self, key, &version);
+        else
+            kept = true;
         held_before = is_held(self, &version, &next);
     }
 }
