@@ -7,7 +7,7 @@ import pytest
 from harness import Cluster
 
 PATIENCE_S = 60
-VALUE_MIB, WAITS_AT_MIB = 4, 64
+VALUE_MIB, DELAYS_AT_MIB, WAITS_AT_MIB = 4, 48, 64
 
 
 @pytest.mark.deep
@@ -21,8 +21,11 @@ def test_reads_are_served_while_writes_wait_for_the_index(tmp_path: pathlib.Path
         cluster.wait_for(lambda: http.put("small", b"small").status < 300, PATIENCE_S, "the node takes no writes")
         stall.touch()
         try:
+            taken, value = DELAYS_AT_MIB // VALUE_MIB, bytes(VALUE_MIB << 20)
+            statuses = [http.put(f"large/{i}", value, Sluice_Timeout="30s").status for i in range(taken)]
+            assert set(statuses) == {201}, statuses
             # More than the reactor could hand to the index thread without waiting.
-            statuses = [http.put(f"large/{i}", bytes(VALUE_MIB << 20), Sluice_Timeout="500ms").status for i in range(WAITS_AT_MIB // VALUE_MIB + 2)]
+            statuses += [http.put(f"large/{i}", value, Sluice_Timeout="500ms").status for i in range(taken, WAITS_AT_MIB // VALUE_MIB + 2)]
             assert statuses[-1] in (429, 504), statuses
             cluster.wait_for(lambda: http.get("small").body == b"small", PATIENCE_S, "the node serves no reads")
         finally:
