@@ -186,6 +186,8 @@ void store__run_compact(struct store *self, const struct store_item *item);
 void store__run_repair(struct store *self, const struct store_item *item);
 /* store_retain.c, likewise. */
 void store__run_sweep(struct store *self, const struct store_item *item);
+/* Versions that are older than a sweep left may come back: the next sweep searches for the oldest again. */
+void store__forget_sweep_marks(struct store *self);
 /* Adds the removal of item->stale to the batch, and writes nothing. False: the store has failed. */
 bool store__stale_encode(struct store *self, const struct store_item *item);
 /* How many versions an entry made, where that is more than one. */

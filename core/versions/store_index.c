@@ -165,6 +165,7 @@ bool store__write_now(struct store *self, const char *what)
 static void erase_group(struct store *self, uint32_t group)
 {
     records_forget_group(self->cold.records, group);
+    store__forget_sweep_marks(self);
     for (size_t i = 0; i < COLD_KINDS; i++)
         store__delete_kind(self, cold_kinds[i], group);
     if (!store__write_now(self, "erasing a group"))

@@ -12,6 +12,7 @@ void store__run_finish(struct store *self, const struct store_item *item)
     /* One batch lies in one memtable, and that is flushed whole: all of it becomes durable, or nothing. */
     if (!store__stale_encode(self, item))
         return;
+    store__forget_sweep_marks(self);
     store__delete_kind(self, 'F', group->group);
     for (uint32_t i = 0; i < item->fact_count; i++)
         store__fact_encode(self, group->group, item->facts[i].name, item->facts[i].value.data,

@@ -239,6 +239,12 @@ static struct sweep_mark *mark_of(const struct sweep *self, struct slice key)
     return mark;
 }
 
+void store__forget_sweep_marks(struct store *self)
+{
+    free(self->sweep_marks);
+    self->sweep_marks = NULL;
+}
+
 static void meet_oldest(const struct sweep *self, struct slice key, struct sweep_mark *mark, struct met *out)
 {
     cold_key name;

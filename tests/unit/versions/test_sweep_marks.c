@@ -50,3 +50,20 @@ Test(sweep_marks, versions_behind_a_released_hold_are_dropped)
     cr_assert_eq(sweep(&twin, 0, count), 1);
     twin_close(&twin);
 }
+
+Test(sweep_marks, versions_that_come_back_after_an_erasure_are_dropped)
+{
+    struct twin twin;
+    uint64_t count = 0;
+    twin_open(&twin, TWIN_EVICTED);
+    uint64_t began = twin.time;
+    put_more(&twin, &count);
+    cr_assert_eq(sweep(&twin, 0, count), 1);
+    cr_assert_eq(versions_erase(twin.versions), SLUICE_OK);
+    twin.time = began; /* the same history, as a replica gets it from a peer */
+    count = 0;
+    put_more(&twin, &count);
+    put_more(&twin, &count);
+    cr_assert_eq(sweep(&twin, 0, count), 1);
+    twin_close(&twin);
+}
