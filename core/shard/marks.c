@@ -6,7 +6,6 @@
 
 #include "core/shard/host__.h"
 
-#define MARK_GROUP      0x40000000u
 #define MARK_KIND_SHIFT 8
 
 bool host_mark_before(struct host_mark a, struct host_mark b)
@@ -16,7 +15,7 @@ bool host_mark_before(struct host_mark a, struct host_mark b)
 
 bool marks__recover(struct host *self, const struct wal_record *record)
 {
-    uint32_t slot = record->group ^ MARK_GROUP, kind = slot >> MARK_KIND_SHIFT, node = slot & UINT8_MAX;
+    uint32_t slot = record->group ^ WAL_MARK_GROUP, kind = slot >> MARK_KIND_SHIFT, node = slot & UINT8_MAX;
     if (record->type != WAL_PROMISE || kind >= HOST_MARK_KINDS || node >= PAIRS_NODES_MAX)
         return false;
     const struct host_mark mark = {.life = record->epoch, .count = record->ballot};
@@ -40,7 +39,7 @@ void host_mark_raise(struct host *self, enum host_mark_kind kind, uint16_t node,
     if (!host_mark_before(self->marks.latest[kind][node], mark))
         return;
     const struct wal_record record = {.type = WAL_PROMISE,
-                                      .group = MARK_GROUP | (uint32_t)kind << MARK_KIND_SHIFT | node,
+                                      .group = WAL_MARK_GROUP | (uint32_t)kind << MARK_KIND_SHIFT | node,
                                       .epoch = mark.life,
                                       .ballot = mark.count};
     enum sluice_status status = self->env.persist(self->env.arg, &record);

@@ -118,6 +118,9 @@ int wal_fd(const struct wal *self);
  * never retried; the node must stop. */
 uint64_t wal_completed(struct wal *self, enum sluice_status *error);
 
+/* Promises of groups with this bit are progress marks. A mark vouches for all records before it and none after it. */
+#define WAL_MARK_GROUP 0x40000000u
+
 #define WAL_BEHIND_MAX 16u
 /* What is on stable storage. */
 struct wal_progress {

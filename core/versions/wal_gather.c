@@ -25,6 +25,12 @@ static bool is_large(struct wal *self, const struct wal_record *record)
     return body_size(record) > self->slice_bytes && atomic_load(&self->format) >= WAL_FORMAT_SLICES;
 }
 
+/* It passes nothing, like a large entry, and other groups may pass it. */
+static bool keeps_its_place(struct wal *self, const struct wal_record *record)
+{
+    return is_large(self, record) || (record->type == WAL_PROMISE && (record->group & WAL_MARK_GROUP) != 0);
+}
+
 /* How many bytes of large entries the next batch takes. */
 static uint32_t allowance(const struct wal *self)
 {
@@ -76,7 +82,8 @@ static void take(struct wal *self, const struct wal_record *record, uint64_t tic
     if (failed(self)) {
         self->held.records++;
         buf_unref(record->entry.body);
-    } else if (self->buffer.size >= WAL_GATHER_BYTES || (large && (backlog->count > 0 || backlog->allowance == 0)) ||
+    } else if (self->buffer.size >= WAL_GATHER_BYTES || (large && backlog->allowance == 0) ||
+               (backlog->count > 0 && keeps_its_place(self, record)) ||
                (record->type != WAL_CEILING && wal_is_behind(&self->gathered, record->group))) {
         defer(self, record, ticket, written);
     } else if (large) {
@@ -94,8 +101,8 @@ static void take(struct wal *self, const struct wal_record *record, uint64_t tic
     }
 }
 
-/* Promises and the other rare records refer to more than their own group's entries, so they pass nothing, and nothing
- * passes them. A ceiling depends on no other record. */
+/* Real promises and the other rare records refer to more than their own group's entries, so they pass nothing, and
+ * nothing passes them. A ceiling depends on no other record. */
 static bool may_take(struct wal *self, const struct wal_record *record)
 {
     const struct wal_progress *progress = &self->gathered;
@@ -105,11 +112,11 @@ static bool may_take(struct wal *self, const struct wal_record *record)
         return false;
     if (self->backlog.count == 0 || record->type == WAL_CEILING)
         return true;
-    if (record->type != WAL_ENTRY && record->type != WAL_STABLE)
+    if (record->type != WAL_ENTRY && record->type != WAL_STABLE && !keeps_its_place(self, record))
         return false;
     if (wal_is_behind(progress, record->group))
         return self->backlog.count < WAL_BACKLOG_MAX;
-    return !is_large(self, record) ||
+    return !keeps_its_place(self, record) ||
            (self->backlog.count < WAL_BACKLOG_MAX && progress->behind_count < WAL_BEHIND_MAX);
 }
 

@@ -167,6 +167,20 @@ Test(wal_slices, promises_and_forgetting_wait_for_a_large_entry)
     }
 }
 
+Test(wal_slices, a_progress_mark_waits_for_a_large_entry_and_holds_back_no_small_one)
+{
+    const uint32_t marks = WAL_MARK_GROUP | 1;
+    struct log *log = create(WAL_FORMAT_SLICES, NULL);
+    uint64_t large = put(log, 0, LARGE), mark = put_words(log, WAL_PROMISE, marks), small = put(log, 1, SMALL);
+    cr_assert(wal_step(log->wal));
+    cr_assert_eq(durable(log, 1), small);
+    cr_assert_lt(durable(log, marks), large);
+    while (wal_step(log->wal))
+        cr_assert_eq(durable(log, marks) >= mark, durable(log, 0) >= large);
+    cr_assert_eq(durable(log, marks), small);
+    destroy(log);
+}
+
 Test(wal_slices, an_earlier_format_has_no_slices)
 {
     struct log *log = create(WAL_FORMAT_SLICES - 1, NULL);
