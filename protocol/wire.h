@@ -486,31 +486,41 @@ static inline size_t wire_record_bytes(size_t key_size, size_t type_size, size_t
     return wire_pad(sizeof(struct wire_record) + key_size + type_size + value_size);
 }
 
-/* Walks the operations of a checked command: start with *offset = 0; false at the end. */
-static inline int wire_operation_next(const struct wire_command *command, size_t *offset,
-                                      struct wire_operation_view *out)
+static inline size_t wire_operations_begin(const struct wire_command *command)
 {
-    if (*offset == 0)
-        *offset = command->version == 1 ? sizeof(*command) : wire_operations_offset(command);
-    if (*offset >= command->size)
-        return 0;
-    const uint8_t *at = (const uint8_t *)command + *offset;
+    return command->version == 1 ? sizeof(*command) : wire_operations_offset(command);
+}
+
+static inline struct wire_operation_view wire_operation_at(const struct wire_command *command, size_t offset)
+{
+    const uint8_t *at = (const uint8_t *)command + offset;
     const struct wire_operation *operation = (const struct wire_operation *)(const void *)at;
-    out->operation = operation;
-    out->key = (const char *)(operation + 1);
-    out->content_type = out->key + operation->key_size;
-    out->value = at + wire_operation_value_offset(operation->key_size, operation->content_type_size);
-    *offset += operation->size;
-    return 1;
+    const char *key = (const char *)(operation + 1);
+    return (struct wire_operation_view){
+        .operation = operation,
+        .key = key,
+        .content_type = key + operation->key_size,
+        .value = at + wire_operation_value_offset(operation->key_size, operation->content_type_size),
+    };
 }
 
 /* A checked command has at least one. */
 static inline struct wire_operation_view wire_operation_first(const struct wire_command *command)
 {
-    struct wire_operation_view view = {0};
-    size_t offset = 0;
-    (void)wire_operation_next(command, &offset, &view);
-    return view;
+    return wire_operation_at(command, wire_operations_begin(command));
+}
+
+/* Walks the operations of a checked command: start with *offset = 0; false at the end. */
+static inline int wire_operation_next(const struct wire_command *command, size_t *offset,
+                                      struct wire_operation_view *out)
+{
+    if (*offset == 0)
+        *offset = wire_operations_begin(command);
+    if (*offset >= command->size)
+        return 0;
+    *out = wire_operation_at(command, *offset);
+    *offset += out->operation->size;
+    return 1;
 }
 
 #endif
