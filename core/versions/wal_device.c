@@ -20,7 +20,7 @@
 #define NAME_BYTES     40
 #define TEMPORARY      "segment.new"
 #define LOCK_NAME      "LOCK"
-#define ZERO_BYTES     (256u << 10)
+#define ZERO_BYTES     (1u << 20)
 #define OPEN_FILES_MAX 64u
 
 struct open_file {
@@ -150,12 +150,10 @@ static enum sluice_status device_size(void *context, uint64_t number, uint64_t *
 }
 
 /* Writes zeros once: blocks that were merely reserved would cost a commit of the file system's journal with each first
- * write. Where it can, it bypasses the page cache, which would hand the whole segment to the disk at once, ahead of the
- * next group commit. */
+ * write. */
 static bool fill_zero(int fd, uint64_t bytes)
 {
-    static uint8_t zeros[ZERO_BYTES] __attribute__((aligned(WAL_BLOCK_BYTES))); /* not const: takes no file space */
-    (void)fcntl(fd, F_SETFL, O_DIRECT);
+    static const uint8_t zeros[1u << 16];
     for (uint64_t done = 0; done < bytes;) {
         size_t size = bytes - done < sizeof(zeros) ? (size_t)(bytes - done) : sizeof(zeros);
         ssize_t written = pwrite(fd, zeros, size, (off_t)done);
