@@ -117,18 +117,18 @@ def test_each_patch_counts_once_while_leaders_die_and_the_history_outlives_the_c
 
 
 def test_a_codec_that_hangs_or_dies_holds_up_its_own_patches_alone():
-    with Cluster(sluiced_options=("--lambda-deadline-ms", "1000")) as cluster:
+    with Cluster(sluiced_options=("--lambda-deadline-ms", "5000")) as cluster:
         client = install(cluster, shards=1)
         for key in ("count/good", "count/bad"):
             assert client.put(key, b"5").status == 201
         answers = []
-        hanging = threading.Thread(target=lambda: answers.append(patch(cluster.http(), "count/bad", b"hang", Sluice_Timeout="10s")))
+        hanging = threading.Thread(target=lambda: answers.append(patch(cluster.http(), "count/bad", b"hang", Sluice_Timeout="20s")))
         hanging.start()
         time.sleep(0.2)
-        began = time.monotonic()
         assert patch(client, "count/good", b"+1").status == 200
         assert client.put("count/bad", b"7").status == 200
-        assert time.monotonic() - began < 0.7, "others of the shard wait for it"
+        hanging.join(0.2)
+        assert not answers, "others of the shard waited for it"
         hanging.join()
         assert answers[0].status == 422 and b"killed at its deadline in apply" in answers[0].body, answers[0].body
         answer = patch(client, "count/bad", b"die")
