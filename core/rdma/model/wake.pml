@@ -186,7 +186,7 @@ inline fabric__link_visit(s)
     fi
 }
 
-inline has_work()
+inline fabric__has_work()
 {
     atomic { work = (bell.words & ~attended) != 0; s = 0 }
     do
@@ -222,7 +222,7 @@ inline fabric_arm()
 #ifdef MISTAKE_NO_SECOND_LOOK
     work = false;
 #else
-    has_work();
+    fabric__has_work();
 #endif
 }
 
@@ -247,7 +247,7 @@ active proctype receiver()
         :: s < SENDERS && (attended & BIT(s)) != 0 -> fabric__link_visit(s); s++
         :: atomic { s == SENDERS -> s = 0; break }
         od;
-        has_work();
+        fabric__has_work();
         if
         :: !work ->
             fabric_arm();

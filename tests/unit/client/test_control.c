@@ -81,7 +81,7 @@ static void order(struct fake *node, struct fabric_link *link, const struct wire
 {
     const struct wire_command *command = NULL;
     const char *why = NULL;
-    struct wire_operation_view view;
+    struct wire_operation_view view = {0};
     size_t offset = 0;
     struct bytes out = {0};
     cr_assert_eq(wire_command_read(body, header->body_size, &command, &why), SLUICE_OK, "%s", why);

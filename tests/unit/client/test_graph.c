@@ -52,7 +52,7 @@ static void serve(struct fake *node, struct fabric_link *link, const struct wire
     const struct wire_query *query = (const void *)body;
     const struct wire_command *command = NULL;
     const char *why = NULL;
-    struct wire_operation_view view;
+    struct wire_operation_view view = {0};
     size_t offset = 0;
     switch (header->type) {
     case WIRE_GET:

@@ -36,7 +36,7 @@ static void take_write(struct fake *node, struct fabric_link *link, const struct
                        const uint8_t *body)
 {
     const struct wire_command *command = (const void *)body;
-    struct wire_operation_view view;
+    struct wire_operation_view view = {0};
     size_t offset = 0;
     cr_assert(wire_operation_next(command, &offset, &view));
     if (header->shard != 5) {

@@ -50,7 +50,7 @@ static void serve(struct fake *node, struct fabric_link *link, const struct wire
 {
     const struct wire_command *command = NULL;
     const char *why = NULL;
-    struct wire_operation_view view;
+    struct wire_operation_view view = {0};
     size_t offset = 0;
     switch (header->type) {
     case WIRE_TIME:

@@ -117,7 +117,7 @@ static unsigned sent_with(struct bed *bed, const struct sluice_trace *given)
                                                   .data_size = strlen(values[i])};
     const struct sluice_write request = {.operations = operations, .operation_count = 3, .trace = given};
     struct got got = {0};
-    struct wire_operation_view view;
+    struct wire_operation_view view = {0};
     size_t offset = 0;
     unsigned traced = 0;
     seen.writes = 0;
@@ -629,7 +629,7 @@ static void large(struct fake *node, struct fabric_link *link, const struct wire
 {
     const struct wire_command *command = NULL;
     const char *why = NULL;
-    struct wire_operation_view view;
+    struct wire_operation_view view = {0};
     size_t offset = 0;
     cr_assert_eq(wire_command_read(body, header->body_size, &command, &why), SLUICE_OK, "%s", why);
     cr_assert_eq(crc32c(body, header->body_size), header->body_crc);

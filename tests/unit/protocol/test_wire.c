@@ -56,7 +56,7 @@ static size_t build_command(uint8_t *out, const char *second_key)
 /* Reads through everything that a checked command lets one touch. */
 static uint64_t sum_command(const struct wire_command *command, int *count)
 {
-    struct wire_operation_view view;
+    struct wire_operation_view view = {0};
     size_t offset = 0;
     uint64_t sum = 0;
     *count = 0;
@@ -81,7 +81,7 @@ Test(wire, a_command_is_read_as_it_was_built)
     const char *why = NULL;
     cr_assert_eq(wire_command_read(bytes, size, &command, &why), SLUICE_OK, "%s", why);
 
-    struct wire_operation_view view;
+    struct wire_operation_view view = {0};
     size_t offset = 0;
     cr_assert(wire_operation_next(command, &offset, &view));
     cr_assert_eq(view.operation->kind, WIRE_PUT);
