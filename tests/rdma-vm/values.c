@@ -2,7 +2,7 @@
  *
  * values put FIRST LAST ADDRESS…      puts each of these values until it is acknowledged
  * values check FIRST LAST ADDRESS…    reads each, and compares every byte
- * values volatile ADDRESS…            creates the volatile pool, which holds every value with an odd number
+ * values volatile ADDRESS…            creates the volatile pool, which holds the values above 2,000
  * values whole NODES ADDRESS…         waits until so many nodes are up and no replica of any shard lags
  *
  * Values are told apart by their number: their size and all their bytes follow from it. Addresses are verbs addresses,
@@ -58,7 +58,7 @@ static void done(void *arg, const struct sluice_answer *answer);
 
 static void start(struct slot *slot)
 {
-    int size = snprintf(slot->key, sizeof(slot->key), slot->number % 2 ? VOLATILE "/%u" : "vm/%u", slot->number);
+    int size = snprintf(slot->key, sizeof(slot->key), slot->number > 2000 ? VOLATILE "/%u" : "vm/%u", slot->number);
     if (!work.put) {
         const struct sluice_get request = {.key = slot->key, .key_size = (size_t)size};
         sluice_get(work.client, &request, done, slot);
