@@ -57,7 +57,7 @@ fuzzers := $(patsubst tests/fuzz/%.c,%,$(wildcard tests/fuzz/fuzz_*.c))
 single := $(basename $(wildcard tests/bench/*.c tests/cluster/*.c tests/rdma-vm/*.c)) # one file, one program
 
 # These archives include their subfolders.
-with_subfolders = $(1) $(addsuffix /*,$(filter cli client core/lambda,$(1)))
+with_subfolders = $(1) $(addsuffix /*,$(filter cli client core/lambda core/versions,$(1)))
 sources = $(sort $(wildcard $(foreach d,$(call with_subfolders,$(1)),$(d)/*.c $(d)/*.cc)))
 objects = $(patsubst %,$(out)/%.o,$(call sources,$(1)))
 library = $(out)/lib$(notdir $(1)).a

@@ -24,7 +24,7 @@ const struct release sluice_release = {
     .fabric_min = 1,
     .fabric = 1,
     /* 2: content types may be followed by trace contexts. The store's 3: long values lie in pieces. Its 4:
-       deduplication records. The log's 3: large entries lie in slices. */
+       deduplication records and value files. The log's 3: large entries lie in slices. */
     .formats = {{.level = 1, .node = 1, .log = 1, .store = 1},
                 {.level = 3, .node = 2, .log = 2, .store = 3},
                 {.level = 4, .node = 3, .log = 3, .store = 4}},

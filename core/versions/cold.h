@@ -21,6 +21,8 @@
  *  'E' revision BE64                            → the entry: header and body, as in the log
  *  'B' revision BE64, piece BE32                → that piece of the entry's body, then the CRC32C of it and the whole
  *                                                 key; 'E' has the header alone then
+ *  'L' revision BE64                            → struct value_extent: where a value file has the entry's body; 'E' has
+ *                                                 the header alone then (from format 4)
  *  'I' key, 0x00, ~version BE64                 → struct cold_record, content type
  *  'O' key, 0x00, ~object time BE64, ~version   → nothing: the version's place on the object clock
  *      BE64
@@ -42,7 +44,8 @@
 #define COLD_BLOB_FILE_BYTES (256u << 20)
 
 #define COLD_MARK_EVERY 64u
-/* Entries of this size have marks of their own, since a search by time would read their values for their times. */
+/* Entries of this size have marks of their own, since a search by time would read their values for their times,
+ * unless those are in a value file. */
 #define COLD_MARK_BYTES (64u << 10)
 
 /* Values from here on are long: they lie in pieces, so that a part can be read without the rest, and a thread reads
@@ -63,6 +66,7 @@ struct cold_stamp {
 _Static_assert(sizeof(struct cold_stamp) == 8, "frozen layout");
 #define COLD_FORMAT        release_formats_latest()->store /* that this release reads */
 #define COLD_FORMAT_PIECES 3u                              /* from here on there may be some */
+#define COLD_FORMAT_VALUES 4u                              /* from here on there may be value files */
 
 struct cold_state {
     uint32_t crc; /* CRC32C of what follows, and of the group */
@@ -111,6 +115,7 @@ struct records;
 
 struct cold {
     rocksdb_t *db;
+    const char *path;             /* of its directory; the store's */
     rocksdb_readoptions_t *point; /* one key, or one object's newest record: filters apply */
     rocksdb_readoptions_t *walk;  /* over many keys or backwards, in the order of all keys */
     rocksdb_options_t *options;
@@ -142,7 +147,7 @@ enum sluice_status cold_use_format(struct cold *self, uint32_t format) SLUICE_MU
 enum sluice_status cold__error(const struct cold *self, const char *what, char *error);
 
 /* The kinds of keys that belong to a group. */
-#define COLD_KINDS 12
+#define COLD_KINDS 13
 extern const char cold_kinds[COLD_KINDS];
 /* Where the iterator stands: a key of this kind, and of which group. */
 bool cold__group_at(const rocksdb_iterator_t *iterator, char kind, uint32_t *group);
@@ -167,6 +172,7 @@ size_t cold__clock_prefix(cold_key out, uint32_t group, struct slice key);
 size_t cold__clock_key(cold_key out, uint32_t group, struct slice key, uint64_t object_time, uint64_t version);
 size_t cold__fact_key(cold_key out, uint32_t group, struct slice name);
 size_t cold__dropable_key(cold_key out, uint32_t group, uint64_t revision);
+size_t cold__extent_key(cold_key out, uint32_t group, uint64_t revision);
 size_t cold__count_key(cold_key out, uint32_t group, uint64_t revision);
 uint32_t cold__count_crc(uint32_t left, const void *key, size_t key_size);
 size_t cold__piece_key(cold_key out, uint32_t group, uint64_t revision, uint32_t piece);
@@ -204,7 +210,8 @@ enum sluice_status cold__version(const struct cold *self, uint32_t group, struct
                                  const struct cold_record *record, const char *type, bool with_value,
                                  struct version *out) SLUICE_MUST_CHECK;
 
-/* cold_pieces.c. Bytes of the body of an entry that was written in pieces. NOT_FOUND: there is no such piece. */
+/* cold_pieces.c. Bytes of the body of an entry that was written in pieces or to a value file. NOT_FOUND: there is no
+ * such piece. */
 enum sluice_status cold__pieces_read(const struct cold *self, uint32_t group, uint64_t revision, uint64_t from,
                                      uint64_t size, uint8_t *out) SLUICE_MUST_CHECK;
 /* Is the value of this record a long one? */

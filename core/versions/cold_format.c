@@ -31,7 +31,7 @@ static uint32_t get32(const void *in)
     return __builtin_bswap32(value);
 }
 
-const char cold_kinds[COLD_KINDS] = {'B', 'D', 'E', 'F', 'I', 'K', 'M', 'O', 'P', 'R', 'S', 'T'};
+const char cold_kinds[COLD_KINDS] = {'B', 'D', 'E', 'F', 'I', 'K', 'L', 'M', 'O', 'P', 'R', 'S', 'T'};
 
 bool cold__group_at(const rocksdb_iterator_t *iterator, char kind, uint32_t *group)
 {
@@ -132,6 +132,13 @@ size_t cold__fact_key(cold_key out, uint32_t group, struct slice name)
 size_t cold__dropable_key(cold_key out, uint32_t group, uint64_t revision)
 {
     size_t size = cold__head(out, 'D', group);
+    put64(out + size, revision);
+    return size + 8;
+}
+
+size_t cold__extent_key(cold_key out, uint32_t group, uint64_t revision)
+{
+    size_t size = cold__head(out, 'L', group);
     put64(out + size, revision);
     return size + 8;
 }

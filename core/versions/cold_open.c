@@ -12,6 +12,7 @@
 #include "core/versions/cold.h"
 #include "core/versions/key_filter.h"
 #include "core/versions/records.h"
+#include "core/versions/values/values.h"
 
 #define CACHE_BYTES        (128u << 20)
 #define VALUES_PART        8u          /* of the cache */
@@ -194,7 +195,8 @@ static bool holds_orphans(DIR *directory)
             current = true;
         if (strncmp(entry->d_name, "MANIFEST-", 9) == 0)
             tables = true;
-        if (ending != NULL && (strcmp(ending, ".sst") == 0 || strcmp(ending, ".blob") == 0))
+        if (ending != NULL &&
+            (strcmp(ending, ".sst") == 0 || strcmp(ending, ".blob") == 0 || strcmp(ending, VALUE_FILE_SUFFIX) == 0))
             tables = true;
     }
     return tables && !current;

@@ -5,6 +5,7 @@
 #include "core/base/log.h"
 #include "core/versions/cold.h"
 #include "core/versions/fetch.h"
+#include "core/versions/values/values.h"
 
 /* Copies what is wanted of one piece: `from` counts within it. */
 static enum sluice_status piece_read(const struct cold *self, uint32_t group, uint64_t revision, uint32_t piece,
@@ -33,7 +34,11 @@ static enum sluice_status piece_read(const struct cold *self, uint32_t group, ui
 enum sluice_status cold__pieces_read(const struct cold *self, uint32_t group, uint64_t revision, uint64_t from,
                                      uint64_t size, uint8_t *out)
 {
-    enum sluice_status status = SLUICE_OK;
+    struct value_extent extent;
+    enum sluice_status status = values_extent_find(self, group, revision, &extent);
+    if (status != SLUICE_NOT_FOUND)
+        return status == SLUICE_OK ? values_read(self, &extent, from, size, out) : status;
+    status = SLUICE_OK;
     while (size > 0 && status == SLUICE_OK) {
         size_t within = from % COLD_PIECE_BYTES, rest = COLD_PIECE_BYTES - within;
         size_t here = size < rest ? size : rest;

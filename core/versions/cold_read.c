@@ -79,7 +79,7 @@ enum sluice_status cold_entry_header(const struct cold *self, uint32_t group, ui
 
 enum sluice_status cold_next(const struct cold *self, uint32_t group, uint64_t revision, uint64_t last, uint64_t *next)
 {
-    cold_key from;
+    cold_key from, end;
     enum sluice_status status = SLUICE_NOT_FOUND;
     if (revision > last)
         return status;
@@ -88,7 +88,12 @@ enum sluice_status cold_next(const struct cold *self, uint32_t group, uint64_t r
         return SLUICE_OK;
     }
     size_t size = cold__entry_key(from, group, revision), key_size;
-    rocksdb_iterator_t *iterator = rocksdb_create_iterator(self->db, self->walk);
+    /* Without a bound, the seek would step over all entries that retention has deleted beyond `last`. */
+    rocksdb_readoptions_t *options = rocksdb_readoptions_create();
+    rocksdb_readoptions_set_total_order_seek(options, 1);
+    end[cold__entry_key(end, group, last)] = 0;
+    rocksdb_readoptions_set_iterate_upper_bound(options, (const char *)end, size + 1);
+    rocksdb_iterator_t *iterator = rocksdb_create_iterator(self->db, options);
     rocksdb_iter_seek(iterator, (const char *)from, size);
     if (rocksdb_iter_valid(iterator)) {
         const char *key = rocksdb_iter_key(iterator, &key_size);
@@ -101,6 +106,7 @@ enum sluice_status cold_next(const struct cold *self, uint32_t group, uint64_t r
     char *failure = NULL;
     rocksdb_iter_get_error(iterator, &failure);
     rocksdb_iter_destroy(iterator);
+    rocksdb_readoptions_destroy(options);
     return failure == NULL ? status : cold__error(self, "reading entries", failure);
 }
 
@@ -115,7 +121,7 @@ static enum sluice_status entry_copy(const struct cold *self, const char *value,
     const bool pieces = size == sizeof(struct entry_header) && body_size > 0;
     if ((!pieces && size != sizeof(struct entry_header) + body_size) || entry.group != group || entry.index != revision)
         return SLUICE_CORRUPT;
-    if (pieces && self->fetches != NULL)
+    if (pieces && body_size >= COLD_LONG_BYTES && self->fetches != NULL)
         return fetches__entry(self->fetches, self, group, revision, out);
     if (body_size > 0) {
         entry.body = pieces ? buf_create(body_size) : buf_dup(value + sizeof(struct entry_header), body_size);
@@ -342,13 +348,12 @@ enum sluice_status cold_revision_after(const struct cold *self, uint32_t group, 
     uint64_t low, high;
     enum sluice_status status = mark_after(self, group, time, last, &low, &high);
     /* The answer lies in [low, high]; what has a mark is not read. */
-    const uint64_t marked = high;
     while (status == SLUICE_OK && low < high) {
         uint64_t middle = low + (high - low) / 2, next;
         uint32_t body_size;
         struct entry entry;
-        status = cold_next(self, group, middle, last, &next);
-        if (status == SLUICE_NOT_FOUND || (status == SLUICE_OK && next >= marked)) {
+        status = cold_next(self, group, middle, high - 1, &next);
+        if (status == SLUICE_NOT_FOUND) {
             high = middle;
             status = SLUICE_OK;
             continue;

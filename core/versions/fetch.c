@@ -44,6 +44,14 @@ struct fetcher {
     void *arg;
 };
 
+/* As soon as the read has ended: no deleted value is freed while an earlier snapshot exists. */
+static void release_snapshot(struct fetch *self)
+{
+    if (self->snapshot != NULL)
+        rocksdb_release_snapshot(self->cold.db, self->snapshot);
+    self->snapshot = NULL;
+}
+
 static void fetch_free(struct fetch *self)
 {
     if (atomic_load(&self->done) && self->status == SLUICE_OK) {
@@ -51,7 +59,7 @@ static void fetch_free(struct fetch *self)
         buf_unref(self->entry.body);
     }
     rocksdb_readoptions_destroy(self->point);
-    rocksdb_release_snapshot(self->cold.db, self->snapshot);
+    release_snapshot(self);
     free(self);
 }
 
@@ -77,6 +85,7 @@ static void *run(void *arg)
         else
             fetch->status = cold__version(&fetch->cold, fetch->group, key, fetch->number, &fetch->record,
                                           (const char *)fetch->words + fetch->key_size, true, &fetch->version);
+        release_snapshot(fetch);
         pthread_mutex_lock(&self->mutex);
         atomic_store(&fetch->done, true);
         if (fetch->abandoned)

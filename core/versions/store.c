@@ -59,6 +59,7 @@ static enum sluice_status open_cold(struct store *self, const struct store_optio
         before = true;
     }
     self->cold.damaged = &self->damaged;
+    self->cold.path = self->path;
     if (may_set_aside)
         *options->set_aside = before;
     return status;
@@ -67,7 +68,7 @@ static enum sluice_status open_cold(struct store *self, const struct store_optio
 enum sluice_status store_use_format(struct store *self, uint32_t format)
 {
     enum sluice_status status = cold_use_format(&self->cold, format);
-    atomic_store(&self->pieces, self->cold.format >= COLD_FORMAT_PIECES);
+    atomic_store(&self->format, self->cold.format);
     return status;
 }
 
@@ -105,7 +106,8 @@ enum sluice_status store_open(const struct store_options *options, struct store 
     status = open_cold(self, options, error, error_size);
     if (status != SLUICE_OK)
         goto fail_after_queue;
-    atomic_store(&self->pieces, self->cold.format >= COLD_FORMAT_PIECES);
+    atomic_store(&self->format, self->cold.format);
+    values_init(&self->values, self->path);
     self->batch = rocksdb_writebatch_create();
     self->write_options = rocksdb_writeoptions_create();
     rocksdb_writeoptions_disable_WAL(self->write_options, 1);
@@ -151,6 +153,7 @@ void store_close(struct store *self)
         store__flush_now(self);
     rocksdb_writeoptions_destroy(self->write_options);
     rocksdb_writebatch_destroy(self->batch);
+    values_deinit(&self->values);
     cold_close(&self->cold);
     queue_destroy(self->queue);
     free(self->path);

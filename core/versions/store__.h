@@ -11,9 +11,12 @@
 #include "core/versions/hot.h"
 #include "core/versions/records.h"
 #include "core/versions/store.h"
+#include "core/versions/values/values.h"
 
 #define STORE_BATCH_BYTES_MAX (4u << 20)
 #define STORE_BATCH_ENTRIES   2048u
+/* Bytes in value files count so much less toward a flush: they take no memory, but hold back the WAL. */
+#define STORE_VALUE_DISCOUNT 4u
 /* Written to RocksDB's memory since the last flush: then it is flushed, so that at most twice this waits in memory. */
 #define STORE_FLUSH_BYTES (8u << 20)
 /* Nothing waits for the index, so after waking the thread lets a batch gather. */
@@ -97,7 +100,8 @@ struct store_item {
     const struct versions_fact *facts; /* ITEM_FINISH */
     struct slice stale;                /* ITEM_FINISH */
     uint32_t fact_count;
-    uint64_t cost; /* of memory */
+    uint64_t cost;            /* of memory */
+    struct value_place place; /* of the entry's body, once its batch is being written */
     uint32_t made_count;
     uint32_t facts_size;
     struct item_made made[]; /* then the facts: struct item_fact, name, value, each */
@@ -141,7 +145,7 @@ struct store {
     uint64_t (*free_bytes)(const char *path, uint64_t *total);
     atomic_bool damaged; /* see store_damaged */
     atomic_bool full;    /* the flush thread waits for room */
-    atomic_bool pieces;  /* the store's format allows them */
+    atomic_uint format;  /* the store's, for the index thread */
     atomic_bool loaded;  /* the record cache has got what it will of the index that the start found */
     struct fetcher *fetcher;
     bool flush_asked, flush_runs, stop;
@@ -161,6 +165,7 @@ struct store {
     /* The index thread's. */
     rocksdb_writebatch_t *batch;
     struct store_group *touched;
+    struct value_writer values;
     struct store_sorted sorted[STORE_SORTED_MAX];
 };
 
@@ -173,7 +178,8 @@ void store__version_encode(struct store *self, const struct store_item *item, co
 void store__state_encode(struct store *self, struct store_group *group);
 void store__progress_encode(struct store *self, struct store_group *group, char kind, uint64_t revision);
 void store__fact_encode(struct store *self, uint32_t group, struct slice name, const uint8_t *value, size_t size);
-void store__entry_encode(struct store *self, uint32_t group, const struct entry *entry, bool pieces);
+void store__entry_encode(struct store *self, uint32_t group, const struct entry *entry, bool pieces,
+                         struct value_place place);
 /* Marks an entry as gone, in the batch; `value_size`: of the last version that it had. */
 void store__entry_delete(struct store *self, uint32_t group, uint64_t revision, uint32_t value_size);
 /* store_batch.c. Adds the group's waiting entries to the batch, and frees them. */
@@ -225,7 +231,7 @@ struct store_files {
     size_t count;
     uint64_t bytes, largest_bytes;
 };
-/* RocksDB's files of one kind: ".sst" or ".blob". */
+/* The files of one kind: ".sst", ".blob" or VALUE_FILE_SUFFIX. */
 void store__files(const char *path, const char *suffix, struct store_files *out);
 /* 0 if RocksDB does not know it. */
 uint64_t store__property(const struct store *self, const char *name);

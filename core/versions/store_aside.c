@@ -73,7 +73,7 @@ static size_t count_files(const char *path, const char *begin, uint64_t *bytes)
             continue;
         count++;
         if (fstatat(dirfd(directory), entry->d_name, &info, 0) == 0 && S_ISREG(info.st_mode))
-            *bytes += (uint64_t)info.st_size;
+            *bytes += (uint64_t)info.st_blocks * 512; /* value files have holes */
     }
     if (directory != NULL)
         closedir(directory);

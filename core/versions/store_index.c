@@ -61,6 +61,7 @@ static void write_batch(struct store *self, uint64_t entries, uint64_t bytes)
     char *failure = NULL;
     if (self->touched == NULL)
         return;
+    const uint64_t value_bytes = values_write_batch(self);
     for (struct store_group *group = self->touched; group != NULL; group = group->next_touched) {
         store__group_encode(self, group);
         if (group->written > 0)
@@ -77,10 +78,11 @@ static void write_batch(struct store *self, uint64_t entries, uint64_t bytes)
         store__fail(self, cold__error(&self->cold, "writing", failure));
     if (!failed(self))
         store__records_written(self);
+    values_publish(&self->values);
     rocksdb_writebatch_clear(self->batch);
 
     pthread_mutex_lock(&self->mutex);
-    self->since_flush += size;
+    self->since_flush += size + value_bytes / STORE_VALUE_DISCOUNT;
     while (self->touched != NULL) {
         struct store_group *group = self->touched;
         self->touched = group->next_touched;

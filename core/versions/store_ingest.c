@@ -45,8 +45,15 @@ static bool had_pieces(struct store *self, const struct store_item *item)
 
 void store__run_repair(struct store *self, const struct store_item *item)
 {
-    store__entry_encode(self, item->group->group, &item->entry, had_pieces(self, item));
-    if (store__write_now(self, "writing a repaired entry"))
+    struct value_extent extent;
+    struct value_place place = {0};
+    if (item->entry.body != NULL &&
+        values_extent_find(&self->cold, item->group->group, item->entry.index, &extent) == SLUICE_OK)
+        place = values_write_one(self, item->entry.body);
+    store__entry_encode(self, item->group->group, &item->entry, had_pieces(self, item), place);
+    bool written = store__write_now(self, "writing a repaired entry");
+    values_publish(&self->values);
+    if (written)
         store__flush_now(self);
 }
 

@@ -99,7 +99,7 @@ static void put_parts(struct store *self, const void *key, size_t key_size, cons
 static bool in_pieces(struct store *self, const struct store_item *item)
 {
     return item->made_count == 1 && item->made[0].record.value_size >= COLD_LONG_BYTES &&
-           item->entry.body->size >= COLD_LONG_BYTES && atomic_load(&self->pieces);
+           item->entry.body->size >= COLD_LONG_BYTES && atomic_load(&self->format) >= COLD_FORMAT_PIECES;
 }
 
 void store__version_encode(struct store *self, const struct store_item *item, const struct item_made *made)
@@ -148,6 +148,8 @@ void store__entry_delete(struct store *self, uint32_t group, uint64_t revision, 
     cold_key from, to;
     size_t size = cold__entry_key(from, group, revision);
     rocksdb_writebatch_delete(self->batch, (const char *)from, size);
+    if (value_size >= VALUE_BYTES_MIN)
+        values_extent_delete(self->batch, group, revision);
     if (value_size < COLD_LONG_BYTES)
         return;
     size = cold__piece_key(from, group, revision, 0);
@@ -155,12 +157,21 @@ void store__entry_delete(struct store *self, uint32_t group, uint64_t revision, 
     rocksdb_writebatch_delete_range(self->batch, (const char *)from, size, (const char *)to, size);
 }
 
-void store__entry_encode(struct store *self, uint32_t group, const struct entry *entry, bool pieces)
+void store__entry_encode(struct store *self, uint32_t group, const struct entry *entry, bool pieces,
+                         struct value_place place)
 {
     cold_key key;
     struct entry_header header;
     entry_header_write(entry, &header);
     size_t size = cold__entry_key(key, group, entry->index);
+    if (place.file != 0) {
+        rocksdb_writebatch_put(self->batch, (const char *)key, size, (const char *)&header, sizeof(header));
+        values_extent_put(self->batch, group, entry, place);
+        return;
+    }
+    /* A repair or an interrupted snapshot may have written the entry before, and reads prefer an extent. */
+    if (header.body_size >= VALUE_BYTES_MIN && atomic_load(&self->format) >= COLD_FORMAT_VALUES)
+        values_extent_delete(self->batch, group, entry->index);
     if (pieces) {
         rocksdb_writebatch_put(self->batch, (const char *)key, size, (const char *)&header, sizeof(header));
         encode_pieces(self, group, entry->index, entry->body);
@@ -175,7 +186,7 @@ void store__item_encode(struct store *self, const struct store_item *item)
     const struct entry *entry = &item->entry;
     struct store_group *group = item->group;
     cold_key key;
-    store__entry_encode(self, group->group, entry, in_pieces(self, item));
+    store__entry_encode(self, group->group, entry, in_pieces(self, item), item->place);
     if (item->made_count > 1)
         store__count_encode(self, group->group, entry->index, item->made_count);
     if (item->made_count == 0) {
@@ -185,7 +196,7 @@ void store__item_encode(struct store *self, const struct store_item *item)
     /* A snapshot has gaps: there each first entry of a run is marked. */
     bool mark = item->type == ITEM_INGEST ? entry->index / COLD_MARK_EVERY != group->marked / COLD_MARK_EVERY
                                           : entry->index % COLD_MARK_EVERY == 0;
-    if (mark || (entry->body != NULL && entry->body->size >= COLD_MARK_BYTES)) {
+    if (mark || (entry->body != NULL && entry->body->size >= COLD_MARK_BYTES && item->place.file == 0)) {
         size_t size = cold__mark_key(key, group->group, entry->time, entry->index);
         rocksdb_writebatch_put(self->batch, (const char *)key, size, "", 0);
         group->marked = entry->index;

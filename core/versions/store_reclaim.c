@@ -124,8 +124,19 @@ static uint64_t file_bytes(const struct store *self)
     return store__property(self, "rocksdb.live-sst-files-size") + store__property(self, "rocksdb.live-blob-file-size");
 }
 
+static enum attempt collect_values(struct store *self)
+{
+    uint64_t freed = 0;
+    enum sluice_status status = values_collect(self, &freed);
+    if (freed >= 1u << 20)
+        LOG_INFO("store", "deleting values freed %llu MiB", (unsigned long long)(freed >> 20));
+    if (status != SLUICE_OK && status != SLUICE_STORAGE_FULL && status != SLUICE_CLOSED)
+        LOG_ERROR("store", "deleted values stay in the value files: %s", sluice_status_text(status));
+    return status == SLUICE_OK ? ATTEMPT_DONE : status == SLUICE_STORAGE_FULL ? ATTEMPT_NO_ROOM : ATTEMPT_FAILED;
+}
+
 /* `*compacted`: the tables have been rewritten since the last request. */
-static enum attempt attempt(struct store *self, bool *compacted)
+static enum attempt compact(struct store *self, bool *compacted)
 {
     uint64_t before = file_bytes(self);
     if (!*compacted) {
@@ -160,14 +171,17 @@ static bool left_pending(const struct store *self)
 
 /* The reclaim thread's own state. */
 struct job {
-    bool pending, compacted;
+    bool pending, collected, compacted;
     enum attempt last;
     uint64_t retry_at_ns, backoff_ns;
 };
 
 static void work(struct store *self, struct job *job)
 {
-    enum attempt result = attempt(self, &job->compacted);
+    /* The value files come first, since freeing their blocks takes next to no room. */
+    const enum attempt values = job->collected ? ATTEMPT_DONE : collect_values(self);
+    job->collected = values == ATTEMPT_DONE;
+    const enum attempt tables = compact(self, &job->compacted), result = tables != ATTEMPT_DONE ? tables : values;
     job->pending = result != ATTEMPT_DONE;
     job->backoff_ns = result != ATTEMPT_FAILED || job->last != ATTEMPT_FAILED ? RETRY_MIN_NS
                       : job->backoff_ns < RETRY_MAX_NS / 2                    ? 2 * job->backoff_ns
@@ -183,7 +197,7 @@ static void work(struct store *self, struct job *job)
         (void)unlink(path);
     pthread_mutex_unlock(&self->space_mutex);
     uint64_t total = 0;
-    if (result == ATTEMPT_FAILED && !stop)
+    if (tables == ATTEMPT_FAILED && !stop)
         LOG_ERROR("store", "the compaction that frees deleted data failed; retrying in %llu s; %s/LOG has the cause",
                   (unsigned long long)(job->backoff_ns / NS_PER_S), self->path);
     if (result == ATTEMPT_NO_ROOM && job->last != ATTEMPT_NO_ROOM)
@@ -200,6 +214,10 @@ static void *reclaim_run(void *arg)
     struct store *self = arg;
     pthread_setname_np(pthread_self(), "reclaim");
     struct job job = {.pending = left_pending(self)};
+    store__measure_space(self);
+    /* Each start frees what a crash left in the value files, and what was dropped since the last request. */
+    if (!job.pending && collect_values(self) != ATTEMPT_DONE)
+        job = (struct job){.pending = true, .compacted = true, .retry_at_ns = clock_monotonic_ns() + RETRY_MIN_NS};
     for (;;) {
         store__measure_space(self);
         if (job.pending && clock_monotonic_ns() >= job.retry_at_ns && !atomic_load(&self->damaged))

@@ -111,10 +111,16 @@ static void meet(const struct sweep *self, struct slice key, struct met *out)
                         .flags = record.flags};
 }
 
+struct dropped {
+    uint64_t revision, time;
+    uint32_t value_size;
+};
+
 /* An entry goes with the last version that it made. How many are left is counted where there were several; a count must
  * be written before the next version of the same entry asks for it. */
-static void drop_entry(struct sweep *self, uint64_t revision, uint32_t value_size, uint32_t versions)
+static void drop_entry(struct sweep *self, const struct dropped *version, uint32_t versions)
 {
+    const uint64_t revision = version->revision;
     cold_key key;
     size_t key_size = cold__count_key(key, self->group, revision), size = 0;
     struct cold_count count = {0};
@@ -142,7 +148,14 @@ static void drop_entry(struct sweep *self, uint64_t revision, uint32_t value_siz
         }
         rocksdb_writebatch_delete(store->batch, (const char *)key, key_size);
     }
-    store__entry_delete(store, self->group, revision, value_size);
+    store__entry_delete(store, self->group, revision, version->value_size);
+    /* The entry's size is not known here, only whether it can have been large. The previous release needs the marks to
+     * search quickly. */
+    bool marked = revision % COLD_MARK_EVERY == 0 || size > 0 || version->value_size >= COLD_MARK_BYTES / 2;
+    if (marked && atomic_load(&store->format) >= COLD_FORMAT_VALUES) {
+        key_size = cold__mark_key(key, self->group, version->time, revision);
+        rocksdb_writebatch_delete(store->batch, (const char *)key, key_size);
+    }
 }
 
 static void drop_record(struct sweep *self, struct slice key, const struct met *version)
@@ -162,7 +175,7 @@ static void drop_record(struct sweep *self, struct slice key, const struct met *
 static void drop(struct sweep *self, struct slice key, const struct met *version)
 {
     drop_record(self, key, version);
-    drop_entry(self, version->revision, version->value_size, 1);
+    drop_entry(self, &(struct dropped){version->revision, version->time, version->value_size}, 1);
 }
 
 static void seek(const struct sweep *self, struct slice key, uint64_t number)
@@ -325,11 +338,14 @@ static bool next_object(struct sweep *self, struct hot_place *place, bool here)
 
 static void ask_space_back(struct store *self, uint64_t bytes)
 {
-    uint64_t held = 0;
+    uint64_t total = 0;
     self->dropped_bytes += bytes;
-    if (self->dropped_bytes < RECLAIM_BYTES_MIN ||
-        rocksdb_property_int(self->cold.db, "rocksdb.live-blob-file-size", &held) != 0 ||
-        self->dropped_bytes < held / 4)
+    if (self->dropped_bytes < RECLAIM_BYTES_MIN)
+        return;
+    /* Value files are cheap to free, so on a filling disk they wait for less. */
+    const uint64_t values = atomic_load(&self->values.bytes), room = store__room(self, &total);
+    if (self->dropped_bytes <
+        (store__property(self, "rocksdb.live-blob-file-size") + (values < room ? values : room)) / 4)
         return;
     self->dropped_bytes = 0;
     store__reclaim(self);
@@ -372,10 +388,6 @@ struct stale_head {
     uint64_t floor, key_size;
 };
 
-struct stale_version {
-    uint64_t revision, value_size;
-};
-
 enum sluice_status store__stale_add(struct bytes *stale, struct slice key, uint64_t floor)
 {
     const struct stale_head head = {floor, key.size};
@@ -396,8 +408,8 @@ static enum sluice_status drop_stale_records(struct sweep *self, struct slice ke
     for (meet(self, key, &version); status == SLUICE_OK && version.number != 0 && version.number < floor;
          meet(self, key, &version)) {
         drop_record(self, key, &version);
-        status = bytes_append(dropped, &(struct stale_version){version.revision, version.value_size},
-                              sizeof(struct stale_version));
+        status = bytes_append(dropped, &(struct dropped){version.revision, version.time, version.value_size},
+                              sizeof(struct dropped));
         rocksdb_iter_prev(self->iterator);
     }
     char *failure = NULL;
@@ -407,19 +419,19 @@ static enum sluice_status drop_stale_records(struct sweep *self, struct slice ke
 
 static int by_revision(const void *left, const void *right)
 {
-    uint64_t a = ((const struct stale_version *)left)->revision, b = ((const struct stale_version *)right)->revision;
+    uint64_t a = ((const struct dropped *)left)->revision, b = ((const struct dropped *)right)->revision;
     return (a > b) - (a < b);
 }
 
 /* Each entry's count is changed once, since the batch cannot be read back. */
-static void drop_stale_entries(struct sweep *self, struct stale_version *versions, size_t count)
+static void drop_stale_entries(struct sweep *self, struct dropped *versions, size_t count)
 {
     if (count > 0)
         qsort(versions, count, sizeof(*versions), by_revision);
     for (size_t from = 0, to = 0; from < count; from = to) {
         while (to < count && versions[to].revision == versions[from].revision)
             to++;
-        drop_entry(self, versions[from].revision, (uint32_t)versions[from].value_size, (uint32_t)(to - from));
+        drop_entry(self, &versions[from], (uint32_t)(to - from));
     }
 }
 
@@ -441,8 +453,7 @@ bool store__stale_encode(struct store *self, const struct store_item *item)
     }
     rocksdb_iter_destroy(sweep.iterator);
     if (status == SLUICE_OK) {
-        drop_stale_entries(&sweep, (struct stale_version *)(void *)dropped.data,
-                           dropped.size / sizeof(struct stale_version));
+        drop_stale_entries(&sweep, (struct dropped *)(void *)dropped.data, dropped.size / sizeof(struct dropped));
         self->dropped_bytes += sweep.bytes;
     } else {
         rocksdb_writebatch_clear(self->batch);

@@ -137,13 +137,15 @@ def main() -> int:
     parser.add_argument("--seconds", type=float, default=1800, help="default: 1800")
     parser.add_argument("--every", type=float, default=60, help="seconds per line (default: 60)")
     parser.add_argument("--keep", type=int, default=30, help="seconds of history that the pools keep (default: 30)")
+    parser.add_argument("--cameras", type=int, default=16, help="default: 16")
     parser.add_argument("--frames", choices=("persistent", "volatile"), default="volatile", help="their pool (default: volatile); readings are always persistent")
     parser.add_argument("--build", type=pathlib.Path, default=os.environ.get("SLUICE_BUILD", ROOT / "build"))
     parser.add_argument("--disk", type=pathlib.Path, default=ROOT / "build", help="a directory on the disk to use")
     parser.add_argument("--json", type=pathlib.Path, help="write the lines to this file too")
     given = parser.parse_args()
-    if not 0 < given.every <= given.seconds or given.keep < 1:
-        parser.error("--every must be above 0 and at most --seconds, and --keep at least 1")
+    if not 0 < given.every <= given.seconds or given.keep < 1 or given.cameras < 1:
+        parser.error("--every must be above 0 and at most --seconds, and --keep and --cameras at least 1")
+    STREAMS["frames"] |= {"keys": given.cameras, "rate": given.cameras * 30}
     count = int(given.seconds / given.every)
     seconds = count * given.every
     warm_up = max(2 * given.keep, seconds / 6)  # history and caches fill

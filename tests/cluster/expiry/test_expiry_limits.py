@@ -124,7 +124,7 @@ def test_a_node_that_was_down_brings_no_expired_frame_back(new_store):
 @pytest.mark.deep
 def test_restored_objects_expire_and_a_stream_leaves_the_disk(new_store, tmp_path):
     def stored_bytes():
-        sizes = (path.stat().st_size for path in (target.directory / "node1" / "store").iterdir())
+        sizes = (path.stat().st_blocks * 512 for path in (target.directory / "node1" / "store").iterdir())
         try:
             return sum(sizes)
         except FileNotFoundError:

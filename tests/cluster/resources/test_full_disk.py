@@ -57,7 +57,7 @@ def remove(client, pool):
 
 
 def store_bytes(disk):
-    return sum(path.stat().st_size for path in (disk / "store").iterdir() if path.suffix in (".sst", ".blob"))
+    return sum(path.stat().st_blocks * 512 for path in (disk / "store").iterdir() if path.suffix in (".sst", ".blob", ".values"))
 
 
 def assert_freed(cluster, disk, before, written):
@@ -70,15 +70,17 @@ def assert_freed(cluster, disk, before, written):
 
 
 TABLES = {"key_bytes": 800, "value_bytes": 8, "count": 200}
-BLOBS = {"key_bytes": 16, "value_bytes": 50_000, "count": 8}
+BLOBS = {"key_bytes": 16, "value_bytes": 20_000, "count": 20}
+VALUE_FILES = {"key_bytes": 16, "value_bytes": 50_000, "count": 1}
 
 
-@pytest.mark.parametrize("shape", [TABLES, pytest.param(BLOBS, marks=pytest.mark.deep)], ids=["tables", "blobs"])
+@pytest.mark.parametrize("shape", [TABLES, pytest.param(BLOBS, marks=pytest.mark.deep), pytest.param(VALUE_FILES, marks=pytest.mark.deep)],
+                         ids=["tables", "blobs", "value-files"])
 def test_removing_a_pool_frees_a_full_disk(disk, tmp_path_factory, shape):
     with small_cluster(disk, tmp_path_factory) as cluster:
         client = cluster.http()
-        # Of blobs, more stays than fits in the free space. Of tables, what stays must leave room for its own reserve.
-        written = fill(client, ["kept", "kept" if shape is BLOBS else "gone", "gone"], **shape)
+        # Of values, more stays than fits in the free space. Of tables, what stays must leave room for its own reserve.
+        written = fill(client, ["kept", "gone" if shape is TABLES else "kept", "gone"], **shape)
         before = store_bytes(disk)
         assert before > 20 * MIB
         remove(client, "gone")

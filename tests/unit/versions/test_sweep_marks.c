@@ -1,4 +1,5 @@
-/* A sweep starts at the oldest version that the one before it left. It must still drop everything older. */
+/* A sweep starts at the oldest version that the one before it left. It must still drop everything older, whole. */
+#include "core/versions/store__.h"
 #include "twin.h"
 
 #define STEP 50u
@@ -65,5 +66,49 @@ Test(sweep_marks, versions_that_come_back_after_an_erasure_are_dropped)
     put_more(&twin, &count);
     put_more(&twin, &count);
     cr_assert_eq(sweep(&twin, 0, count), 1);
+    twin_close(&twin);
+}
+
+static uint64_t keys_in_store(const struct twin *twin)
+{
+    uint64_t count = 0;
+    rocksdb_iterator_t *iterator = rocksdb_create_iterator(twin->store->cold.db, twin->store->cold.walk);
+    for (rocksdb_iter_seek_to_first(iterator); rocksdb_iter_valid(iterator); rocksdb_iter_next(iterator))
+        count++;
+    rocksdb_iter_destroy(iterator);
+    return count;
+}
+
+Test(sweep_marks, a_stream_under_retention_leaves_no_key_behind, .timeout = 60)
+{
+    static const uint8_t frame[COLD_MARK_BYTES];
+    struct twin twin;
+    uint64_t count = 0, keys[3];
+    twin_open(&twin, TWIN_REOPENED);
+    cr_assert_eq(store_use_format(twin.store, COLD_FORMAT_VALUES), SLUICE_OK);
+    const uint64_t pinned = twin_put(&twin, "settings", 1, "stays");
+    for (uint64_t round = 0; round < 3; round++) {
+        put_more(&twin, &count);
+        put_more(&twin, &count);
+        for (uint64_t i = 1; i <= 3; i++) {
+            const struct twin_put put = {
+                .key = "camera", .value = frame, .value_size = sizeof(frame), .version = 3 * round + i};
+            cr_assert_eq(twin_apply(&twin, twin.time + 10, &put, 1, NULL, 0), SLUICE_OK);
+        }
+        twin_drain(&twin);
+        twin_keep_newest(&twin, 1);
+        twin_settle(&twin);
+        keys[round] = keys_in_store(&twin);
+    }
+    cr_assert(keys[1] == keys[0] && keys[2] == keys[0], "%d, %d, %d", (int)keys[0], (int)keys[1], (int)keys[2]);
+    /* A search by time still finds the entries that are left: the last reading, and the last frame. */
+    const uint64_t last = versions_applied(twin.versions, NULL);
+    const uint64_t cases[][2] = {
+        {0, pinned}, {twin.time / 2, last - 3}, {twin.time - 30, last}, {twin.time - 1, last}, {twin.time, last + 1}};
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        uint64_t found = 0;
+        cr_assert_eq(versions_revision_after(twin.versions, cases[i][0], &found), SLUICE_OK);
+        cr_assert_eq(found, cases[i][1], "case %zu: %d", i, (int)found);
+    }
     twin_close(&twin);
 }
