@@ -52,11 +52,16 @@ size_t cold__head(cold_key out, char kind, uint32_t group)
     return COLD_HEAD_BYTES;
 }
 
-size_t cold__entry_key(cold_key out, uint32_t group, uint64_t revision)
+static size_t revision_key(cold_key out, char kind, uint32_t group, uint64_t revision)
 {
-    size_t size = cold__head(out, 'E', group);
+    size_t size = cold__head(out, kind, group);
     put64(out + size, revision);
     return size + 8;
+}
+
+size_t cold__entry_key(cold_key out, uint32_t group, uint64_t revision)
+{
+    return revision_key(out, 'E', group, revision);
 }
 
 /* A key's records of one kind. */
@@ -131,23 +136,17 @@ size_t cold__fact_key(cold_key out, uint32_t group, struct slice name)
 
 size_t cold__dropable_key(cold_key out, uint32_t group, uint64_t revision)
 {
-    size_t size = cold__head(out, 'D', group);
-    put64(out + size, revision);
-    return size + 8;
+    return revision_key(out, 'D', group, revision);
 }
 
 size_t cold__extent_key(cold_key out, uint32_t group, uint64_t revision)
 {
-    size_t size = cold__head(out, 'L', group);
-    put64(out + size, revision);
-    return size + 8;
+    return revision_key(out, 'L', group, revision);
 }
 
 size_t cold__count_key(cold_key out, uint32_t group, uint64_t revision)
 {
-    size_t size = cold__head(out, 'T', group);
-    put64(out + size, revision);
-    return size + 8;
+    return revision_key(out, 'T', group, revision);
 }
 
 size_t cold__piece_key(cold_key out, uint32_t group, uint64_t revision, uint32_t piece)
