@@ -1,7 +1,6 @@
 /* The value of a large version as a response: one chunk is being sent while the next is read. */
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 
 #include "core/base/log.h"
 #include "gateway/http/large.h"
@@ -62,11 +61,8 @@ static ssize_t on_read(void *arg, uint64_t position, char *out, size_t size)
     self->failed = self->failed || request->call.service->closing;
     if (!self->failed && !self->busy && self->next.value == NULL && self->offset < self->end)
         read_chunk(self, &self->object);
-    if (self->failed) {
-        /* The client sees fewer bytes than Content-Length. libmicrohttpd would close the socket only much later. */
-        shutdown(request->peer->fd, SHUT_RDWR);
-        return MHD_CONTENT_READER_END_WITH_ERROR;
-    }
+    if (self->failed)
+        return MHD_CONTENT_READER_END_WITH_ERROR; /* the client sees fewer bytes than Content-Length */
     size = size < self->sending.size ? size : self->sending.size;
     if (size == 0) {
         server__pause_body(request, true);

@@ -185,6 +185,8 @@ enum sluice_status server__start(struct http_server *self, char *error, size_t e
 /* Takes a socket that the listener has accepted. */
 void server__adopt(struct http_server *self, int fd, const struct sockaddr *address, socklen_t address_size);
 void server__stop(struct http_server *self);
+/* For a connection that libmicrohttpd closes in its current run. */
+void server__free_when_closed(struct http_server *self, struct MHD_Connection *connection);
 /* Pausing is allowed only within a callback of libmicrohttpd for this request. */
 void server__pause_body(struct request *request, bool pause);
 /* Writes past libmicrohttpd, which must have nothing unsent. Returns the bytes that the socket took, or a negative

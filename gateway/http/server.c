@@ -455,16 +455,22 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     return go_on && !request->broken ? MHD_YES : MHD_NO;
 }
 
+/* When a body ends its connection, libmicrohttpd frees it only after all connections that have been idle for longer,
+ * which takes up to HTTP_IDLE_S. It visits connections with a timeout of their own in every run. */
+void server__free_when_closed(struct http_server *self, struct MHD_Connection *connection)
+{
+    (void)MHD_set_connection_option(connection, MHD_CONNECTION_OPTION_TIMEOUT, HTTP_IDLE_S + 1);
+    self->resumed = true;
+}
+
 static void on_completed(void *arg, struct MHD_Connection *connection, void **context,
                          enum MHD_RequestTerminationCode code)
 {
-    (void)connection;
     struct http_server *self = arg;
     struct request *request = *context;
     *context = NULL;
-    /* A connection that ends with its request is closed in libmicrohttpd's next turn, for which nothing else may call.
-     */
-    self->resumed = self->resumed || code != MHD_REQUEST_TERMINATED_COMPLETED_OK;
+    if (code != MHD_REQUEST_TERMINATED_COMPLETED_OK)
+        server__free_when_closed(self, connection);
     if (request == NULL)
         return;
     if (request->replied)

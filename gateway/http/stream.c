@@ -239,18 +239,18 @@ static ssize_t on_read(void *arg, uint64_t position, char *out, size_t size)
 {
     (void)position;
     struct stream *self = arg;
-    if (self->failed) {
-        /* libmicrohttpd would close the socket only at its next event, which on an idle gateway is a minute later. */
-        shutdown(self->request->peer->fd, SHUT_RDWR);
+    if (self->failed)
         return MHD_CONTENT_READER_END_WITH_ERROR;
-    }
     size_t filled = take(self, out, size);
     if (filled > 0)
         return (ssize_t)filled;
     if (self->count > 0)
         return on_read(arg, position, out, size);
-    if (self->ended)
+    if (self->ended) {
+        if (self->request->http_1_0) /* without chunks, the body ends with the connection */
+            server__free_when_closed(self->request->server, self->request->connection);
         return MHD_CONTENT_READER_END_OF_STREAM;
+    }
     self->waiting = true;
     MHD_suspend_connection(self->request->connection);
     return 0;

@@ -4,6 +4,7 @@ import contextlib
 import http.client
 import json
 import os
+import re
 import socket
 import subprocess
 
@@ -34,6 +35,10 @@ def connect(port):
 
 def read_to_end(connection):
     return b"".join(iter(lambda: connection.recv(1 << 16), b""))
+
+
+def metric(client, name):
+    return int(re.search(rf"^{re.escape(name)} (\d+)$", client.call("GET", "/metrics").body.decode(), re.MULTILINE)[1])
 
 
 def cli_command(port, *arguments):

@@ -5,7 +5,6 @@ import itertools
 import json
 import os
 import pathlib
-import re
 import select
 import signal
 import struct
@@ -14,16 +13,12 @@ import time
 
 import grpc
 import pytest
-from gateway_tools import Watch, connect, gateway, read_to_end
+from gateway_tools import Watch, connect, gateway, metric, read_to_end
 from harness import BUILD, Cluster, Empty, Http
 
 THREADS = 3
 RECORDS_BLOCK = 2
 wait_for = Cluster.wait_for
-
-
-def metric(client, name):
-    return int(re.search(rf"^{re.escape(name)} (\d+)$", client.call("GET", "/metrics").body.decode(), re.MULTILINE)[1])
 
 
 def one_client_per_thread(port):
