@@ -269,14 +269,15 @@ static struct fetch *look(struct fetches *self, const struct cold *cold, uint32_
                           enum sluice_status *status)
 {
     struct fetch *fetch = find(self, cold, key, record);
+    /* A new fetch is awaited even if the thread finishes it at once, so the result does not depend on timing. */
+    const bool done = fetch != NULL && atomic_load(&fetch->done);
     if (fetch == NULL)
         fetch = begin(self, cold, group, key, number, record, type);
     *status = SLUICE_MEMORY;
     if (fetch == NULL)
         return NULL;
     fetch->holders++;
-    /* Perhaps while it was being asked for: then nobody else has it. */
-    *status = atomic_load(&fetch->done) ? fetch->status : SLUICE_AGAIN;
+    *status = done ? fetch->status : SLUICE_AGAIN;
     bool good = *status == SLUICE_OK || *status == SLUICE_AGAIN;
     if (!good)
         unlink_from_shard(fetch); /* it may be mended by the time that it is asked for again */
