@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/crc.h"
 #include "core/base/panic.h"
 #include "core/base/random.h"
 #include "core/base/text.h"
@@ -10,9 +11,10 @@
 #include "core/versions/hash.h"
 #include "core/versions/memory.h"
 
-#define BUCKETS_FIRST   1024u
-#define BUCKETS_PER_PUT 4u  /* of the old table, moved with each new key */
-#define ALLOCATION_COST 16u /* what malloc keeps beside a block, roughly */
+#define BUCKETS_FIRST    1024u
+#define BUCKETS_PER_PUT  4u  /* of the old table, moved with each new key */
+#define ALLOCATION_COST  16u /* what malloc keeps beside a block, roughly */
+#define STAGGER_VERSIONS 64u
 
 int hot__compare(const char *a, size_t a_size, const char *b, size_t b_size)
 {
@@ -148,6 +150,16 @@ void hot__object_destroy(struct hot *self, struct hot_object *object)
     free(object);
 }
 
+/* A long array grows by a factor of 1.5 to 2 that depends on its key. Otherwise keys that are written at the same rate
+ * would all be copied in the same round. The checksum, unlike the object's hash, is the same on every replica. */
+static uint32_t next_capacity(const struct hot_object *object)
+{
+    const uint32_t capacity = object->capacity;
+    if (capacity < STAGGER_VERSIONS)
+        return capacity < 4 ? 4 : capacity * 2;
+    return capacity * 2 - crc32c(hot_key(object), object->key_size) % (capacity / 2);
+}
+
 /* Makes room for one more version. Versions dropped at the front leave a gap, which is closed once it is half of the
  * room. */
 static enum sluice_status object_reserve(struct hot *self, struct hot_object *object)
@@ -161,7 +173,7 @@ static enum sluice_status object_reserve(struct hot *self, struct hot_object *ob
     }
     if (object->capacity > INT32_MAX / 2)
         return SLUICE_MEMORY;
-    uint32_t capacity = object->capacity < 4 ? 4 : object->capacity * 2;
+    uint32_t capacity = next_capacity(object);
     bool inlined = object->versions == &object->one;
     struct hot_version *grown =
         memory__reallocate(inlined ? NULL : object->versions, capacity * sizeof(struct hot_version));

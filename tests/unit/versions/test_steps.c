@@ -1,4 +1,5 @@
 /* Work that grows with a shard's size is done in steps of a bounded count. */
+#include <stdio.h>
 #include <string.h>
 
 #include "core/base/random.h"
@@ -155,5 +156,23 @@ Test(steps, a_snapshot_adds_its_idempotency_keys_without_copying_them)
         }
     }
     cr_assert_eq(dedup_bytes(versions), 0);
+    twin_close(&twin);
+}
+
+Test(steps, keys_that_are_written_in_turn_do_not_grow_their_memory_together, .timeout = 60)
+{
+    enum { KEYS = 200, VERSIONS = 1100, SETTLED = 500 };
+    struct twin twin;
+    twin_open(&twin, TWIN_MEMORY);
+    for (uint64_t number = 1; number <= VERSIONS; number++) {
+        const uint64_t before = versions_hot_bytes(twin.versions);
+        for (int i = 0; i < KEYS; i++) {
+            char key[32];
+            (void)snprintf(key, sizeof(key), "readings/%d", i);
+            twin_put(&twin, key, number, "x");
+        }
+        if (number >= SETTLED)
+            cr_assert_leq(versions_hot_bytes(twin.versions), before + before / 20, "at version %d", (int)number);
+    }
     twin_close(&twin);
 }
