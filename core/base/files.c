@@ -1,6 +1,9 @@
 #include "core/base/files.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <sys/resource.h>
+#include <unistd.h>
 
 #define VALUES_MAX 2048u
 #define STORE_MAX  65536u /* containers allow a billion; each open file takes memory */
@@ -37,4 +40,16 @@ uint32_t files_for_connections(bool with_store)
 {
     uint32_t left = limit() - (with_store ? files_for_store() + 2 * files_for_values() : 0);
     return left > 2 * OTHERS ? left - OTHERS : left / 2;
+}
+
+bool files_sync_directory(const char *path)
+{
+    const int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    const bool synced = fsync(fd) == 0;
+    const int error = errno;
+    (void)close(fd);
+    errno = error;
+    return synced;
 }

@@ -1,4 +1,4 @@
-/* How many files and connections this process may have open, and who gets them. Any thread may call. */
+/* How many files and connections this process may have open, and syncing directories. Any thread may call. */
 #ifndef BASE_FILES_H
 #define BASE_FILES_H
 
@@ -13,5 +13,7 @@ uint32_t files_for_store(void);
 uint32_t files_for_values(void);
 /* What is left for clients' connections beside links and logs, and beside a store where this process has one. */
 uint32_t files_for_connections(bool with_store);
+/* Makes the creations, renames and removals in a directory durable. False: errno says why not. */
+bool files_sync_directory(const char *path);
 
 #endif

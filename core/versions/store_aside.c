@@ -9,6 +9,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "core/base/files.h"
 #include "core/base/log.h"
 #include "core/versions/store__.h"
 
@@ -34,11 +35,7 @@ static bool make_mark(const char *path, const char *name)
     bool made = fd >= 0 && fsync(fd) == 0;
     if (fd >= 0)
         close(fd);
-    fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    made = made && fd >= 0 && fsync(fd) == 0;
-    if (fd >= 0)
-        close(fd);
-    return made;
+    return made && files_sync_directory(path);
 }
 
 static bool has_mark(const char *path, const char *name)

@@ -8,6 +8,7 @@
 #include <zstd.h>
 
 #include "core/base/clock.h"
+#include "core/base/files.h"
 #include "core/base/log.h"
 #include "core/versions/store__.h"
 
@@ -95,11 +96,7 @@ static bool begin_file(struct store *store)
         self->retry_ns = UINT64_MAX;
         return false;
     }
-    int directory = open(store->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    bool listed = (directory >= 0 && fsync(directory) == 0) || give_up(store, "creating");
-    if (directory >= 0)
-        (void)close(directory);
-    return listed;
+    return files_sync_directory(store->path) || give_up(store, "creating");
 }
 
 static bool usable(struct store *store)
