@@ -50,7 +50,7 @@ class Witness:
     def __init__(self, pool, cluster):
         self.pool, self.client, self.random = pool, cluster.http(), random.Random(f"{SEED} {pool}")
         self.versions = {f"{pool}/{number}": [] for number in range(12)}
-        self.times, self.asked = [], None
+        self.times, self.asked, self.restored = [], None, False
         self.counts = collections.Counter()
 
     def call(self, method, path, body=None, **headers):
@@ -96,13 +96,22 @@ class Witness:
             found = next((each for each in reversed(self.versions[key]) if each.time <= at), None)
         return None if found is None or found.value is None else found
 
-    def cut(self, at, clock):
-        return list(filter(None, (self.shown(key, at, clock) for key in sorted(self.versions))))
+    def may_be_forgotten(self, key, at):
+        """Retention by age or bytes removes a deleted key, even if the delete was backdated and hides nothing by event time.
+        A backup has no trace of such a key, at any time."""
+        known = self.versions[key]
+        return self.pool in ("young", "light") and bool(known) and known[-1].value is None and (self.restored or known[-1].time <= at)
+
+    def cut(self, at, clock, came=()):
+        keys = [key for key in sorted(self.versions) if key in came or not self.may_be_forgotten(key, at)]
+        return list(filter(None, (self.shown(key, at, clock) for key in keys)))
 
     def get(self, key, at, clock):
         consistency = self.random.choice(("stable", "linearizable")) if clock == "platform" else "linearizable"
         answer, wanted = self.call("GET", f"/v1/objects/{key}?at={at}&clock={clock}&consistency={consistency}"), self.shown(key, at, clock)
         came = None if answer.status == 404 else (answer.status, answer.headers["Sluice-Version"], answer.body)
+        if came is None and self.may_be_forgotten(key, at):
+            return
         assert came == (wanted and (200, str(wanted.number), wanted.value)), f"{came and came[:2]} came for {wanted and wanted[:5]}"
 
     def part(self, key, at, clock):
@@ -110,12 +119,14 @@ class Witness:
         if wanted and wanted.value:
             first, last = sorted(self.random.choices(range(len(wanted.value)), k=2))
             answer = self.call("GET", f"/v1/objects/{key}?version={wanted.number}", Range=f"bytes={first}-{last}")
+            if answer.status == 404 and self.restored and self.may_be_forgotten(key, at):
+                return
             assert (answer.status, answer.body) == (206, wanted.value[first:last + 1]), f"{answer.status} {answer.body[:200]}"
 
     def snapshot(self, _, at, clock):
         which = self.random.choice(({"prefixes": [f"{self.pool}/"]}, {"keys": sorted(self.versions)}))
         answer = self.call("POST", "/v1/snapshot", json.dumps({"at": str(at), "clock": clock, **which}), Content_Type="application/json")
-        same(answer.json["objects"], self.cut(at, clock))
+        same(answer.json["objects"], self.cut(at, clock, [each["key"] for each in answer.json["objects"]]))
 
     def listing(self, _, at, clock):
         came, query = [], f"at={at}"
@@ -123,7 +134,7 @@ class Witness:
             page = self.call("GET", f"/v1/objects?prefix={self.pool}/&limit=4&clock={clock}&{query}").json
             came += [(each["key"], each["version"], each["size"]) for each in page["objects"]]
             query = page.get("cursor") and f"cursor={page['cursor']}"
-        wanted = [(each.key, each.number, len(each.value)) for each in self.cut(at, clock)]
+        wanted = [(each.key, each.number, len(each.value)) for each in self.cut(at, clock, [key for key, _, _ in came])]
         assert came == wanted, f"{came} came for {wanted}"
 
     def film(self, _, at, __):
@@ -161,7 +172,8 @@ class Witness:
         try:
             yield
         except (AssertionError, Gone, KeyError) as error:
-            raise AssertionError(f"seed {SEED}, {when}: {self.asked}: {error!r}") from error
+            newest = [(*each[:5], each.value is None) for known in self.versions.values() for each in known[-3:]]
+            raise AssertionError(f"seed {SEED}, {when}: {self.asked}: {error!r}; the newest versions, and whether they delete: {newest}") from error
 
 
 class Witnesses(Busy):
@@ -218,6 +230,8 @@ def test_the_past_is_what_was_acknowledged_or_gone_and_never_anything_else():
             for pool, policy in POOLS.items():
                 sluice(target, "pool", "put", pool, "--policy", json.dumps({**policy, "shards": draw.choice((1, 3, 16))}))
             sluice(target, "restore", folder)
+            for witness in witnesses.all:
+                witness.restored = True
             witnesses.question(target, [], "after the restore")
     counts = sum((witness.counts for witness in witnesses.all), collections.Counter())
     print(f"seed {SEED}: {sum(len(witness.times) for witness in witnesses.all)} versions, {len(witnesses.holds)} holds, {dict(counts)}")

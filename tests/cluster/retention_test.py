@@ -115,6 +115,19 @@ def test_a_hold_of_now_has_what_was_written_before_it_and_nothing_after():
             assert http.get(f"milk{number}/tank", f"?at={hold.json['at_ns']}").body == b"before"
 
 
+def test_a_key_with_a_backdated_delete_is_read_by_event_time_until_retention_removes_it():
+    with Cluster(nodes=1, sluiced_options=("--history-ms-min", 200)) as cluster:
+        http = cluster.http()
+        make_pool(http, "gates", {"shards": 1})
+        written = int(put(http, "gates/north", b"open")["time_ns"])
+        deleted = http.call("DELETE", "/v1/objects/gates/north", Sluice_Object_Time=written - 1)
+        assert deleted.status == 200 and http.get("gates/north").status == 404
+        assert http.get("gates/north", "?clock=object").body == b"open"
+        make_pool(http, "gates", {"retention": {"age": "200ms"}})
+        cluster.wait_for(lambda: http.get("gates/north", "?clock=object").status == 404, 20, "the key is not removed")
+        assert http.get("gates/north", f"?clock=object&at={written}").status == 410
+
+
 def test_a_volatile_pool_keeps_a_window_and_never_fills_up():
     limit = 64 << 20  # of all pools
     with Cluster(nodes=1, sluiced_options=("--history-ms-min", 2000, "--volatile-bytes", limit)) as cluster:
