@@ -73,8 +73,8 @@ struct value_place values_write_one(struct store *store, const struct buf *body)
 void values_publish(struct value_writer *self);
 
 /* collect.c. The reclaim thread. Frees the blocks that no extent covers, and adds their size to `*freed_bytes`.
- * Marks the store as damaged if a file is missing or short. * STORAGE_FULL: there is no room for the flush that must
- * come first. */
+ * Marks the store as damaged if a file is missing or short.
+ * STORAGE_FULL: there is no room for the flush that must come first. */
 enum sluice_status values_collect(struct store *store, uint64_t *freed_bytes) SLUICE_MUST_CHECK;
 
 #endif

@@ -9,6 +9,7 @@ import urllib.parse
 
 import grpc
 import pytest
+from gateway_tools import metric
 from harness import BUILD, Cluster, Http
 from token_tools import Caller, channel, secured
 
@@ -27,7 +28,7 @@ def wait_for_event(path, /, **fields):
 
 
 def dropped(server, log):
-    return int(re.search(rf'sluice_log_dropped_total{{log="{log}"}} (\d+)', server.root.call("GET", "/metrics").body.decode())[1])
+    return metric(server.root, f'sluice_log_dropped_total{{log="{log}"}}')
 
 
 @pytest.fixture(scope="module")
