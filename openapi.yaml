@@ -1734,6 +1734,9 @@ paths:
       tags: [operation]
       operationId: getCluster
       summary: Shows the nodes, shards, leaders, committed revisions and lag.
+      description: >-
+        It needs no quorum. If no node responds, it shows the last cluster map that the gateway saw. It returns 503 only
+        if the gateway has never reached a node.
       parameters:
         - $ref: "#/components/parameters/Timeout"
       responses:
@@ -1760,6 +1763,9 @@ paths:
                         id: {$ref: "#/components/schemas/NodeId"}
                         state: {description: "`silent`: connected but not responding. `unreachable`: not connected.", enum: [up, silent, unreachable]}
                         reachable: {type: boolean}
+                        error: {description: "Why the node did not respond, if the gateway knows.", type: string}
+                        last_seen_ms: {description: "Only if the node did not respond: the time since its last message to this gateway.", type: integer}
+                        version: {description: The node's release. Older releases do not report it., type: string}
                         membership: {enum: [joining, up, draining, gone]}
                         role: {description: A compute node holds no replicas., enum: [storage, compute]}
                         labels: {type: object, additionalProperties: {type: string}, examples: [{gpu: a100, site: barn}]}
@@ -2163,6 +2169,11 @@ components:
         kind: {enum: [persistent, volatile, trigger]}
         epoch: {type: integer}
         leader: {description: "The leader's node ID, or 0 if there is none.", type: integer}
+        state:
+          description: >-
+            `under_replicated`: it has a leader, but fewer replicas follow it than the cluster map places.
+            `no_leader`: a majority of its voters responds, but none leads. `no_quorum`: no majority responds.
+          enum: [ok, under_replicated, no_leader, no_quorum]
         ballot: {description: "The leader's ballot, which rises with every election and transfer of leadership. Absent without a leader.", type: string}
         moving: {description: A reconfiguration is in progress., type: boolean}
         stable: {type: string}

@@ -158,6 +158,32 @@ static void show_unready(const json_t *nodes)
         const char *why = json_string_value(json_object_get(node, "not_ready"));
         if (why != NULL)
             printf("node %s is not ready: %s\n", cli_member(node, "id", scratch), why);
+        const char *error = json_string_value(json_object_get(node, "error"));
+        if (error != NULL)
+            printf("node %s does not respond: %s\n", cli_member(node, "id", scratch), error);
+    }
+}
+
+static bool has_state(const json_t *shard, const char *wanted)
+{
+    const char *state = json_string_value(json_object_get(shard, "state"));
+    return state != NULL && strcmp(state, wanted) == 0;
+}
+
+static void show_outage(const json_t *json)
+{
+    static const struct {
+        const char *state, *text;
+    } states[] = {{"no_quorum", "no quorum"}, {"no_leader", "no leader"}};
+    const json_t *shards = json_object_get(json, "shards"), *shard;
+    for (size_t k = 0; k < sizeof(states) / sizeof(states[0]); k++) {
+        size_t i, count = 0;
+        json_array_foreach(shards, i, shard) count += has_state(shard, states[k].state);
+        if (has_state(json_object_get(json, "map_group"), states[k].state))
+            printf("the cluster map has %s\n", states[k].text);
+        if (count > 0)
+            printf("%zu of %zu shards %s %s\n", count, json_array_size(shards), count == 1 ? "has" : "have",
+                   states[k].text);
     }
 }
 
@@ -302,6 +328,7 @@ static int cluster_show(int argc, char **argv)
         show_nodes(json_object_get(json, "nodes"));
         show_devices(json_object_get(json, "nodes"));
         show_unready(json_object_get(json, "nodes"));
+        show_outage(json);
         show_rollout(json);
         show_clocks(json_object_get(json, "nodes"));
         putchar('\n');

@@ -99,6 +99,9 @@ struct contact {
     struct fabric_link *dialing; /* NULL: not on its way */
     struct timer redial;
     uint32_t backoff_ms;
+    char error[256];     /* why the last link or attempt ended; empty while it is connected */
+    uint64_t failing_ns; /* since when there is an error */
+    uint32_t links;      /* how many it has had */
 };
 
 /* An address from the options. It is dialled while the map is unknown or no node is connected. */
@@ -213,6 +216,8 @@ void link__event(void *arg, const struct fabric_event *event);
 enum sluice_status link__open_seeds(struct sluice_client *self, const struct sluice_options *options) SLUICE_MUST_CHECK;
 void link__close_all(struct sluice_client *self);
 struct peer *link__peer(const struct sluice_client *self, uint16_t node);
+/* Why one of the addresses from the options cannot be used; NULL: none has failed. */
+const char *link__seed_error(const struct sluice_client *self);
 /* Takes in the nodes of client->map. */
 enum sluice_status link__follow_map(struct sluice_client *self) SLUICE_MUST_CHECK;
 /* Asks a peer for the map if it has a newer one. */

@@ -135,10 +135,24 @@ static const char *transport(const struct cluster_job *self, uint16_t node)
     return peer->local ? "shm" : fabric_link_places(peer->link) ? "verbs" : "tcp";
 }
 
+/* What this client knows of a node that did not respond. */
+static void explain_absence(json_t *document, const struct peer *peer)
+{
+    if (peer == NULL)
+        return;
+    if (peer->heard_ns != 0)
+        json_object_set_new(document, "last_seen_ms",
+                            json_integer((json_int_t)((clock_monotonic_ns() - peer->heard_ns) / NS_PER_MS)));
+    if (peer->link != NULL)
+        json_object_set_new(document, "error", json_string("it is connected but did not respond in time"));
+    else if (peer->contact.error[0] != '\0')
+        json_object_set_new(document, "error", json_string(peer->contact.error));
+}
+
 static json_t *node_json(const struct map_node *node, const struct cluster_job *self)
 {
-    static const char *const kept[] = {"uptime_ms",  "storage",    "peers",     "figures", "log",
-                                       "generation", "rebuilding", "not_ready", "clock",   "devices"};
+    static const char *const kept[] = {"uptime_ms",  "storage",   "peers", "figures", "log",    "generation",
+                                       "rebuilding", "not_ready", "clock", "devices", "version"};
     json_t *addresses = json_array();
     const struct witness *witness = node->id < NODES_MAX ? self->by_node[node->id] : NULL;
     const json_t *told = witness == NULL ? NULL : witness->told->json;
@@ -161,6 +175,8 @@ static json_t *node_json(const struct map_node *node, const struct cluster_job *
         if (value != NULL)
             json_object_set(document, kept[i], value);
     }
+    if (told == NULL)
+        explain_absence(document, link__peer(self->job.client, node->id));
     return document;
 }
 
@@ -237,6 +253,47 @@ static void mark_misplaced(const struct map *map, const struct map_shard *shard,
             json_object_set_new(json_array_get(replicas, i), "misplaced", json_true());
 }
 
+static uint64_t mask_of(const json_t *nodes)
+{
+    uint64_t mask = 0;
+    size_t i;
+    const json_t *id;
+    json_array_foreach(nodes, i, id) mask |= UINT64_C(1) << (uint64_t)json_integer_value(id) % NODES_MAX;
+    return mask;
+}
+
+/* By the leader's log, or else by the longest one. If no replica responds, by the map. */
+static uint64_t voters_of(const struct cluster_job *self, const struct map_shard *shard, const json_t *leader)
+{
+    const json_t *best = leader;
+    for (size_t i = 0; leader == NULL && i < self->count; i++) {
+        const json_t *entry = replica_entry(self, self->witnesses[i].node, shard->id);
+        if (entry != NULL && (best == NULL || number_of(entry, "stable") > number_of(best, "stable")))
+            best = entry;
+    }
+    uint64_t voters = mask_of(json_object_get(best, "members")), wanted = 0;
+    for (size_t i = 0; i < shard->replica_count; i++)
+        wanted |= UINT64_C(1) << shard->replicas[i].node % NODES_MAX;
+    return voters != 0 ? voters : wanted;
+}
+
+/* An older release does not say whether a replica votes or hears its leader; it counts if it responds. */
+static const char *shard_state(const struct cluster_job *self, const struct map_shard *shard, const json_t *leader)
+{
+    const uint64_t voters = voters_of(self, shard, leader);
+    size_t voting = 0, following = 0;
+    for (uint64_t rest = voters; rest != 0; rest &= rest - 1) {
+        const json_t *entry = replica_entry(self, (uint16_t)__builtin_ctzll(rest), shard->id);
+        if (entry == NULL || json_is_false(json_object_get(entry, "votes")))
+            continue;
+        voting++;
+        following += entry == leader || !json_is_false(json_object_get(entry, "led"));
+    }
+    if (leader == NULL)
+        return voting > (size_t)__builtin_popcountll(voters) / 2 ? "no_leader" : "no_quorum";
+    return following < shard->replica_count ? "under_replicated" : "ok";
+}
+
 static json_t *shard_json(const struct map *map, const struct map_shard *shard, const struct cluster_job *self)
 {
     const json_t *entry = NULL;
@@ -249,6 +306,7 @@ static json_t *shard_json(const struct map *map, const struct map_shard *shard, 
         json_object_set_new(document, "kind", json_string(map_pool_kind_name(map->pools[shard->pool].kind)));
         mark_misplaced(map, shard, json_object_get(document, "replicas"));
     }
+    json_object_set_new(document, "state", json_string(shard_state(self, shard, entry)));
     if (entry != NULL) {
         json_object_set_new(document, "stable", number_text(number_of(entry, "stable")));
         json_object_set_new(document, "ballot", number_text(number_of(entry, "ballot")));

@@ -101,10 +101,12 @@ void job__when_mapped(struct job *self, bool (*mapped)(struct job *self), void (
     self->waiter.changed = map_changed;
     list__append(&self->client->map_waiters, &self->waiter.link);
     self->status = SLUICE_UNAVAILABLE;
-    snprintf(self->detail, sizeof(self->detail), "%s",
+    const char *error = self->client->map == NULL ? link__seed_error(self->client) : NULL;
+    snprintf(self->detail, sizeof(self->detail), "%s%s%s",
              self->client->map == NULL
                  ? "no core node could be reached before the deadline; nothing was applied, try again"
-                 : "the cluster map did not change in time; try again");
+                 : "the cluster map did not change in time; try again",
+             error == NULL ? "" : ". The last error was: ", error == NULL ? "" : error);
     timer__set(&self->client->timers, &self->verdict, self->deadline_ns);
 }
 

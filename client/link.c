@@ -1,5 +1,6 @@
 /* Links to core nodes. The addresses that the user gave are for finding the cluster; once its map is known, the client
  * keeps a link to each node of the map, and comes back to the first addresses only when it has lost them all. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -18,6 +19,21 @@ struct peer *link__peer(const struct sluice_client *self, uint16_t node)
         if (peer->node == node)
             return peer;
     }
+    return NULL;
+}
+
+static void note_error(struct contact *contact, const char *why)
+{
+    if (contact->error[0] == '\0')
+        contact->failing_ns = clock_monotonic_ns();
+    snprintf(contact->error, sizeof(contact->error), "%s", why);
+}
+
+const char *link__seed_error(const struct sluice_client *self)
+{
+    for (size_t i = 0; i < self->seed_count; i++)
+        if (self->seeds[i].contact.error[0] != '\0')
+            return self->seeds[i].contact.error;
     return NULL;
 }
 
@@ -170,6 +186,8 @@ static void peer_up(struct peer *peer, struct fabric_link *link)
     struct sluice_client *client = peer->contact.client;
     peer->link = link;
     peer->contact.backoff_ms = 0;
+    peer->contact.error[0] = '\0';
+    peer->contact.links++;
     timer__stop(&client->timers, &peer->contact.redial);
     fabric_link_set_context(link, &peer->contact);
     client->peers_up++;
@@ -295,6 +313,7 @@ static const char *stranger(const struct sluice_client *self, const struct fabri
 static void dial_failed(struct contact *contact, const char *why)
 {
     contact->dialing = NULL;
+    note_error(contact, why);
     if (contact->kind == CONTACT_SEED) {
         struct seed *seed = LIST__OF(contact, struct seed, contact);
         LOG_DEBUG("client", "%s: %s", seed->address, why);
@@ -333,6 +352,8 @@ static void link_up(struct sluice_client *self, struct fabric_link *link)
         struct seed *seed = LIST__OF(contact, struct seed, contact);
         seed->node = (uint16_t)identity->node;
         contact->backoff_ms = 0;
+        contact->error[0] = '\0';
+        contact->links++;
         local = address_is_shm(seed->address);
         peer = link__peer(self, seed->node);
         if (peer == NULL)
@@ -364,6 +385,7 @@ static void link_down(const struct fabric_event *event)
     }
     struct peer *peer = LIST__OF(contact, struct peer, contact);
     LOG_DEBUG("client", "node %u is gone: %s", peer->node, text);
+    note_error(contact, text);
     peer_down(peer);
 }
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/sluice_version.h"
 #include "core/node/node__.h"
 #include "core/versions/space.h"
 #include "protocol/generation.h"
@@ -78,13 +79,13 @@ static json_t *mask_json(uint64_t mask)
 static void add_group(void *arg, const struct host_group_status *status)
 {
     json_t *groups = arg;
-    json_array_append_new(groups,
-                          json_pack("{s:i, s:I, s:s, s:i, s:o, s:o, s:o, s:o, s:I, s:o, s:o}", "id", (int)status->group,
-                                    "epoch", (json_int_t)status->epoch, "role", status->role, "leader",
-                                    (int)status->leader, "ballot", number_text(status->ballot), "stable",
-                                    number_text(status->stable), "last", number_text(status->last), "applied",
-                                    number_text(status->applied), "watches", (json_int_t)status->watches, "members",
-                                    mask_json(status->members), "learners", mask_json(status->learners)));
+    json_array_append_new(
+        groups, json_pack("{s:i, s:I, s:s, s:i, s:o, s:o, s:o, s:o, s:I, s:o, s:o, s:b, s:b}", "id", (int)status->group,
+                          "epoch", (json_int_t)status->epoch, "role", status->role, "leader", (int)status->leader,
+                          "ballot", number_text(status->ballot), "stable", number_text(status->stable), "last",
+                          number_text(status->last), "applied", number_text(status->applied), "watches",
+                          (json_int_t)status->watches, "members", mask_json(status->members), "learners",
+                          mask_json(status->learners), "votes", status->votes, "led", status->led));
 }
 
 static json_t *peers_json(struct node *self)
@@ -181,6 +182,7 @@ static void reply_status(struct node *self, struct fabric_link *link, const stru
     json_object_set_new(document, "generation", json_integer((json_int_t)generation_of(self->identity.incarnation)));
     json_object_set_new(document, "rebuilding", json_boolean(participant_rebuilding(self->participant)));
     json_object_set_new(document, "not_ready", json_string(atomic_load(&self->unready)));
+    json_object_set_new(document, "version", json_string(SLUICE_RELEASE));
     json_object_set_new(document, "clock", clock_json(self));
     json_object_set_new(document, "devices", lambda_resources__devices(self));
     char *text = document == NULL ? NULL : json_dumps(document, JSON_COMPACT);

@@ -247,6 +247,36 @@ static void emit_node_figure(struct emit *out, const json_t *nodes, const char *
     emit_node_series(out, nodes, figure, true, help);
 }
 
+static bool is_text(const json_t *object, const char *member, const char *wanted)
+{
+    const char *text = json_string_value(json_object_get(object, member));
+    return text != NULL && strcmp(text, wanted) == 0;
+}
+
+static void emit_shards(struct emit *out, const json_t *cluster)
+{
+    static const char *const states[] = {"ok", "under_replicated", "no_leader", "no_quorum"};
+    emit_text(out, "# HELP sluice_shards Shards by state as this gateway sees them, the cluster map's included.\n"
+                   "# TYPE sluice_shards gauge\n");
+    for (size_t k = 0; k < sizeof(states) / sizeof(states[0]); k++) {
+        const json_t *shard;
+        size_t i, count = is_text(json_object_get(cluster, "map_group"), "state", states[k]);
+        json_array_foreach(json_object_get(cluster, "shards"), i, shard) count += is_text(shard, "state", states[k]);
+        emit_format(out, "sluice_shards{state=\"%s\"} %zu\n", states[k], count);
+    }
+}
+
+static void emit_members(struct emit *out, const json_t *nodes)
+{
+    const json_t *node;
+    size_t i;
+    emit_text(out, "# HELP sluice_node_member 1 if the node should be running: it has joined and was not removed.\n"
+                   "# TYPE sluice_node_member gauge\n");
+    json_array_foreach(nodes, i, node)
+        emit_format(out, "sluice_node_member{node=\"%d\"} %d\n", (int)json_integer_value(json_object_get(node, "id")),
+                    is_text(node, "membership", "up") || is_text(node, "membership", "draining"));
+}
+
 void metrics_emit_nodes(const char *cluster_json, struct emit *out)
 {
     json_t *document = json_loads(cluster_json, 0, NULL);
@@ -266,6 +296,8 @@ void metrics_emit_nodes(const char *cluster_json, struct emit *out)
             emit_format(out, "sluice_node_damaged{node=\"%d\"} %d\n",
                         (int)json_integer_value(json_object_get(node, "id")), strcmp(disk, "damaged") == 0);
     }
+    emit_members(out, nodes);
+    emit_shards(out, document);
     emit_clocks(out, nodes);
     emit_node_figure(out, nodes, "writes", "Writes that the node was asked for.");
     emit_node_figure(out, nodes, "reads", "Reads that the node answered.");

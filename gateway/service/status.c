@@ -6,6 +6,9 @@
 #include "gateway/service/handlers__.h"
 #include "gateway/service/quotas.h"
 
+/* A gateway that has never reached a node waits this long for the cluster map, well below a scraper's timeout. */
+#define UNREACHABLE_TIMEOUT_MS 500
+
 void status__cluster(struct service_call *call)
 {
     sluice_cluster(HANDLER_CLIENT(call), HANDLER_DONE(call));
@@ -38,7 +41,8 @@ void status__ready(struct service_call *call)
     service_fail(call, HANDLER_DONE(call));
 }
 
-/* Gathers the metrics of the nodes, the quotas, the lambdas and the graphs, one request after another. */
+/* Gathers the metrics of the nodes, the quotas, the lambdas and the graphs, one request after another. Without a
+ * quorum it asks only about the nodes, because the other figures would be partial. */
 struct scrape {
     struct service_call *call;
     struct emit cluster;
@@ -61,14 +65,19 @@ static void answer_metrics(struct service_call *call, const struct emit *cluster
     emit_free(&text);
 }
 
+static void finish(struct scrape *self)
+{
+    answer_metrics(self->call, &self->cluster);
+    emit_free(&self->cluster);
+    free(self);
+}
+
 static void on_graphs(void *arg, const struct sluice_answer *answer)
 {
     struct scrape *self = arg;
     if (answer->status == SLUICE_OK)
         metrics_emit_graphs(answer->json, &self->cluster);
-    answer_metrics(self->call, &self->cluster);
-    emit_free(&self->cluster);
-    free(self);
+    finish(self);
 }
 
 /* Asks for the lambdas or the graphs that the token may see. */
@@ -106,16 +115,22 @@ static void on_nodes(void *arg, const struct sluice_answer *answer)
     struct scrape *self = arg;
     if (answer->status == SLUICE_OK)
         metrics_emit_nodes(answer->json, &self->cluster);
-    sluice_quota_get(HANDLER_CLIENT(self->call), NULL, on_quotas, self);
+    if (sluice_ready(self->call->service->client))
+        sluice_quota_get(HANDLER_CLIENT(self->call), NULL, on_quotas, self);
+    else
+        finish(self);
 }
 
 void status__metrics(struct service_call *call)
 {
-    struct scrape *self = sluice_ready(call->service->client) ? calloc(1, sizeof(*self)) : NULL;
+    struct scrape *self = calloc(1, sizeof(*self));
     if (self == NULL) {
         answer_metrics(call, NULL);
         return;
     }
     self->call = call;
-    sluice_cluster(HANDLER_CLIENT(call), on_nodes, self);
+    struct sluice_call limits = call->store;
+    if (!sluice_reachable(call->service->client))
+        limits.timeout_ms = UNREACHABLE_TIMEOUT_MS;
+    sluice_cluster(call->service->client, &limits, on_nodes, self);
 }
