@@ -14,6 +14,7 @@
 #include "cli/up.h"
 #include "cli/up_hangup.h"
 #include "core/base/clock.h"
+#include "core/base/log.h"
 
 #define READY_POLL_NS  (100 * NS_PER_MS)
 #define READY_WAIT_NS  (60 * NS_PER_S)
@@ -156,6 +157,23 @@ static bool start(struct cluster *self, struct process *process)
 
 /* --- logs -------------------------------------------------------------------------------------------------------- */
 
+static void show_line(const struct process *self, const char *line, size_t length)
+{
+    if (!log_is_json()) {
+        fprintf(stderr, "%-8s| ", self->name);
+        cli_print_text(stderr, line, length);
+        return;
+    }
+    /* A process that fails before it has read its options writes text. */
+    const bool whole = line[length - 1] == '\n';
+    json_t *record = json_loadb(line, length, JSON_ALLOW_NUL | JSON_DECODE_INT_AS_REAL, NULL);
+    if (whole && json_is_object(record))
+        (void)fwrite(line, 1, length, stderr);
+    else
+        log_always(LOG_LEVEL_WARN, self->name, line, length - whole);
+    json_decref(record);
+}
+
 /* Prints the log from `from` on, each line behind the process's name; returns where that ended: at the end of a line.
  */
 static off_t show_log(const struct process *self, off_t from)
@@ -173,8 +191,7 @@ static off_t show_log(const struct process *self, off_t from)
         for (const char *line = text; line < text + whole;) {
             const char *end = memchr(line, '\n', (size_t)(text + whole - line));
             size_t length = end != NULL ? (size_t)(end + 1 - line) : (size_t)(text + whole - line);
-            fprintf(stderr, "%-8s| ", self->name);
-            cli_print_text(stderr, line, length);
+            show_line(self, line, length);
             line += length;
         }
         from += (off_t)whole;

@@ -142,6 +142,23 @@ static void set_defaults(struct up *self)
     ASSERT(good);
 }
 
+static void log_complaint(const char *message)
+{
+    log_always(LOG_LEVEL_WARN, "up", message, strlen(message));
+}
+
+/* The option overrides the variable. */
+static bool begin_log(struct up *self, char error[OPTION_ERROR_BYTES])
+{
+    const char *format = getenv("SLUICE_LOG_FORMAT");
+    const bool good = format == NULL || *format == '\0' || up_is_given(&self->node_given, "log-format") ||
+                      set(option_find(node_option_table, "log-format"), self, format, error);
+    log_begin("sluice", 0);
+    if (log_is_json())
+        self->common.divert = log_complaint;
+    return good;
+}
+
 bool up_read_options(struct up *self, int argc, char **argv)
 {
     *self = (struct up){.common = {.command = argv[0], .timeout_ms = PROBE_TIMEOUT_MS},
@@ -155,13 +172,14 @@ bool up_read_options(struct up *self, int argc, char **argv)
     struct option_row *table = merge_tables();
     struct option_reader reader = {.table = table, .settings = self, .set = set};
     argp_err_exit_status = CLI_USAGE;
+    log_hold();
     option_read_arguments(&reader, doc, argc, argv);
     free(table);
     self->check_only = reader.check_only;
 
     char error[OPTION_ERROR_BYTES] = "--tls-cert and --tls-key belong together";
     const struct gateway_options *gateway = &self->gateway.options;
-    if ((gateway->tls_certificate_path == NULL) == (gateway->tls_key_path == NULL) &&
+    if (begin_log(self, error) && (gateway->tls_certificate_path == NULL) == (gateway->tls_key_path == NULL) &&
         node_settings_finish(&self->node, error))
         return up_options_fit_nodes(self);
     cli_complain(&self->common, "%s", error);

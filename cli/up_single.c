@@ -9,6 +9,8 @@
 #include "cli/up.h"
 #include "cli/up_hangup.h"
 #include "core/base/clock.h"
+#include "core/base/log.h"
+#include "core/base/log_capture.h"
 #include "core/base/reload.h"
 
 #define READY_POLL_MS  50
@@ -128,6 +130,8 @@ int up_single(struct up *self)
     char *data = up_path(self, "node1");
     struct node *node = NULL;
     int code = CLI_ERROR;
+    log_begin("sluice", self->node.options.id);
+    log_capture_begin(false);
     if (!complete_options(self, data, error) ||
         node_create(&self->node.options, &node, error, sizeof(error)) != SLUICE_OK) {
         cli_complain(&self->common, "%s", error);

@@ -64,6 +64,8 @@ const struct option_row gateway_option_table[] = {
      .help = "Private key of the certificate (PEM, without a password)"},
     {.name = "log-level", .kind = OPTION_CUSTOM, .argument = "LEVEL", .parse = option_parse_log_level, .letter = 'L',
      .help = "debug, info, warn, error or none (default: info)"},
+    {.name = "log-format", .kind = OPTION_CUSTOM, .argument = "text|json", .parse = option_parse_log_format,
+     .help = "With json, each line on standard error is a JSON object (default: text)"},
     {.kind = OPTION_HEADING, .help = "Access control:"},
     {.name = "tokens", .kind = OPTION_PATH, .argument = "FILE", MEMBER(options.tokens_path), .letter = 't',
      .help = "Token file (JSON); without it, every request is allowed"},

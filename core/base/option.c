@@ -128,6 +128,16 @@ bool option_parse_log_level(void *settings, const char *text, char error[OPTION_
     return true;
 }
 
+bool option_parse_log_format(void *settings, const char *text, char error[OPTION_ERROR_BYTES])
+{
+    (void)settings;
+    const bool json = strcasecmp(text, "json") == 0;
+    if (!json && strcasecmp(text, "text") != 0)
+        return option_refuse("text or json", text, error);
+    log_set_json(json);
+    return true;
+}
+
 static bool set_integer(const struct option_row *row, void *member, const char *text, char error[OPTION_ERROR_BYTES])
 {
     uint64_t value = 0;

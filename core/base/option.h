@@ -84,5 +84,7 @@ bool option_parse_switch(const char *text, bool *out, char error[OPTION_ERROR_BY
 bool option_parse_list(struct option_list *list, const char *text, char error[OPTION_ERROR_BYTES]);
 /* Sets the log level of the process. */
 bool option_parse_log_level(void *settings, const char *text, char error[OPTION_ERROR_BYTES]);
+/* Sets the log format of the process. */
+bool option_parse_log_format(void *settings, const char *text, char error[OPTION_ERROR_BYTES]);
 
 #endif

@@ -6,6 +6,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "core/base/log.h"
+
 void base_panic(const char *file, int line, const char *format, ...)
 {
     /* One write without stdio's locks or the heap: either may be what is broken. */
@@ -18,6 +20,10 @@ void base_panic(const char *file, int line, const char *format, ...)
     va_end(arguments);
 
     length = strlen(text);
+    if (log_is_json()) {
+        log_always(LOG_LEVEL_ERROR, "panic", text, length);
+        abort();
+    }
     if (length == sizeof(text) - 1)
         length--;
     text[length++] = '\n';

@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "core/base/log.h"
+#include "core/base/log_capture.h"
 #include "core/base/text.h"
 #include "core/lambda/crash__.h"
 
@@ -100,6 +101,7 @@ static void begin_again(void)
         append_number(crash.variable, sizeof(crash.variable), crash.lambda->version);
         crash.variables[count] = crash.variable;
     }
+    log_capture_end();
     /* Nobody is left to wait for the processes of lambdas, which end with this one's threads. */
     signal(SIGCHLD, SIG_IGN);
     (void)syscall(SYS_close_range, STDERR_FILENO + 1, ~0u, 4u /* CLOSE_RANGE_CLOEXEC */);

@@ -159,6 +159,8 @@ const struct option_row node_option_table[] = {
      .help = "Raise the peer timeout up to this while heartbeats are delayed (default: 3000)"},
     {.name = "log-level", .kind = OPTION_CUSTOM, .argument = "LEVEL", .parse = option_parse_log_level, .letter = 'L',
      .help = "debug, info, warn, error or none (default: info)"},
+    {.name = "log-format", .kind = OPTION_CUSTOM, .argument = "text|json", .parse = option_parse_log_format,
+     .help = "With json, each line on standard error is a JSON object (default: text)"},
     {.kind = OPTION_HEADING, .help = "Storage and replication:"},
     {.name = "cache-bytes", .kind = OPTION_SIZE, .argument = "SIZE", MEMBER(options.cache_bytes), .low = MIB,
      .high = TIB,

@@ -45,6 +45,7 @@ x-environment: &environment
   # How long a node waits for a silent leader. It starts at the first value, and delays raise it up to the second.
   SLUICE_PEER_TIMEOUT_MS: ${SLUICE_PEER_TIMEOUT_MS:-} # default: 60
   SLUICE_PEER_TIMEOUT_MAX_MS: ${SLUICE_PEER_TIMEOUT_MAX_MS:-} # default: 3000
+  SLUICE_LOG_FORMAT: ${SLUICE_LOG_FORMAT:-} # text (default) or json
   SLUICE_ALLOW_COMPILER: "yes" # lambdas may be uploaded as C source
   SLUICE_ALLOW_INPROCESS: "yes" # whoever may upload a lambda is trusted; "no": lambdas run in processes of their own
 
@@ -95,6 +96,8 @@ services:
       - --nodes=tcp:node1:7000,tcp:node2:7000,tcp:node3:7000
       - --insecure
       - --audit-log=-
+    environment:
+      SLUICE_GATEWAY_LOG_FORMAT: ${SLUICE_LOG_FORMAT:-}
     ports:
       - 127.0.0.1:8080:8080
       - 127.0.0.1:8081:8081

@@ -6,6 +6,8 @@
 
 #include "api/sluice_version.h"
 #include "core/base/files.h"
+#include "core/base/log.h"
+#include "core/base/log_capture.h"
 #include "gateway/options.h"
 
 static const char doc[] =
@@ -50,10 +52,12 @@ int main(int argc, char **argv)
                                    .any_word_is_yes = true};
     char error[OPTION_ERROR_BYTES] = "";
     gateway_settings_init(&settings);
+    log_hold();
     bool good = option_read_environment(&reader, error);
     option_read_arguments(&reader, doc, argc, argv);
+    log_begin("sluice-gateway", 0);
     if (!good || !gateway_settings_finish(&settings, error)) {
-        fprintf(stderr, "sluice-gateway: %s\n", error);
+        log_failure("sluice-gateway", error);
         return argp_err_exit_status;
     }
     if (reader.check_only) {
@@ -63,8 +67,9 @@ int main(int argc, char **argv)
 
     hold_sighup(SIG_BLOCK); /* it waits while there is no gateway, and the gateway's threads never take it */
     files_raise_limit();
+    log_capture_begin(false); /* standard output may be the audit log */
     if (gateway_create(&settings.options, &running, error, sizeof(error)) != SLUICE_OK) {
-        fprintf(stderr, "sluice-gateway: %s\n", error);
+        log_failure("sluice-gateway", error);
         return EXIT_FAILURE;
     }
     struct sigaction action = {.sa_handler = on_signal};

@@ -52,6 +52,13 @@ def test_the_logs_and_a_token_for_scrapers_can_be_chosen(default):
     assert json.loads(secret["tokens.json"])["tokens"][1] == {"token": secret["metrics-token"], "role": "metrics", "subject": "metrics"}
 
 
+def test_the_log_format_reaches_every_node_and_gateway(default):
+    assert "SLUICE_LOG_FORMAT" not in variables(workload(default, "StatefulSet"))
+    objects = manifests("--set", "logFormat=json,compute.gpu.firstId=32,compute.gpu.replicas=1,compute.gpu.labels.gpu=a")
+    assert [variables(each)["SLUICE_LOG_FORMAT"] for each in objects if each["kind"] == "StatefulSet"] == ["json", "json"]
+    assert "--log-format=json" in container(workload(objects, "Deployment"))["args"]
+
+
 def test_rdma_reaches_every_node_and_gateway(default):
     assert "verbs:" not in json.dumps([workload(default, "StatefulSet"), workload(default, "Deployment")])
     objects = manifests("--set", "rdma.enabled=true,rdma.trafficClass=106,compute.gpu.firstId=32,compute.gpu.replicas=1,compute.gpu.labels.gpu=a")

@@ -1,10 +1,12 @@
 /* Names and times from outside: whatever the bytes, the answer is an answer, and what was taken means the same when
  * written again. */
+#include <jansson.h>
 #include <stdint.h>
 #include <string.h>
 
 #include "core/base/clock.h"
 #include "core/base/crc.h"
+#include "core/base/log__.h"
 #include "core/base/panic.h"
 #include "core/base/text.h"
 
@@ -29,6 +31,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         clock_format_rfc3339(time, written);
         ASSERT(clock_parse(written, strlen(written), &again) && again == time);
     }
+
+    char line[LOG__JSON_BYTES_MAX];
+    const struct log__record record = {.time = "", .level = "", .component = "", .message = text, .message_size = size};
+    json_t *logged = json_loadb(line, log__encode_json(&record, line), JSON_ALLOW_NUL, NULL);
+    const json_t *message = json_object_get(logged, "message");
+    ASSERT(json_is_string(message));
+    if (text_utf8_valid(text, size) && json_object_get(logged, "truncated") == NULL)
+        ASSERT(json_string_length(message) == size && memcmp(json_string_value(message), text, size) == 0);
+    json_decref(logged);
 
     size_t half = size / 2;
     ASSERT(crc32c(data, size) == crc32c_extend(crc32c(data, half), data + half, size - half));

@@ -1,16 +1,19 @@
 /* sluiced: a core node. Options from the command line, then a configuration file, then the environment; the latter
  * wins. */
 #include <argp.h>
+#include <errno.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/signalfd.h>
 #include <unistd.h>
 
 #include "api/sluice_version.h"
 #include "core/base/files.h"
 #include "core/base/log.h"
+#include "core/base/log_capture.h"
 #include "core/base/reload.h"
 #include "core/node/options.h"
 
@@ -82,7 +85,7 @@ static int run(const struct node_options *options)
         const struct timespec pause = {.tv_sec = AGAIN_S};
         if (status == SLUICE_CLOSED)
             return 0;
-        fprintf(stderr, "sluiced: %s\n", error);
+        log_failure("sluiced", error);
         if (status != SLUICE_AGAIN)
             return 1;
         if (sigtimedwait(&signals, NULL, &pause) > 0)
@@ -107,9 +110,12 @@ int main(int argc, char **argv)
     struct option_reader reader = {.table = node_option_table, .settings = &settings, .variable_prefix = "SLUICE_"};
     char error[OPTION_ERROR_BYTES];
     node_settings_init(&settings);
+    log_hold();
     option_read_arguments(&reader, doc, argc, argv);
-    if (!option_read_environment(&reader, error) || !node_settings_finish(&settings, error)) {
-        fprintf(stderr, "sluiced: %s\n", error);
+    const bool good = option_read_environment(&reader, error);
+    log_begin("sluiced", settings.options.id);
+    if (!good || !node_settings_finish(&settings, error)) {
+        log_failure("sluiced", error);
         return argp_err_exit_status;
     }
     if (reader.check_only) {
@@ -117,11 +123,14 @@ int main(int argc, char **argv)
         return 0;
     }
     files_raise_limit();
+    log_capture_begin(true);
     int result = run(&settings.options);
     if (result != ANEW)
         return result;
     /* As a fresh process under the same number, so that nothing of before is left and no supervisor is needed. */
+    log_capture_end();
     execv("/proc/self/exe", argv);
-    perror("sluiced: cannot begin anew");
+    snprintf(error, sizeof(error), "cannot begin anew: %s", strerror(errno));
+    log_failure("sluiced", error);
     return 1;
 }

@@ -8,6 +8,9 @@ imagePullSecrets: []
 nameOverride: ""
 fullnameOverride: ""
 
+# The log format of all nodes and gateways: text, or json for one JSON object per line.
+logFormat: text
+
 serviceAccount:
   create: true
   name: "" # default: the release's full name; with create: false the namespace's default

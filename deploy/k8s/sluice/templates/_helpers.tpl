@@ -202,6 +202,10 @@ resources:
 {{- end }}
 - name: SLUICE_LOG_LEVEL
   value: {{ .logLevel | quote }}
+{{- if eq ($root.Values.logFormat | default "text") "json" }}
+- name: SLUICE_LOG_FORMAT
+  value: json
+{{- end }}
 {{- if $root.Values.fabricTls.nodesSecret }}
 - name: SLUICE_TLS_CA
   value: /etc/sluice/fabric-tls/ca.crt

@@ -90,6 +90,7 @@ spec:
               value: {{ printf "0.0.0.0:%d" (int $root.Values.core.ports.health) | quote }}
             {{- include "sluice.nodeEnv" (dict "root" $root "node" $node) | trim | nindent 12 }}
             {{- $own := splitList " " "FIRST_ID POD_NAME SLUICE_ID SLUICE_ROLE SLUICE_LABELS SLUICE_DATA SLUICE_LISTEN SLUICE_JOIN SLUICE_PEERS SLUICE_ADVERTISE SLUICE_HEALTH SLUICE_PEER_TIMEOUT_MS SLUICE_PEER_TIMEOUT_MAX_MS SLUICE_ALLOW_INPROCESS SLUICE_ALLOW_COMPILER SLUICE_LAMBDA_CAPS SLUICE_LAMBDA_ENV SLUICE_LOG_LEVEL SLUICE_TLS_CA SLUICE_TLS_CERT SLUICE_TLS_KEY" }}
+            {{- if eq ($root.Values.logFormat | default "text") "json" }}{{ $own = append $own "SLUICE_LOG_FORMAT" }}{{ end }}
             {{- include "sluice.extraEnv" (dict "own" $own "extra" .extraEnv "path" (printf "compute.%s.extraEnv" $name)) | nindent 12 }}
           ports:
             - name: fabric

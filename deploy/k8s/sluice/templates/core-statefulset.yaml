@@ -87,6 +87,7 @@ spec:
             {{- include "sluice.nodeEnv" (dict "root" $root "node" .) | trim | nindent 12 }}
             {{- $own := splitList " " "SLUICE_ID SLUICE_DATA SLUICE_LISTEN SLUICE_PEERS POD_NAME SLUICE_ADVERTISE SLUICE_HEALTH SLUICE_CLUSTER_NAME SLUICE_BOOTSTRAP SLUICE_CACHE_BYTES SLUICE_VOLATILE_BYTES SLUICE_PEER_TIMEOUT_MS SLUICE_PEER_TIMEOUT_MAX_MS SLUICE_ALLOW_INPROCESS SLUICE_ALLOW_COMPILER SLUICE_LAMBDA_CAPS SLUICE_LAMBDA_ENV SLUICE_LOG_LEVEL SLUICE_TLS_CA SLUICE_TLS_CERT SLUICE_TLS_KEY" }}
             {{- if .labels }}{{ $own = append $own "SLUICE_LABELS" }}{{ end }}
+            {{- if eq ($root.Values.logFormat | default "text") "json" }}{{ $own = append $own "SLUICE_LOG_FORMAT" }}{{ end }}
             {{- include "sluice.extraEnv" (dict "own" $own "extra" .extraEnv "path" "core.extraEnv") | nindent 12 }}
           ports:
             - name: fabric

@@ -72,6 +72,9 @@ spec:
             - --allow-origin={{ . }}
             {{- end }}
             - --log-level={{ .logLevel }}
+            {{- if eq ($root.Values.logFormat | default "text") "json" }}
+            - --log-format=json
+            {{- end }}
             {{- range .extraArgs }}
             - {{ . | quote }}
             {{- end }}
