@@ -562,6 +562,33 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
 
+  /v1/cause/{key}:
+    get:
+      tags: [objects]
+      operationId: getCause
+      summary: Says who wrote a version and, for a lambda's write, which event it handled and which cut it read.
+      description: Follow `event` to reach the client's write. The response names only keys that the token may read and lambdas that it may see. Needs cluster level 4.
+      parameters:
+        - $ref: "#/components/parameters/Key"
+        - {name: version, in: query, description: "The version, which may be a deletion. The default is the latest.", schema: {type: integer, format: int64, minimum: 1}}
+        - $ref: "#/components/parameters/Timeout"
+      responses:
+        "200":
+          description: The cause.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Cause"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "405": {$ref: "#/components/responses/TriggerPool"}
+        "410": {$ref: "#/components/responses/Gone"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+
   /v1/purge/{key}:
     post:
       tags: [objects]
@@ -2285,6 +2312,48 @@ components:
         from_ns: {type: string}
         cursor: {type: string}
         closed: {description: The same as the Sluice-Closed header., type: boolean}
+    Cause:
+      type: object
+      description: The members from `lambda` on are present only for a lambda's write.
+      required: [object, written_by]
+      properties:
+        object: {$ref: "#/components/schemas/CauseVersion"}
+        written_by: {enum: [client, lambda, expiry, unknown]}
+        reason: {description: "Why the writer is unknown, or why the event or the cut is missing or incomplete.", type: string}
+        lambda: {description: "Null if it cannot be identified, or the token may not see it.", type: [string, "null"]}
+        event: {description: The change that the run handled., oneOf: [{$ref: "#/components/schemas/CauseVersion"}, {type: "null"}]}
+        origin:
+          description: The write that started the pipeline. Null for a run below cluster level 4.
+          type: [object, "null"]
+          required: [time_ns, object_time_ns]
+          properties:
+            time_ns: {$ref: "#/components/schemas/Nanoseconds"}
+            object_time_ns: {$ref: "#/components/schemas/Nanoseconds"}
+        hops: {description: "The runs from the origin to this version, counted from 0 again at a replay.", type: [integer, "null"]}
+        cut: {description: What the run's reads saw., oneOf: [{$ref: "#/components/schemas/CauseCut"}, {type: "null"}]}
+        presumed_cut: {description: "If `cut` is null because the run may have had other options: the cut by the lambda's present options.", $ref: "#/components/schemas/CauseCut"}
+        batch: {description: "The event is the last of a batch, and the origin is that of its first.", type: boolean}
+        replayed: {description: The event had been parked., type: boolean}
+    CauseVersion:
+      type: object
+      required: [key, version, time_ns, object_time_ns, deleted, size, content_type]
+      properties:
+        key: {type: string}
+        version: {type: integer}
+        time_ns: {$ref: "#/components/schemas/Nanoseconds"}
+        object_time_ns: {$ref: "#/components/schemas/Nanoseconds"}
+        deleted: {type: boolean}
+        size: {type: integer}
+        content_type: {type: string}
+    CauseCut:
+      type: object
+      description: The store at the commit timestamp `at_ns`, and the versions in `also`.
+      required: [kind, at_ns, also, more]
+      properties:
+        kind: {enum: [event, origin]}
+        at_ns: {$ref: "#/components/schemas/Nanoseconds"}
+        also: {description: "What lambdas wrote for the same origin up to the event, oldest first.", type: array, maxItems: 100, items: {$ref: "#/components/schemas/CauseVersion"}}
+        more: {description: "`also` may be incomplete.", type: boolean}
     SnapshotRequest:
       type: object
       additionalProperties: false

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "cli/bench/command.h"
+#include "cli/cause.h"
 #include "cli/copy/command.h"
 #include "cli/http.h"
 #include "cli/quota.h"
@@ -29,6 +30,7 @@ static const struct cli_command commands[] = {
     {"purge", "delete an object with all of its versions", cli_purge},
     {"ls", "list objects", cli_ls},
     {"history", "list an object's versions", cli_history},
+    {"cause", "trace a version back through the lambdas that made it", cli_cause},
     {"watch", "follow changes as they happen", cli_watch},
     {"snapshot", "read many objects at one instant", cli_snapshot},
     {"mount", "mount the store as a file system", cli_mount},

@@ -25,6 +25,9 @@ void sluice__list_known(struct sluice_client *client, const struct sluice_list *
                         sluice_done done, void *arg);
 
 /* Within the library. */
+/* sluice__range_in by another job, as write__start. It leaves out versions that were purged. */
+struct job *range__start(struct sluice_client *client, const struct sluice_range *request, const struct read_cut *cut,
+                         sluice_done done, void *arg);
 struct wire_query;
 /* Restricts a WIRE_HISTORY query whose other flags are set. */
 void query__cut(struct wire_query *query, const struct read_cut *cut);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/author.h"
 #include "protocol/run.h"
 #include "protocol/stored_type.h"
 
@@ -16,7 +17,7 @@ _Static_assert(WIRE_OPERATIONS_MAX <= UINT16_MAX, "operation_count is 16 bits");
 #define QUERY_FLAGS                                                                                                    \
     (WIRE_QUERY_VERSION | WIRE_QUERY_AT | WIRE_QUERY_VALUES | WIRE_QUERY_DESCENDING | WIRE_QUERY_TOMBSTONES |          \
      WIRE_QUERY_NO_VALUE | WIRE_QUERY_FROM_TIME | WIRE_QUERY_OBJECT_CLOCK | WIRE_QUERY_RANGE | WIRE_QUERY_RESTORED |   \
-     WIRE_QUERY_CUT | WIRE_QUERY_SKIP_PURGED)
+     WIRE_QUERY_CUT | WIRE_QUERY_SKIP_PURGED | WIRE_QUERY_AUTHOR)
 
 static enum sluice_status refuse(enum sluice_status status, const char *sentence, const char **why)
 {
@@ -243,6 +244,8 @@ enum sluice_status wire_query_read(const void *data, size_t size, const struct w
         return refuse(SLUICE_INVALID, "the query has a flag that is not known here", why);
     if ((query->flags & WIRE_QUERY_OBJECT_CLOCK) && (query->flags & WIRE_QUERY_RANGE))
         return refuse(SLUICE_INVALID, "versions of many keys come in the order of platform times alone", why);
+    if ((query->flags & WIRE_QUERY_AUTHOR) && (query->flags & ~(WIRE_QUERY_AUTHOR | WIRE_QUERY_VERSION)))
+        return refuse(SLUICE_INVALID, "an author is asked for by version or by revision, with no other flag", why);
     if (query->key_size > WIRE_KEY_BYTES_MAX || query->after_size > WIRE_KEY_BYTES_MAX)
         return refuse(SLUICE_INVALID, "a key, a prefix or a pattern has at most 1,024 bytes", why);
     if (size != wire_query_bytes(query))

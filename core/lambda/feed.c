@@ -51,7 +51,7 @@ static enum sluice_status start(struct lambda_host *self, struct lambda *lambda,
     feed->forgetful = triggers || lambda->placement == LAMBDA_ALL;
     feed->queued_bytes_max = queue_bytes_max(lambda);
     memcpy(feed->name, lambda->cursor, sizeof(feed->name));
-    feed->client = lambda__client(feed->name, shard, epoch);
+    feed->client = author_feed(feed->name, shard, epoch);
     feed->parked_client = lambda__parked_client(lambda_name(lambda), shard, epoch);
     feed->durable = before;
     feed->marks[0] = (struct lambda__mark){.revision = before, .at_ns = clock_monotonic_ns()};

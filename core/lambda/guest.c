@@ -66,7 +66,7 @@ static struct lambda__guest *guest_create(const struct lambda *lambda, uint32_t 
     self->feed.slot = lambda->slot;
     self->feed.shard = shard;
     self->feed.epoch = epoch;
-    self->feed.client = lambda__client(lambda->cursor, shard, epoch);
+    self->feed.client = author_feed(lambda->cursor, shard, epoch);
     self->feed.triggers = triggers;
     self->feed.forgetful = true;
     self->feed.guest = self;

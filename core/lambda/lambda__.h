@@ -18,6 +18,7 @@
 #include "core/base/pattern.h"
 #include "core/lambda/code__.h"
 #include "core/lambda/lambda.h"
+#include "protocol/author.h"
 #include "protocol/graph.h"
 #include "protocol/graph_time.h"
 
@@ -646,9 +647,6 @@ void lambda__run_begin(struct lambda_host *host, struct lambda__run *run, struct
 void lambda__run_work(struct lambda_host *host, struct lambda__run *run);
 /* Under host->lock: a run does not come back. Its event is parked, or goes to the version that has taken over. */
 void lambda__run_abandon(struct lambda_host *host, struct lambda__run *run);
-/* The identity of effects: FNV-1a over name, NUL, shard and epoch (little-endian), finished as in splitmix64; never 0.
- * Frozen: nodes of different releases must agree on it. */
-uint64_t lambda__client(const char *lambda, uint32_t shard, uint64_t epoch);
 uint64_t lambda__mix(uint64_t hash); /* as splitmix64 finishes */
 
 /* trace.c */

@@ -28,7 +28,7 @@ uint64_t lambda__parked_client(const char *lambda, uint32_t shard, uint64_t epoc
 {
     char name[LAMBDA_NAME_BYTES_MAX + 16];
     snprintf(name, sizeof(name), "parked/%s", lambda); /* no lambda has a slash in its name */
-    return lambda__client(name, shard, epoch);
+    return author_feed(name, shard, epoch);
 }
 
 bool lambda__asks_replay(const struct lambda *lambda, const struct version *version)

@@ -23,22 +23,6 @@ uint64_t lambda__mix(uint64_t hash)
     return hash ^ hash >> 31;
 }
 
-uint64_t lambda__client(const char *lambda, uint32_t shard, uint64_t epoch)
-{
-    uint8_t tail[13] = {0};
-    for (unsigned i = 0; i < 4; i++)
-        tail[1 + i] = (uint8_t)(shard >> (8 * i));
-    for (unsigned i = 0; i < 8; i++)
-        tail[5 + i] = (uint8_t)(epoch >> (8 * i));
-    uint64_t hash = UINT64_C(0xcbf29ce484222325);
-    for (const char *at = lambda; *at != '\0'; at++)
-        hash = (hash ^ (uint8_t)*at) * UINT64_C(0x100000001b3);
-    for (size_t i = 0; i < sizeof(tail); i++)
-        hash = (hash ^ tail[i]) * UINT64_C(0x100000001b3);
-    hash = lambda__mix(hash);
-    return hash == 0 ? 1 : hash;
-}
-
 /* --- The callbacks --------------------------------------------------------------------------------------------------
  */
 

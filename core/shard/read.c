@@ -4,7 +4,9 @@
 
 #include "core/shard/delivered.h"
 #include "core/shard/host__.h"
+#include "core/shard/read_author.h"
 #include "core/shard/read_cut.h"
+#include "protocol/author.h"
 #include "protocol/stored_type.h"
 
 #define REPAIR_TRIES 3u             /* entries that one read may wait for */
@@ -260,6 +262,25 @@ static void serve_get(struct replica *self, void *link, const struct wire_header
     }
     reply_version(self, link, header, query, &version);
     version_release(&version);
+}
+
+static void serve_author(struct replica *self, void *link, const struct wire_header *header,
+                         const struct wire_query *query, uint32_t tries)
+{
+    struct bytes body = {0};
+    uint64_t damaged;
+    enum sluice_status status = read_author__reply(self, query, header->flags, &body, &damaged);
+    if (status == SLUICE_OK) {
+        host_reply(self->host, link, header, SLUICE_OK, 0, body.data, body.size);
+    } else if (status == SLUICE_AGAIN) {
+        wait_for_value(self, link, header, query, tries);
+    } else if (status == SLUICE_CORRUPT) {
+        if (damaged == 0 || !wait_for_repair(self, link, header, query, damaged, tries))
+            leave_it(self, link, header, query, damaged != 0);
+    } else if (query->key_size == 0 || !refuse_foreign(self, link, header, query)) {
+        serve__text(self->host, link, header, status, sluice_status_text(status));
+    }
+    bytes_free(&body);
 }
 
 struct page {
@@ -629,7 +650,7 @@ static void serve_read_now(struct replica *self, void *link, const struct wire_h
         search_begin(self, search);
     switch (header->type) {
     case WIRE_GET:
-        serve_get(self, link, header, query, tries);
+        ((query->flags & WIRE_QUERY_AUTHOR) != 0 ? serve_author : serve_get)(self, link, header, query, tries);
         break;
     case WIRE_LIST:
         serve_list(self, link, header, query, tries);

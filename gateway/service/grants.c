@@ -24,13 +24,21 @@ static bool add_grant(json_t *grants, const struct auth_grant *grant, bool views
 
 bool grants_enter(struct service_call *call)
 {
+    grants_leave(call->service->client);
+    return (call->operation->scope != SCOPE_ANYWHERE && call->operation->scope != SCOPE_PARENT) ||
+           grants_restrict(call);
+}
+
+bool grants_restrict(struct service_call *call)
+{
     const bool views = call->operation->role != AUTH_ADMIN;
     const char *why;
     size_t count;
-    grants_leave(call->service->client);
-    if (call->operation->scope != SCOPE_ANYWHERE && call->operation->scope != SCOPE_PARENT)
-        return true;
-    if (auth_everything(call->subject, views ? AUTH_METRICS : AUTH_ADMIN, &why) == SLUICE_OK) {
+    /* The role metrics for all keys shows all pools and lambdas, but no key. */
+    const enum auth_role enough = !views                                   ? AUTH_ADMIN
+                                  : call->operation->scope == SCOPE_TARGET ? AUTH_READ
+                                                                           : AUTH_METRICS;
+    if (auth_everything(call->subject, enough, &why) == SLUICE_OK) {
         call->store.admin |= !views;
         return true;
     }

@@ -8,6 +8,8 @@
  * describes. If the operation needs the role admin, only an admin of all keys is unrestricted; otherwise any role for
  * all keys is enough. False: the call is refused. */
 bool grants_enter(struct service_call *call) SLUICE_MUST_CHECK;
+/* The same whatever the scope, for a handler whose answer names more than its target. */
+bool grants_restrict(struct service_call *call) SLUICE_MUST_CHECK;
 void grants_leave(struct sluice_client *client);
 
 #endif

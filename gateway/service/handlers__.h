@@ -9,6 +9,8 @@
 #define HANDLER_CLIENT(call) (call)->service->client, &(call)->store
 #define HANDLER_DONE(call)   (call)->done, (call)->arg
 
+void cause__find(struct service_call *call);
+
 void removal__delete_prefix(struct service_call *call);
 void removal__purge(struct service_call *call);
 

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/base/panic.h"
+#include "protocol/author.h"
 #include "protocol/outbox.h"
 #include "protocol/wire.h"
 
@@ -70,6 +71,7 @@ static void read_command(const void *data, size_t size)
         touch(view.key, view.operation->key_size);
         touch_type(view.content_type, view.operation->content_type_size);
         touch(view.value, view.operation->value_size);
+        sink = author_of(command, view.operation, &(struct run_place){.time = size}).flags;
         count++;
     }
     ASSERT(offset == size && count == command->operation_count);
@@ -88,6 +90,16 @@ static void read_records(const void *data, size_t size)
         touch(view.value, view.record->carried_size);
     }
     ASSERT(last == -1 || offset == size);
+}
+
+static void read_author(const void *data, size_t size)
+{
+    struct wire_author author;
+    struct wire_record_view view;
+    if (!author_read(data, size, &author, &view))
+        return;
+    touch(view.key, view.record->key_size);
+    touch_type(view.content_type, view.record->content_type_size);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -111,6 +123,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     read_command(copy, size);
     read_records(copy, size);
     read_outbox(copy, size);
+    read_author(copy, size);
     free(copy);
     return 0;
 }

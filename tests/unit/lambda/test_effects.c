@@ -65,7 +65,7 @@ Test(effects, are_sent_in_order_after_the_run_with_their_identity)
         cr_assert_str_eq(write.key, i == 3 ? "out/gone" : key);
         cr_assert_str_eq(write.value, i == 3 ? "" : value);
         cr_assert_eq(write.remove, i == 3);
-        cr_assert_eq(write.client, lambda__client("probe", 3, 2));
+        cr_assert_eq(write.client, author_feed("probe", 3, 2));
         cr_assert_eq(write.sequence, (UINT64_C(7) << 20 | 5 << 10 | i));
     }
     cr_assert_eq(fake_status(host, "probe", "effects"), 4);
@@ -77,10 +77,10 @@ Test(effects, are_sent_in_order_after_the_run_with_their_identity)
 
 Test(effects, the_identity_is_the_same_in_every_release)
 {
-    cr_assert_eq(lambda__client("motion", 1, 1), UINT64_C(0x867d59a7e4986958));
-    cr_assert_eq(lambda__client("motion", 2, 1), UINT64_C(0xdefc000361233e54));
-    cr_assert_eq(lambda__client("motion", 1, 2), UINT64_C(0x6431659534f9467c));
-    cr_assert_neq(lambda__client("motion1", 1, 1), lambda__client("motion", 11, 1));
+    cr_assert_eq(author_feed("motion", 1, 1), UINT64_C(0x867d59a7e4986958));
+    cr_assert_eq(author_feed("motion", 2, 1), UINT64_C(0xdefc000361233e54));
+    cr_assert_eq(author_feed("motion", 1, 2), UINT64_C(0x6431659534f9467c));
+    cr_assert_neq(author_feed("motion1", 1, 1), author_feed("motion", 11, 1));
 }
 
 Test(effects, what_another_leader_repeats_is_applied_once)

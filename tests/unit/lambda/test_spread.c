@@ -314,7 +314,7 @@ static void balance(uint64_t last)
         struct fake_write write = fake_write_at(test.fake, i);
         uint64_t revision = write.sequence >> 20;
         unsigned key = (unsigned)atoi(write.key);
-        cr_assert_eq(write.client, lambda__client("probe", 3, 1));
+        cr_assert_eq(write.client, author_feed("probe", 3, 1));
         cr_assert_eq(revision % KEYS, key);
         cr_assert_gt(revision, latest[key], "out of order");
         latest[key] = revision;

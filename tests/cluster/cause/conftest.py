@@ -1,0 +1,4 @@
+import pathlib
+import sys
+
+sys.path += [str(pathlib.Path(__file__).parents[1] / folder) for folder in ("contract", "lambdas", "teams")]

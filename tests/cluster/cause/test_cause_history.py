@@ -1,0 +1,72 @@
+"""Causes after retention, a restart, a restore and an upgrade."""
+
+import signal
+
+import pytest
+from cause_kit import cause, check, wait_version, witness
+from delivery_kit import pool
+from harness import BUILD, Cluster, Empty
+from lambda_kit import PATIENCE_S, sluice
+from mixed import Mixed
+from reads_kit import put
+
+pytestmark = pytest.mark.deep
+
+
+def test_a_restart_keeps_causes_but_not_volatile_events_and_a_restore_keeps_none(tmp_path):
+    with Cluster(nodes=1) as cluster:
+        client = cluster.http()
+        pool(cluster, "in/memory", kind="volatile", replicas=1)
+        witness(cluster, "copy", "in/", ["out/"], "none/")
+        put(client, "in/long", b"x" * 4_000_000)
+        put(client, "in/memory/lost", b"x")
+        for key in ("out/long", "out/lost"):
+            wait_version(cluster, key)
+        cluster.nodes[1].kill(signal.SIGTERM)
+        cluster.nodes[1].start()
+        put(client, "in/memory/new", b"x")
+        wait_version(cluster, "out/new")
+        for key in ("out/long", "out/new"):
+            check(client, key, 1, "copy", "none/")
+        lost = cause(client, "out/lost")
+        assert (lost["lambda"], lost["event"]) == ("copy", None) and "lost its memory" in lost["reason"]
+        assert sluice(cluster, "backup", tmp_path / "backup").returncode == 0
+    with Empty(nodes=1) as cluster:
+        done = sluice(cluster, "restore", tmp_path / "backup")
+        assert done.returncode == 0, done.stderr
+        found = cause(cluster.http(), "out/long")
+        assert found["written_by"] == "unknown" and "restored" in found["reason"]
+
+
+def test_retention_removes_the_event_or_a_part_of_the_cut():
+    with Cluster(nodes=1, sluiced_options=("--history-ms-min", 2000)) as cluster:
+        client = cluster.http()
+        pool(cluster, "brief", replicas=1, retention={"count": 1})
+        witness(cluster, "first", "brief/in", ["brief/side-", "mid/"], "none/")
+        witness(cluster, "second", "mid/", ["out/"], "none/", cut="origin")
+        for version in (1, 2):
+            put(client, "brief/in", b"x")
+            wait_version(cluster, "out/in", version)
+        cluster.wait_for(lambda: client.get("brief/side-in", "?version=1").status == 410, PATIENCE_S, "retention removes nothing")
+        assert client.call("GET", "/v1/cause/brief/in?version=1").code == "gone"
+        first, second = cause(client, "mid/in", 1), cause(client, "out/in", 1)
+        assert (first["lambda"], first["event"], first["cut"]) == ("first", None, None) and "Retention" in first["reason"]
+        assert ([each["key"] for each in second["cut"]["also"]], second["cut"]["more"]) == (["mid/in"], True)
+        assert "no longer has" in second["reason"]
+
+
+def test_writes_of_the_released_version_are_explained_after_the_upgrade(released):
+    with Mixed(released, nodes=1) as cluster:
+        client = cluster.http()
+        done = sluice(cluster, "lambda", "put", released / "lambdas/relay.so", "--config", '{"from": "in/", "to": "out/", "say": ""}')
+        assert done.returncode == 0, done.stderr
+        put(client, "in/1", b"x")
+        wait_version(cluster, "out/1")
+        refusal = client.call("GET", "/v1/cause/out/1")
+        assert refusal.status == 400 and "level 4" in refusal.json["detail"]
+        cluster.run(1, BUILD / "sluiced")
+        cluster.wait_level(4)
+        found = cause(client, "out/1")
+        assert (found["lambda"], found["event"]["key"], found["origin"], found["hops"]) == ("relay", "in/1", None, None)
+        assert found["cut"] == {"kind": "event", "at_ns": found["event"]["time_ns"], "also": [], "more": False}
+        assert cause(client, "in/1")["written_by"] == "client"
