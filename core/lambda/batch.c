@@ -110,7 +110,7 @@ struct lambda__batch *lambda__batch_form(struct lambda__event *event)
         feed->pinned = lambda__event_number(lambda__event_number(event) > feed->pinned ? feed->newest : last);
     struct lambda__batch *self = count < 2 ? NULL : lambda__batch_of(members, count);
     if (self != NULL)
-        event->batch_end = lambda__event_number(last);
+        event->batch_end = lambda__event_number(members[count - 1]); /* its effects name an event that it has handled */
     return self;
 }
 
