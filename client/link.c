@@ -7,10 +7,12 @@
 #include "client/client__.h"
 #include "core/base/address.h"
 #include "core/base/log.h"
+#include "core/base/repeat.h"
 #include "protocol/generation.h"
 
 #define BACKOFF_MIN_MS 10u
 #define BACKOFF_MAX_MS 500u
+#define WARN_AFTER_NS  (2 * NS_PER_S) /* a node that starts or restarts is back by then */
 
 struct peer *link__peer(const struct sluice_client *self, uint16_t node)
 {
@@ -310,6 +312,15 @@ static const char *stranger(const struct sluice_client *self, const struct fabri
     return NULL;
 }
 
+/* Only a server, which is what monitors its nodes, has a log for this. Other programs get errors from their calls. */
+static void warn_unreachable(const struct contact *contact, const char *address)
+{
+    uint64_t now = clock_monotonic_ns();
+    if (contact->client->liveness != NULL && now >= contact->failing_ns + WARN_AFTER_NS &&
+        repeat_is_new(now, "%s %u %s", address, contact->links, contact->error))
+        LOG_WARN("client", "the node at %s cannot be reached: %s", address, contact->error);
+}
+
 static void dial_failed(struct contact *contact, const char *why)
 {
     contact->dialing = NULL;
@@ -317,6 +328,8 @@ static void dial_failed(struct contact *contact, const char *why)
     if (contact->kind == CONTACT_SEED) {
         struct seed *seed = LIST__OF(contact, struct seed, contact);
         LOG_DEBUG("client", "%s: %s", seed->address, why);
+        if (contact->client->map == NULL)
+            warn_unreachable(contact, seed->address);
         if (seed_needed(seed))
             redial_later(contact);
         return;
@@ -324,6 +337,8 @@ static void dial_failed(struct contact *contact, const char *why)
     struct peer *peer = LIST__OF(contact, struct peer, contact);
     LOG_DEBUG("client", "node %u at %s: %s", peer->node,
               peer->next_address < peer->address_count ? peer->addresses[peer->next_address] : "?", why);
+    if (peer->next_address < peer->address_count)
+        warn_unreachable(contact, peer->addresses[peer->next_address]);
     peer->next_address++;
     if (peer->next_address < peer->address_count)
         redial_now(contact);
@@ -343,7 +358,7 @@ static void link_up(struct sluice_client *self, struct fabric_link *link)
     const char *why =
         stranger(self, identity, contact->kind == CONTACT_PEER ? LIST__OF(contact, struct peer, contact)->node : 0);
     if (why != NULL) {
-        LOG_WARN("client", "a link to node %u was closed: %s; check the addresses", identity->node, why);
+        LOG_WARN_ONCE("client", "a link to node %u was closed: %s; check the addresses", identity->node, why);
         fabric_link_close(link);
         dial_failed(contact, why);
         return;

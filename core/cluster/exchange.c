@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/repeat.h"
 #include "core/cluster/participant__.h"
 #include "core/shard/peer.h"
 
@@ -136,9 +137,9 @@ static void on_greeting(struct participant *self, uint16_t from, const void *dat
     memcpy(&greeting, data, sizeof(greeting));
     uint32_t level = map == NULL ? MAP_LEVEL_MIN : map->level;
     if (greeting.level_max < level || greeting.level_min > MAP_LEVEL)
-        LOG_WARN("cluster",
-                 "node %u understands levels %u to %u, the cluster works at level %u: it is not heard; upgrade it",
-                 from, greeting.level_min, greeting.level_max, level);
+        LOG_WARN_ONCE("cluster",
+                      "node %u understands levels %u to %u, the cluster works at level %u: it is not heard; upgrade it",
+                      from, greeting.level_min, greeting.level_max, level);
     if (greeting.level != 0 && !self->failed && !participant_understands(greeting.level, words, sizeof(words))) {
         LOG_ERROR("cluster", "node %u says that %s", from, words);
         participant__fail(self, SLUICE_VERSION, words);

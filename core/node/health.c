@@ -1,4 +1,4 @@
-/* /healthz and /readyz for probes, on a port of their own and a thread that sleeps until somebody asks. */
+/* /healthz, /readyz and /metrics, on a port of their own and a thread that sleeps until somebody asks. */
 #include <arpa/inet.h>
 #include <microhttpd.h>
 #include <netdb.h>
@@ -8,11 +8,34 @@
 
 #include "core/node/node__.h"
 
+static enum MHD_Result respond(struct MHD_Connection *connection, unsigned status, const char *type, const void *body,
+                               size_t size)
+{
+    struct MHD_Response *response =
+        MHD_create_response_from_buffer(size, (void *)(uintptr_t)body, MHD_RESPMEM_MUST_COPY);
+    if (response == NULL)
+        return MHD_NO;
+    MHD_add_response_header(response, "Content-Type", type);
+    enum MHD_Result result = MHD_queue_response(connection, status, response);
+    MHD_destroy_response(response);
+    return result;
+}
+
+static enum MHD_Result respond_metrics(struct node *self, struct MHD_Connection *connection)
+{
+    struct bytes page = {0};
+    enum MHD_Result result = MHD_NO;
+    if (node_metrics_write(self, &page) == SLUICE_OK)
+        result = respond(connection, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8", page.data, page.size);
+    bytes_free(&page);
+    return result;
+}
+
 static enum MHD_Result answer(void *arg, struct MHD_Connection *connection, const char *url, const char *method,
                               const char *version, const char *upload, size_t *upload_size, void **context)
 {
     struct node *self = arg;
-    const char *text = "not found: this port answers /healthz and /readyz\n";
+    const char *text = "not found: this port answers /healthz, /readyz and /metrics\n";
     char unready[160];
     unsigned status = MHD_HTTP_NOT_FOUND;
     (void)version;
@@ -22,6 +45,8 @@ static enum MHD_Result answer(void *arg, struct MHD_Connection *connection, cons
     if (strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0) {
         text = "only GET and HEAD are offered here\n";
         status = MHD_HTTP_METHOD_NOT_ALLOWED;
+    } else if (strcmp(url, "/metrics") == 0) {
+        return respond_metrics(self, connection);
     } else if (strcmp(url, "/healthz") == 0) {
         text = "ok\n";
         status = MHD_HTTP_OK;
@@ -32,14 +57,7 @@ static enum MHD_Result answer(void *arg, struct MHD_Connection *connection, cons
         text = why == NULL ? "ready\n" : unready;
         status = why == NULL ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
     }
-    struct MHD_Response *response =
-        MHD_create_response_from_buffer(strlen(text), (void *)(uintptr_t)text, MHD_RESPMEM_MUST_COPY);
-    if (response == NULL)
-        return MHD_NO;
-    MHD_add_response_header(response, "Content-Type", "text/plain");
-    enum MHD_Result result = MHD_queue_response(connection, status, response);
-    MHD_destroy_response(response);
-    return result;
+    return respond(connection, status, "text/plain", text, strlen(text));
 }
 
 enum sluice_status health__start(struct node *self, char *error, size_t error_size)

@@ -1,6 +1,7 @@
 /* Lanes between nodes: a link of its own in each direction that is of use, by which the leader of volatile groups
  * places entries in the other's memory (host_direct_*). What ends a lane costs its groups nothing but a round trip:
  * they go on over the link that carries everything else, until the next lane is up. */
+#include "core/base/repeat.h"
 #include "core/node/node__.h"
 
 #define LOOK_NS        (100 * NS_PER_MS)
@@ -33,7 +34,7 @@ static void dial(struct node *self, struct node__member *member, uint64_t now)
     enum sluice_status status =
         fabric_connect_lane(self->fabric, address, ++self->lanes_made, member, &member->lane_dialing);
     if (status != SLUICE_OK) {
-        LOG_WARN("node", "no lane to node %u at %s: %s", member->id, address, sluice_status_text(status));
+        LOG_WARN_ONCE("node", "no lane to node %u at %s: %s", member->id, address, sluice_status_text(status));
         member->lane_dialing = NULL;
     }
     member->lane_backoff_ns = member->lane_backoff_ns == 0 ? BACKOFF_MIN_NS : member->lane_backoff_ns * 2;

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "core/base/repeat.h"
 #include "core/node/node__.h"
 #include "protocol/generation.h"
 
@@ -75,7 +76,7 @@ void links__dial(struct node *self, uint64_t now)
         const char *address = next_address(self, member);
         enum sluice_status status = fabric_connect(self->fabric, address, member, &member->dialing);
         if (status != SLUICE_OK) {
-            LOG_WARN("node", "cannot dial node %u at %s: %s", member->id, address, sluice_status_text(status));
+            LOG_WARN_ONCE("node", "cannot dial node %u at %s: %s", member->id, address, sluice_status_text(status));
             member->dialing = NULL;
         }
         member->dial_backoff_ns = member->dial_backoff_ns == 0 ? DIAL_BACKOFF_MIN_NS : member->dial_backoff_ns * 2;
@@ -126,18 +127,17 @@ void links__close_marked(struct node *self)
 }
 
 /* Said once, not with every try. */
-static void complain(struct node__member *member, const char *what, const char *why)
+static void complain(const struct node__member *member, const char *what, const char *why)
 {
-    if (strncmp(member->last_words, why, sizeof(member->last_words) - 1) != 0)
+    if (repeat_is_new(clock_monotonic_ns(), "%u %u %s %s", member->id, member->losses, what, why))
         LOG_WARN("node", "node %u %s: %s", member->id, what, why);
-    snprintf(member->last_words, sizeof(member->last_words), "%s", why);
 }
 
 static bool admits(const struct node *self, struct node__member *member, const struct fabric_identity *peer)
 {
     if (member == NULL || peer->node == self->options.id) {
-        LOG_WARN("node", "node %u is no member of this cluster as far as is known here; its link was refused",
-                 peer->node);
+        LOG_WARN_ONCE("node", "node %u is no member of this cluster as far as is known here; its link was refused",
+                      peer->node);
         return false;
     }
     if ((peer->features & NODE_FEATURE_DIRECTORY) == 0 && generation_of(self->identity.incarnation) != 0) {
@@ -168,7 +168,9 @@ static void peer_up(struct node *self, struct fabric_link *link)
     member->reach_heard = member->reach_told = false;
     self->ready_at_ns = 0;
     fabric_link_set_context(link, member);
-    LOG_INFO("node", "node %u is connected (start %llu)", member->id, (unsigned long long)peer->incarnation);
+    if (repeat_is_new(self->round_ns, "%u %u connected %llu", member->id, member->losses,
+                      (unsigned long long)peer->incarnation))
+        LOG_INFO("node", "node %u is connected (start %llu)", member->id, (unsigned long long)peer->incarnation);
     if ((peer->features & NODE_FEATURE_DIRECTORY) != 0)
         participant_link_up_checked(self->participant, member->id);
     else
@@ -195,13 +197,13 @@ static void link_down(struct node *self, const struct fabric_event *event)
         if (member->heard_ns != 0) {
             member->dial_backoff_ns = 0;
             member->dial_at_ns = self->round_ns;
-            member->last_words[0] = '\0';
+            member->losses++;
+            LOG_INFO("node", "node %u is gone: %s", member->id, event->text == NULL ? "" : event->text);
         } else {
             complain(member, "closed the link at once", "is another process running with this node's number?");
         }
         participant_link_down(self->participant, member->id);
         lambdas__peers_changed(self);
-        LOG_INFO("node", "node %u is gone: %s", member->id, event->text == NULL ? "" : event->text);
         host_peer_down(self->host, member->id, fabric_link_peer(event->link)->incarnation,
                        event->reason == FABRIC_DOWN_DEAD);
     }

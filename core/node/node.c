@@ -483,6 +483,7 @@ enum sluice_status node_create(const struct node_options *options, struct node *
     self->identity.lock_fd = -1;
     self->unready = "the node is opening its data directory, or waiting for its peers' cluster";
     self->started_ns = clock_monotonic_ns();
+    self->metrics = (struct node_metrics){.created_ns = self->started_ns, .mutex = PTHREAD_MUTEX_INITIALIZER};
     enum sluice_status status = copy_options(self, options);
     if (status == SLUICE_OK)
         status = check_options(self, error, error_size);

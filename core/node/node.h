@@ -42,7 +42,7 @@ struct node_options {
     bool allow_inprocess;        /* lambdas may run in this process, and not only in their own */
     bool allow_compiler;         /* uploads may be C, compiled here by the system's cc */
     uint32_t free_percent_min;   /* read-only below so much free disk; 0: 5 */
-    const char *health_address;  /* "HOST:PORT" for /healthz and /readyz; NULL: none */
+    const char *health_address;  /* "HOST:PORT" for the probes and /metrics; NULL: none */
     const char *const *join;     /* addresses of members of a running cluster: the first start becomes a node of it. Of
                                     the peers only this node's own is taken then: where the others can reach it */
     size_t join_count;

@@ -14,6 +14,7 @@
 #include "core/base/random.h"
 #include "core/cluster/participant.h"
 #include "core/node/clock_file.h"
+#include "core/node/metrics.h"
 #include "core/node/node.h"
 #include "core/rdma/fabric.h"
 #include "core/shard/host.h"
@@ -49,7 +50,7 @@ struct node__member {
     uint64_t heard_ns; /* of the round in which `link` last brought a message; 0: it has brought none */
     struct node__reach reach;
     bool reach_heard, reach_told; /* on this link */
-    char last_words[160];         /* why it could not be reached last */
+    uint32_t losses;              /* of links that had worked; what is logged once is logged again after each */
     /* lanes.c */
     struct fabric_link *lane_in, *lane_out; /* up, or NULL */
     struct fabric_link *lane_dialing;
@@ -112,6 +113,7 @@ struct node {
     uint32_t lanes_made; /* numbers them */
     struct node__lambdas *lambdas;
     void *health; /* health.c */
+    struct node_metrics metrics;
     uint64_t started_ns;
     uint32_t level_seen; /* the level that the map had when it was followed last; 0: never */
     uint64_t space_at_ns;

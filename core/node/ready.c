@@ -99,6 +99,7 @@ void ready__look(struct node *self)
         }
         self->reached = why == NULL;
     }
+    node_metrics_publish(self, now);
     atomic_store(&self->unready, why);
     self->ready_at_ns = now + (why == NULL ? READY_EVERY_NS : READY_SOON_NS);
 }

@@ -15,6 +15,7 @@
 #include "core/base/clock.h"
 #include "core/base/log.h"
 #include "core/base/panic.h"
+#include "core/base/repeat.h"
 #include "core/rdma/fabric__provider.h"
 
 #define MESSAGE_BYTES_MAX_DEFAULT  (65u << 20)
@@ -318,6 +319,18 @@ void fabric__deactivate(struct fabric_link *link)
     }
 }
 
+/* A refused peer retries from another port each time, so the port is no part of what counts as a repetition. */
+static void log_refusal(const struct fabric_link *link)
+{
+    const char *port = strrchr(link->name, ':');
+    const int host_size = (int)(port != NULL ? (size_t)(port - link->name) : strlen(link->name));
+    const char *cause = link->text;
+    if (strncmp(cause, link->name, strlen(link->name)) == 0)
+        cause += strlen(link->name);
+    if (repeat_is_new(clock_monotonic_ns(), "%p refused %.*s: %s", (void *)link->fabric, host_size, link->name, cause))
+        fabric__complain(link->fabric, "refused %s: %s", link->name, link->text);
+}
+
 void fabric__fail(struct fabric_link *link, enum fabric_down reason, const char *format, ...)
 {
     if (link->state >= LINK__ENDING)
@@ -328,8 +341,9 @@ void fabric__fail(struct fabric_link *link, enum fabric_down reason, const char 
     va_end(args);
     link->reason = link->state < LINK__ANSWERED ? FABRIC_DOWN_REFUSED : reason;
     if (link->accepted && !link->reported_up)
-        fabric__complain(link->fabric, "refused %s: %s", link->name, link->text);
-    else if (reason == FABRIC_DOWN_PROTOCOL)
+        log_refusal(link);
+    else if (reason == FABRIC_DOWN_PROTOCOL &&
+             (link->reported_up || repeat_is_new(clock_monotonic_ns(), "%s %s", link->name, link->text)))
         fabric__complain(link->fabric, "closing the link with %s, which sent what no correct peer sends: %s",
                          link->name, link->text);
     fabric__set_state(link, LINK__ENDING);

@@ -490,9 +490,7 @@ void host_each_group(const struct host *self, void (*each)(void *arg, const stru
         status.settled = paxos_settled(&replica->paxos) && replica->members_map >= replica->moving;
         status.votes = !replica->paxos.options.amnesiac;
         const struct paxos *paxos = &replica->paxos;
-        /* In an idle group nothing turns a precandidate whose leader is back into a follower. */
-        bool follows = paxos->role <= PAXOS_PRECANDIDATE &&
-                       pairs_alive(&self->pairs, paxos->leader, paxos->leader_incarnation, host__now(self));
+        bool follows = replica__follows(replica, host__now(self));
         status.led = follows || replica->leading;
         status.lag = follows && paxos->leader_stable > paxos->stable ? paxos->leader_stable - paxos->stable : 0;
         status.learners = replica->paxos.role == PAXOS_LEADER ? paxos_learners(&replica->paxos) : 0;

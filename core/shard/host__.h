@@ -11,6 +11,7 @@
 #include "core/base/random.h"
 #include "core/shard/host.h"
 #include "core/shard/peer.h"
+#include "core/shard/survey.h"
 
 #include <uthash.h>
 
@@ -18,9 +19,10 @@
 struct host__pending {
     void *link; /* NULL: nobody, or the client has gone */
     uint64_t request_id;
-    uint16_t type;  /* WIRE_WRITE, WIRE_MAP_CHANGE; 0: free */
-    uint32_t flags; /* of its request: what its client reads, see stored_type_shown */
-    uint64_t patch; /* the number of a write that patch.c looks after; 0: none */
+    uint16_t type;        /* WIRE_WRITE, WIRE_MAP_CHANGE; 0: free */
+    uint32_t flags;       /* of its request: what its client reads, see stored_type_shown */
+    uint64_t patch;       /* the number of a write that patch.c looks after; 0: none */
+    uint64_t proposed_ns; /* monotonic */
 };
 
 /* A value on its way into the log: gathered during a round, proposed at its end. */
@@ -106,6 +108,16 @@ struct host__opened {
     uint64_t index, ballot;
 };
 
+/* What survey.c keeps of a replica. Outages are in the order of their severity. */
+enum host__outage { HOST__OUTAGE_NONE, HOST__OUTAGE_NO_LEADER, HOST__OUTAGE_NO_QUORUM };
+struct host__surveyed {
+    uint16_t leader;          /* the last one that was known; 0: none yet */
+    uint16_t taken_from;      /* who led before this replica; 0: nobody else is known */
+    bool took_over;           /* since the last survey */
+    enum host__outage logged; /* of the current outage */
+    uint64_t outage_ns;       /* monotonic: when that was first seen; 0: there is none */
+};
+
 struct replica {
     struct host *host;
     struct replica *next;
@@ -181,6 +193,7 @@ struct replica {
     uint64_t clock_said_ns;             /* leader: its log accounts for the timeline's gaps up to this time */
     bool ahead_seen, ahead_said;        /* leader: a write has a future object time; its log tracks those per key */
     uint64_t lateness_said;             /* where this replica leads: what its log says at its end */
+    struct host__surveyed surveyed;
 };
 
 /* What the segments held of a group that was not added yet. */
@@ -310,6 +323,7 @@ struct host {
     uint64_t sealed;  /* a mask: whose direct path has ended, and not all groups have heard of it */
     uint16_t sealing; /* whose direct path is being sealed; 0: none */
     struct host_figures figures;
+    struct survey_counters counters;
     struct paxos_effects effects; /* of the step under way */
     struct pairs_effects pairs_effects;
     struct buf *arriving;         /* the body of the request that is being taken in, where it came by itself */
@@ -478,6 +492,11 @@ void replica__want_ceiling(struct replica *self, uint64_t time, uint64_t wall);
 bool replica__closed(struct replica *self, uint64_t time);
 /* Everything up to this is closed and stable here, as far as is known without asking anybody. */
 uint64_t replica__closed_time(struct replica *self);
+/* Does this replica follow a leader whose heartbeats arrive? */
+bool replica__follows(const struct replica *self, uint64_t now);
+
+/* survey.c: `node` leads the group now; 0: nobody is known to. */
+void survey__leader(struct replica *self, uint16_t node);
 
 /* serve.c */
 void serve__message(struct host *self, void *link, const struct wire_header *header, const uint8_t *body);

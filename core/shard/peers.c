@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
+#include "core/base/repeat.h"
 #include "core/shard/host__.h"
 #include "core/shard/quota.h"
 
@@ -233,10 +234,11 @@ static void receive(struct host *self, uint16_t from, const void *data, size_t s
     memcpy(&header, data, sizeof(header));
     if (header.magic != PEER_MAGIC || header.version < PEER_VERSION_MIN || header.version > PEER_VERSION) {
         /* Damage on the way looks the same, so nothing but a beat changes what is known of the peer. */
-        LOG_WARN("shard",
-                 "node %u sent a message of the peer protocol's version %u, this node speaks %u to %u; if it goes on, "
-                 "upgrade the older one, a release at a time",
-                 from, header.version, PEER_VERSION_MIN, PEER_VERSION);
+        LOG_WARN_ONCE(
+            "shard",
+            "node %u sent a message of the peer protocol's version %u, this node speaks %u to %u; if it goes on, "
+            "upgrade the older one, a release at a time",
+            from, header.version, PEER_VERSION_MIN, PEER_VERSION);
         if (direct)
             damaged(self, from);
         return;
@@ -271,7 +273,7 @@ static void receive(struct host *self, uint16_t from, const void *data, size_t s
     else if (header.kind == PEER_MAP_CHANGE)
         host_map_change(self, (const char *)bytes, size);
     else
-        LOG_WARN("shard", "node %u sent a message of an unknown kind %u", from, header.kind);
+        LOG_WARN_ONCE("shard", "node %u sent a message of an unknown kind %u", from, header.kind);
 }
 
 void host_peer_message(struct host *self, uint16_t from, const void *data, size_t size)

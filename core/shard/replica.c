@@ -143,7 +143,11 @@ static void answer_pending(struct replica *self, const struct entry *entry, stru
     struct host__pending *who = pending_slot(self, entry->index);
     if (who->type != 0) {
         struct host__pending copy = *who;
+        struct survey_counters *counters = &self->host->counters;
         who->type = 0;
+        if (self->paxos.role == PAXOS_LEADER)
+            latency_add(self->memory_only ? &counters->volatile_commits : &counters->persistent_commits,
+                        host__turn(self->host) - copy.proposed_ns);
         /* Another leader's value may have taken the place of ours: then ours is not this one. */
         if (self->paxos.role == PAXOS_LEADER && patch__applied(self, &copy, outcome))
             return;
@@ -326,6 +330,7 @@ static uint32_t carry_out(struct replica *self, const struct paxos_effects *effe
         effect_rewrite(self, effect);
         break;
     case PAXOS_EFFECT_PERSIST_PROMISE:
+        self->host->counters.elections += paxos_ballot_node(effect->ballot) == self->host->options.pairs.node;
         persist_promise(self, effect->ballot, effect->sequence);
         break;
     case PAXOS_EFFECT_SEND:
@@ -335,12 +340,14 @@ static uint32_t carry_out(struct replica *self, const struct paxos_effects *effe
         break;
     case PAXOS_EFFECT_LEADING:
         self->leading = true;
+        survey__leader(self, self->host->options.pairs.node);
         lateness__leads(self);
         clock__leads(self);
         quota__leads(self);
         self->host->env.role(self->host->env.arg, self->group, self->epoch, true);
         break;
     case PAXOS_EFFECT_FOLLOWING:
+        survey__leader(self, effect->node);
         effect_following(self);
         break;
     case PAXOS_EFFECT_MEMBERS:
@@ -389,8 +396,11 @@ void replica__step(struct replica *self, struct paxos_event *event, struct entry
         return;
     }
     /* The clients are noted before the effects run: with one replica in memory an entry is stable at once. */
-    for (uint32_t i = 0; who != NULL && i < event->proposal_count; i++)
-        *pending_slot(self, first + i) = who[i];
+    for (uint32_t i = 0; who != NULL && i < event->proposal_count; i++) {
+        struct host__pending *pending = pending_slot(self, first + i);
+        *pending = who[i];
+        pending->proposed_ns = event->now_ns;
+    }
     /* Effects may be long-lived while callbacks never step the group again: replies and feeds only queue. */
     for (uint32_t i = 0; i < host->effects.count;)
         i += carry_out(self, &host->effects, i, entries);
@@ -598,6 +608,14 @@ void replica__persisted(struct replica *self, uint64_t ticket)
         struct paxos_event event = {.type = PAXOS_EVENT_PERSISTED, .sequence = sequence};
         replica__step(self, &event, NULL, NULL);
     }
+}
+
+/* In an idle group nothing turns a precandidate whose leader is back into a follower. */
+bool replica__follows(const struct replica *self, uint64_t now)
+{
+    const struct paxos *paxos = &self->paxos;
+    return paxos->role <= PAXOS_PRECANDIDATE &&
+           pairs_alive(&self->host->pairs, paxos->leader, paxos->leader_incarnation, now);
 }
 
 uint64_t replica__closed_time(struct replica *self)

@@ -357,5 +357,7 @@ void wal_figures(const struct wal *self, struct wal_figures *out)
         .bytes_payload = atomic_load(&self->bytes_payload),
         .batches = atomic_load(&self->batches),
         .records = atomic_load(&self->records),
+        .syncs = latency_copy(&self->syncs),
+        .sync_began_ns = atomic_load(&self->sync_began_ns),
     };
 }

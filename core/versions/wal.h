@@ -16,6 +16,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "core/base/latency.h"
 #include "core/versions/entry.h"
 
 enum wal_record_type {
@@ -152,6 +153,8 @@ bool wal_wants_flush(const struct wal *self);
 /* Bytes written to the device and payload bytes among them, since open; batches. For metrics. */
 struct wal_figures {
     uint64_t bytes_written, bytes_payload, batches, records;
+    struct latency syncs;   /* writes of batches; empty without a thread */
+    uint64_t sync_began_ns; /* monotonic, of the write that is under way; 0: none is */
 };
 void wal_figures(const struct wal *self, struct wal_figures *out);
 

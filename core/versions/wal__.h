@@ -102,6 +102,8 @@ struct wal {
     atomic_bool full;  /* no segment could be made for want of room */
     atomic_bool holds; /* a whole batch in `buffer` waits for room */
     atomic_uint_fast64_t bytes_written, bytes_payload, batches, records;
+    atomic_uint_fast64_t sync_began_ns;
+    struct latency syncs;
 
     /* The persist thread's. */
     pthread_t persist_thread;

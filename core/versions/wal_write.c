@@ -5,6 +5,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "core/base/clock.h"
 #include "core/base/log.h"
 #include "core/base/panic.h"
 #include "core/base/thread.h"
@@ -15,6 +16,19 @@
 #define PAUSED_SLICES     2u
 
 struct wal__submission wal__stop, wal__nudge;
+
+/* The simulator runs the log without a thread, and must not read a clock. */
+static enum sluice_status write_timed(struct wal *self, const struct wal__segment *segment, const void *data,
+                                      uint32_t size)
+{
+    const uint64_t began_ns = self->thread ? clock_monotonic_ns() : 0;
+    atomic_store_explicit(&self->sync_began_ns, began_ns, memory_order_relaxed);
+    enum sluice_status status = self->device.write(self->device.context, segment->number, segment->end, data, size);
+    atomic_store_explicit(&self->sync_began_ns, 0, memory_order_relaxed);
+    if (self->thread)
+        latency_add(&self->syncs, clock_monotonic_ns() - began_ns);
+    return status;
+}
 
 static bool failed(struct wal *self)
 {
@@ -67,7 +81,7 @@ static enum sluice_status note_next(struct wal *self, uint64_t number)
     if (status == SLUICE_OK)
         status = wal_batch_end(&block, &header);
     if (status == SLUICE_OK)
-        status = self->device.write(self->device.context, segment->number, segment->end, block.data, WAL_BLOCK_BYTES);
+        status = write_timed(self, segment, block.data, WAL_BLOCK_BYTES);
     wal_buffer_free(&block);
     if (status != SLUICE_OK)
         return status == SLUICE_STORAGE_FULL ? SLUICE_IO : status;
@@ -148,8 +162,7 @@ static enum sluice_status write_out(struct wal *self, const struct wal__gathered
     };
     status = wal_batch_end(&self->buffer, &header);
     if (status == SLUICE_OK)
-        status =
-            self->device.write(self->device.context, segment->number, segment->end, self->buffer.data, (uint32_t)size);
+        status = write_timed(self, segment, self->buffer.data, (uint32_t)size);
     if (status != SLUICE_OK)
         return status;
     self->sequence++;

@@ -75,7 +75,7 @@ def test_examples_run(page, tmp_path):
     assert output.count(f"== {page}:") == len(examples), output[-3000:]
 
 
-def test_the_monitoring_page_lists_exactly_the_metrics(tmp_path):
+def test_the_monitoring_page_lists_exactly_the_gateway_metrics(tmp_path):
     script = f"""sluice lambda put {BUILD.resolve()}/lambdas/hello.so
                  until curl -fsS http://127.0.0.1:8080/metrics >metrics && grep -q sluice_lambda_runs metrics; do
                      sleep 0.1

@@ -1,12 +1,9 @@
 """A cluster whose nodes serve metrics, and a reader of Prometheus's text format."""
 
 import re
-import sys
 
-from harness import ROOT, Http
-
-sys.path.append(str(ROOT / "tests/cluster/recovery"))
-from accidents import Site  # noqa: E402
+from accidents import Site
+from harness import Http
 
 SAMPLE = re.compile(r"(\w+)(?:\{(.*)\})? (\S+)")
 LABEL = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')

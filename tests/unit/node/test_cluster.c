@@ -12,6 +12,7 @@
 #include "api/sluice.h"
 #include "core/base/clock.h"
 #include "core/base/log.h"
+#include "core/node/metrics.h"
 #include "core/node/node.h"
 #include "protocol/map.h"
 
@@ -228,4 +229,20 @@ Test(cluster, a_node_of_another_cluster_is_kept_out, .init = open_bed, .fini = c
     cr_assert_not(node_ready(nodes[3]), "alone it has no quorum");
     free(peers);
     sluice_close(client);
+}
+
+/* For the thread sanitizer: another thread reads the metrics while the reactor and the persist thread update them. */
+Test(cluster, metrics_are_read_while_the_node_runs, .init = open_bed, .fini = close_bed)
+{
+    start(1, 1, "metrics");
+    uint64_t end = clock_monotonic_ns() + PATIENCE_NS;
+    for (bool synced = false; !synced; usleep(1000)) {
+        struct bytes page = {0};
+        cr_assert_lt(clock_monotonic_ns(), end, "no write to the WAL was counted");
+        cr_assert_eq(node_metrics_write(nodes[1], &page), SLUICE_OK);
+        cr_assert_eq(bytes_append(&page, "", 1), SLUICE_OK);
+        const char *count = strstr((const char *)page.data, "sluiced_fsync_seconds_count{node=\"1\"} ");
+        synced = count != NULL && strtoul(strchr(count, ' '), NULL, 10) > 0;
+        bytes_free(&page);
+    }
 }
