@@ -59,7 +59,7 @@ static void pump(struct sim_feed *feed);
 /* Which keys' events are handled. */
 static bool handled_key(const char *key, size_t size)
 {
-    return sim_key_number(key, size) < 2;
+    return sim_key_number(key, size) < RUN_HANDLED_KEYS;
 }
 
 static const struct pattern *pattern(void *arg, size_t number)
@@ -121,7 +121,7 @@ static struct run_feed feed_of(const struct sim_feed *feed, uint64_t settled)
 {
     return (struct run_feed){.name = NAME,
                              .shard = feed->group,
-                             .id = 1000 + 2 * feed->group,
+                             .id = sim_run_feed(feed->group),
                              .generation = feed->fence,
                              .settled = settled};
 }
@@ -541,5 +541,7 @@ bool sim_check_lambdas(bool complete)
     bool all = true;
     for (uint32_t group = 1; sim.lambdas && group <= sim.group_count; group++)
         all = check_group(group, complete) && all;
+    if (sim.lambdas && complete)
+        sim_check_causes();
     return (!sim.lambdas || sim_check_runs(complete)) && all;
 }

@@ -5,8 +5,9 @@
 #include "protocol/run.h"
 #include "tests/sim/sim.h"
 
-#define RUN_EFFECTS_MAX 3u
-#define RUN_COUNTER_KEY "outcount"
+#define RUN_EFFECTS_MAX  3u
+#define RUN_HANDLED_KEYS 2u /* the first ones */
+#define RUN_COUNTER_KEY  "outcount"
 
 struct sim_effect {
     char key[16], value[96];
@@ -38,6 +39,11 @@ static inline bool sim_runs_batches(void)
     return sim.seed / 2 % 4 == 2 && !sim.disorder;
 }
 
+static inline uint64_t sim_run_feed(uint32_t group)
+{
+    return 1000 + 2 * group;
+}
+
 /* The key to which every run of the group's events writes once. */
 size_t sim_run_output(uint32_t group, char out[16]);
 /* Draws the keys, the values and the number of the effects. */
@@ -51,5 +57,7 @@ void sim_run_history(const char *key, size_t size, versions_visit visit, void *a
 /* Each event shows the effects of one run only, each at most once; with `complete`, all of them. False: some are still
  * to come. */
 bool sim_check_runs(bool complete);
+/* causes.c */
+void sim_check_causes(void);
 
 #endif
