@@ -7,8 +7,6 @@
 #include "cli/http.h"
 #include "core/base/clock.h"
 
-enum { OPTION_VERSION = 0x100 };
-
 struct cause {
     struct cli_common common;
     const char *key;
@@ -22,7 +20,7 @@ static error_t parse_cause(int key, char *arg, struct argp_state *state)
     case ARGP_KEY_INIT:
         state->child_inputs[0] = &self->common;
         return 0;
-    case OPTION_VERSION:
+    case 'v':
         self->version = cli_number(state, "--version", arg, 1, INT64_MAX);
         return 0;
     case ARGP_KEY_ARG:
@@ -129,7 +127,7 @@ static int fetch_step(const struct cli_common *common, const char *key, uint64_t
 int cli_cause(int argc, char **argv)
 {
     static const struct argp_option options[] = {
-        {"version", OPTION_VERSION, "N", 0, "start at this version (default: the latest)", 0},
+        {"version", 'v', "N", 0, "Start at this version (default: the latest)", 0},
         {0},
     };
     static const struct argp argp = {

@@ -1,6 +1,5 @@
 """A lambda that writes down its event and what it read, and the comparison of that with GET /v1/cause."""
 
-import json
 import urllib.parse
 
 from harness import Cluster

@@ -4,7 +4,7 @@ import json
 
 import pytest
 from cause_kit import WITNESS, cause, check, versions, wait_version, witness
-from delivery_kit import Feeder, kill_leader, pool, wait_idle, wait_status
+from delivery_kit import Feeder, kill_leader, pool, wait_status
 from harness import Cluster
 from lambda_kit import PATIENCE_S, sluice
 from reads_kit import act, fresh_name, put, result, upload
@@ -126,21 +126,20 @@ def test_a_replay_names_the_parked_event(cluster):
     assert found["replayed"] and told["saw"] == {f"{name}/in/1": 1}
 
 
-def test_a_batch_names_its_last_event(cluster):
-    """With the order "latest", the newest events of a queue may have been skipped."""
+def test_a_batch_names_the_last_event_that_it_handled(cluster):
+    """A backlog of superseded events, longer than the lambda's queue, follows the events of the first batch."""
     name, client = fresh_name(), cluster.http()
     pool(cluster, f"{name}/in")
-    for number in range(40):
-        put(client, f"{name}/in/{number}", b"x")
-    for _ in range(300):
-        put(client, f"{name}/in/busy", b"x")
-    witness(cluster, name, f"{name}/in/", [f"{name}/out/", f"{name}/also/"], f"{name}/in/", order="latest", batch=64, **{"from": str(T0)})
-    wait_idle(cluster, name, 340)
-    with Feeder(cluster, [f"{name}/in/{key}" for key in "abbbcbbb"], 0):
-        wait_version(cluster, f"{name}/out/b", 5)
-    checked = [check(client, key, version, name, f"{name}/in/") for key, version in versions(client, f"{name}/also/")]
+    for key in "abcdef":
+        put(client, f"{name}/in/{key}", b"x")
+    for group in [*range(5), *range(5)]:
+        call(cluster, "POST", "/v1/batch", {"operations": [{"op": "put", "key": f"{name}/in/{group}-{number}", "data": ""} for number in range(1000)]})
+    witness(cluster, name, f"{name}/in/", [f"{name}/out/", f"{name}/also/"], f"{name}/in/f", order="latest", batch=256, **{"from": str(T0)})
+    wait_version(cluster, f"{name}/also/4-999")
+    checked = [check(client, key, version, name, f"{name}/in/f") for key, version in versions(client, f"{name}/also/")]
     assert any(told["events"] > 1 for _, told in checked)
     assert all(found.get("batch", False) == (told["events"] > 1) for found, told in checked)
+    call(cluster, "DELETE", f"/v1/lambdas/{name}")
 
 
 def test_timers_windows_and_fan_in(cluster):

@@ -1,4 +1,4 @@
-"""Causes after retention, a restart, a restore and an upgrade."""
+"""Causes after retention, a restart, a restore and an upgrade, and during an outage."""
 
 import signal
 
@@ -70,3 +70,23 @@ def test_writes_of_the_released_version_are_explained_after_the_upgrade(released
         assert (found["lambda"], found["event"]["key"], found["origin"], found["hops"]) == ("relay", "in/1", None, None)
         assert found["cut"] == {"kind": "event", "at_ns": found["event"]["time_ns"], "also": [], "more": False}
         assert cause(client, "in/1")["written_by"] == "client"
+
+
+def test_a_pool_that_is_down_makes_the_cut_incomplete_and_fails_only_its_own_events():
+    with Cluster() as cluster:
+        client = cluster.http()
+        pool(cluster, "single", replicas=1)
+        witness(cluster, "first", "single/in", ["mid/"], "none/")
+        witness(cluster, "second", "mid/", ["out/"], "none/", cut="origin")
+        put(client, "single/in", b"x")
+        wait_version(cluster, "out/in")
+        node = cluster.nodes[cluster.leader_of("single/in")]
+        node.kill()
+        answers = []
+        cluster.wait_for(lambda: answers.append(client.call("GET", "/v1/cause/out/in", Sluice_Timeout="1s")) or
+                         answers[-1].json["cut"]["also"], PATIENCE_S, "the other pools are not read")
+        found = answers[-1].json
+        assert ([each["key"] for each in found["cut"]["also"]], found["cut"]["more"]) == (["mid/in"], True) and "in time" in found["reason"]
+        assert client.call("GET", "/v1/cause/mid/in", Sluice_Timeout="1s").status in (503, 504)
+        node.start()
+        check(client, "mid/in", 1, "first", "none/")
