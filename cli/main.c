@@ -4,6 +4,7 @@
 #include "cli/bench/command.h"
 #include "cli/cause.h"
 #include "cli/copy/command.h"
+#include "cli/doctor/command.h"
 #include "cli/http.h"
 #include "cli/quota.h"
 #include "cli/removal.h"
@@ -44,6 +45,7 @@ static const struct cli_command commands[] = {
     {"graph", "manage pipelines of lambdas", cli_graph},
     {"token", "manage tokens, and tickets for browsers", cli_token},
     {"cluster", "show and change nodes, shards and leaders", cli_cluster},
+    {"doctor", "check this host and the cluster, and say what to do", cli_doctor},
     {"bench", "measure the rate and latency of a running cluster", cli_bench},
     {"version", "print this program's version", version},
     {0},

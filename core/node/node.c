@@ -13,6 +13,7 @@
 #include "core/base/address.h"
 #include "core/base/arena.h"
 #include "core/node/node__.h"
+#include "core/node/preflight.h"
 #include "core/versions/space.h"
 #include "protocol/generation.h"
 
@@ -87,19 +88,7 @@ static enum sluice_status copy_options(struct node *self, const struct node_opti
         status = copy_list(given.peers, given.peer_count, &self->options.peers);
     if (status == SLUICE_OK)
         status = copy_list(given.join, given.join_count, &self->options.join);
-    if (self->options.free_percent_min == 0)
-        self->options.free_percent_min = 5;
-    if (self->options.segment_bytes == 0)
-        self->options.segment_bytes = 64u << 20;
-    if (self->options.cache_bytes == 0)
-        self->options.cache_bytes = 256u << 20;
-    if (self->options.peer_timeout_max_ms == 0)
-        self->options.peer_timeout_max_ms = 3000;
-    if (self->options.volatile_bytes == 0)
-        self->options.volatile_bytes = 1u << 30;
-    long processors = sysconf(_SC_NPROCESSORS_ONLN);
-    if (self->options.catch_up_rate == 0)
-        self->options.catch_up_rate = (uint64_t)(processors > 0 ? processors : 1) * (8u << 20);
+    preflight_fill_defaults(&self->options);
     return status;
 }
 

@@ -72,6 +72,8 @@ void fabric_destroy(struct fabric *self);
  * "tcp:HOST:0" picks a port. */
 enum sluice_status fabric_listen(struct fabric *self, const char *address, char *error,
                                  size_t error_size) SLUICE_MUST_CHECK;
+/* Could this fabric use a verbs address? It needs an RDMA device and enough locked memory. Opens nothing. */
+enum sluice_status fabric_check_verbs(const struct fabric *self, char *error, size_t error_size) SLUICE_MUST_CHECK;
 /* The address listened on, with the port that was picked; borrowed; NULL beyond the last. */
 const char *fabric_listen_address(const struct fabric *self, unsigned index);
 /* Starts to connect; LINK_UP or LINK_DOWN follows from fabric_poll. `context` becomes the link's. INVALID: no address.

@@ -152,13 +152,16 @@ static bool find_device(char *error, size_t error_size)
     return found;
 }
 
+enum sluice_status fabric_check_verbs(const struct fabric *self, char *error, size_t error_size)
+{
+    return find_device(error, error_size) ? check_memory(self, error, error_size) : SLUICE_IO;
+}
+
 enum sluice_status verbs__open(struct fabric *self, char *error, size_t error_size)
 {
     if (self->verbs)
         return SLUICE_OK;
-    if (!find_device(error, error_size))
-        return SLUICE_IO;
-    enum sluice_status status = check_memory(self, error, error_size);
+    enum sluice_status status = fabric_check_verbs(self, error, error_size);
     if (status != SLUICE_OK)
         return status;
     struct verbs *verbs = calloc(1, sizeof(*verbs));

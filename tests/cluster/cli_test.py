@@ -133,7 +133,7 @@ def check(result, code, out=None, err=None):
     return result
 
 
-COMMANDS = [["put"], ["get"], ["rm"], ["ls"], ["history"], ["watch"], ["snapshot"], ["cluster"], ["up"], ["bench"], *[["cluster", name] for name in ("add", "remove", "replace", "transfer")],
+COMMANDS = [["put"], ["get"], ["rm"], ["ls"], ["history"], ["watch"], ["snapshot"], ["cluster"], ["up"], ["bench"], ["doctor"], *[["cluster", name] for name in ("add", "remove", "replace", "transfer")],
             *[["pool", name] for name in ("ls", "get", "put", "rm")], *[["lambda", name] for name in ("ls", "get", "put", "rm", "enable", "disable", "log", "parked", "replay", "skip")]]
 
 

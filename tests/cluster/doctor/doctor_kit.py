@@ -1,0 +1,74 @@
+"""Runs `sluice doctor`, and checks what holds for every report."""
+
+import json
+import os
+import re
+import subprocess
+
+from harness import BUILD, Cluster
+
+WAIT_S = 40
+
+
+def environment(**variables):
+    return {**{name: value for name, value in os.environ.items() if not name.startswith("SLUICE_")}, **variables}
+
+
+class Report:
+    def __init__(self, *arguments, before=(), **variables):
+        """`before` is a command that runs the doctor, such as prlimit."""
+        done = subprocess.run([*map(str, before), BUILD / "sluice", "doctor", "--json", *map(str, arguments)], capture_output=True, timeout=60,
+                              check=False, env=environment(**variables))
+        self.code, self.findings = done.returncode, [json.loads(line) for line in done.stdout.splitlines()]
+        assert self.findings, done.stderr
+        for finding in self.findings:
+            assert (finding["status"] == "ok") == ("action" not in finding), finding
+        if "--strict" not in arguments:
+            assert (self.code != 0) == any(finding["status"] == "failure" for finding in self.findings), self
+
+    def __repr__(self):
+        return "\n".join([f"exit status {self.code}", *map(str, self.findings)])
+
+    def says(self, check, status, words=""):
+        """The finding of a check that has this status, and these words in its message or action."""
+        return next((each for each in self.findings
+                     if (each["check"], each["status"]) == (check, status) and words in f"{each['message']} {each.get('action')}"), None)
+
+    def problems(self):
+        return {each["check"] for each in self.findings if each["status"] != "ok"}
+
+
+def host(*arguments, **more):
+    return Report("--only", "host", *arguments, **more)
+
+
+def url_of(cluster):
+    return f"http://127.0.0.1:{cluster.http_port}"
+
+
+def until(cluster, condition, *arguments, **variables):
+    """The first report on the cluster that satisfies the condition."""
+    reports = []
+
+    def satisfied():
+        reports.append(Report("--only", "cluster", "--url", url_of(cluster), *arguments, **variables))
+        return condition(reports[-1])
+
+    try:
+        Cluster.wait_for(satisfied, WAIT_S, "the doctor does not report it")
+    except AssertionError as error:
+        raise AssertionError(f"{error}:\n{reports[-1:]}") from error
+    return reports[-1]
+
+
+def healthy(cluster, **variables):
+    return until(cluster, lambda report: not report.problems(), **variables)
+
+
+def follow(finding, start, **variables):
+    """Pastes the command of an action that begins with `start` into a shell, and returns its output."""
+    command = next(each for each in re.findall("`([^`]+)`", finding["action"]) if each.startswith(start))
+    done = subprocess.run(command, shell=True, capture_output=True, text=True, timeout=60, check=False,
+                          env=environment(PATH=f"{BUILD}:{os.environ['PATH']}", **variables))
+    assert done.returncode == 0, f"{command}: {done.stderr}"
+    return done.stdout
