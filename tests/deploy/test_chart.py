@@ -4,6 +4,7 @@ import json
 import os
 
 import pytest
+import yaml
 from harness import BUILD, Cluster, Http, Process, free_ports
 from testbed.chart import CHART, manifests, template
 from testbed.system import require, run, wait_for
@@ -57,6 +58,46 @@ def test_the_log_format_reaches_every_node_and_gateway(default):
     objects = manifests("--set", "logFormat=json,compute.gpu.firstId=32,compute.gpu.replicas=1,compute.gpu.labels.gpu=a")
     assert [variables(each)["SLUICE_LOG_FORMAT"] for each in objects if each["kind"] == "StatefulSet"] == ["json", "json"]
     assert "--log-format=json" in container(workload(objects, "Deployment"))["args"]
+
+
+def test_the_monitors_reach_every_node_and_gateway(default):
+    assert not any(each["apiVersion"].startswith("monitoring.") for each in default)
+    scraper = [{"namespaceSelector": {"matchLabels": {"name": "monitoring"}}}]
+    objects = manifests("--set", "monitoring.serviceMonitor.enabled=true,monitoring.prometheusRule.enabled=true,monitoring.labels.release=stack,"
+                        "compute.gpu.firstId=32,compute.gpu.replicas=1,compute.gpu.labels.gpu=a,fullnameOverride=herd,"
+                        "gateway.tls.secretName=cert,monitoring.serviceMonitor.tlsConfig.serverName=herd.example",
+                        "--set-json", 'networkPolicy.gatewayFrom=[{"podSelector": {}}]', "--set-json", f"networkPolicy.scraperFrom={json.dumps(scraper)}")
+
+    def selected(selector, labels):
+        return selector.get("matchLabels", selector).items() <= labels.items() and \
+            all(labels.get(each["key"]) in each["values"] for each in selector.get("matchExpressions", []))
+
+    def of_kind(*kinds):
+        return [each for each in objects if each["kind"] in kinds]
+
+    for owner in of_kind("StatefulSet", "Deployment"):
+        pod = owner["spec"]["template"]["metadata"]["labels"]
+        (service,) = (each for each in of_kind("Service") if selected(each["spec"]["selector"], pod))
+        (monitor,) = (each for each in of_kind("ServiceMonitor") if selected(each["spec"]["selector"], service["metadata"]["labels"]))
+        (policy,) = (each for each in of_kind("NetworkPolicy") if selected(each["spec"]["podSelector"], pod))
+        (endpoint,) = monitor["spec"]["endpoints"]
+        (port,) = (each["targetPort"] for each in service["spec"]["ports"] if each["name"] == endpoint["port"])
+        assert port in {each["name"] for each in container(owner)["ports"]} and monitor["metadata"]["labels"]["release"] == "stack"
+        assert any({"port": port} in rule["ports"] and rule.get("from", scraper) == scraper for rule in policy["spec"]["ingress"])
+        assert "sluice" in endpoint["relabelings"][0]["replacement"]
+        if owner["kind"] == "StatefulSet":
+            assert service["spec"]["publishNotReadyAddresses"] and "authorization" not in endpoint
+        else:
+            secret, credentials = workload(objects, "Secret"), endpoint["authorization"]["credentials"]
+            assert credentials["name"] == secret["metadata"]["name"] and secret["stringData"][credentials["key"]] in secret["stringData"]["tokens.json"]
+            assert (endpoint["scheme"], endpoint["tlsConfig"]) == ("https", {"serverName": "herd.example"})
+    rules = yaml.safe_load((CHART.parents[1] / "monitoring/alerts.yml").read_text())
+    assert workload(objects, "PrometheusRule")["spec"] == rules, "copy deploy/monitoring/alerts.yml to the chart's files/"
+
+
+@pytest.mark.parametrize(("value", "missing"), [('gateway.tls.secretName="cert"', "tlsConfig"), ('networkPolicy.gatewayFrom=[{"podSelector": {}}]', "scraperFrom")])
+def test_a_monitor_that_could_not_scrape_is_refused(value, missing):
+    assert missing in template("--set", "monitoring.serviceMonitor.enabled=true", "--set-json", value, check=False).stderr
 
 
 def test_rdma_reaches_every_node_and_gateway(default):

@@ -157,3 +157,22 @@ networkPolicy:
   enabled: true
   # Who may reach the gateways; empty: everybody. NetworkPolicyPeers, as Kubernetes writes them.
   gatewayFrom: []
+  # Who may scrape the gateways as well, in the same form. The ServiceMonitors need it if gatewayFrom is not empty.
+  scraperFrom: []
+
+# Objects for the Prometheus Operator, whose custom resource definitions must be installed.
+monitoring:
+  # Labels by which your Prometheus selects them, such as {release: kube-prometheus-stack}.
+  labels: {}
+  # Scrapes every node and gateway, ready or not. With gateway.tokens.existingSecret, that Secret needs the key
+  # metrics-token: a token that its tokens.json lists with the role "metrics".
+  serviceMonitor:
+    enabled: false
+    interval: 15s
+    # Required with gateway.tls: {serverName: sluice.example, ca: {secret: {name: sluice-tls, key: ca.crt}}}.
+    tlsConfig: {}
+    # Applied to all targets: [{targetLabel: cluster, replacement: barn}].
+    relabelings: []
+  # The alert rules. They cover every Sluice cluster that the Prometheus scrapes, so enable them in one release only.
+  prometheusRule:
+    enabled: false

@@ -82,7 +82,7 @@ def test_it_tells_a_missing_token_from_a_wrong_or_a_weak_one(tmp_path):
                                                        (404, b"", "not a Sluice gateway"), (502, b"Bad Gateway", "a proxy")])
 def test_it_recognizes_another_server(status, body, words):
     class Other(http.server.BaseHTTPRequestHandler):
-        def do_GET(self):  # noqa: N802
+        def do_GET(self):
             self.send_response(status)
             self.end_headers()
             self.wfile.write(body)

@@ -224,3 +224,8 @@ resources:
 {{- end }}
 {{- end }}
 {{- end }}
+
+{{/* Nonempty if the chart has ServiceMonitors. An upgrade with --reuse-values may have no monitoring section. */}}
+{{- define "sluice.scraped" -}}
+{{- if dig "serviceMonitor" "enabled" false (.Values.monitoring | default dict) }}yes{{ end }}
+{{- end }}

@@ -19,6 +19,11 @@ spec:
     - name: fabric
       port: {{ .Values.core.ports.fabric }}
       targetPort: fabric
+    {{- if include "sluice.scraped" . }}
+    - name: health
+      port: {{ .Values.core.ports.health }}
+      targetPort: health
+    {{- end }}
 {{- end }}
 {{- range $name, $group := .Values.compute }}
 {{- range $id := untilStep (int .firstId) (int (add .firstId .replicas)) 1 }}

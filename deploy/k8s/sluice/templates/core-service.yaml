@@ -16,3 +16,8 @@ spec:
     - name: fabric
       port: {{ .Values.core.ports.fabric }}
       targetPort: fabric
+    {{- if include "sluice.scraped" . }}
+    - name: health
+      port: {{ .Values.core.ports.health }}
+      targetPort: health
+    {{- end }}

@@ -82,4 +82,12 @@ spec:
       from:
         {{- toYaml . | nindent 8 }}
       {{- end }}
+    {{- if and .Values.networkPolicy.gatewayFrom .Values.networkPolicy.scraperFrom }}
+    - ports:
+        - port: http
+      from:
+        {{- toYaml .Values.networkPolicy.scraperFrom | nindent 8 }}
+    {{- else if and .Values.networkPolicy.gatewayFrom (include "sluice.scraped" .) }}
+    {{- fail "networkPolicy.gatewayFrom restricts who reaches the gateways, so name Prometheus in networkPolicy.scraperFrom" }}
+    {{- end }}
 {{- end }}

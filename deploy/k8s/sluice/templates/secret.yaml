@@ -15,7 +15,7 @@ metadata:
 type: Opaque
 stringData:
   admin-token: {{ $admin | quote }}
-  {{- if .Values.gateway.tokens.metrics }}
+  {{- if or .Values.gateway.tokens.metrics (include "sluice.scraped" .) }}
   {{- $tokens = append $tokens (dict "token" $metrics "role" "metrics" "subject" "metrics") }}
   metrics-token: {{ $metrics | quote }}
   {{- end }}
