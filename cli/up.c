@@ -1,6 +1,7 @@
 /* up: a store on this machine. */
 #include <pthread.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "cli/http.h"
@@ -30,8 +31,8 @@ bool up_ready(const struct up *self)
 void up_greet(const struct up *self)
 {
     static const char default_http[] = "127.0.0.1:8080";
-    printf("  HTTP     %s\n  gRPC     %s\n  data     %s\n\nTry, in another terminal:\n", self->common.url, self->grpc,
-           self->data);
+    printf("  HTTP     %s\n  gRPC     %s\n  console  %s/\n  data     %s\n\nTry, in another terminal:\n",
+           self->common.url, self->grpc, self->common.url, self->data);
     if (strcmp(self->http, default_http) != 0 || uses_tls(self))
         printf("  export SLUICE_URL=%s\n", self->common.url);
     printf("  echo hello | %s put greetings/first --content-type text/plain\n"
@@ -54,6 +55,19 @@ static void block_signals(void)
     signal(SIGPIPE, SIG_IGN);
 }
 
+/* A node that cannot listen might fail only after the others are ready, and would then be restarted for ever. */
+static bool can_serve_health(const struct up *self)
+{
+    bool good = true;
+    for (unsigned id = 1; good && self->nodes > 1 && self->node.options.health_address != NULL && id <= self->nodes;
+         id++) {
+        char *address = up_health_address(self, id);
+        good = up_can_listen(self, "--health", address);
+        free(address);
+    }
+    return good;
+}
+
 int cli_up(int argc, char **argv)
 {
     static struct up self;
@@ -71,6 +85,8 @@ int cli_up(int argc, char **argv)
         code = up_layout_open(&self);
     if (code == CLI_OK && !up_options_fit_nodes(&self))
         code = CLI_USAGE;
+    if (code == CLI_OK && !can_serve_health(&self))
+        code = CLI_ERROR;
     if (code == CLI_OK)
         code = self.nodes == 1 ? up_single(&self) : up_cluster(&self);
     up_layout_close(&self);

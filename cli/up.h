@@ -44,6 +44,8 @@ struct up {
 bool up_read_options(struct up *self, int argc, char **argv);
 /* Complains if an option that describes one node is given for several. */
 bool up_options_fit_nodes(const struct up *self);
+/* The --health address of node 1 … nodes of several: the given port, then the next ones. Free it. */
+char *up_health_address(const struct up *self, unsigned node);
 bool up_is_given(const struct up_given *given, const char *name);
 
 /* --- up_layout.c: DATA/up.ini says what was made there; node N lives in DATA/nodeN ---------------------------------

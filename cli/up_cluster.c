@@ -62,6 +62,8 @@ static void add_given(struct process *self, const struct up_given *given)
 {
     for (size_t i = 0; i < given->count; i++) {
         char name[OPTION_NAME_BYTES];
+        if (given->items[i].row->per_node)
+            continue;
         snprintf(name, sizeof(name), "--%s", given->items[i].row->name);
         add_option(self, name, given->items[i].text);
     }
@@ -247,6 +249,11 @@ static void prepare_node(const struct up *up, struct process *process, unsigned 
         up_address(up, other, address);
         snprintf(peer, sizeof(peer), "%u=%s", other, address);
         add_option(process, "--peer", peer);
+    }
+    if (up->node.options.health_address != NULL) {
+        char *health = up_health_address(up, id);
+        add_option(process, "--health", health);
+        free(health);
     }
     add_given(process, &up->node_given);
     free(data);

@@ -18,8 +18,8 @@ static const char doc[] =
     "Runs a store on this machine until interrupted: one node and the gateway in this process, or several node "
     "processes with --nodes. It takes every option of sluiced and sluice-gateway.\v"
     "These defaults differ from theirs: --allow-inprocess and --allow-compiler are on, --lambda-caps allows the most, "
-    "--drain-timeout is 5s, and the cluster's name is random. Options that describe one node, such as --id, --join "
-    "and --health, cannot be used with several.\n\n"
+    "--drain-timeout is 5s, and the cluster's name is random. Options that describe one node, such as --id and "
+    "--join, cannot be used with several.\n\n"
     "Start it again with the same --data to keep your objects.\n"
     "Examples:\n"
     "  sluice up\n"
@@ -51,6 +51,8 @@ static const struct option_row own_table[] = {
      .help = "gRPC address of the gateway (default: 127.0.0.1:8081)"},
     {.name = "listen", .kind = OPTION_TEXT, .argument = "ADDR",
      .help = "With tcp:, shm: or verbs:, another address for the node; otherwise the same as --http"},
+    {.name = "health", .kind = OPTION_TEXT, .argument = "HOST:PORT",
+     .help = "Serve the node's /healthz, /readyz and /metrics at this address; further nodes take the next ports"},
     {.name = "fabric", .kind = OPTION_CUSTOM, .argument = "shm|tcp", .parse = parse_fabric,
      .help = "Transport between the processes: shared memory (default) or TCP on loopback"},
     {.name = "restart-after", .kind = OPTION_NUMBER, .argument = "SECONDS", MEMBER(restart_after_s),
@@ -186,18 +188,63 @@ bool up_read_options(struct up *self, int argc, char **argv)
     return false;
 }
 
+/* The port of HOST:PORT; 0 if the text has another form. */
+static unsigned port_of(const char *address)
+{
+    const char *colon = strrchr(address, ':');
+    if (colon == NULL || colon == address || colon[1 + strspn(colon + 1, "0123456789")] != '\0')
+        return 0;
+    unsigned long port = strtoul(colon + 1, NULL, 10);
+    return port <= UINT16_MAX ? (unsigned)port : 0;
+}
+
+char *up_health_address(const struct up *self, unsigned node)
+{
+    const char *first = self->node.options.health_address;
+    char *address = NULL;
+    if (asprintf(&address, "%.*s:%u", (int)(strrchr(first, ':') - first), first, port_of(first) + node - 1) < 0)
+        cli_must(NULL);
+    return address;
+}
+
+static bool health_fits_nodes(const struct up *self)
+{
+    const char *address = self->node.options.health_address;
+    if (address == NULL || self->nodes <= 1)
+        return true;
+    unsigned first = port_of(address), last = first + self->nodes - 1;
+    if (first == 0 || last > UINT16_MAX) {
+        cli_complain(
+            &self->common,
+            "--health: %u nodes take consecutive ports, so expected HOST:PORT with a port from 1 to %u; got %s",
+            self->nodes, UINT16_MAX + 1 - self->nodes, address);
+        return false;
+    }
+    const char *const others[][2] = {{"--http", self->http}, {"--grpc", self->grpc}};
+    for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++) {
+        unsigned port = port_of(others[i][1]);
+        if (port >= first && port <= last) {
+            cli_complain(&self->common,
+                         "--health: %u nodes take the ports %u to %u, but %s uses %u; choose another port", self->nodes,
+                         first, last, others[i][0], port);
+            return false;
+        }
+    }
+    return true;
+}
+
 bool up_options_fit_nodes(const struct up *self)
 {
     for (size_t i = 0; self->nodes > 1 && i < self->node_given.count; i++) {
         const struct option_row *row = self->node_given.items[i].row;
-        if (row->per_node) {
+        if (row->per_node && strcmp(row->name, "health") != 0) {
             cli_complain(&self->common,
                          "--%s describes one node, but this store has %u; start each node with sluiced instead",
                          row->name, self->nodes);
             return false;
         }
     }
-    return true;
+    return health_fits_nodes(self);
 }
 
 bool up_is_given(const struct up_given *given, const char *name)

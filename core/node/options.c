@@ -150,7 +150,7 @@ const struct option_row node_option_table[] = {
      .high = UINT8_MAX,
      .help = "ToS byte of RDMA links for lossless RoCE: 4 times the DSCP, plus the ECN bits (default: the device's)"},
     {.name = "health", .kind = OPTION_TEXT, .argument = "HOST:PORT", MEMBER(options.health_address), .per_node = true,
-     .help = "Serve /healthz and /readyz at this address"},
+     .help = "Serve /healthz, /readyz and /metrics at this address"},
     {.name = "peer-timeout-ms", .kind = OPTION_NUMBER, .argument = "N", MEMBER(options.peer_timeout_ms), .low = 60,
      .high = 60000,
      .help = "Wait at least this long for a silent leader before an election (default: 60)"},

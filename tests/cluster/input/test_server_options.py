@@ -1,14 +1,16 @@
 """sluiced, sluice-gateway and `sluice up` take the same options, from the command line and from files."""
 
 import contextlib
+import json
 import os
 import pathlib
 import re
+import socket
 import subprocess
 import urllib.request
 
 import pytest
-from harness import BUILD, Cluster, free_ports
+from harness import BUILD, Cluster, free_ports, reserve_ports
 
 NODE, GATEWAY, UP = ("sluiced",), ("sluice-gateway",), ("sluice", "up")
 BUILT_IN = {"help", "usage", "version", "config", "check-config"}
@@ -69,7 +71,10 @@ def test_a_switch_takes_a_value_or_none_in_every_program(spelling):
 
 
 @pytest.mark.parametrize(("arguments", "message"), [
-    (["--nodes", "3", "--health", "127.0.0.1:1"], "--health describes one node, but this store has 3"),
+    (["--nodes", "3", "--id", "2"], "--id describes one node, but this store has 3"),
+    *[(["--nodes", "3", "--health", address], f"HOST:PORT with a port from 1 to 65533; got {address}")
+      for address in ("127.0.0.1:65534", "127.0.0.1:0", "127.0.0.1:70x", "127.0.0.1:", ":7080", "7080")],
+    (["--nodes", "3", "--health", "127.0.0.1:8998", "--grpc", "127.0.0.1:9000"], "ports 8998 to 9000, but --grpc uses 9000"),
     (["--cache-bytes", "1X"], "--cache-bytes: a size such as"),
     (["--insecure", "maybe"], "--insecure: yes or no was expected"),
     (["--tls-cert", "chain.pem"], "belong together"),
@@ -80,8 +85,8 @@ def test_up_refuses_bad_options_before_it_starts(arguments, message):
 
 
 @contextlib.contextmanager
-def up(directory, *arguments):
-    http, grpc = (f"127.0.0.1:{port}" for port in free_ports(2))
+def up(directory, *arguments, host="127.0.0.1"):
+    http, grpc = (f"{host}:{port}" for port in free_ports(2))
     log = directory / "up.log"
     with log.open("w") as output:
         process = subprocess.Popen([BUILD / "sluice", "up", "--listen", http, "--grpc", grpc, *arguments], cwd=directory,
@@ -112,3 +117,37 @@ def test_up_applies_node_and_gateway_options(nodes, tmp_path):
         children = re.findall(r"node\d +pid (\d+)", greeting)
         assert len(children) == (nodes if nodes > 1 else 0)
         assert all(b"--segment-bytes\x002M" in pathlib.Path(f"/proc/{pid}/cmdline").read_bytes() for pid in children)
+
+
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_up_prints_the_console_address_and_gives_each_node_a_health_port(nodes, tmp_path):
+    first = reserve_ports()[0]
+    with up(tmp_path, "--nodes", str(nodes), "--health", f"127.0.0.1:{first}") as (url, greeting):
+        assert f"\n  HTTP     {url}\n" in greeting and f"\n  console  {url}/\n" in greeting
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+        def node_at(port):
+            with contextlib.suppress(OSError), opener.open(f"http://127.0.0.1:{port}/metrics", timeout=30) as response:
+                return re.findall(r'^sluiced_ready\{node="(\d+)"', response.read().decode(), re.M)
+            return []
+
+        Cluster.wait_for(lambda: all(node_at(first + i) == [str(i + 1)] for i in range(nodes)), 30, "node N serves the Nth port")
+
+
+def test_the_console_address_of_a_wildcard_is_loopback(tmp_path):
+    (tmp_path / "tokens.json").write_text(json.dumps({"tokens": [{"token": os.urandom(16).hex(), "role": "admin"}]}))
+    with up(tmp_path, "--tokens", "tokens.json", "--insecure", host="0.0.0.0") as (url, greeting):
+        assert f"\n  console  http://127.0.0.1:{url.rpartition(':')[2]}/\n" in greeting
+
+
+def test_up_starts_nothing_if_the_last_health_port_is_taken(tmp_path):
+    http, grpc, first, _, last = (f"127.0.0.1:{port}" for port in reserve_ports()[:5])
+    with socket.create_server(("127.0.0.1", int(last.partition(":")[2]))):
+        done = run(UP, "--data", str(tmp_path), "--nodes", "3", "--http", http, "--grpc", grpc, "--health", first)
+    assert done.returncode == 1 and f"{last} cannot be listened on" in done.stderr and "--health" in done.stderr
+    assert not list(tmp_path.glob("*.log"))
+
+
+def test_the_help_of_health_names_the_metrics():
+    for command in NODE, UP:
+        assert "/metrics" in re.search(r"--health=(.*?)\n +-", run(command, "--help").stdout, re.S)[1]
