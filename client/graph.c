@@ -115,6 +115,9 @@ static json_t *flows_json(const struct gather *gather, const struct graph *graph
             json_pack("{s:s, s:s, s:I, s:I, s:I, s:n}", "from", from, "to", to, "count",
                       (json_int_t)graph_time_count(&total), "p50_ns", (json_int_t)graph_time_percentile(&total, 50),
                       "p99_ns", (json_int_t)graph_time_percentile(&total, 99), "lag_ns");
+        json_t *histogram = graph_time_json(&total);
+        json_object_set(flow, "buckets", json_object_get(histogram, "buckets"));
+        json_decref(histogram);
         size_t k;
         const json_t *reader;
         json_array_foreach((json_t *)(uintptr_t)stages, k, reader)

@@ -152,6 +152,7 @@ def test_each_edge_has_its_own_rate_and_latency_and_the_lag_of_who_reads_at_its_
         cluster.wait_for(lambda: flows()["from1", "slow"]["lag_ns"] > 5e8, LOOP_S, "the reader is slow, and its edge does not say so")
         seen = flows()
         assert 0 < seen["from1", "slow"]["p50_ns"] <= seen["from1", "slow"]["p99_ns"] < 1e10 and seen["from2", "seen"]["lag_ns"] is None, seen
+        assert [sum(each["buckets"]) for each in seen.values()] == [8, 1, 1] and all(each["buckets"][-1] for each in seen.values()), seen
         text = run(cluster, "graph", "show", "line")
         assert re.search(r"^EDGE +OBJECTS/S +P50 +P99 +LAG$", text, re.M) and re.search(r"^from1 -> slow +0\.0 +[\d.]+ [mu]?s +[\d.]+ [mu]?s +[\d.]+ m?s$", text, re.M), text
         assert re.search(r"^from2 -> seen .* -$", text, re.M), text

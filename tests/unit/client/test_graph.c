@@ -258,8 +258,10 @@ Test(graph, an_edge_has_what_the_stage_at_its_beginning_counts_and_the_lag_of_wh
     cr_assert_eq(got.status, SLUICE_OK, "%s", got.detail);
     cr_assert_not_null(
         strstr(got.json, "\"flows\":["
-                         "{\"from\":\"a\",\"to\":\"b\",\"count\":3,\"p50_ns\":125000,\"p99_ns\":198500,\"lag_ns\":500},"
-                         "{\"from\":\"b\",\"to\":\"end\",\"count\":0,\"p50_ns\":0,\"p99_ns\":0,\"lag_ns\":null}]"),
+                         "{\"from\":\"a\",\"to\":\"b\",\"count\":3,\"p50_ns\":125000,\"p99_ns\":198500,\"lag_ns\":500,"
+                         "\"buckets\":[1,2]},"
+                         "{\"from\":\"b\",\"to\":\"end\",\"count\":0,\"p50_ns\":0,\"p99_ns\":0,\"lag_ns\":null,"
+                         "\"buckets\":[]}]"),
         "%s", got.json);
     bed_close(&bed);
     got_free(&got);
