@@ -186,6 +186,7 @@ $(out)/lambdas/%.o: CXXFLAGS += -fPIC -fvisibility=hidden -fno-gnu-unique
 $(modules):
 	$(call say,LAMBDA,$@)$(if $(filter %.cc.o,$^),$(CXX),$(CC)) $(mode) $(LDFLAGS) -shared -o $@ $^ -Wl,--as-needed $(LDLIBS)
 
+include gateway/console/embed.mk
 include packaging/install.mk
 
 # --- Targets -----------------------------------------------------------------------------------------------------

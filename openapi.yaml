@@ -2061,6 +2061,35 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "414": {$ref: "#/components/responses/TargetTooLong"}
 
+  /:
+    get:
+      tags: [operation]
+      operationId: getConsole
+      summary: Returns the page of the web console.
+      security: []
+      responses:
+        "200": {description: The page., content: {text/html: {schema: {type: string}}}}
+        "304": {description: If-None-Match names this page.}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+
+  /console/{file}:
+    get:
+      tags: [operation]
+      operationId: getConsoleFile
+      summary: Returns a script, style sheet or image of the web console. Their names can change in any release.
+      security: []
+      parameters:
+        - {name: file, in: path, required: true, schema: {type: string, minLength: 1, maxLength: 1024}, example: app.js}
+      responses:
+        "200": {description: The file., content: {"*/*": {schema: {description: The file's bytes.}}}}
+        "304": {description: If-None-Match names this file.}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+
 components:
   securitySchemes:
     bearer: {type: http, scheme: bearer}

@@ -308,6 +308,8 @@ bool control__upload_data(struct request *request, const char *data, size_t size
 void control__upload(struct request *request);
 void status__run_metrics(struct request *request);
 void status__openapi(struct request *request);
+void console__page(struct request *request);
+void console__file(struct request *request);
 
 extern const char openapi__text[];
 extern const size_t openapi__size;

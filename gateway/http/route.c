@@ -27,6 +27,8 @@ static const struct endpoint special[] = {
     {.name = "uploadLambda", .body = BODY_LAMBDA, .check = control__check_upload, .run = control__upload},
     {.name = "getMetrics", .run = status__run_metrics},
     {.name = "getInterface", .run = status__openapi},
+    {.name = "getConsole", .run = console__page},
+    {.name = "getConsoleFile", .run = console__file},
 };
 
 static struct route routes[OPERATIONS_MAX];

@@ -264,6 +264,10 @@ const struct operation operation_table[] = {
      .role = AUTH_METRICS, .scope = SCOPE_ANYWHERE, .run = status__metrics},
     {"getInterface", "GET", "/openapi.yaml", NULL,
      .scope = SCOPE_PUBLIC},
+    {"getConsole", "GET", "/", NULL,
+     .scope = SCOPE_PUBLIC},
+    {"getConsoleFile", "GET", "/console/{file}", NULL,
+     .scope = SCOPE_PUBLIC, .parameters = TAKES({PATH("file", KEY)})},
 };
 /* clang-format on */
 

@@ -43,7 +43,7 @@ def resolve(node):
 def operation_of(method, path):
     best = None
     for template, item in DOCUMENT["paths"].items():
-        pattern = re.sub(r"\{key\}|\{prefix\}", ".+", re.sub(r"\{name\}|\{id\}", "[^/]+", template))
+        pattern = re.sub(r"\{key\}|\{prefix\}|\{file\}", ".+", re.sub(r"\{name\}|\{id\}", "[^/]+", template))
         if method.lower() in item and re.fullmatch(pattern, path) and (best is None or len(template) > len(best[0])):
             best = (template, item[method.lower()])
     return best
@@ -640,6 +640,11 @@ def service(port):
         call(port, "GET", path + "?x=1", 400)
         if path == "/openapi.yaml" and body != (ROOT / "openapi.yaml").read_bytes():
             problems.append("the gateway serves another openapi.yaml than the tree holds")
+    for path in ("/", "/console/base/api.js"):
+        _, headers, _ = call(port, "GET", path, 200)
+        call(port, "GET", path, 304, None, ("If-None-Match: " + headers["etag"],))
+        call(port, "GET", path + "?x=1", 400)
+    call(port, "GET", "/console/embed.mk", 404)
 
 
 def tokens(port, open_port):
@@ -665,7 +670,7 @@ def tokens(port, open_port):
 def refusals(port, foreign):
     """Every operation without a token, with a foreign origin, and with a token that may not."""
     for template, item in DOCUMENT["paths"].items():
-        path = template.replace("{key}", "farm/cow").replace("{prefix}", "fast").replace("{name}", "hello").replace("{id}", "2")
+        path = template.replace("{key}", "farm/cow").replace("{prefix}", "fast").replace("{name}", "hello").replace("{id}", "2").replace("{file}", "app.js")
         path += "?prefix=farm/" if template == "/v1/watch" else ""
         for method, operation in item.items():
             if method not in ("get", "head", "put", "patch", "delete", "post"):

@@ -9,6 +9,7 @@ BY_OPERATION = {
     "watch": {"prefix": f"{KEY}/"},
     "putPool": {"policy": {"kind": "volatile", "shards": 1}},
     "uploadLambda": {"name": "sample", "file": b"\x00"},
+    "getConsoleFile": {"file": "app.js"},
     "addNode": {"id": 1},
     "expireToken": {"id": "0" * 20},
     "revokeToken": {"id": "0" * 20},

@@ -224,7 +224,7 @@ Test(http_input, wrong_methods_are_told_which_there_are)
 Test(http_input, paths_where_nothing_is)
 {
     const char *const bad[] = {
-        "/",          "/v1",        "/v1/",           "/v2/objects/k",      "/v1/objectsx",
+        "/console",   "/v1",        "/v1/",           "/v2/objects/k",      "/v1/objectsx",
         "/v1/watch/", "/v1/holdsx", "/v1/graphs/a/b", "/v1/lambdas/a/undo", "/v1/lambdas/a/b/log",
         "/HEALTHZ",   "/healthz/"};
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++)

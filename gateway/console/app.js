@@ -1,0 +1,52 @@
+// The frame around the pages: navigation, the store's health, and signing in.
+import { session } from './base/api.js';
+import { h, render } from './base/dom.js';
+import { href, route } from './base/route.js';
+import { askForToken } from './base/sign_in.js';
+import { health } from './cluster/health.js';
+import * as cluster from './cluster/page.js';
+import * as objects from './objects/page.js';
+import * as pipelines from './pipelines/page.js';
+
+const PAGES = { objects: ['Objects', objects], pipelines: ['Pipelines', pipelines], cluster: ['Cluster', cluster] };
+const main = document.querySelector('main');
+let mounted = null;
+
+function drawFrame() {
+  const { tone, label, headline } = health.summary();
+  render(document.querySelector('#top'),
+    h('button.skip', { onclick: () => main.focus() }, 'Skip to content'),
+    h('a.brand', { href: href('objects'), 'aria-label': 'Sluice' }, h('img', { src: 'console/icon.svg', alt: '' }), h('span', {}, 'Sluice')),
+    h('nav', { 'aria-label': 'Pages' }, Object.entries(PAGES).map(([name, [title]]) =>
+      h('a', { href: href(name), 'aria-current': name === mounted?.name && 'page' }, title))),
+    h('a#health.badge', { class: tone, href: href('cluster') }, label),
+    session.token && h('button.quiet', { onclick: signOut }, 'Sign out'));
+  render(document.querySelector('#banner'), headline && (mounted?.name !== 'cluster' || !session.online) &&
+    h('p', {}, headline, ' ', session.online && h('a', { href: href('cluster') }, 'See the cluster')));
+}
+
+function show() {
+  const name = Object.hasOwn(PAGES, route.page) ? route.page : 'objects';
+  if (mounted?.name === name) return;
+  mounted?.life.abort();
+  mounted = { name, life: new AbortController() };
+  const root = document.createElement('div');
+  root.id = name;
+  main.replaceChildren(root);
+  document.title = `${PAGES[name][0]} · Sluice`;
+  PAGES[name][1].mount(root, mounted.life.signal);
+  drawFrame();
+}
+
+// Reloading drops everything that was read with the token.
+function signOut() {
+  session.setToken(null);
+  location.reload();
+}
+
+session.addEventListener('unauthenticated', askForToken);
+session.addEventListener('change', drawFrame);
+health.addEventListener('change', drawFrame);
+route.addEventListener('change', show);
+health.start();
+show();

@@ -1,0 +1,63 @@
+// The tiles: pinned keys and the first keys of the folder, all at the same cut.
+import { h } from '../base/dom.js';
+import { duration } from '../base/format.js';
+import { iconButton, keyName, toast } from '../base/parts.js';
+import { route } from '../base/route.js';
+import { positionOf } from '../time/axis.js';
+import { timeOf } from '../time/time.js';
+import { preview } from './preview.js';
+import { PINS_MAX, pins, toKey } from './view.js';
+
+const curves = new WeakMap(); // samples -> {span, path, height}
+
+export function pinButton(key) {
+  const pinned = pins().includes(key);
+  const toggle = () => {
+    if (!pinned && pins().length === PINS_MAX) toast(`You can pin ${PINS_MAX} keys. Unpin one first.`, 'bad');
+    else route.replace({ pin: pinned ? pins().filter((each) => each !== key) : [...pins(), key] });
+  };
+  return iconButton('pin', 'Keep on the board in every folder', toggle, { class: 'quiet pin', 'aria-pressed': String(pinned) });
+}
+
+// A value holds until the next version, so the curve has steps. It ends at a version that is no number.
+function curveOf(samples, span) {
+  const name = `${span.from} ${span.to}`;
+  if (curves.get(samples)?.span !== name) {
+    const values = samples.map(({ numbers }) => numbers?.get(''));
+    const known = values.filter((value) => value !== undefined);
+    const [low, high] = [Math.min(...known), Math.max(...known)];
+    const height = (value) => (high > low ? 38 - 36 * (value - low) / (high - low) : 20);
+    const path = samples.map(({ time }, index) => {
+      const x = (200 * Math.min(Math.max(positionOf(span, time), 0), 1)).toFixed(2);
+      const before = values[index - 1] === undefined ? '' : `H${x}`;
+      return values[index] === undefined ? before : `${before || `M${x} `}${before && 'V'}${height(values[index]).toFixed(2)}`;
+    }).join('') + (values.at(-1) === undefined ? '' : 'H200');
+    curves.set(samples, { span: name, path: known.length > 1 ? path : null });
+  }
+  return curves.get(samples).path;
+}
+
+function sparkline(lane, span, at) {
+  const path = lane && span && curveOf(lane.samples, span);
+  if (!path) return null;
+  const x = 200 * Math.min(Math.max(positionOf(span, at), 0), 1);
+  return h('svg.spark', { viewBox: '0 0 200 40', preserveAspectRatio: 'none', 'aria-hidden': 'true' },
+    h('path', { d: path }), h('rect', { x, y: -2, width: 202 - x, height: 44 }), h('path.cursor', { d: `M${x} 0v40` }));
+}
+
+function tile({ key, version, value, absent }, index, { cut, view }, timeline) {
+  const lane = timeline.lanes.find((each) => each.key === key);
+  const age = version && cut.at - timeOf(version, cut.clock);
+  const when = age === 0n ? 'at this instant' : age < 0n ? 'written for this run' : `${duration(age ?? 0)} ${view.at === null ? 'ago' : 'earlier'}`;
+  return h('article.tile', { key, class: `hue${index % 6}`, 'data-key': key, 'data-version': version?.version, 'aria-current': key === view.key && 'true' },
+    h('header', {}, h('a', { href: toKey(key), title: key }, keyName((key.startsWith(view.prefix) && key.slice(view.prefix.length)) || key)), pinButton(key)),
+    h('div.content', {}, value ? preview(value, true) : h('p.absent', {}, absent), value?.kind === 'number' && sparkline(lane, timeline.span, cut.at)),
+    h('footer', {}, version && [h('span', {}, `v${version.version}`), h('span', {}, when)]));
+}
+
+export function board(frame, timeline) {
+  if (frame.tiles.length === 0) return null;
+  return h('section#board', { 'aria-label': 'Board' },
+    h('div.tiles', {}, frame.tiles.map((each, index) => tile(each, index, frame, timeline))),
+    frame.moreKeys && h('p.note', {}, `The board shows the first ${frame.tiles.length} keys. Open a folder, search, or pin keys to see others.`));
+}

@@ -1,0 +1,71 @@
+// The list of keys and folders beside the board.
+import { h } from '../base/dom.js';
+import { count, plural, size } from '../base/format.js';
+import { icon, keyName, note, problem } from '../base/parts.js';
+import { route } from '../base/route.js';
+import { openUpload } from './changes.js';
+import { toFolder, toKey } from './view.js';
+
+function trail(prefix) {
+  const segments = prefix.match(/[^/]*\/|[^/]+/g) ?? [];
+  return h('nav.trail', { 'aria-label': 'Folders' }, h('a', { href: toFolder(null) }, 'All keys'),
+    segments.map((segment, index) => h('a', { href: toFolder(segments.slice(0, index + 1).join('')) }, keyName(segment.replace(/\/$/, '')))));
+}
+
+function moveFocus(event) {
+  const links = [...event.currentTarget.querySelectorAll('a')];
+  const index = links.indexOf(document.activeElement);
+  const target = { ArrowDown: index + 1, ArrowUp: index - 1, Home: 0, End: links.length - 1 }[event.key];
+  if (links[target] === undefined) return;
+  event.preventDefault();
+  links[target].focus();
+}
+
+// The list is one stop for the Tab key, and the arrow keys move within it.
+function entryList({ entries, view }) {
+  const stop = entries.find(({ name }) => name === view.key) ?? entries[0];
+  return h('ul#entries', { onkeydown: moveFocus }, entries.map((entry) => {
+    const { name, version } = entry;
+    return h('li', { key: name }, h('a', {
+      href: version ? toKey(name) : toFolder(name), title: name, 'aria-current': name === view.key && 'true', tabindex: entry === stop ? 0 : -1,
+    }, icon(version ? 'file' : 'folder'), keyName(name.slice(view.prefix.length) || name), version && h('small', {}, `v${version.version} · ${size(version.size)}`)));
+  }));
+}
+
+function onSubmit(change) {
+  return (event) => {
+    event.preventDefault();
+    change(event.target.elements[0].value.trim());
+  };
+}
+
+function forbidden() {
+  const open = (text) => { location.hash = toFolder(text.replace(/^\//, '').replace(/\/?$/, '/')); };
+  return h('form#prefix', { onsubmit: onSubmit(open) }, note('Your token may not list these keys. Enter a prefix that it may read.'),
+    h('div.row', {}, h('input', { 'aria-label': 'Prefix', placeholder: 'farm/', required: true }), h('button', {}, 'Open')));
+}
+
+function contents(frame) {
+  const { entries, view, error, hasNext } = frame;
+  if (error) return error.status === 403 ? forbidden() : problem(error);
+  const nothing = view.q ? 'No key matches.' : view.at === null ? 'No keys here.' : 'No keys here at this time.';
+  return [
+    entries.length > 0 ? entryList(frame) : note(nothing),
+    (hasNext || view.after || view.q) && h('footer', {},
+      h('span.muted', {}, plural(entries.length, view.q ? 'result' : 'item')),
+      view.after && h('a.button', { href: route.with({ after: null }) }, 'First'),
+      hasNext && entries.length > 0 && h('a.button', { href: route.with({ after: entries.at(-1).name }) }, 'Next')),
+  ];
+}
+
+// `searched` counts the keys that a running search has read.
+export function browser(view, frame, searched) {
+  const find = (text) => route.go({ q: text, after: null });
+  return h('aside#browser', { 'aria-label': 'Keys' },
+    trail(view.prefix),
+    h('form.row', { role: 'search', onsubmit: onSubmit(find) },
+      h('input#search', { type: 'search', 'aria-label': 'Search keys', placeholder: 'Search keys', value: view.q ?? '', oninput: (event) => event.target.value === '' && find('') }),
+      h('button', { type: 'button', onclick: () => openUpload(view.prefix) }, 'Upload')),
+    searched > 0 && note(`Searching… ${count(searched)} keys so far`),
+    frame && contents(frame));
+}

@@ -1,0 +1,65 @@
+// Decides from its bytes how a value is shown. Many clients put without a content type, so that counts for little.
+
+const NUMBER = /^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i;
+const FIELDS_MAX = 64;
+const SIGNATURES = [
+  [/^\x89PNG\r\n/, 'image/png'], [/^\xff\xd8\xff/, 'image/jpeg'], [/^GIF8[79]a/, 'image/gif'], [/^RIFF.{4}WEBP/s, 'image/webp'],
+  [/^BM.{4}\0\0\0\0/s, 'image/bmp'], [/^.{4}ftypavi[fs]/s, 'image/avif'], [/^P[56]\s+(#|\d+\s+\d+\s+\d+\s)/, 'netpbm'],
+];
+
+const latin1 = (bytes) => String.fromCharCode(...bytes);
+
+// The media type of a raster image, 'netpbm', or null.
+export function imageType(bytes) {
+  const head = latin1(bytes.subarray(0, 64));
+  return SIGNATURES.find(([pattern]) => pattern.test(head))?.[1] ?? null;
+}
+
+// A binary PGM or PPM file as ImageData, or null if it is malformed.
+export function decodeNetpbm(bytes) {
+  const header = /^P([56])(?:\s|#[^\n]*\n)+(\d+)(?:\s|#[^\n]*\n)+(\d+)(?:\s|#[^\n]*\n)+(\d+)\s/.exec(latin1(bytes.subarray(0, 1024)));
+  if (header === null) return null;
+  const [kind, width, height, top] = header.slice(1).map(Number);
+  const channels = kind === 6 ? 3 : 1;
+  const wide = top > 255;
+  const data = bytes.subarray(header[0].length);
+  if (width * height * top === 0 || top > 65535 || data.length < width * height * channels * (wide ? 2 : 1)) return null;
+  const pixels = new Uint8ClampedArray(width * height * 4).fill(255);
+  for (let pixel = 0; pixel < width * height; pixel++) {
+    for (let channel = 0; channel < 3; channel++) {
+      const index = pixel * channels + channel % channels;
+      pixels[pixel * 4 + channel] = (wide ? data[2 * index] * 256 + data[2 * index + 1] : data[index]) * 255 / top;
+    }
+  }
+  return new ImageData(pixels, width, height);
+}
+
+// {kind: 'number' | 'json' | 'text', text} or {kind: 'binary'}. If `whole` is false, `bytes` are only the beginning.
+export function decodeText(bytes, whole) {
+  let text;
+  try {
+    text = new TextDecoder('utf-8', { fatal: true }).decode(bytes, { stream: !whole });
+  } catch {
+    return { kind: 'binary' };
+  }
+  if (/[\0-\x08\x0e-\x1a\x1c-\x1f]/.test(text)) return { kind: 'binary' };
+  if (!whole) return { kind: 'text', text };
+  if (text.length < 100 && NUMBER.test(text.trim()) && Number.isFinite(Number(text))) return { kind: 'number', text };
+  try {
+    return /^\s*[[{]/.test(text) ? { kind: 'json', text, json: JSON.parse(text) } : { kind: 'text', text };
+  } catch {
+    return { kind: 'text', text };
+  }
+}
+
+// What can be plotted of a decoded value: a map from '' for a plain number, or from a path such as 'collar.battery'.
+export function numbersOf(value) {
+  const found = new Map();
+  const visit = (node, path) => {
+    if (typeof node === 'number' && Number.isFinite(node)) found.set(path.join('.'), node);
+    if (node === null || typeof node !== 'object' || path.length > 4) return;
+    for (const name of Object.keys(node)) if (found.size < FIELDS_MAX) visit(node[name], [...path, name]);
+  };
+  visit(value.kind === 'number' ? Number(value.text) : value.json, []);
+  return found;
+}

@@ -1,0 +1,70 @@
+// The selected key: its value at the cut, its versions, and what changed.
+import { h } from '../base/dom.js';
+import { count, size, visible } from '../base/format.js';
+import { act, badge, card, facts, icon, keyName, note, table } from '../base/parts.js';
+import { route } from '../base/route.js';
+import { formatClock, formatDay, formatTime, timeOf } from '../time/time.js';
+import { pinButton } from './board.js';
+import { causeCard } from './cause.js';
+import { confirmDelete, download, openUpload } from './changes.js';
+import { preview } from './preview.js';
+import { toKey, toTime } from './view.js';
+
+function numberForm(id, label, placeholder, value, change) {
+  const onsubmit = (event) => {
+    event.preventDefault();
+    change(event.target.elements[0].valueAsNumber || null);
+  };
+  return h('form', { onsubmit }, h('label.inline', {}, label, h(`input#${id}`, { type: 'number', min: 1, placeholder, value: String(value ?? '') })));
+}
+
+function valueCard({ key, version, value, absent }, live) {
+  const tools = [
+    version && h('button', { onclick: () => act(() => download(version)) }, 'Download'),
+    h('button', { onclick: () => openUpload(key) }, 'New version'),
+    version && live && h('button', { onclick: () => confirmDelete(version) }, 'Delete'),
+    pinButton(key),
+    h('a.button.square.quiet', { href: toKey(null), title: 'Close', 'aria-label': 'Close' }, icon('close')),
+  ];
+  if (!version) return card('value', keyName(key), tools, h('p.absent', {}, absent));
+  return card('value', keyName(key), tools, preview(value, false), facts([
+    ['Version', [count(version.version), version.late && [' ', badge('warn', 'late')]]],
+    ['Committed', formatTime(timeOf(version, 'platform'), 6)],
+    ['Event time', version.object_time_ns !== version.time_ns && formatTime(timeOf(version, 'object'), 6)],
+    ['Size', [size(version.size), value.image && `, ${value.image.naturalWidth} × ${value.image.naturalHeight}`]],
+    ['Type', visible([version.content_type, version.content_encoding].filter(Boolean).join(', '))],
+    ['Labels', version.labels && Object.entries(version.labels).map(([name, text]) => badge('plain', `${name}=${visible(text)}`))],
+    ['Trace', version.traceparent?.split('-')[1]],
+  ]));
+}
+
+function versionsCard({ versions, version }, { at, clock }) {
+  const rows = versions.map((each) => {
+    const time = timeOf(each, clock);
+    return {
+      key: each.version, current: each.version === version?.version,
+      cells: [
+        h('a', { href: toTime(time > 0n ? time : 1n), class: time > at && 'later' }, `v${each.version}`),
+        formatDay(time) === formatDay(at) ? formatClock(time) : formatTime(time),
+        each.deleted ? badge('bad', 'deleted') : [each.late && [badge('warn', 'late'), ' '], size(each.size)],
+      ],
+    };
+  });
+  return card('versions', 'Versions', numberForm('goto', 'Go to', 'version', null, (number) => number && route.go({ version: number })),
+    rows.length > 0 ? table(['Version', clock === 'object' ? 'Event time' : 'Committed', '#Size'], rows) : note('This key has no versions.'));
+}
+
+function changesCard({ version, baseNumber, base, difference }, view) {
+  if (!version || (baseNumber === null && version.version === 1)) return null;
+  const missing = baseNumber === null ? 'There is no earlier version by this clock.'
+    : base ? `Version ${count(baseNumber)} is a deletion.` : `Version ${count(baseNumber)} does not exist or is no longer kept.`;
+  return card('changes', 'Changes', numberForm('base', 'Since version', baseNumber, view.base, (number) => route.replace({ base: number })), difference ?? note(missing));
+}
+
+// `history` is the key's plot or film, if it has one.
+export function detail(frame, history) {
+  const { detail: state, view, cut } = frame;
+  return h('div#detail', { 'data-key': state.key, 'data-version': state.version?.version },
+    h('div.column', {}, valueCard(state, view.at === null), history, state.cause && causeCard(state.cause)),
+    h('div.column', {}, versionsCard(state, cut), changesCard(state, view)));
+}

@@ -1,0 +1,110 @@
+// A frame is everything that the Objects page shows at one cut. The page draws a frame only once all of it has arrived,
+// so that no part is ever ahead of another.
+import { get, orError, path } from '../base/api.js';
+import { compareKeys } from '../base/format.js';
+import { compare } from './difference.js';
+import { clusterTime, history, list, lookUp, search } from './reads.js';
+import { displayOf, identityOf } from './values.js';
+
+export const ENTRIES_MAX = 100;
+export const TILES_MAX = 12;
+const OLDER_VERSIONS = 8;
+const NEWER_VERSIONS = 3;
+const PRESENT_MS = 3000;
+
+const causeOf = (key, version, signal) => get(path`v1/cause/${key}`, { version }, signal);
+
+// The keys that the board would have now. They keep their tiles at times when they did not exist, so that tiles stay in place.
+async function presentKeys(view, before, signal) {
+  if (before?.view.scope === view.scope && performance.now() - before.present.read < PRESENT_MS) return before.present;
+  const page = view.q ? {} : await list({ prefix: view.prefix, start_after: view.after, limit: TILES_MAX }, {}, signal).catch(orError);
+  return { keys: page.objects?.map(({ key }) => key) ?? [], more: Boolean(page.cursor), now: BigInt(page.at_ns ?? 0), read: performance.now() };
+}
+
+// What a lambda's run read: the store at one time, and some later versions.
+async function seenBy(view, before, signal) {
+  if (view.seen === null) return null;
+  const name = `${view.seenVersion} ${view.seen}`;
+  if (before?.seen?.name === name) return before.seen;
+  const cause = await causeOf(view.seen, view.seenVersion, signal);
+  const cut = cause.cut ?? cause.presumed_cut;
+  return cut ? { name, cause, at: BigInt(cut.at_ns), more: cut.more, also: new Map(cut.also.map((each) => [each.key, each])) } : null;
+}
+
+// The entries of a listing in key order, as {name, version}; a folder has no version. `also` replaces what it lists.
+function entriesOf(page, view, also, grouped) {
+  const entries = new Map([...page.prefixes.map((name) => [name, null]), ...page.objects.map((each) => [each.key, each])]);
+  const last = page.cursor ? [...entries.keys()].sort(compareKeys).at(-1) : null;
+  for (const [key, version] of also ?? []) {
+    const slash = grouped ? key.indexOf('/', view.prefix.length) : -1;
+    const name = slash < 0 ? key : key.slice(0, slash + 1);
+    const belongs = view.q ? entries.has(name) : compareKeys(name, view.after ?? '') > 0 && (!last || compareKeys(name, last) <= 0);
+    if (!key.startsWith(view.prefix) || !belongs) continue;
+    if (!version.deleted) entries.set(name, slash < 0 ? version : null);
+    else if (slash < 0) entries.delete(name);
+  }
+  return [...entries].sort(([a], [b]) => compareKeys(a, b)).map(([name, version]) => ({ name, version }));
+}
+
+async function detailOf(state, view, cut, before, signal) {
+  const { key, version } = state;
+  const [older, newer] = await Promise.all([
+    history(key, { clock: cut.clock, order: 'desc', limit: OLDER_VERSIONS, to: cut.at }, signal),
+    view.at === null ? [] : history(key, { clock: cut.clock, limit: NEWER_VERSIONS, from: cut.at + 1n }, signal),
+  ]);
+  const versions = [...newer.reverse(), ...older];
+  const detail = { ...state, versions };
+  if (!version) return detail;
+  const index = versions.findIndex((each) => each.version === version.version);
+  const number = view.base ?? (cut.clock === 'object' && index >= 0 ? versions[index + 1]?.version : version.version - 1);
+  detail.version = versions[index] ?? version;
+  detail.name = `${number} ${identityOf(version)}`;
+  if (before?.name === detail.name) return { ...before, versions };
+  const [value, cause, [base]] = await Promise.all([
+    displayOf(version, before?.value, signal),
+    causeOf(key, version.version, signal).catch((error) => (signal.aborted ? Promise.reject(error) : { error })),
+    number > 0 ? history(key, { from: number, to: number }, signal) : [],
+  ]);
+  const baseValue = base && !base.deleted ? await displayOf(base, null, signal) : null;
+  return { ...detail, value, cause, baseNumber: number || null, base, difference: baseValue && compare(baseValue, value) };
+}
+
+// `view` is what the address asks for, and `before` the previous frame or null.
+export async function loadFrame(view, before, progress, signal) {
+  const [seen, present] = await Promise.all([seenBy(view, before, signal), presentKeys(view, before, signal)]);
+  const cut = seen ? { at: seen.at, clock: 'platform' } : { at: view.at, clock: view.clock };
+  const range = { prefix: view.prefix, start_after: view.after };
+  const listing = (view.q
+    ? search({ prefix: view.prefix, after: view.after, text: view.q, limit: ENTRIES_MAX }, cut, progress, signal)
+    : list({ ...range, delimiter: '/', limit: ENTRIES_MAX }, cut, signal)).catch(orError);
+  const page = await listing;
+  // The first read fixes the present. If the token may not list this prefix, a key may still be readable.
+  cut.at ??= page.error ? await clusterTime(view.key ?? view.pins[0] ?? view.prefix, signal).catch((error) => orError(error) && null) : BigInt(page.at_ns);
+  const flat = page.error || page.prefixes.length === 0 ? page : await list({ ...range, limit: TILES_MAX }, cut, signal).catch(orError);
+  const listed = new Map(flat.error ? [] : entriesOf(flat, view, seen?.also, false).map(({ name, version }) => [name, version]));
+  const candidates = [...new Set([...listed.keys(), ...present.keys])].sort(compareKeys);
+  const keys = cut.at === null ? [] : [...new Set([...view.pins, ...candidates.slice(0, TILES_MAX)])].slice(0, TILES_MAX);
+
+  let open = page.closed === false || flat.closed === false;
+  async function stateOf(key) {
+    const known = seen?.also.get(key) ?? listed.get(key);
+    if (known) return known.deleted ? { key, absent: 'Deleted' } : { key, version: known };
+    const found = await lookUp(key, cut, signal);
+    open ||= found.open;
+    return { key, ...found };
+  }
+  // One read for each key: by event time, two could differ.
+  const states = new Map([...new Set([...keys, view.key])].filter((key) => key !== null && cut.at !== null).map((key) => [key, stateOf(key)]));
+  const [detail, ...tiles] = await Promise.all([
+    states.get(view.key)?.then((state) => detailOf(state, view, cut, before?.detail, signal)),
+    ...keys.map(async (key) => {
+      const state = await states.get(key);
+      return { ...state, value: state.version && await displayOf(state.version, before?.tiles.find((tile) => tile.key === key)?.value, signal) };
+    }),
+  ]);
+  return {
+    view, cut, seen, present, detail, tiles, open, error: page.error, hasNext: Boolean(page.cursor),
+    entries: page.error ? [] : entriesOf(page, view, seen?.also, !view.q),
+    moreKeys: Boolean(flat.cursor) || present.more || candidates.some((key) => !keys.includes(key)),
+  };
+}

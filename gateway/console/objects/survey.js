@@ -1,0 +1,103 @@
+// Reads the histories of the keys on the page, for the slider's lanes, the plots and the film.
+import { orError, path, readLines, request } from '../base/api.js';
+import { max, min, timeOf } from '../time/time.js';
+import { decodeText, numbersOf } from './decode.js';
+import { history } from './reads.js';
+
+const EXACT_MAX = 1000; // versions in the visible span; a longer history is sampled
+const SAMPLES = 500n;
+const PLOTTED_BYTES_MAX = 8192;
+const STREAM_BYTES_MAX = 16 * 1024 * 1024;
+const READERS = 2; // a browser has six connections, and frames come first
+
+// Null if the stream is too long, which values that are much larger than the latest one can cause.
+async function stream(key, query, clock, signal) {
+  const response = await request('GET', path`v1/history/${key}`, { query: { ...query, clock }, headers: { Accept: 'application/x-ndjson' }, signal });
+  const samples = [];
+  let bytes = 0;
+  for await (const line of readLines(response)) {
+    if ((bytes += line.length) > STREAM_BYTES_MAX) return null;
+    const { data, ...version } = JSON.parse(line);
+    const numbers = data ? numbersOf(decodeText(Uint8Array.from(atob(data), (each) => each.charCodeAt(0)), true)) : null;
+    samples.push({ version, time: timeOf(version, clock), deleted: version.deleted === true, numbers });
+  }
+  return samples;
+}
+
+async function sample(ends, span, clock, withValues, signal) {
+  const { key, first, last } = ends;
+  const from = max(span.from, timeOf(first, clock));
+  const to = min(span.to, timeOf(last, clock));
+  const values = withValues ? { data: true, truncate: true } : {};
+  const read = (query) => stream(key, { ...query, ...values }, clock, signal);
+  const whole = from === timeOf(first, clock) && to === timeOf(last, clock);
+  const earlier = from > timeOf(first, clock) ? await read({ to: from - 1n, order: 'desc', limit: 1 }) : [];
+  const many = whole && last.version - first.version >= EXACT_MAX;
+  const exact = from > to || many ? [] : await read({ from, to, limit: EXACT_MAX + 1 });
+  const dense = many || exact?.length > EXACT_MAX;
+  const parts = dense ? [await read({ from, to, step: String((to - from) / SAMPLES + 1n) }), await read({ to, order: 'desc', limit: 1 })] : [earlier, exact];
+  if (parts.includes(null)) return sample(ends, span, clock, false, signal);
+  return { dense, samples: parts.flat().filter((each, index, all) => each.version.version !== all[index - 1]?.version.version) };
+}
+
+async function mapLimited(items, action) {
+  const results = [];
+  let next = 0;
+  await Promise.all(Array.from({ length: READERS }, async () => {
+    while (next < items.length) {
+      const index = next++;
+      results[index] = await action(items[index]);
+    }
+  }));
+  return results;
+}
+
+// Sets the timeline's extent and lanes for a frame.
+export async function survey(frame, timeline, signal) {
+  const { clock } = frame.cut;
+  const { prefix } = frame.view;
+  const keys = [...new Set([frame.detail?.key, ...frame.tiles.map(({ key }) => key)].filter(Boolean))];
+  const ends = (await mapLimited(keys, async (key) => {
+    const [[first], [last]] = await Promise.all(['asc', 'desc'].map((order) => history(key, { clock, order, limit: 1 }, signal)));
+    return first && last && { key, first, last };
+  })).filter(Boolean);
+  const versions = [...ends.flatMap(({ first, last }) => [first, last]), ...frame.entries.map(({ version }) => version).filter(Boolean)];
+  const times = versions.map((each) => max(timeOf(each, clock), 1n));
+  // Keys beyond the board may have been written at any time up to now.
+  if (frame.moreKeys && clock === 'platform') times.push(frame.present.now || frame.cut.at);
+  if (timeline.extent !== null) times.push(timeline.extent.from, timeline.extent.to);
+  signal.throwIfAborted();
+  if (timeline.held) return;
+  timeline.extent = times.length > 0 ? { from: min(...times), to: max(...times) } : null;
+
+  const { span } = timeline;
+  const lanes = await mapLimited(ends, async (each) => {
+    const { key, first, last } = each;
+    const covered = `${max(span.from, timeOf(first, clock))} ${min(span.to, timeOf(last, clock))}`;
+    const stamp = `${clock} ${first.time_ns} ${last.time_ns} ${covered}`;
+    const known = timeline.lanes.find((lane) => lane.key === key && lane.stamp === stamp);
+    const withValues = last.size <= PLOTTED_BYTES_MAX && !/^image\//i.test(last.content_type) && !last.content_encoding;
+    const { samples = [], dense = false } = known ?? await sample(each, span, clock, withValues, signal).catch(orError);
+    const hue = Math.max(frame.tiles.findIndex((tile) => tile.key === key), 0) % 6;
+    // A version that arrives out of order changes neither end of a history by event time.
+    return { key, name: key.startsWith(prefix) ? key.slice(prefix.length) || key : key, hue, stamp: frame.open ? null : stamp, samples, dense, last };
+  });
+  signal.throwIfAborted();
+  timeline.lanes = lanes;
+  timeline.changed();
+}
+
+// The time of the version before or after the chosen instant among `keys`, or null.
+export async function neighbor(keys, timeline, direction) {
+  const { clock } = timeline;
+  const at = timeline.at ?? timeline.shown;
+  const read = async (query) => (await Promise.all(keys.map((key) => history(key, { clock, limit: 1, ...query })))).flat().map((each) => timeOf(each, clock));
+  if (direction > 0) {
+    const later = timeline.at === null ? [] : await read({ from: at + 1n });
+    return later.length > 0 ? min(...later) : null;
+  }
+  // The latest change up to now is the one that is shown, so the step goes to the change before it.
+  const current = await read({ to: at, order: 'desc' });
+  const earlier = current.length > 0 && max(...current) > 1n ? await read({ to: max(...current) - 1n, order: 'desc' }) : [];
+  return earlier.length > 0 ? max(...earlier) : null;
+}

@@ -1,0 +1,42 @@
+// Turns counters, which count since the nodes started, into rates and latencies of the last seconds.
+
+export const WINDOW_MS = 10_000;
+const BOUNDS_NS = [1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11].flatMap((decade) => [decade, 2 * decade, 5 * decade]).concat(1e12);
+
+// Interpolates within a bucket of the API's latency histogram. Null if it is empty.
+export function percentile(buckets, share) {
+  let rank = share * buckets.reduce((sum, each) => sum + each, 0);
+  for (const [index, inside] of buckets.entries()) {
+    const low = BOUNDS_NS[index - 1] ?? 0;
+    if (inside > 0 && rank <= inside) return low + ((BOUNDS_NS[index] ?? low) - low) * rank / inside;
+    rank -= inside;
+  }
+  return null;
+}
+
+export class Meter {
+  #series = new Map();
+
+  // Records counters under a name. Returns {seconds, grown} for the window, or null until there are two readings.
+  // A counter that falls means that a node has restarted or left, and the window starts again.
+  read(name, counters, now = performance.now()) {
+    let readings = this.#series.get(name) ?? [];
+    if (readings.at(-1)?.counters.some((value, index) => value > (counters[index] ?? 0))) readings = [];
+    readings = [...readings.filter(({ time }) => now - time <= WINDOW_MS), { time: now, counters }];
+    this.#series.set(name, readings);
+    const [first] = readings;
+    return now > first.time ? { seconds: (now - first.time) / 1000, grown: counters.map((value, index) => value - (first.counters[index] ?? 0)) } : null;
+  }
+
+  // Events per second and the mean duration of a run.
+  lambda({ name, events = 0, runs = 0, run_ns: runNs = 0 }) {
+    const window = this.read(`lambda ${name}`, [events, runs, runNs]);
+    return { rate: window && window.grown[0] / window.seconds, run: window?.grown[1] > 0 ? window.grown[2] / window.grown[1] : null };
+  }
+
+  flow(graph, { from, to, count, buckets = [] }) {
+    const window = this.read(`flow ${graph} ${from} ${to}`, [count, ...buckets]);
+    const recent = window?.grown.slice(1) ?? [];
+    return { rate: window && window.grown[0] / window.seconds, p50: percentile(recent, 0.5), p99: percentile(recent, 0.99) };
+  }
+}

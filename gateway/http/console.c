@@ -1,0 +1,61 @@
+/* Serves the web console's files. They hold no data of the store, so they need no token. */
+#include "gateway/http/console.h"
+
+#include <string.h>
+
+#include "gateway/http/http__.h"
+
+/* Only the gateway's own files can be scripts or styles. Trusted Types without a policy make the browser refuse every
+ * way of turning a string into markup, so stored text stays text even if a script has a mistake. */
+static const char policy[] = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob: data:; "
+                             "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
+                             "require-trusted-types-for 'script'; trusted-types 'none'";
+
+static const char *content_type(const char *name)
+{
+    static const struct {
+        const char *extension, *type;
+    } types[] = {{".html", "text/html; charset=utf-8"},
+                 {".js", "text/javascript; charset=utf-8"},
+                 {".css", "text/css; charset=utf-8"},
+                 {".svg", "image/svg+xml"}};
+    const char *extension = strrchr(name, '.');
+    for (size_t i = 0; extension != NULL && i < sizeof(types) / sizeof(types[0]); i++)
+        if (strcmp(extension, types[i].extension) == 0)
+            return types[i].type;
+    return "text/plain; charset=utf-8";
+}
+
+static void serve(struct request *request, const char *name)
+{
+    const struct console_file *file = console_files;
+    while (file->name != NULL && strcmp(file->name, name) != 0)
+        file++;
+    if (file->name == NULL) {
+        reply__problem(request, SLUICE_NOT_FOUND, "the console has no such file; its page is at /");
+        return;
+    }
+    struct MHD_Response *response =
+        MHD_create_response_from_buffer(file->size, (void *)(uintptr_t)file->data, MHD_RESPMEM_PERSISTENT);
+    if (response != NULL) {
+        reply__header(response, "Content-Type", content_type(name));
+        reply__header(response, "ETag", file->tag);
+        reply__header(response, "Cache-Control", "no-cache");
+        reply__header(response, "Content-Security-Policy", policy);
+        reply__header(response, "X-Content-Type-Options", "nosniff");
+        reply__header(response, "Referrer-Policy", "no-referrer");
+        reply__header(response, "Cross-Origin-Opener-Policy", "same-origin");
+    }
+    const char *cached = request->headers.if_none_match;
+    reply__response(request, cached != NULL && strstr(cached, file->tag) != NULL ? 304 : 200, response);
+}
+
+void console__page(struct request *request)
+{
+    serve(request, "index.html");
+}
+
+void console__file(struct request *request)
+{
+    serve(request, request->key);
+}
