@@ -2642,7 +2642,7 @@ components:
           type: array
           items:
             type: object
-            required: [from, to, count, p50_ns, p99_ns, lag_ns]
+            required: [from, to, count, p50_ns, p99_ns, lag_ns, buckets]
             properties:
               from: {type: string}
               to: {type: string}
@@ -2650,6 +2650,7 @@ components:
               p50_ns: {description: Median time from the source's event until the resulting write was acknowledged., type: integer}
               p99_ns: {description: "99th percentile of the latency.", type: integer}
               lag_ns: {description: "Age of the oldest unfinished event at the target, from any writer; null if the target has no lambda.", type: [integer, "null"]}
+              buckets: {description: "The latency histogram, summed over the nodes that responded, with the buckets of `times`. Trailing zeros are omitted.", type: array, maxItems: 23, items: {type: integer}}
     ParkedCount:
       type: object
       required: [name, events]
