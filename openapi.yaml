@@ -452,6 +452,7 @@ paths:
       parameters:
         - {name: prefix, in: query, description: Only keys that start with these bytes., schema: {type: string, maxLength: 1024}}
         - {name: delimiter, in: query, description: One printable ASCII character. Keys that contain it after the prefix are grouped into `prefixes`., schema: {type: string, minLength: 1, maxLength: 1}, example: /}
+        - {name: start_after, in: query, description: "Only keys and groups that sort after this text, bytewise. A group that contains it is left out, so the last key or group of a page gives the next page. `cursor` takes precedence.", schema: {type: string, maxLength: 1024}}
         - {name: limit, in: query, description: Maximum number of objects and prefixes together., schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
         - $ref: "#/components/parameters/Cursor"
         - $ref: "#/components/parameters/At"

@@ -231,6 +231,10 @@ struct sluice_list {
      * early, even without objects: go on while there is a cursor. */
     const char *label_filter;
     size_t label_filter_size;
+    /* Only keys and groups that sort after this text, bytewise; a group that contains it is left out. UTF-8 of at most
+     * 1,024 bytes. A cursor takes precedence. */
+    const char *start_after;
+    size_t start_after_size;
 };
 void sluice_list(struct sluice_client *client, const struct sluice_list *request, sluice_done done, void *arg);
 

@@ -17,7 +17,8 @@ enum {
     OPTION_CLOCK,
     OPTION_LABEL,
     OPTION_SHOW_LABELS,
-    OPTION_PREFIX
+    OPTION_PREFIX,
+    OPTION_START_AFTER
 };
 
 static const char *version_state(const json_t *version)
@@ -79,7 +80,7 @@ static int follow_pages(const struct cli_common *common, struct bytes *base, con
 
 struct ls {
     struct cli_common common;
-    const char *prefix, *delimiter, *clock;
+    const char *prefix, *delimiter, *start_after, *clock;
     uint64_t limit;
     bool timed, facts, labels;
     struct sluice_labels filter;
@@ -88,6 +89,7 @@ struct ls {
 
 static const struct argp_option ls_options[] = {
     {"delimiter", OPTION_DELIMITER, "C", 0, "Group keys by their text up to the next C, like folders", 0},
+    {"start-after", OPTION_START_AFTER, "KEY", 0, "List only the keys and groups that sort after KEY", 0},
     {"limit", OPTION_LIMIT, "N", 0, "Print at most N lines", 0},
     {"at", OPTION_AT, "TIME", 0, "List the objects as of this time", 0},
     {"clock", OPTION_CLOCK, "CLOCK", 0,
@@ -107,6 +109,9 @@ static error_t parse_ls(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_DELIMITER:
         self->delimiter = arg;
+        return 0;
+    case OPTION_START_AFTER:
+        self->start_after = arg;
         return 0;
     case OPTION_LABEL:
         cli_label_filter_option(state, arg, &self->filter);
@@ -202,6 +207,7 @@ int cli_ls(int argc, char **argv)
                "Examples:\n"
                "  sluice ls farm/ -l\n"
                "  sluice ls farm/ --delimiter /        (like folders)\n"
+               "  sluice ls farm/ --start-after farm/cow2716/photo --limit 100\n"
                "  sluice ls farm/ --label cow=2716 --show-labels\n"
                "  sluice ls farm/ --at -1d --json | jq .key\n"
                "  sluice ls cams/ --at -1s --clock object -l\n" CLI_CLOCK_DOC CLI_TIME_DOC CLI_EXIT_DOC};
@@ -212,6 +218,7 @@ int cli_ls(int argc, char **argv)
     cli_must_status(bytes_printf(&path, "/v1/objects"));
     cli_query(&path, "prefix", self.prefix);
     cli_query(&path, "delimiter", self.delimiter);
+    cli_query(&path, "start_after", self.start_after);
     cli_query(&path, "at", self.timed ? self.at : NULL);
     cli_query(&path, "clock", self.clock);
     cli_label_filter_query(&path, &self.filter);

@@ -5,6 +5,7 @@
 #include "api/sluice_backup.h"
 #include "client/client__.h"
 #include "client/reads.h"
+#include "core/base/text.h"
 #include "protocol/stored_type.h"
 
 #define LIMIT_DEFAULT 1000u
@@ -147,13 +148,46 @@ static bool add_prefix(struct list_job *self, const char *group, size_t size)
 }
 
 /* A key's group: up to the first delimiter behind the prefix. 0: it stands for itself. */
-static size_t group_size(const struct list_job *self, const struct wire_record_view *view)
+static size_t group_size(const struct list_job *self, const char *key, size_t size)
 {
-    size_t size = view->record->key_size;
     if (self->delimiter == '\0' || size <= self->prefix_size)
         return 0;
-    const char *found = memchr(view->key + self->prefix_size, self->delimiter, size - self->prefix_size);
-    return found == NULL ? 0 : (size_t)(found - view->key) + 1;
+    const char *found = memchr(key + self->prefix_size, self->delimiter, size - self->prefix_size);
+    return found == NULL ? 0 : (size_t)(found - key) + 1;
+}
+
+/* Continues after every key that begins with `group`. Nothing but UTF-8 can follow it in a key, and no byte of that is
+ * as high as 0xff. */
+static void pass_group(struct list_job *self, const char *group, size_t size)
+{
+    memcpy(self->after, group, size);
+    self->after_size = size;
+    if (size < WIRE_KEY_BYTES_MAX)
+        self->after[self->after_size++] = (char)0xff;
+}
+
+/* A text beyond the prefix still asks the shards, because an empty page has a time and a watch cursor too. */
+static void start_after(struct list_job *self, const char *text, size_t size)
+{
+    int order = memcmp(text, self->prefix, size < self->prefix_size ? size : self->prefix_size);
+    if (order < 0 || (order == 0 && size < self->prefix_size))
+        return;
+    size_t group = order > 0 ? 0 : group_size(self, text, size);
+    if (order > 0) {
+        pass_group(self, self->prefix, self->prefix_size);
+    } else if (group > 0) {
+        pass_group(self, text, group);
+    } else {
+        memcpy(self->after, text, size);
+        self->after_size = size;
+    }
+}
+
+static const char *start_after_error(const char *text, size_t size)
+{
+    if (size > WIRE_KEY_BYTES_MAX)
+        return "start_after is at most 1,024 bytes long, like a key";
+    return size > 0 && !text_utf8_valid(text, size) ? "start_after is valid UTF-8, like a key" : NULL;
 }
 
 /* Takes the record of `shard` into the answer, and moves on. */
@@ -161,15 +195,11 @@ static bool take(struct list_job *self, struct scan_shard *shard)
 {
     const struct wire_record_view view = shard->view;
     bool hidden = (view.record->flags & WIRE_RECORD_HIDDEN) != 0;
-    size_t group = hidden ? 0 : group_size(self, &view);
+    size_t group = hidden ? 0 : group_size(self, view.key, view.record->key_size);
     if (group > 0) {
         if (!add_prefix(self, view.key, group))
             return false;
-        /* Nothing but UTF-8 can follow the group in a key, and no byte of that is as high. */
-        memcpy(self->after, view.key, group);
-        self->after_size = group;
-        if (group < WIRE_KEY_BYTES_MAX)
-            self->after[self->after_size++] = (char)0xff;
+        pass_group(self, view.key, group);
         scan__skip(&self->scan, view.key, group);
         return true;
     }
@@ -285,6 +315,8 @@ static void list_begin(struct list_job *self, const struct sluice_list *request)
     const char *why = query__prefix_error(request->prefix, request->prefix_size);
     if (why == NULL)
         why = sluice_label_filter_error(request->label_filter, request->label_filter_size);
+    if (why == NULL)
+        why = start_after_error(request->start_after, request->start_after_size);
     if (why != NULL) {
         job__refuse(&self->job, SLUICE_INVALID, "%s", why);
         return;
@@ -313,6 +345,8 @@ static void list_begin(struct list_job *self, const struct sluice_list *request)
         job__refuse(&self->job, SLUICE_INVALID, "the cursor is not one of this listing; begin again without one");
         return;
     }
+    if (request->cursor == NULL && request->start_after_size > 0)
+        start_after(self, request->start_after, request->start_after_size);
     job__when_mapped(&self->job, NULL, go);
 }
 

@@ -184,6 +184,7 @@ const char *convert_list(const Sluice__V1__ListRequest *in, struct sluice_list *
 {
     *out = (struct sluice_list){.limit = in->limit, .cursor = in->cursor[0] != '\0' ? in->cursor : NULL};
     out->prefix = name_of(in->prefix, &out->prefix_size);
+    out->start_after = name_of(in->start_after, &out->start_after_size);
     const char *error = time_of(in->at_ns, &out->at_ns);
     if (error == NULL)
         error = rules_delimiter(in->delimiter[0] != '\0' ? in->delimiter : NULL, &out->delimiter);

@@ -78,6 +78,11 @@ void list__run(struct request *request)
                                .limit = (uint32_t)service_number(call, "limit"),
                                .cursor = service_text(call, "cursor"),
                                .by_object_time = request->object_clock};
+    const char *start_after = service_text(call, "start_after");
+    if (start_after != NULL) {
+        list.start_after = start_after + (start_after[0] == '/');
+        list.start_after_size = strlen(list.start_after);
+    }
     list.label_filter = labels__text(request, &list.label_filter_size);
     if (valid(request, rules_delimiter(service_text(call, "delimiter"), &list.delimiter)) &&
         request__passed(request, times_convert(call, "at", times_at(call), list.by_object_time, list.prefix,

@@ -202,14 +202,15 @@ class Client:
         return self._transport.call(request, lambda response: _from_headers(key, response, response.read() or None))
 
     def list(self, prefix: str = "", *, at: Time | None = None, event_time: Time | None = None, delimiter: str | None = None,
-             limit: int | None = None, labels: _labels.Filter | None = None) -> Listing:
+             limit: int | None = None, labels: _labels.Filter | None = None, start_after: str | None = None) -> Listing:
         """The objects whose keys start with the prefix, at one instant and without values.
 
-        `labels` is a filter: the values that labels must have, or requirements such as "cow!=7" and "!reviewed"."""
+        `labels` is a filter: the values that labels must have, or requirements such as "cow!=7" and "!reviewed".
+        `start_after` leaves out the keys and groups up to that text, and a group that contains it."""
         listing = Listing()
         listing.prefixes = []
         query: dict[str, object] = {"prefix": prefix, "delimiter": delimiter, "label": _labels.requirements(labels),
-                                    **self._instant(prefix, at, event_time)}
+                                    "start_after": start_after, **self._instant(prefix, at, event_time)}
         for page in self._source.pages("/v1/objects", query, "objects", limit):
             listing.extend(map(_objects.from_json, page["objects"]))
             listing.prefixes += page["prefixes"]

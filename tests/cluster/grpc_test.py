@@ -244,6 +244,11 @@ def test_a_listing_is_in_order_page_by_page_and_folds_at_a_delimiter():
     folded = each.store.List(pb.ListRequest(prefix="list/", delimiter="/"), timeout=20)
     assert [one.key for one in folded.objects] == ["list/a", "list/c"] and list(folded.prefixes) == ["list/b/"]
     assert folded.at_ns > 0 and folded.watch_cursor
+    for delimiter, start, rest in (("", "list/b/1", ["list/b/2", "list/c"]), ("/", "/list/b/1", ["list/c"]), ("/", "list/a", ["list/c", "list/b/"])):
+        page = each.store.List(pb.ListRequest(prefix="list/", delimiter=delimiter, start_after=start), timeout=20)
+        assert [*(one.key for one in page.objects), *page.prefixes] == rest, (start, page)
+    with fails((CODE.INVALID_ARGUMENT, "invalid_argument"), "start_after"):
+        each.store.List(pb.ListRequest(start_after="x" * 1025), timeout=10)
 
 
 def test_history_streams_any_number_of_versions():

@@ -61,7 +61,8 @@ static void try_list(const ProtobufCMessage *message)
 {
     struct sluice_list list;
     if (convert_list((const Sluice__V1__ListRequest *)message, &list) == NULL)
-        ASSERT(text_utf8_valid(list.prefix, list.prefix_size) && !(list.delimiter & 0x80));
+        ASSERT(text_utf8_valid(list.prefix, list.prefix_size) && !(list.delimiter & 0x80) &&
+               text_utf8_valid(list.start_after, list.start_after_size));
 }
 
 static void try_history(const ProtobufCMessage *message)
