@@ -74,6 +74,21 @@ def test_new_files_are_checked_and_only_source_needs_annotations(tree):
     assert lint(tree, "new.h")[1].endswith("0 passed, 1 failed, 0 skipped\n")
 
 
+def test_the_quick_checks_and_the_analyzer_each_find_their_own_fault(tree):
+    (tree / "scripts/new.c").write_text(BAD_HEADER + "int nothing(void) { int *none = NULL; return *none; }\n")
+    both = {"cert-err34-c", "clang-analyzer-core.NullDereference"}
+    found = [{check for check in both if check in lint(tree, *options)[1]} for options in (["--quick"], ["--analyzer"], [])]
+    assert found == [{"cert-err34-c"}, {"clang-analyzer-core.NullDereference"}, both]
+
+
+def test_a_fault_among_clean_files_fails_only_its_own_file(tree):
+    for name in ("a", "b", "c"):
+        (tree / f"scripts/{name}.c").write_text("#include <stdlib.h>\nvoid drop(void *old) { free(old); }\n")
+    (tree / "scripts/b.c").write_text("#include <stdlib.h>\nvoid drop(void *old) { free(old); free(old); }\n")
+    status, output = lint(tree)
+    assert status == 1 and output.endswith("FAIL  clang-tidy scripts/b.c\n2 passed, 1 failed, 0 skipped\n")
+
+
 def test_without_history_the_check_is_a_skip(tree):
     shutil.rmtree(tree / ".git")
     assert lint(tree) == (0, "skipped: lint: this tree has no git history\n0 passed, 0 failed, 1 skipped\n")
