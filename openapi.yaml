@@ -2082,7 +2082,7 @@ paths:
       summary: Returns a script, style sheet or image of the web console. Their names can change in any release.
       security: []
       parameters:
-        - {name: file, in: path, required: true, schema: {type: string, minLength: 1, maxLength: 1024}, example: app.js}
+        - {name: file, in: path, required: true, schema: {type: string}, example: app.js}
       responses:
         "200": {description: The file., content: {"*/*": {schema: {description: The file's bytes.}}}}
         "304": {description: If-None-Match names this file.}

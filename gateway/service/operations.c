@@ -267,7 +267,7 @@ const struct operation operation_table[] = {
     {"getConsole", "GET", "/", NULL,
      .scope = SCOPE_PUBLIC},
     {"getConsoleFile", "GET", "/console/{file}", NULL,
-     .scope = SCOPE_PUBLIC, .parameters = TAKES({PATH("file", KEY)})},
+     .scope = SCOPE_PUBLIC, .parameters = TAKES({PATH("file", TEXT)})},
 };
 /* clang-format on */
 
