@@ -27,7 +27,7 @@ mode_release := -O2 -g -fstack-protector-strong
 mode_asan := -O1 -g1 -fsanitize=address,undefined -fno-sanitize-recover=undefined -fno-omit-frame-pointer
 mode_tsan := -O1 -g1 -fsanitize=thread -fno-omit-frame-pointer
 mode_coverage := -O0 -g --coverage
-mode_fuzz := -O1 -g -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=undefined -Wno-error
+mode_fuzz := -O1 -g1 -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=undefined -Wno-error
 mode := $(or $(mode_$(MODE)),$(error MODE is release, asan, tsan, coverage or fuzz; got "$(MODE)"))
 ifeq ($(MODE),fuzz)
 CC := clang
@@ -156,8 +156,10 @@ $(out)/tests/unit-rdma: $(out)/core/rdma/main/judge.c.o
 # A card made of memory stands in for libibverbs and librdmacm, between peers like those of the other providers' tests.
 $(out)/tests/unit-verbs: $(patsubst %,$(out)/tests/unit/rdma/%.c.o,peer certificates)
 $(unit_programs): LDLIBS += -lcriterion
-# Optimizing the tests themselves would take a third of the build's time.
-$(out)/tests/unit/%.c.o: CFLAGS += $(if $(filter release,$(MODE)),-Og)
+# Optimizing the tests themselves would take a third of the build's time. Some warnings need at least -Og.
+unit_flags := $(if $(filter release,$(MODE)),-Og,$(if $(filter asan tsan,$(MODE)),-O0))
+$(out)/tests/unit/%.c.o: CFLAGS += $(unit_flags)
+$(out)/tests/unit/%.so: CXXFLAGS += $(filter -O0,$(unit_flags))
 $(foreach u,$(units),$(eval $(out)/tests/unit-$(u): | $(filter $(out)/tests/unit/$(u)/%,$(fixtures))))
 # The example lambdas are loaded like any other; their tests make images.
 $(out)/tests/unit-lambdas: LDLIBS += -ljpeg
@@ -233,7 +235,7 @@ coverage: ## what both simulators reach of core/consensus, core/shard and core/v
 	@$(MAKE) --no-print-directory MODE=coverage $(addprefix $(BUILD)/coverage/tests/,sim/sim sim/paxos/sim_paxos unit-consensus)
 	@exec nice tests/sim/coverage $(BUILD)/coverage $(or $(SEEDS),400) $(or $(STEPS),20000) $(ARGS)
 
-mutants: ## plant deliberate bugs one by one, and show that the simulators find them (ARGS="--quick NAME...")
+mutants: $(sim_program) $(sim_paxos) ## plant deliberate bugs one by one, and show that the simulators find them (ARGS="--quick NAME...")
 	@exec tests/sim/mutants/run $(BUILD) $(ARGS)
 
 model: ## check the models of leader change, leases, members and wake-ups with spin (ARGS=--quick)
@@ -324,7 +326,11 @@ fuzzers: $(addprefix $(out)/,$(fuzzers))
 $(out)/fuzz_http: $(patsubst %,$(out)/%.o,$(wildcard tests/unit/gateway/fake_*.c))
 $(out)/fuzz_layout: $(patsubst %,$(out)/cli/%.c.o,common show remote/layout)
 $(out)/fuzz_operand: $(patsubst %,$(out)/cli/%.c.o,common show copy/operand)
-$(out)/fuzz_%: $(out)/tests/fuzz/fuzz_%.c.o $(libraries)
+$(out)/fuzz_options: $(out)/core/node/options.c.o
+$(out)/fuzz_peer: $(out)/core/shard/peer.c.o
+# These archives would take a quarter of the build's time. A fuzzer names the objects that it needs from them.
+unfuzzed := $(foreach d,core/node core/cluster core/shard core/consensus,$(call library,$(d)))
+$(out)/fuzz_%: $(out)/tests/fuzz/fuzz_%.c.o $(filter-out $(unfuzzed),$(libraries))
 	$(call say,LINK,$@)$(subst -no-link,,$(link))
 
 format: ## bring every C file into shape
