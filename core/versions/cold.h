@@ -237,6 +237,9 @@ enum sluice_status cold_next(const struct cold *self, uint32_t group, uint64_t r
                              uint64_t *next) SLUICE_MUST_CHECK;
 enum sluice_status cold_entry(const struct cold *self, uint32_t group, uint64_t revision,
                               struct entry *out) SLUICE_MUST_CHECK;
+/* NOT_FOUND: it was left out, or is dropped during the call. */
+enum sluice_status cold_entry_if_kept(const struct cold *self, uint32_t group, uint64_t revision,
+                                      struct entry *out) SLUICE_MUST_CHECK;
 enum sluice_status cold_latest(const struct cold *self, uint32_t group, struct slice key, bool with_value,
                                struct version *out) SLUICE_MUST_CHECK;
 enum sluice_status cold_by_version(const struct cold *self, uint32_t group, struct slice key, uint64_t version,

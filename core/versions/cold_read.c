@@ -140,21 +140,52 @@ static enum sluice_status entry_copy(const struct cold *self, const char *value,
     return SLUICE_OK;
 }
 
-enum sluice_status cold_entry(const struct cold *self, uint32_t group, uint64_t revision, struct entry *out)
+/* NOT_FOUND and CORRUPT are the caller's to log. */
+static enum sluice_status entry_read(const struct cold *self, uint32_t group, uint64_t revision, struct entry *out)
 {
     cold_key key;
     size_t key_size = cold__entry_key(key, group, revision);
     rocksdb_pinnableslice_t *found;
     enum sluice_status status = get(self, key, key_size, &found);
-    if (status != SLUICE_OK)
-        return status;
-    if (found == NULL)
-        return damaged(group, "the store has lost an entry: revision", revision);
+    if (status != SLUICE_OK || found == NULL)
+        return status != SLUICE_OK ? status : SLUICE_NOT_FOUND;
     size_t size;
     const char *value = rocksdb_pinnableslice_value(found, &size);
     status = entry_copy(self, value, size, group, revision, out);
     rocksdb_pinnableslice_destroy(found);
+    return status;
+}
+
+/* For an entry that must be there. */
+static enum sluice_status entry_expected(enum sluice_status status, uint32_t group, uint64_t revision)
+{
+    if (status == SLUICE_NOT_FOUND)
+        return damaged(group, "the store has lost an entry: revision", revision);
     return status == SLUICE_CORRUPT ? damaged(group, "revision", revision) : status;
+}
+
+enum sluice_status cold_entry(const struct cold *self, uint32_t group, uint64_t revision, struct entry *out)
+{
+    return entry_expected(entry_read(self, group, revision, out), group, revision);
+}
+
+/* The index thread can drop an entry after cold_next has found it. That is no damage, and a repair would undo it. */
+static bool dropped_meanwhile(const struct cold *self, uint32_t group, uint64_t revision, enum sluice_status status)
+{
+    uint64_t next;
+    return (status == SLUICE_NOT_FOUND || status == SLUICE_CORRUPT) &&
+           cold_next(self, group, revision, revision, &next) == SLUICE_NOT_FOUND;
+}
+
+enum sluice_status cold_entry_if_kept(const struct cold *self, uint32_t group, uint64_t revision, struct entry *out)
+{
+    uint64_t next;
+    enum sluice_status status = cold_next(self, group, revision, revision, &next);
+    if (status != SLUICE_OK)
+        return status;
+    status = entry_read(self, group, revision, out);
+    return dropped_meanwhile(self, group, revision, status) ? SLUICE_NOT_FOUND
+                                                            : entry_expected(status, group, revision);
 }
 
 /* Is what the record says of the value true of the entry? */
@@ -207,7 +238,8 @@ enum sluice_status cold__version(const struct cold *self, uint32_t group, struct
         .object_time = record->object_time,
         .operation = record->operation,
     };
-    if (!with_value) {
+    /* Retention can delete a tombstone's entry at any time, and the record says all that there is to say. */
+    if (!with_value || ((record->flags & VERSION_TOMBSTONE) != 0 && record->value_size == 0)) {
         struct buf *words = buf_create((uint32_t)key.size + record->type_size);
         if (words == NULL)
             return SLUICE_MEMORY;
@@ -216,6 +248,7 @@ enum sluice_status cold__version(const struct cold *self, uint32_t group, struct
         out->owner = words;
         out->key = (const char *)words->data;
         out->content_type = out->key + key.size;
+        out->value = with_value ? words->data : NULL;
         return SLUICE_OK;
     }
     return cold__is_long(record) ? cold__long_version(self, group, key, number, record, type, out)
@@ -358,8 +391,13 @@ enum sluice_status cold_revision_after(const struct cold *self, uint32_t group, 
             status = SLUICE_OK;
             continue;
         }
-        if (status == SLUICE_OK)
-            status = cold_entry_header(self, group, next, &entry, &body_size);
+        if (status != SLUICE_OK)
+            break;
+        status = cold_entry_header(self, group, next, &entry, &body_size);
+        if (dropped_meanwhile(self, group, next, status)) {
+            status = SLUICE_OK;
+            continue;
+        }
         if (status == SLUICE_NOT_FOUND)
             status = damaged(group, "the store has lost an entry: revision", next);
         if (status != SLUICE_OK)

@@ -234,14 +234,15 @@ static enum sluice_status check_kept(struct versions *self, struct slice key, co
     return status;
 }
 
-/* Given again with its value: it is looked at without one first, since that may be going right now. */
+/* Given again with its value: it is looked at without one first, since that may be going right now. NOT_FOUND:
+ * it only seemed kept, because a sweep has just deleted it together with the tombstone that says otherwise. */
 static enum sluice_status give_kept(struct versions *self, struct slice key, bool with_value, struct version *version)
 {
-    if (!with_value)
+    if (!with_value && (self->stored == NULL || version->time > self->retention.purged_time))
         return SLUICE_OK;
     uint64_t number = version->version;
     version_release(version);
-    return versions__whole(self, versions__by_version(self, key, number, true, version), version);
+    return versions__whole(self, versions__by_version(self, key, number, with_value, version), version);
 }
 
 /* A number that is not there, or has gone: an object's have no gaps, but the first ones may have stayed behind where it
@@ -274,8 +275,10 @@ enum sluice_status versions_by_version(struct versions *self, struct slice key, 
     if (status != SLUICE_OK)
         return status;
     status = check_kept(self, key, out, &kept);
-    if (status == SLUICE_OK && kept)
-        return give_kept(self, key, with_value, out);
+    if (status == SLUICE_OK && kept) {
+        status = give_kept(self, key, with_value, out);
+        return status == SLUICE_NOT_FOUND ? missing_number(self, key, version) : status;
+    }
     version_release(out);
     return status != SLUICE_OK ? status : missing_number(self, key, version);
 }
@@ -334,8 +337,10 @@ enum sluice_status versions_by_time(struct versions *self, struct slice key, uin
     if (status != SLUICE_OK)
         return status;
     status = check_kept(self, key, out, &kept);
-    if (status == SLUICE_OK && kept)
-        return give_kept(self, key, with_value, out);
+    if (status == SLUICE_OK && kept) {
+        status = give_kept(self, key, with_value, out);
+        return status == SLUICE_NOT_FOUND ? missing_time(self, key, time) : status;
+    }
     version_release(out);
     return status != SLUICE_OK ? status : missing_time(self, key, time);
 }

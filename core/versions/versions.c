@@ -269,14 +269,7 @@ enum sluice_status versions_entry(struct versions *self, uint64_t revision, stru
             return SLUICE_GONE;
         slot = &kept->slot;
     } else if (revision < self->hot.first) {
-        uint64_t next;
-        enum sluice_status status = cold_next(self->cold, self->group, revision, revision, &next);
-        if (status == SLUICE_OK)
-            status = cold_entry(self->cold, self->group, revision, out);
-        /* A sweep may have dropped it in between, and a repair would bring it back. */
-        if (status == SLUICE_CORRUPT &&
-            cold_next(self->cold, self->group, revision, revision, &next) == SLUICE_NOT_FOUND)
-            status = SLUICE_NOT_FOUND;
+        enum sluice_status status = cold_entry_if_kept(self->cold, self->group, revision, out);
         return status == SLUICE_NOT_FOUND ? SLUICE_GONE : status;
     }
     if (slot == NULL)
