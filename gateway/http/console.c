@@ -5,8 +5,9 @@
 
 #include "gateway/http/http__.h"
 
-/* Only the gateway's own files can be scripts or styles. Trusted Types without a policy make the browser refuse every
- * way of turning a string into markup, so stored text stays text even if a script has a mistake. */
+/* Trusted Types without a policy make the browser refuse to turn a string into markup or into the address of a script,
+ * so stored text stays text even if the console has a mistake. The exception is import(), which it must not use:
+ * 'self' covers stored objects too. */
 static const char policy[] = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob: data:; "
                              "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
                              "require-trusted-types-for 'script'; trusted-types 'none'";

@@ -51,10 +51,12 @@ class Route extends EventTarget {
   // Changes values, with an entry in the browser's history.
   go(changes) {
     this.#write();
-    location.hash = this.with(changes);
+    const address = this.with(changes);
+    if (address !== this.with()) history.pushState(null, '', address);
+    this.#read(address);
   }
 
-  // Changes values at once, without an entry.
+  // Changes values without an entry.
   replace(changes) {
     this.#timer ??= setTimeout(() => this.#write(), WRITE_DELAY_MS);
     this.#read(this.with(changes));

@@ -64,7 +64,7 @@ export function browser(view, frame, searched) {
   return h('aside#browser', { 'aria-label': 'Keys' },
     trail(view.prefix),
     h('form.row', { role: 'search', onsubmit: onSubmit(find) },
-      h('input#search', { type: 'search', 'aria-label': 'Search keys', placeholder: 'Search keys', value: view.q ?? '', oninput: (event) => event.target.value === '' && find('') }),
+      h('input#search', { type: 'search', 'aria-label': 'Search keys', placeholder: 'Search keys', value: route.get('q') ?? '', oninput: (event) => event.target.value === '' && find('') }),
       h('button', { type: 'button', onclick: () => openUpload(view.prefix) }, 'Upload')),
     searched > 0 && note(`Searching… ${count(searched)} keys so far`),
     frame && contents(frame));

@@ -23,7 +23,7 @@ export function decodeNetpbm(bytes) {
   const channels = kind === 6 ? 3 : 1;
   const wide = top > 255;
   const data = bytes.subarray(header[0].length);
-  if (width * height * top === 0 || top > 65535 || data.length < width * height * channels * (wide ? 2 : 1)) return null;
+  if ([width, height, top].includes(0) || top > 65535 || data.length < width * height * channels * (wide ? 2 : 1)) return null;
   const pixels = new Uint8ClampedArray(width * height * 4).fill(255);
   for (let pixel = 0; pixel < width * height; pixel++) {
     for (let channel = 0; channel < 3; channel++) {

@@ -74,6 +74,7 @@ class Page {
     this.searched = 0;
     this.frames.restart();
     this.surveys.restart();
+    this.draw();
   }
 
   // Replaces `version` in the address by that version's commit time.

@@ -18,12 +18,15 @@ export class Meter {
   #series = new Map();
 
   // Records counters under a name. Returns {seconds, grown} for the window, or null until there are two readings.
-  // A counter that falls means that a node has restarted or left, and the window starts again.
+  // The counters are sums over the nodes that respond. They fall when a node restarts or is cut off, and jump back
+  // above their peak when it returns with its counts. The window starts again in both cases.
   read(name, counters, now = performance.now()) {
-    let readings = this.#series.get(name) ?? [];
-    if (readings.at(-1)?.counters.some((value, index) => value > (counters[index] ?? 0))) readings = [];
+    let { readings = [], peak = null } = this.#series.get(name) ?? {};
+    const last = readings.at(-1)?.counters ?? [];
+    if (last.some((value, index) => value > (counters[index] ?? 0))) [readings, peak] = [[], Math.max(peak ?? 0, last[0])];
+    else if (peak !== null && counters[0] >= peak) [readings, peak] = [[], null];
     readings = [...readings.filter(({ time }) => now - time <= WINDOW_MS), { time: now, counters }];
-    this.#series.set(name, readings);
+    this.#series.set(name, { readings, peak });
     const [first] = readings;
     return now > first.time ? { seconds: (now - first.time) / 1000, grown: counters.map((value, index) => value - (first.counters[index] ?? 0)) } : null;
   }

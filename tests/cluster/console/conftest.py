@@ -1,0 +1,27 @@
+import pytest
+from browser import Browser
+from harness import Empty
+
+
+@pytest.fixture(scope="session")
+def three_nodes():
+    """Each test uses a prefix of its own. A test that stops a node starts its own cluster."""
+    with Empty(nodes=3) as cluster:
+        cluster.wait_for(lambda: cluster.status()["level"] >= 4, 20, "the cluster level does not rise")
+        yield cluster
+
+
+@pytest.fixture(scope="session")
+def chromium():
+    browser = Browser()
+    yield browser
+    browser.close()
+
+
+@pytest.fixture
+def page(chromium):
+    """The browser. The test fails if a script throws or the content security policy refuses something."""
+    chromium.resize(1360, 900)
+    yield chromium
+    chromium.leave()
+    assert chromium.errors() == []
