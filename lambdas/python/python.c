@@ -125,7 +125,7 @@ static PyObject *prelude_config(PyObject *module, PyObject *none)
     (void)module;
     (void)none;
     if (beginning == NULL)
-        return PyErr_Format(PyExc_RuntimeError, "the configuration is there while the lambda is loaded: keep it");
+        return PyErr_Format(PyExc_RuntimeError, "config() works only while the lambda loads; call it at module level");
     return PyUnicode_FromString(beginning->config);
 }
 
