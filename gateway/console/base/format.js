@@ -22,7 +22,7 @@ export function duration(ns) {
 }
 
 // The API's messages are clauses.
-export const sentence = (text) => text.replace(/^[a-z]+(?=[ :])/, (word) => word[0].toUpperCase() + word.slice(1)).replace(/(?<![.!?])$/, '.');
+export const sentence = (text) => text.replace(/^[a-z']+(?=[ :])/, (word) => word[0].toUpperCase() + word.slice(1)).replace(/(?<![.!?])$/, '.');
 
 // Shows the characters that would otherwise be invisible, or reverse the text around them.
 export const visible = (text) => text.replace(/[\x7f-\x9f\u00ad\u061c\u200b\u200e\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g,

@@ -64,7 +64,8 @@ function changesCard({ version, baseNumber, base, difference }, view) {
 // `history` is the key's plot or film, if it has one.
 export function detail(frame, history) {
   const { detail: state, view, cut } = frame;
+  const cause = state.cause && causeCard(state.cause);
   return h('div#detail', { 'data-key': state.key, 'data-version': state.version?.version },
-    h('div.column', {}, valueCard(state, view.at === null), history, state.cause && causeCard(state.cause)),
+    h('div.column', {}, valueCard(state, view.at === null), state.cause?.written_by === 'lambda' ? [cause, history] : [history, cause]),
     h('div.column', {}, versionsCard(state, cut), changesCard(state, view)));
 }

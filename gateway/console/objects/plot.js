@@ -33,7 +33,7 @@ export class Plot {
     const callbacks = { title: ([{ raw }]) => formatTime(raw.sample.time), label: ({ raw }) => `${raw.y} in version ${raw.sample.version.version}` };
     return new Chart(this.#canvas, {
       type: 'line',
-      data: { datasets: [{ data: [], stepped: 'before', borderWidth: 1.5 }] },
+      data: { datasets: [{ data: [], stepped: 'before', borderWidth: 1.5, clip: 4 }] },
       plugins: [{ afterLayout: (chart) => this.#placeCursor(chart) }],
       options: {
         animation: false, parsing: false, maintainAspectRatio: false, locale: 'en-US', onClick,
@@ -45,14 +45,15 @@ export class Plot {
             afterBuildTicks: (scale) => { scale.ticks = axis().map(({ position }) => ({ value: position })); },
             ticks: { color: () => color('muted'), maxRotation: 0, callback: (_, index) => axis()[index]?.text },
           },
-          y: { grace: '5%', grid: { color: () => color('line') }, ticks: { color: () => color('muted'), maxTicksLimit: 6 } },
+          y: { grid: { color: () => color('line') }, ticks: { color: () => color('muted'), maxTicksLimit: 6 } },
         },
       },
     });
   }
 
   #update(lane, field, span) {
-    const inputs = [lane.samples, field, span.from, span.to, color('accent')];
+    const hue = color(`hue${lane.hue}`);
+    const inputs = [lane.samples, field, span.from, span.to, hue];
     if (inputs.every((each, index) => each === this.#drawn[index])) return;
     this.#drawn = inputs;
     this.#chart ??= this.#create();
@@ -60,7 +61,7 @@ export class Plot {
     const radius = data.length <= 60 ? 2.5 : 0;
     data.push({ ...data.at(-1), x: 1 });
     Object.assign(this.#chart.data.datasets[0], {
-      data, borderColor: color('accent'), backgroundColor: color('accent'), pointRadius: ({ dataIndex }) => (dataIndex < data.length - 1 ? radius : 0),
+      data, borderColor: hue, backgroundColor: hue, pointRadius: ({ dataIndex }) => (dataIndex < data.length - 1 ? radius : 0),
     });
     this.#canvas.setAttribute('aria-label', `Plot of ${lane.key} ${field}`);
     this.#chart.update();

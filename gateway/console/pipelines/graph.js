@@ -6,6 +6,7 @@ import { href, route } from '../base/route.js';
 
 const VERTEX = { width: 172, height: 88 };
 const LABEL = { width: 108, height: 58, labelpos: 'c' };
+const ZOOM_MIN = 0.75; // a drawing that is still too wide scrolls
 const SLOW_NS = 1e9;
 const TONES = { active: 'good', loading: 'plain', disabled: 'plain', waiting: 'warn', behind: 'warn', failed: 'bad', missing: 'bad' };
 let cached = { name: null };
@@ -14,7 +15,7 @@ export const stateBadge = (state) => badge(TONES[state] ?? 'plain', state);
 
 // Dagre keeps vertices in plain objects, so it gets their indexes instead of names such as "constructor".
 function layOut(graph, rankdir) {
-  const layout = new dagre.graphlib.Graph({ multigraph: true }).setGraph({ rankdir, ranksep: 36, nodesep: 24, marginx: 4, marginy: 8 });
+  const layout = new dagre.graphlib.Graph({ multigraph: true }).setGraph({ rankdir, ranksep: rankdir === 'LR' ? 56 : 36, nodesep: 24, marginx: 4, marginy: 8 });
   const id = (name) => `v${graph.vertices.findIndex((vertex) => vertex.name === name)}`;
   for (const { name } of graph.vertices) layout.setNode(id(name), { ...VERTEX });
   graph.flows.forEach(({ from, to }, index) => layout.setEdge(id(from), id(to), { ...LABEL }, `e${index}`));
@@ -30,7 +31,7 @@ function layoutOf(graph, width) {
   const name = JSON.stringify([width, graph.vertices.map((each) => each.name), graph.flows.map(({ from, to }) => [from, to])]);
   if (cached.name !== name) {
     const wide = layOut(graph, 'LR');
-    const tall = wide.width > width ? layOut(graph, 'TB') : null;
+    const tall = wide.width * ZOOM_MIN > width ? layOut(graph, 'TB') : null;
     cached = { name, ...(tall && tall.width < wide.width ? tall : wide) };
   }
   return cached;
@@ -66,7 +67,8 @@ function edgeLabel({ from, to, count, lag_ns: lag, recent }, box) {
 // `lambdas` and the graph's flows carry the meter's results as `recent`.
 export function drawing(graph, lambdas, width) {
   const layout = layoutOf(graph, width);
-  return h('div.scroll', {}, h('div.drawing', { style: { width: `${layout.width}px`, height: `${layout.height}px` } },
+  const zoom = Math.min(1, Math.max(ZOOM_MIN, width / layout.width));
+  return h('div.scroll', {}, h('div.drawing', { style: { width: `${layout.width}px`, height: `${layout.height}px`, zoom } },
     h('svg', { width: layout.width, height: layout.height, 'aria-hidden': 'true' },
       h('marker#arrow', { viewBox: '0 0 8 8', refX: 7, refY: 4, markerWidth: 9, markerHeight: 9, markerUnits: 'userSpaceOnUse', orient: 'auto' }, h('path', { d: 'M0 0l8 4-8 4z' })),
       graph.flows.map((flow, index) => h('path.edge', { class: flow.recent.rate > 0 && 'busy', d: curve(layout.edges[index].points), 'marker-end': 'url(#arrow)' }))),
