@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -441,8 +442,21 @@ Test(link, a_path_may_be_a_rendezvous_and_a_leftover_is_no_obstacle)
     (void)unlink(address + 4);
 }
 
+static nlink_t thread_count(void)
+{
+    struct stat tasks; /* a folder has two links, and one for each folder in it */
+    cr_assert_eq(stat("/proc/self/task", &tasks), 0);
+    return tasks.st_nlink - 2;
+}
+
+/* The resolver refuses a name with an empty label without asking a name server. */
 Test(link, host_names_are_looked_up_while_polling_goes_on)
 {
+#ifdef __SANITIZE_THREAD__
+    const nlink_t threads = thread_count() + 1; /* the sanitizer may start one of its own */
+#else
+    const nlink_t threads = thread_count();
+#endif
     struct peer left = {0}, right = {0};
     struct fabric_options node = peer_options(FABRIC_ROLE_NODE);
     peer_create(&left, &node);
@@ -454,15 +468,19 @@ Test(link, host_names_are_looked_up_while_polling_goes_on)
     POLL_UNTIL(&left, &right, left.ups == 1);
     left.downs = 0;
     struct fabric_link *link;
-    cr_assert_eq(fabric_connect(left.fabric, "tcp:no-such-host.invalid:1", NULL, &link), SLUICE_OK);
+    cr_assert_eq(fabric_connect(left.fabric, "tcp:no-such-host..invalid:1", NULL, &link), SLUICE_OK);
     POLL_UNTIL(&left, &right, left.downs == 1);
     cr_assert_eq(left.reason, FABRIC_DOWN_REFUSED);
-    cr_assert_not_null(strstr(left.text, "no-such-host.invalid"), "%s", left.text);
+    cr_assert_not_null(strstr(left.text, "no-such-host..invalid"), "%s", left.text);
     /* A look-up outlives its link and its fabric. */
-    cr_assert_eq(fabric_connect(left.fabric, "tcp:no-such-host-either.invalid:1", NULL, &link), SLUICE_OK);
+    cr_assert_eq(fabric_connect(left.fabric, "tcp:no-such-host-either..invalid:1", NULL, &link), SLUICE_OK);
     fabric_link_close(link);
     peer_destroy(&left);
     peer_destroy(&right);
+    /* Every look-up's thread ends. The C library frees a thread's resolver state only after LeakSanitizer has forgotten
+     * the thread, so an earlier exit can also report a leak. */
+    for (const uint64_t deadline = clock_monotonic_ns() + PATIENCE_NS; thread_count() > threads; peers_rest())
+        cr_assert_lt(clock_monotonic_ns(), deadline, "the thread of a look-up does not end");
 }
 
 OVER_ALL(link, a_sleeper_is_woken_by_a_message_a_descriptor_and_its_deadline)
