@@ -39,6 +39,7 @@ def test_each_kind_of_value_has_its_preview(page, three_nodes):
     page.see("#health", "Healthy")
 
 
+@pytest.mark.deep
 def test_a_long_text_is_cut_off_with_a_note_and_a_photo_is_whole(page, three_nodes):
     http = three_nodes.http()
     put(http, "long/text", "a" + "é line\n" * 40_000)
@@ -102,6 +103,7 @@ def test_an_image_history_is_a_film(page, three_nodes):
     assert see_cut(page, written[4]["time_ns"])["tiles"] == {"films/gate": [4, 0, 0]}
 
 
+@pytest.mark.deep
 def test_files_go_up_and_come_down_unchanged(page, three_nodes, tmp_path):
     http, files = three_nodes.http(), {"ein Bild #1.png": plain_picture((9, 8, 7)), "data.bin": bytes(range(256)) * 5000}
     for name, value in files.items():
@@ -133,6 +135,7 @@ def test_files_go_up_and_come_down_unchanged(page, three_nodes, tmp_path):
     assert http.get("inbox/data.bin").code == "deleted"
 
 
+@pytest.mark.deep
 def test_pages_and_searches_by_keyboard(page, three_nodes):
     http = three_nodes.http()
     call_json(http, "PUT", "/v1/pools/herd", {"kind": "volatile", "shards": 1})
@@ -160,6 +163,7 @@ def test_pages_and_searches_by_keyboard(page, three_nodes):
     page.see("#entries", "cow121/photo")
 
 
+@pytest.mark.deep
 def test_no_page_is_wider_than_a_phone(page, three_nodes):
     key = "phone/" + "w" * 300
     for number in range(3):

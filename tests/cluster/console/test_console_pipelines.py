@@ -47,6 +47,7 @@ def status(cluster, name):
     return cluster.http().call("GET", f"/v1/lambdas/{name}").json
 
 
+@pytest.mark.deep
 def test_a_graph_shows_rate_latency_lag_and_logs(page, three_nodes, stage_file, tmp_path):
     (tmp_path / "line.json").write_text(json.dumps(chain("line", id=2**63 - 1)))
     page.open(three_nodes.http_port, "pipelines")

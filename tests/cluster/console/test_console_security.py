@@ -20,6 +20,7 @@ def untouched(page):
     return page.run("return window.attacked === undefined && document.querySelector('main :is(script, b, iframe, img[src=x])') === null")
 
 
+@pytest.mark.deep
 def test_hostile_key_names_stay_text_and_can_be_opened(page, three_nodes):
     http, names = three_nodes.http(), sorted(NAMES, key=str.encode)
     folder = "hostile/<i>&amp;#?%41/"
@@ -76,6 +77,7 @@ def test_the_page_needs_nothing_but_the_gateway(page, three_nodes):
     assert all(name in licenses for name in ("Chart.js", "Dagre", "Kevin Decker"))
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("place", ["nowhere", "constructor", "objects?at=abc&version=-1&base=1e9&clock=x", "objects?prefix=%&key=%2F%2F&pin=..&pin=%00",
                                    "objects?at=99999999999999999999999&clock=object", "pipelines?lambda=..&graph=%3C", "cluster?pool=%3C"])
 def test_a_mangled_address_shows_a_page(page, three_nodes, place):
@@ -93,6 +95,7 @@ def guarded(three_nodes):
         yield process.port
 
 
+@pytest.mark.deep
 def test_a_team_signs_in_reads_its_prefix_and_is_revoked(page, three_nodes, guarded, tmp_path):
     put(three_nodes.http(), "team/secret.txt", "hay")
     put(three_nodes.http(), "others/secret.txt", "straw")

@@ -54,7 +54,7 @@ def open_river(page, cluster, query=""):
     page.until(lambda: len(page.texts(".lane")) == len(KEYS), what="all lanes are drawn")
 
 
-@pytest.mark.parametrize("clock", ["Commit time", "Event time"])
+@pytest.mark.parametrize("clock", ["Commit time", pytest.param("Event time", marks=pytest.mark.deep)])
 def test_dragging_shows_only_consistent_cuts(page, three_nodes, versions, clock):
     open_river(page, three_nodes)
     page.click(".clocks button", clock)
@@ -82,6 +82,7 @@ def test_dragging_shows_only_consistent_cuts(page, three_nodes, versions, clock)
     assert see_cut(page, last["at"]) == last
 
 
+@pytest.mark.deep
 def test_the_keyboard_steps_through_every_change_and_plays(page, three_nodes, versions):
     open_river(page, three_nodes)
     record_changes(page)
@@ -124,6 +125,7 @@ def test_a_typed_time_is_in_the_zone_of_the_browser(page, three_nodes, versions)
     page.see("#browser", "No keys here at this time")
 
 
+@pytest.mark.deep
 def test_a_live_page_and_its_pins_show_one_cut(page, three_nodes):
     keys = ["flow/camera/a", "flow/camera/b", "flow/level", "elsewhere/gauge"]
     written = [write(three_nodes.http(), key, 0) for key in keys]
@@ -157,6 +159,7 @@ def test_a_cut_by_event_time_that_is_not_final_says_so_and_follows(page, three_n
     see_tiles(page, {"open/meter": "2"})
 
 
+@pytest.mark.deep
 def test_history_that_retention_has_removed_is_reported(page, three_nodes):
     http = three_nodes.http()
     call_json(http, "PUT", "/v1/pools/short", {"kind": "volatile", "shards": 1, "retention": {"count": 3}})
