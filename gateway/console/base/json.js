@@ -40,6 +40,17 @@ export function members(text) {
 
 export const objectText = (entries) => `{${[...entries].map(([name, text]) => `${JSON.stringify(name)}:${text}`).join(',')}}`;
 
+// The text of a file in UTF-8, or in UTF-16 with a byte order mark, as Windows saves it.
+export async function fileText(file) {
+  const bytes = new Uint8Array(await file.arrayBuffer());
+  const encoding = { '255,254': 'utf-16le', '254,255': 'utf-16be' }[bytes.subarray(0, 2).join()] ?? 'utf-8';
+  try {
+    return new TextDecoder(encoding, { fatal: true }).decode(bytes);
+  } catch {
+    throw new Error(`The file is not valid ${encoding.toUpperCase()}. Save it as UTF-8.`);
+  }
+}
+
 // Checks what a user typed. `what` names it in the error.
 export function requireObject(text, what) {
   let value;

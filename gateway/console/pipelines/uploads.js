@@ -3,7 +3,7 @@ import { getText, path, send } from '../base/api.js';
 import { field, openDialog } from '../base/dialog.js';
 import { h } from '../base/dom.js';
 import { percent } from '../base/format.js';
-import { indent, members, objectText, requireObject } from '../base/json.js';
+import { fileText, indent, members, objectText, requireObject } from '../base/json.js';
 import { route } from '../base/route.js';
 
 // The members of a lambda's status that are manifest fields. An upload without one of them resets it.
@@ -70,8 +70,13 @@ export async function openGraphEditor(name = null) {
   const stored = name === null ? [] : [...members(await getText(path`v1/graphs/${name}`))].filter(([member]) => GRAPH_FIELDS.includes(member));
   const load = async ({ target }) => {
     const [file] = target.files;
+    target.setCustomValidity('');
     if (!file) return;
-    target.form.elements.document.value = await file.text();
+    target.form.elements.document.value = await fileText(file).catch((error) => {
+      target.setCustomValidity(error.message);
+      target.reportValidity();
+      return '';
+    });
     target.form.elements.graph.value ||= file.name.replace(/\.json$/, '');
   };
   openDialog({

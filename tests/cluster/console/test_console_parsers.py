@@ -78,6 +78,13 @@ def test_json_keeps_every_number_and_the_order_of_members(apply, chance):
     assert apply("base/json.js", "module.objectText(module.members(input))", texts) == [json.dumps(each, separators=(",", ":"), ensure_ascii=False) for each in documents]
 
 
+def test_a_file_is_read_in_its_encoding_or_refused(apply):
+    text = '{"description": "Kühe"}'
+    files = [text.encode(), *(("\ufeff" + text).encode(name) for name in ("utf-8", "utf-16-le", "utf-16-be")), text.encode("latin-1")]
+    assert apply("base/json.js", "module.fileText(new Blob([new Uint8Array(input)]))", [list(each) for each in files]) == [
+        *[text] * 4, {"error": "Error: The file is not valid UTF-8. Save it as UTF-8."}]
+
+
 def test_lines_do_not_depend_on_how_a_stream_is_cut(apply, chance):
     cases = [["".join(chance.choices("ab é🐄\u2028", k=chance.randrange(6))) for _ in range(chance.randrange(8))] for _ in range(200)]
     inputs = []
