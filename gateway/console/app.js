@@ -10,6 +10,7 @@ import * as pipelines from './pipelines/page.js';
 
 const PAGES = { objects: ['Objects', objects], pipelines: ['Pipelines', pipelines], cluster: ['Cluster', cluster] };
 const main = document.querySelector('main');
+const places = new Map(); // page -> its last address, to which the navigation leads back
 let mounted = null;
 
 function drawFrame() {
@@ -18,7 +19,7 @@ function drawFrame() {
     h('button.skip', { onclick: () => main.focus() }, 'Skip to content'),
     h('a.brand', { href: href('objects'), 'aria-label': 'Sluice' }, h('img', { src: 'console/icon.svg', alt: '' }), h('span', {}, 'Sluice')),
     h('nav', { 'aria-label': 'Pages' }, Object.entries(PAGES).map(([name, [title]]) =>
-      h('a', { href: href(name), 'aria-current': name === mounted?.name && 'page' }, title))),
+      h('a', { href: (name !== mounted?.name && places.get(name)) || href(name), 'aria-current': name === mounted?.name && 'page' }, title))),
     h('a#health.badge', { class: tone, href: href('cluster') }, label),
     session.token && h('button.quiet', { onclick: signOut }, 'Sign out'));
   render(document.querySelector('#banner'), headline && (mounted?.name !== 'cluster' || !session.online) &&
@@ -27,6 +28,7 @@ function drawFrame() {
 
 function show() {
   const name = Object.hasOwn(PAGES, route.page) ? route.page : 'objects';
+  places.set(name, route.with());
   if (mounted?.name === name) return;
   mounted?.life.abort();
   mounted = { name, life: new AbortController() };

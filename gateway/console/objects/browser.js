@@ -47,8 +47,9 @@ function forbidden() {
 
 function contents(frame) {
   const { entries, view, error, hasNext } = frame;
+  if (error?.status === 410 && entries.length > 0) return [note('A pool here no longer keeps this time. These are the present folders; open one to see its past.'), entryList(frame)];
   if (error) return error.status === 403 ? forbidden() : problem(error);
-  const nothing = view.q ? 'No key matches.' : view.at === null ? 'No keys here.' : 'No keys here at this time.';
+  const nothing = view.q ? 'No key matches.' : view.at === null ? `No keys here.${view.prefix && ' To see deleted ones, type an earlier time below, such as -5m.'}` : 'No keys here at this time.';
   return [
     entries.length > 0 ? entryList(frame) : note(nothing),
     (hasNext || view.after || view.q) && h('footer', {},

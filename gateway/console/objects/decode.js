@@ -2,6 +2,7 @@
 
 const NUMBER = /^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i;
 const FIELDS_MAX = 64;
+const PLOTTED_MAX = 1e300; // Chart.js does not return once the range of an axis overflows
 const SIGNATURES = [
   [/^\x89PNG\r\n/, 'image/png'], [/^\xff\xd8\xff/, 'image/jpeg'], [/^GIF8[79]a/, 'image/gif'], [/^RIFF.{4}WEBP/s, 'image/webp'],
   [/^BM.{4}\0\0\0\0/s, 'image/bmp'], [/^.{4}ftypavi[fs]/s, 'image/avif'], [/^P[56]\s+(#|\d+\s+\d+\s+\d+\s)/, 'netpbm'],
@@ -56,7 +57,7 @@ export function decodeText(bytes, whole) {
 export function numbersOf(value) {
   const found = new Map();
   const visit = (node, path) => {
-    if (typeof node === 'number' && Number.isFinite(node)) found.set(path.join('.'), node);
+    if (typeof node === 'number' && Math.abs(node) <= PLOTTED_MAX) found.set(path.join('.'), node);
     if (node === null || typeof node !== 'object' || path.length > 4) return;
     for (const name of Object.keys(node)) if (found.size < FIELDS_MAX) visit(node[name], [...path, name]);
   };

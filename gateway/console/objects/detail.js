@@ -41,10 +41,12 @@ function valueCard({ key, version, value, absent }, live) {
 function versionsCard({ versions, version }, { at, clock }) {
   const rows = versions.map((each) => {
     const time = timeOf(each, clock);
+    // A later version with the same event time hides this one by that clock.
+    const hidden = clock === 'object' && versions.some((other) => other.version > each.version && timeOf(other, clock) === time);
     return {
       key: each.version, current: each.version === version?.version,
       cells: [
-        h('a', { href: toTime(time > 0n ? time : 1n), class: time > at && 'later' }, `v${each.version}`),
+        h('a', { href: hidden ? route.with({ version: each.version }) : toTime(time > 0n ? time : 1n), class: time > at && 'later' }, `v${each.version}`),
         formatDay(time) === formatDay(at) ? formatClock(time) : formatTime(time),
         each.deleted ? badge('bad', 'deleted') : [each.late && [badge('warn', 'late'), ' '], size(each.size)],
       ],

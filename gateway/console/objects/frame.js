@@ -85,6 +85,9 @@ export async function loadFrame(view, before, progress, signal) {
   const candidates = [...new Set([...listed.keys(), ...present.keys])].sort(compareKeys);
   const keys = cut.at === null ? [] : [...new Set([...view.pins, ...candidates.slice(0, TILES_MAX)])].slice(0, TILES_MAX);
 
+  // One pool that has lost this time fails the listing of all. Its present folders still lead to the others.
+  const folders = page.error?.status === 410 && !view.q ? (await list({ ...range, delimiter: '/', limit: ENTRIES_MAX }, {}, signal).catch(orError)).prefixes : null;
+
   let open = page.closed === false || flat.closed === false;
   async function stateOf(key) {
     const known = seen?.also.get(key) ?? listed.get(key);
@@ -104,7 +107,7 @@ export async function loadFrame(view, before, progress, signal) {
   ]);
   return {
     view, cut, seen, present, detail, tiles, open, error: page.error, hasNext: Boolean(page.cursor),
-    entries: page.error ? [] : entriesOf(page, view, seen?.also, !view.q),
+    entries: page.error ? (folders ?? []).map((name) => ({ name, version: null })) : entriesOf(page, view, seen?.also, !view.q),
     moreKeys: Boolean(flat.cursor) || present.more || candidates.some((key) => !keys.includes(key)),
   };
 }

@@ -65,7 +65,10 @@ class Page {
   navigate() {
     const before = this.view;
     this.view = currentView(this.timeline);
-    if (this.view.subject === before.subject && !this.view.q) return this.frames.wake();
+    if (this.view.subject === before.subject) {
+      this.markBusy();
+      return this.frames.wake();
+    }
     if (this.view.scope !== before.scope || this.view.clock !== before.clock) {
       this.timeline.fit();
       Object.assign(this.timeline, { extent: null, lanes: [] });
@@ -75,6 +78,10 @@ class Page {
     this.frames.restart();
     this.surveys.restart();
     this.draw();
+  }
+
+  markBusy() {
+    this.root.toggleAttribute('data-busy', this.frame !== null && this.view.at !== null && this.view.at !== this.frame.view.at);
   }
 
   // Replaces `version` in the address by that version's commit time.
@@ -148,6 +155,7 @@ class Page {
           failure && h('p#failure.notice.bad', {}, sentence(failure.message), frame?.cut.at && ` The page still shows ${formatTime(frame.cut.at)}.`),
           empty ? welcome() : frame && this.content(frame))),
       !empty && this.bar);
+    this.markBusy();
   }
 }
 

@@ -73,7 +73,7 @@ export class Plot {
     if (!lane || !span) return null;
     lane.fields ??= [...new Set(lane.samples.flatMap(({ numbers }) => [...numbers?.keys() ?? []]))].slice(0, 64);
     if (lane.fields.length === 0 || lane.last.version === 1) return null;
-    const field = lane.fields.includes(route.get('field')) ? route.get('field') : lane.fields[0];
+    const field = lane.fields.includes(route.get('field')) ? route.get('field') : lane.fields.find((each) => !/^(t|ts|time|timestamp)$/i.test(each)) ?? lane.fields[0];
     this.#position = Math.min(Math.max(positionOf(span, at), 0), 1);
     this.#update(lane, field, span);
     this.#placeCursor(this.#chart);

@@ -59,7 +59,9 @@ export async function survey(frame, timeline, signal) {
   const keys = [...new Set([frame.detail?.key, ...frame.tiles.map(({ key }) => key)].filter(Boolean))];
   const ends = (await mapLimited(keys, async (key) => {
     const [[first], [last]] = await Promise.all(['asc', 'desc'].map((order) => history(key, { clock, order, limit: 1 }, signal)));
-    return first && last && { key, first, last };
+    // A version that arrives out of order changes neither end of a history by event time.
+    const [newest] = clock === 'object' ? await history(key, { order: 'desc', limit: 1 }, signal) : [last];
+    return first && last && { key, first, last, newest };
   })).filter(Boolean);
   const versions = [...ends.flatMap(({ first, last }) => [first, last]), ...frame.entries.map(({ version }) => version).filter(Boolean)];
   const times = versions.map((each) => max(timeOf(each, clock), 1n));
@@ -74,13 +76,12 @@ export async function survey(frame, timeline, signal) {
   const lanes = await mapLimited(ends, async (each) => {
     const { key, first, last } = each;
     const covered = `${max(span.from, timeOf(first, clock))} ${min(span.to, timeOf(last, clock))}`;
-    const stamp = `${clock} ${first.time_ns} ${last.time_ns} ${covered}`;
+    const stamp = `${clock} ${first.time_ns} ${each.newest?.time_ns} ${covered}`;
     const known = timeline.lanes.find((lane) => lane.key === key && lane.stamp === stamp);
     const withValues = last.size <= PLOTTED_BYTES_MAX && !/^image\//i.test(last.content_type) && !last.content_encoding;
     const { samples = [], dense = false } = known ?? await sample(each, span, clock, withValues, signal).catch(orError);
     const hue = Math.max(frame.tiles.findIndex((tile) => tile.key === key), 0) % 6;
-    // A version that arrives out of order changes neither end of a history by event time.
-    return { key, name: key.startsWith(prefix) ? key.slice(prefix.length) || key : key, hue, stamp: frame.open ? null : stamp, samples, dense, last };
+    return { key, name: key.startsWith(prefix) ? key.slice(prefix.length) || key : key, hue, stamp, samples, dense, last };
   });
   signal.throwIfAborted();
   timeline.lanes = lanes;

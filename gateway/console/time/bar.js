@@ -14,7 +14,7 @@ export function createBar(timeline, { neighbor, present }, life) {
   const root = element('section#timebar', { 'aria-label': 'Time' });
   const input = element('input#instant', {
     'aria-label': 'The time shown', spellcheck: 'false', autocomplete: 'off', title: 'Type a time, such as 14:05:09, 2026-11-23 14:05 or -5m',
-    onfocus: () => timeline.pause(), oninput: () => { edited = true; }, onblur: revert, onkeydown: (event) => event.key === 'Escape' && revert(),
+    onfocus: () => { timeline.pause(); draw(); }, oninput: () => { edited = true; }, onblur: revert, onkeydown: (event) => event.key === 'Escape' && revert(),
   });
   let edited = false;
   let steps = Promise.resolve();
@@ -58,7 +58,7 @@ export function createBar(timeline, { neighbor, present }, life) {
 
   function draw() {
     const { at, shown, span, playing } = timeline;
-    const text = shown === null ? '' : formatZoned(shown);
+    const text = shown === null ? '' : formatZoned(shown, at !== null && document.activeElement === input ? 9 : 3);
     if (!edited && input.value !== text && !(at === null && document.activeElement === input)) input.value = text;
     const idle = { disabled: span === null };
     render(root,

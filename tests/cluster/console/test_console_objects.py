@@ -75,10 +75,10 @@ def test_a_numeric_history_is_a_plot_with_a_gap_for_a_delete(page, three_nodes):
     http = three_nodes.http()
     first = put(http, "plots/level", "1.1")
     http.call("DELETE", "/v1/objects/plots/level")
-    for value in ("-2", "38.1", "38.4"):
+    for value in ("1.7976931348623157e308", "-2", "38.1", "38.4"):
         put(http, "plots/level", value)
     open_key(page, three_nodes, "plots/level")
-    page.until(lambda: page.run(PLOTTED), lambda values: values == [1.1, None, -2, 38.1, 38.4])
+    page.until(lambda: page.run(PLOTTED), lambda values: values == [1.1, None, None, -2, 38.1, 38.4])
     page.see("#changes", "38.1 → 38.4 (+0.3)")
     for kind in ("Pressed", "Released"):
         page.mouse(kind, "#plot canvas", 0.5)

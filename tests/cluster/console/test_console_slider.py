@@ -118,6 +118,10 @@ def test_a_typed_time_is_in_the_zone_of_the_browser(page, three_nodes, versions)
     page.fill("#instant", f"{local:%Y-%m-%d %H:%M:%S}.{at % 10**9:09}", enter=True)
     state = see_cut(page, at)
     assert state["tiles"] == expected(versions, state)
+    assert page.find("#instant").get_property("value").startswith(f"{local:%Y-%m-%d %H:%M:%S}.{at % 10**9:09}")
+    page.click("nav a", "Cluster")
+    page.click("nav a", "Objects")
+    see_cut(page, at)
     page.fill("#instant", "2200-01-01 12:00", enter=True)
     page.see("#toast", "in the future")
     page.fill("#instant", "-3d", enter=True)
@@ -157,6 +161,22 @@ def test_a_cut_by_event_time_that_is_not_final_says_so_and_follows(page, three_n
     put(http, "open/meter", "3", Sluice_Object_Time="900ns")
     put(http, "open/meter", "2", Sluice_Object_Time="300ns")
     see_tiles(page, {"open/meter": "2"})
+    put(http, "open/meter", "4", Sluice_Object_Time="300ns")
+    page.click("#entries a")
+    page.see("#value .figure", "4")
+    page.click("#versions a", "v3")
+    page.see("#value .figure", "2")
+
+
+@pytest.mark.deep
+def test_the_results_of_a_search_play_on_a_slow_link(page, three_nodes, versions):
+    page.open(three_nodes.http_port, "objects?prefix=river/&q=sensor")
+    page.until(lambda: len(page.texts(".lane")) == 2)
+    page.run("const real = fetch; window.fetch = (request) => new Promise((resolve) => setTimeout(resolve, 40)).then(() => real(request));")
+    page.find("#speed").send_keys("0.1")
+    record_changes(page)
+    page.click("button", "Play")
+    page.until(lambda: len({state["at"] for state in recorded(page) if int(state["at"]) < int(versions[-1]["time_ns"])}) > 3)
 
 
 @pytest.mark.deep
@@ -176,3 +196,6 @@ def test_history_that_retention_has_removed_is_reported(page, three_nodes):
     page.focus("#slider")
     page.press("HOME")
     see_tiles(page, {"short/meter": "7"})
+    page.open(three_nodes.http_port, f"objects?at={written[1]['time_ns']}")
+    page.see("#browser", "no longer keeps this time")
+    page.see("#entries", "short/")
