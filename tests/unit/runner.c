@@ -241,7 +241,7 @@ int main(int argc, char **argv)
     for (struct criterion_test **test = __start_cr_tst; test < __stop_cr_tst; test++) {
         char name[256];
         (void)snprintf(name, sizeof(name), "%s/%s", (*test)->category, (*test)->name);
-        if ((*test)->data->disabled || (filter != NULL && fnmatch(filter, name, 0) != 0))
+        if ((*test)->data->disabled || (filter != NULL && fnmatch(filter, name, FNM_EXTMATCH) != 0))
             continue;
         tested++;
         if ((*test)->data->kind_ != CR_TEST_NORMAL) {
