@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -144,6 +145,13 @@ void peer_sleeps(struct peer *self, uint64_t ns)
         start = clock_monotonic_ns();
         fabric_wait(self->fabric, ns);
     } while (clock_monotonic_ns() - start < ns - ns / 4);
+}
+
+uint64_t sleeps_of_thread(void)
+{
+    struct rusage usage;
+    (void)getrusage(RUSAGE_THREAD, &usage);
+    return (uint64_t)usage.ru_nvcsw;
 }
 
 void peers_connect(struct peer *left, const struct fabric_options *left_options, struct peer *right,

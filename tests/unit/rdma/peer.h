@@ -65,6 +65,8 @@ unsigned peers_step(struct peer *a, struct peer *b, struct peer *c);
 void peers_rest(void);
 /* With nothing to do it sleeps: a wait of `ns` lasts as long, once what was still under way has come. */
 void peer_sleeps(struct peer *self, uint64_t ns);
+/* How often the calling thread has blocked in the kernel. */
+uint64_t sleeps_of_thread(void);
 
 /* From now on peer_options has a certificate of one authority. */
 void peers_use_tls(void);

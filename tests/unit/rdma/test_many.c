@@ -2,18 +2,10 @@
 #include <poll.h>
 #include <pthread.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/resource.h>
 
+#include "core/rdma/fabric__provider.h"
 #include "tests/unit/rdma/peer.h"
-
-static double cpu_seconds(void)
-{
-    struct rusage usage;
-    (void)getrusage(RUSAGE_SELF, &usage);
-    return (double)(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) +
-           1e-6 * (double)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec);
-}
 
 static void answer(struct peer *self, const struct fabric_event *event)
 {
@@ -86,38 +78,43 @@ Test(many, a_hundred_links_in_one_fabric_all_work_over_verbs)
 
 struct sleeper {
     struct peer *peer;
-    uint64_t until;
+    unsigned waits;
+    uint64_t sleeps;
 };
 
-static void *sleep_until(void *arg)
+static void *idle_for_a_second(void *arg)
 {
     struct sleeper *self = arg;
-    while (clock_monotonic_ns() < self->until) {
-        if (peer_poll(self->peer) == 0)
-            fabric_wait(self->peer->fabric, 100 * NS_PER_MS);
+    const uint64_t until = clock_monotonic_ns() + NS_PER_S, sleeps = sleeps_of_thread();
+    self->waits = 0;
+    for (uint64_t now; (now = clock_monotonic_ns()) < until; self->waits++) {
+        cr_assert_eq(peer_poll(self->peer), 0);
+        fabric_wait(self->peer->fabric, until - now);
     }
+    self->sleeps = sleeps_of_thread() - sleeps;
     return NULL;
 }
 
-OVER_ALL(many, a_hundred_idle_links_use_no_measurable_time)
+static bool slept_through(const struct sleeper *self)
+{
+    return self->waits == 1 && self->sleeps > 0;
+}
+
+OVER_ALL(many, a_hundred_idle_links_are_not_polled_and_wake_nobody)
 {
     struct peer left = {0}, right = {0};
     free(connect_many(&left, &right, scheme, 100));
-    while (peers_step(&left, &right, NULL))
-        continue;
-    double before = cpu_seconds();
-    struct sleeper sleepers[2] = {{&left, clock_monotonic_ns() + NS_PER_S}, {&right, clock_monotonic_ns() + NS_PER_S}};
-    pthread_t thread;
-    cr_assert_eq(pthread_create(&thread, NULL, sleep_until, &sleepers[1]), 0);
-    (void)sleep_until(&sleepers[0]);
-    cr_assert_eq(pthread_join(thread, NULL), 0);
-    double used = cpu_seconds() - before;
-    cr_log_info("%s: 100 idle links, both ends: %.3f%% of a core", scheme, 100 * used);
-#if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
-    /* Over verbs this runs on an emulated processor. */
-    cr_assert_lt(used, strcmp(scheme, "verbs") == 0 ? 0.04 : 0.004, "both ends of 100 idle links used %.2f%% of a core",
-                 100 * used);
-#endif
+    POLL_UNTIL(&left, &right, left.fabric->active_count == 0 && right.fabric->active_count == 0);
+    struct sleeper ends[2] = {{.peer = &left}, {.peer = &right}};
+    /* The last completions of the handshakes can fall into a second, and so can the probes of verbs. */
+    for (unsigned second = 0; !slept_through(&ends[0]) || !slept_through(&ends[1]); second++) {
+        cr_assert_lt(second, 10, "in a second, the ends waited %u and %u times, and slept %lu and %lu times",
+                     ends[0].waits, ends[1].waits, ends[0].sleeps, ends[1].sleeps);
+        pthread_t thread;
+        cr_assert_eq(pthread_create(&thread, NULL, idle_for_a_second, &ends[1]), 0);
+        (void)idle_for_a_second(&ends[0]);
+        cr_assert_eq(pthread_join(thread, NULL), 0);
+    }
     peer_destroy(&left);
     peer_destroy(&right);
 }

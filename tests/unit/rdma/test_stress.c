@@ -10,7 +10,6 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/ptrace.h>
-#include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -54,13 +53,6 @@ struct sleeper {
     unsigned rounds;
     const char *address;
 };
-
-static uint64_t sleeps_of_thread(void)
-{
-    struct rusage usage;
-    (void)getrusage(RUSAGE_THREAD, &usage);
-    return (uint64_t)usage.ru_nvcsw;
-}
 
 /* As a reactor sleeps, or as a thread that has a loop of its own. */
 static void sleep_once(struct sleeper *self, struct random *random)
