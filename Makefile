@@ -150,7 +150,7 @@ $(out)/tests/bench/put_cost: LDFLAGS += -Wl,--wrap=clock_monotonic_ns,--wrap=clo
 # libsluice is tested in simulated time.
 $(out)/tests/unit-client: LDFLAGS += -Wl,--wrap=clock_monotonic_ns
 # A sweep deletes between two steps of a read (test_sweep_races.c).
-$(out)/tests/unit-versions: LDFLAGS += -Wl,--wrap=rocksdb_write,--wrap=rocksdb_get_pinned,--wrap=rocksdb_create_iterator,--wrap=log_write
+$(out)/tests/unit-versions: LDFLAGS += -Wl,--wrap=rocksdb_write,--wrap=rocksdb_get_pinned,--wrap=rocksdb_create_iterator,--wrap=rocksdb_create_snapshot,--wrap=log_write
 # The CLI is a program and no archive: its tests see what its commands share.
 $(out)/tests/unit-cli: $(patsubst %,$(out)/cli/%.c.o,common draw show sse remote/layout)
 # So is fabric-perf.

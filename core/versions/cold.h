@@ -235,6 +235,7 @@ enum sluice_status cold_entry_header(const struct cold *self, uint32_t group, ui
 /* The first entry in [revision, last]. */
 enum sluice_status cold_next(const struct cold *self, uint32_t group, uint64_t revision, uint64_t last,
                              uint64_t *next) SLUICE_MUST_CHECK;
+/* NOT_FOUND and CORRUPT are the caller's to log, because only it knows whether the entry must still be there. */
 enum sluice_status cold_entry(const struct cold *self, uint32_t group, uint64_t revision,
                               struct entry *out) SLUICE_MUST_CHECK;
 /* NOT_FOUND: it was left out, or is dropped during the call. */

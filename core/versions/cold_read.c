@@ -140,8 +140,7 @@ static enum sluice_status entry_copy(const struct cold *self, const char *value,
     return SLUICE_OK;
 }
 
-/* NOT_FOUND and CORRUPT are the caller's to log. */
-static enum sluice_status entry_read(const struct cold *self, uint32_t group, uint64_t revision, struct entry *out)
+enum sluice_status cold_entry(const struct cold *self, uint32_t group, uint64_t revision, struct entry *out)
 {
     cold_key key;
     size_t key_size = cold__entry_key(key, group, revision);
@@ -164,11 +163,6 @@ static enum sluice_status entry_expected(enum sluice_status status, uint32_t gro
     return status == SLUICE_CORRUPT ? damaged(group, "revision", revision) : status;
 }
 
-enum sluice_status cold_entry(const struct cold *self, uint32_t group, uint64_t revision, struct entry *out)
-{
-    return entry_expected(entry_read(self, group, revision, out), group, revision);
-}
-
 /* The index thread can drop an entry after cold_next has found it. That is no damage, and a repair would undo it. */
 static bool dropped_meanwhile(const struct cold *self, uint32_t group, uint64_t revision, enum sluice_status status)
 {
@@ -183,7 +177,7 @@ enum sluice_status cold_entry_if_kept(const struct cold *self, uint32_t group, u
     enum sluice_status status = cold_next(self, group, revision, revision, &next);
     if (status != SLUICE_OK)
         return status;
-    status = entry_read(self, group, revision, out);
+    status = cold_entry(self, group, revision, out);
     return dropped_meanwhile(self, group, revision, status) ? SLUICE_NOT_FOUND
                                                             : entry_expected(status, group, revision);
 }
@@ -206,7 +200,7 @@ enum sluice_status cold__whole_version(const struct cold *self, uint32_t group, 
                                     ? fetches__entry(self->fetches, self, group, record->revision, &entry)
                                     : cold_entry(self, group, record->revision, &entry);
     if (status != SLUICE_OK)
-        return status;
+        return entry_expected(status, group, record->revision);
     uint64_t size = entry.body == NULL ? 0 : entry.body->size;
     if (!value_fits(record, entry.body) || record->key_offset + key.size > size ||
         (uint64_t)record->type_offset + record->type_size > size ||
@@ -398,8 +392,7 @@ enum sluice_status cold_revision_after(const struct cold *self, uint32_t group, 
             status = SLUICE_OK;
             continue;
         }
-        if (status == SLUICE_NOT_FOUND)
-            status = damaged(group, "the store has lost an entry: revision", next);
+        status = entry_expected(status, group, next);
         if (status != SLUICE_OK)
             break;
         if (entry.time <= time)

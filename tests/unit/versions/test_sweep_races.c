@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "core/base/log.h"
 #include "core/versions/store__.h"
@@ -15,7 +16,8 @@
 
 static pthread_mutex_t gate = PTHREAD_MUTEX_INITIALIZER; /* the test holds it to stop writes */
 static _Thread_local struct twin *held_back;
-static _Thread_local unsigned looks_left, errors_logged;
+static _Thread_local unsigned looks_left;
+static _Atomic unsigned errors_logged;
 
 static void let_go(void)
 {
@@ -35,6 +37,7 @@ static void before_look(void)
 __typeof__(rocksdb_write) __real_rocksdb_write, __wrap_rocksdb_write;
 __typeof__(rocksdb_get_pinned) __real_rocksdb_get_pinned, __wrap_rocksdb_get_pinned;
 __typeof__(rocksdb_create_iterator) __real_rocksdb_create_iterator, __wrap_rocksdb_create_iterator;
+__typeof__(rocksdb_create_snapshot) __real_rocksdb_create_snapshot, __wrap_rocksdb_create_snapshot;
 __typeof__(log_write) __real_log_write, __wrap_log_write;
 
 void __wrap_log_write(enum log_level level, const char *component, const char *format, ...)
@@ -68,6 +71,12 @@ rocksdb_iterator_t *__wrap_rocksdb_create_iterator(rocksdb_t *db, const rocksdb_
     before_look();
     return __real_rocksdb_create_iterator(db, options);
 }
+
+const rocksdb_snapshot_t *__wrap_rocksdb_create_snapshot(rocksdb_t *db)
+{
+    before_look();
+    return __real_rocksdb_create_snapshot(db);
+}
 /* NOLINTEND(bugprone-reserved-identifier) */
 
 /* One entry for each letter: a put of that key or, as a capital, its deletion. A dot makes no version. */
@@ -75,6 +84,8 @@ static const char history[] = "bb.cCB.aaaaa.c.";
 #define ENTRIES (sizeof(history) - 1)
 #define HELD    9u  /* a hold keeps the state at this revision */
 #define RULED   12u /* up to this revision, retention keeps one version of each key and no tombstone */
+
+static const char *first_value = "value";
 
 static void fill_and_hold_back(struct twin *twin)
 {
@@ -86,7 +97,7 @@ static void fill_and_hold_back(struct twin *twin)
         if (*letter == '.')
             cr_assert_eq(twin_apply(twin, twin->time + TIME_STEP, NULL, 0, NULL, 0), SLUICE_OK);
         else if (*letter == key[0])
-            (void)twin_put(twin, key, ++numbers[key[0] - 'a'], "value");
+            (void)twin_put(twin, key, ++numbers[key[0] - 'a'], letter == history ? first_value : "value");
         else
             (void)twin_delete(twin, key, ++numbers[key[0] - 'a']);
     }
@@ -152,9 +163,14 @@ static bool race_once(struct twin *twin, read_function *read, uint64_t argument,
     if (!raced)
         let_go();
     ask(twin, read, argument, after);
+    struct entry first;
+    cr_assert_eq(versions_entry(twin->versions, 1, &first), SLUICE_GONE, "the sweep has deleted nothing");
     cr_assert(strcmp(during, before) == 0 || strcmp(during, after) == 0,
               "argument %llu, look %u: %s before the sweep, %s during it, %s after it", (unsigned long long)argument,
               look, before, during, after);
+    /* Otherwise the next round would end this sweep instead of starting its own. */
+    for (bool more = true; more; twin_drain(twin))
+        cr_assert_eq(versions_sweep(twin->versions, &more), SLUICE_OK);
     return raced;
 }
 
@@ -164,6 +180,7 @@ static void race(read_function *read, uint64_t arguments)
     struct twin twin;
     unsigned races = 0;
     twin_open(&twin, TWIN_EVICTED);
+    cr_assert_eq(store_use_format(twin.store, COLD_FORMAT_PIECES), SLUICE_OK);
     for (uint64_t argument = 0; argument < arguments; argument++)
         for (unsigned look = 1; race_once(&twin, read, argument, look); look++)
             races++;
@@ -213,6 +230,27 @@ static enum sluice_status read_entry(struct versions *versions, uint64_t argumen
 Test(sweep_races, an_entry_is_there_or_gone)
 {
     race(read_entry, ENTRIES);
+}
+
+static enum sluice_status read_fetched_entry(struct versions *versions, uint64_t argument, char *answer)
+{
+    versions_read_as(versions, &versions_patient);
+    enum sluice_status status = read_entry(versions, argument, answer);
+    struct versions_fetch *fetch = versions_awaited(versions);
+    while (!versions_fetch_done(fetch))
+        (void)usleep(1000);
+    if (status == SLUICE_AGAIN)
+        status = read_entry(versions, argument, answer);
+    versions_fetch_release(fetch);
+    versions_read_as(versions, NULL);
+    return status;
+}
+
+Test(sweep_races, a_long_entry_is_fetched_or_gone)
+{
+    static char value[COLD_LONG_BYTES + 1];
+    first_value = memset(value, 'v', COLD_LONG_BYTES);
+    race(read_fetched_entry, 1);
 }
 
 static enum sluice_status read_latest(struct versions *versions, uint64_t argument, char *answer)
