@@ -440,7 +440,9 @@ static enum sluice_status open_fabric(struct node *self, char *error, size_t err
 static void look_at_space(struct node *self, uint64_t now)
 {
     const struct store_space space = store_space(self->store);
-    if (now < self->space_at_ns && (self->storage_full || !space.low))
+    /* These take effect at once: by the next measurement, a fast writer could have filled the rest of the disk. */
+    const bool low = wal_full(self->wal) || store_full(self->store) || space.low;
+    if (now < self->space_at_ns && (self->storage_full || !low))
         return;
     self->space_at_ns = now + SPACE_EVERY_NS;
     uint64_t total, free_bytes = store_free_bytes(self->options.data_path, &total);
@@ -448,8 +450,7 @@ static void look_at_space(struct node *self, uint64_t now)
         return;
     self->free_bytes = free_bytes;
     self->total_bytes = total;
-    bool full = wal_full(self->wal) || store_full(self->store) || space.low ||
-                self->free_bytes < self->total_bytes / 100 * self->options.free_percent_min;
+    bool full = low || self->free_bytes < self->total_bytes / 100 * self->options.free_percent_min;
     if (full && !self->storage_full)
         LOG_WARN("node",
                  "%llu MiB of the disk are free, and this node needs %u%% of it, %llu MiB for compaction, and room for "

@@ -126,3 +126,10 @@ def test_a_disk_that_the_released_node_filled_is_freed(disk, tmp_path_factory, r
         remove(cluster.http(), "gone")
         subprocess.run(["mount", "-o", "remount,size=150m", disk], check=True)
         assert_freed(cluster, disk, before, written)
+
+
+def test_a_writer_that_fills_the_disk_within_a_second_is_refused_and_does_not_time_out(disk, tmp_path_factory):
+    with small_cluster(disk, tmp_path_factory) as cluster:
+        client, value = cluster.http(), os.urandom(MIB)
+        responses = (client.put(f"frames/{number}", value) for number in range(120))
+        assert next(each.status for each in responses if each.status != 201) == 507
