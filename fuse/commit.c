@@ -140,7 +140,7 @@ static void committed(struct inode *inode, struct remote_object *written)
     if (appended) /* other clients' bytes may precede these, and a log's spool must not grow forever */
         draft_destroy(inode);
     if (appended)
-        (void)fuse_lowlevel_notify_inval_inode(fs.session, inode_id(inode), -1, 0);
+        inode_invalidate(inode);
 }
 
 /* Sets `out` only if that was the whole file. Otherwise the later bytes remain to be appended. */
@@ -157,7 +157,7 @@ static int send_part(struct inode *inode, struct remote_object *out)
     error = draft_rebase(inode, out);
     inode->entry.object.size = error == 0 ? inode->entry.object.size : size;
     remote_object_free(out);
-    (void)fuse_lowlevel_notify_inval_inode(fs.session, inode_id(inode), -1, 0);
+    inode_invalidate(inode);
     return error != 0 ? EIO : 0; /* the attempt must be kept */
 }
 

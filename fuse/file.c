@@ -127,11 +127,8 @@ static void on_open(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *i
     const pid_t thread = fuse_req_ctx(request)->pid;
     struct call call;
     struct inode *inode = call_begin(&call, ino);
-    const uint64_t size = inode->size;
     const bool repeated = file_end_retry(thread, inode->entry.key);
     int error = writes && inode->entry.view != VIEW_LIVE ? EROFS : repeated ? 0 : lookup_refresh(inode);
-    if (inode->size != size)
-        (void)fuse_lowlevel_notify_inval_inode(fs.session, ino, -1, 0);
     if (error == 0 && writes) {
         inode_hold(inode);
         error = inode->abandoned ? ESTALE : check_writable(inode->parent, inode->entry.key);

@@ -53,6 +53,7 @@ struct inode {
     char *source;   /* the key of entry.object, if a rename has left that behind */
     struct draft *draft;
     bool overwritten; /* appended bytes are not where the kernel put them, so the next open drops the page cache */
+    bool growing;     /* it has followed another client's version, so the kernel does not cache its attributes */
     unsigned handles;
     unsigned writers;      /* handles that can write */
     unsigned open_writers; /* those of them whose last close has not come; the release follows it later */
@@ -126,6 +127,8 @@ void folder_touch(struct inode *folder, bool removed);
 struct stat inode_stat(const struct inode *inode);
 /* How long the kernel may cache the attributes, in seconds. */
 double inode_timeout(const struct inode *inode);
+/* Drops the attributes that the kernel has cached for an open file. */
+void inode_invalidate(const struct inode *inode);
 /* Adds the kernel's reference. */
 struct fuse_entry_param inode_entry(struct inode *inode);
 /* Without the lock. */

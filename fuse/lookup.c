@@ -158,6 +158,8 @@ static int follow(struct inode *inode, const struct remote_object *latest, struc
         draft_destroy(inode);
         inode_adopt(inode, &object);
         inode->checked = checked;
+        inode_invalidate(inode);
+        inode->growing = true;
     }
     free(tails);
     inode_release(inode);

@@ -304,7 +304,13 @@ struct stat inode_stat(const struct inode *inode)
 
 double inode_timeout(const struct inode *inode)
 {
-    return inode->entry.view == VIEW_LIVE ? LIVE_SECONDS : FIXED_SECONDS;
+    return inode->growing ? 0 : inode->entry.view == VIEW_LIVE ? LIVE_SECONDS : FIXED_SECONDS;
+}
+
+void inode_invalidate(const struct inode *inode)
+{
+    if (!inode->growing)
+        (void)fuse_lowlevel_notify_inval_inode(fs.session, inode_id(inode), -1, 0);
 }
 
 /* The kernel asks for a file's name each time. Telling it to drop a name instead would wait for the folder's lock, and

@@ -89,7 +89,8 @@ static void on_change(const char *key, const struct remote_object *object, bool 
     if (inode == NULL || deleted || !remote_object_same(&inode->entry.object, object)) {
         watch_note(key, deleted);
         struct inode *own = inode != NULL ? inode_child(inode, LAYOUT_OWN_OBJECT) : NULL;
-        stale[0] = own != NULL ? inode_id(own) : inode != NULL ? inode_id(inode) : 0;
+        const struct inode *changed = own != NULL ? own : inode;
+        stale[0] = changed != NULL && !changed->growing ? inode_id(changed) : 0;
         /* The events of this mount's own changes must not undo an mtime that a program has set since. */
         const uint64_t touched = (uint64_t)folder->ctime.tv_sec * NS_PER_S + (uint64_t)folder->ctime.tv_nsec;
         if ((inode == NULL || deleted) && object->time_ns > touched + SKEW_NS)

@@ -5,6 +5,7 @@ import contextlib
 import errno
 import os
 import stat
+import threading
 import time
 
 import pytest
@@ -117,6 +118,29 @@ def test_an_open_shows_a_commit_while_the_mount_follows_an_earlier_one(store, pr
         concurrent.futures.wait([second], 0.3)
         proxy.released.set()
         assert second.result() == b"123"
+
+
+def test_an_open_shows_a_commit_although_the_file_grows_during_every_request(store, proxy, proxied):
+    sizes = [1]
+
+    def grow(method, target):
+        if "version=" in target:  # the mount follows a version
+            sizes.append(sizes[-1] + 1)
+            store.put("log", b"x" * sizes[-1])
+            proxy.released.clear()
+            threading.Timer(0.03, proxy.released.set).start()  # the watch reports it meanwhile
+            return HOLD
+        return PASS
+
+    store.put("log", b"x")
+    with opened(proxied / "log", "r"), pinned(proxied / "log") as path:
+        proxy.rule = grow
+        sizes.append(2)
+        store.put("log", b"xx")
+        for _ in range(2):
+            committed = sizes[-1]
+            with opened(path, "r") as file:
+                assert len(file.read(100)) >= committed
 
 
 def test_an_append_takes_over_the_mode_that_another_mount_has_set(store, top, other):
