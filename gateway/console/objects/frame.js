@@ -74,10 +74,10 @@ export async function loadFrame(view, before, progress, signal) {
   const [seen, present] = await Promise.all([seenBy(view, before, signal), presentKeys(view, before, signal)]);
   const cut = seen ? { at: seen.at, clock: 'platform' } : { at: view.at, clock: view.clock };
   const range = { prefix: view.prefix, start_after: view.after };
-  const listing = (view.q
+  const folder = { ...range, delimiter: '/', limit: ENTRIES_MAX };
+  const page = await (view.q
     ? search({ prefix: view.prefix, after: view.after, text: view.q, limit: ENTRIES_MAX }, cut, progress, signal)
-    : list({ ...range, delimiter: '/', limit: ENTRIES_MAX }, cut, signal)).catch(orError);
-  const page = await listing;
+    : list(folder, cut, signal)).catch(orError);
   // The first read fixes the present. If the token may not list this prefix, a key may still be readable.
   cut.at ??= page.error ? await clusterTime(view.key ?? view.pins[0] ?? view.prefix, signal).catch((error) => orError(error) && null) : BigInt(page.at_ns);
   const flat = page.error || page.prefixes.length === 0 ? page : await list({ ...range, limit: TILES_MAX }, cut, signal).catch(orError);
@@ -86,7 +86,7 @@ export async function loadFrame(view, before, progress, signal) {
   const keys = cut.at === null ? [] : [...new Set([...view.pins, ...candidates.slice(0, TILES_MAX)])].slice(0, TILES_MAX);
 
   // One pool that has lost this time fails the listing of all. Its present folders still lead to the others.
-  const folders = page.error?.status === 410 && !view.q ? (await list({ ...range, delimiter: '/', limit: ENTRIES_MAX }, {}, signal).catch(orError)).prefixes : null;
+  const folders = page.error?.status === 410 && !view.q ? (await list(folder, {}, signal).catch(orError)).prefixes : null;
 
   let open = page.closed === false || flat.closed === false;
   async function stateOf(key) {

@@ -40,12 +40,12 @@ export function createBar(timeline, { neighbor, present }, life) {
   async function enter() {
     if (!edited) return;
     if (/^\s*(now|live|)\s*$/i.test(input.value)) {
-      timeline.seek(null);
+      timeline.seek(null, 'go');
     } else {
       const now = await present();
       const time = parseTime(input.value, now, timeline.shown ?? now);
       if (time > now && timeline.clock === 'platform') throw new Error(`That time is in the future. The cluster's time is ${formatZoned(now, 0)}.`);
-      if (!life.aborted) timeline.seek(time);
+      if (!life.aborted) timeline.seek(time, 'go');
     }
     revert();
   }

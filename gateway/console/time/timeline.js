@@ -50,17 +50,17 @@ export class Timeline extends EventTarget {
     this.changed();
   }
 
-  #move(at) {
+  #move(at, write = 'replace') {
     const span = this.#zoom;
     if (span !== null && at === null) this.#setZoom(null);
     if (span !== null && at !== null && (at < span.from || at > span.to)) this.#zoomTo(span.to - span.from, at, 0.5);
-    route.replace({ at, seen: null, seen_version: null, version: null });
+    route[write]({ at, seen: null, seen_version: null, version: null });
   }
 
-  // Moves to an instant, or with null to the present.
-  seek(at) {
+  // Moves to an instant, or with null to the present. With `write` as 'go', the browser's Back button undoes the move.
+  seek(at, write) {
     this.pause();
-    this.#move(at === null ? null : max(at, 1n));
+    this.#move(at === null ? null : max(at, 1n), write);
   }
 
   // Moves by a share of the visible span.

@@ -6,7 +6,8 @@ import { formatZoned } from './time.js';
 
 const LANES_MAX = 6;
 const WIDTH = 1000; // of a lane's drawing, which is stretched to fit
-const LABEL_PIXELS = 110;
+const LABEL_PIXELS = 110; // from one label to the next
+const MARGIN_PIXELS = 40; // half of the widest label
 const drawn = new WeakMap(); // samples -> {span, marks}; dragging redraws the track, but not its lanes
 
 const within = (position) => Math.min(Math.max(position, 0), 1);
@@ -72,7 +73,9 @@ export function track(timeline, step) {
   const { span, at } = timeline;
   const lanes = span === null ? [] : timeline.lanes.slice(0, LANES_MAX);
   const position = span === null || at === null ? 1 : within(positionOf(span, at));
-  const axis = span === null ? [] : labels(span, (innerWidth > 760 ? innerWidth - 220 : innerWidth) / LABEL_PIXELS);
+  const pixels = innerWidth > 760 ? innerWidth - 220 : innerWidth;
+  const fits = (label) => Math.min(label.position, 1 - label.position) * pixels >= MARGIN_PIXELS;
+  const axis = span === null ? [] : labels(span, pixels / LABEL_PIXELS).filter(fits);
   return h('div.lanes', {},
     h('div.names', { 'aria-hidden': 'true' }, lanes.map((each) => h('div', { key: each.key, class: `hue${each.hue}` }, keyName(each.name)))),
     h('div#slider', {
@@ -81,7 +84,6 @@ export function track(timeline, step) {
     },
     h('div.marks', {}, lanes.map((each) => lane(each, span))),
     h('div.future', { style: { left: along(position) } }),
-    h('div.axis', {}, axis.filter((each) => each.position > 0.03 && each.position < 0.97)
-      .map((each) => h('span', { style: { left: along(each.position) } }, each.text))),
+    h('div.axis', {}, axis.map((each) => h('span', { style: { left: along(each.position) } }, each.text))),
     h('div.handle', { class: at === null && 'live', style: { left: along(position) } })));
 }

@@ -127,6 +127,18 @@ def test_a_typed_time_is_in_the_zone_of_the_browser(page, three_nodes, versions)
     page.fill("#instant", "-3d", enter=True)
     see_tiles(page, {"river/" + key: None for key in KEYS})
     page.see("#browser", "No keys here at this time")
+    page.driver.back()
+    see_cut(page, at)
+
+
+def test_the_labels_of_the_axis_stay_on_a_narrow_screen(page, three_nodes):
+    for microseconds in (9_200, 30_800):  # the round times 10 ms and 30 ms are close to the ends
+        put(three_nodes.http(), "axis/meter", "1", Sluice_Object_Time=str(EVENT_START + microseconds * 1000))
+    page.resize(340, 700)
+    page.open(three_nodes.http_port, "objects?prefix=axis/&clock=object")
+    page.see(".axis span", "23:13:20.020")
+    boxes = page.run("return [...document.querySelectorAll('.axis span')].map((each) => each.getBoundingClientRect().toJSON())")
+    assert all(box["left"] >= 0 and box["right"] <= 340 for box in boxes), boxes
 
 
 @pytest.mark.deep
