@@ -5,6 +5,7 @@ MODE ?= release
 out := $(BUILD)$(if $(filter-out release,$(MODE)),/$(MODE))
 jobs ?= $(shell nproc)
 
+MAKEFLAGS += --no-builtin-rules
 .DEFAULT_GOAL := all
 .DELETE_ON_ERROR:
 .SECONDARY:
