@@ -2,6 +2,8 @@
 #include <criterion/criterion.h>
 #include <dirent.h>
 #include <fcntl.h>
+#include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -375,17 +377,27 @@ static void wait_for_thread(const struct small_link *link)
     cr_assert_eq(link->replies, 1);
 }
 
+static atomic_bool fetches_paused;
+
+void __real_rocksdb_release_snapshot(void *db, const void *snapshot);
+void __wrap_rocksdb_release_snapshot(void *db, const void *snapshot);
+
+/* The fetch thread calls this just before it publishes a result. */
+void __wrap_rocksdb_release_snapshot(void *db, const void *snapshot)
+{
+    char thread[16] = "";
+    pthread_getname_np(pthread_self(), thread, sizeof(thread));
+    for (int i = 0; i < 10000 && atomic_load(&fetches_paused) && strcmp(thread, "fetch") == 0; i++)
+        usleep(1000);
+    __real_rocksdb_release_snapshot(db, snapshot);
+}
+
 Test(repair, while_a_long_value_is_read_from_the_disk_others_are_answered)
 {
     static struct small_link link, other, gone;
-    uint8_t *value = NULL;
-    /* The thread may be done before the reactor has looked: then there was nothing to wait for. */
-    for (int i = 0; i < 10 && (i == 0 || link.replies > 0); i++) {
-        free(value);
-        value = start_with_long_value(0);
-        memset(&link, 0, sizeof(link));
-        small_send_get(2, &link, "film", WIRE_FLAG_STABLE);
-    }
+    uint8_t *value = start_with_long_value(0);
+    atomic_store(&fetches_paused, true);
+    small_send_get(2, &link, "film", WIRE_FLAG_STABLE);
     small_send_get(2, &gone, "film", WIRE_FLAG_STABLE);
     cr_assert_eq(link.replies, 0, "status %u", link.header.status);
     small_send_get(2, &other, "key6", WIRE_FLAG_STABLE);
@@ -393,6 +405,7 @@ Test(repair, while_a_long_value_is_read_from_the_disk_others_are_answered)
     get_part(&other, 1000000, 500);
     cr_assert(other.replies == 1 && is_part(&other, value + 1000000, 500), "a part is read at once");
     host_client_down(small.nodes[2].host, &gone);
+    atomic_store(&fetches_paused, false);
     wait_for_thread(&link);
     cr_assert_eq(link.header.status, SLUICE_OK);
     cr_assert_gt(link.header.body_size, LONG_BYTES);
