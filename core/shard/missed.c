@@ -316,6 +316,9 @@ void missed__passed(struct host__reader *feed)
 void missed__uncounted(struct host__reader *feed, uint64_t from, uint64_t upto)
 {
     const struct missed__tally *tally = feed->tally;
+    upto = upto < feed->behind_upto ? upto : feed->behind_upto;
+    if (from > upto)
+        return;
     uint64_t revisions = upto - from + 1;
     if (tally != NULL && tally->from <= upto && tally->upto >= from)
         revisions -= (tally->upto < upto ? tally->upto : upto) + 1 - (tally->from > from ? tally->from : from);

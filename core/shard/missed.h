@@ -15,7 +15,8 @@ void missed__attach(struct host__reader *feed);
 void missed__offered(struct host__reader *feed, const struct version *version);
 /* The feed has advanced: reports what it has passed without being offered. */
 void missed__passed(struct host__reader *feed);
-/* Retention has passed these revisions before the feed did: reports an upper bound for those that have no tally. */
+/* The reader did not find these entries, or a version that it wants of this one. Reports one possible event for each
+ * revision that retention has passed without a tally. */
 void missed__uncounted(struct host__reader *feed, uint64_t from, uint64_t upto);
 void missed__deinit(struct replica *self);
 

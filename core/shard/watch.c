@@ -180,10 +180,12 @@ static bool read_entry(struct host__reader *reader, const struct entry *entry, s
             reader->next_operation = number;
             return false;
         }
+        bool kept = status == SLUICE_OK && version.revision == entry->index && version.operation == number;
+        if (!kept && !wire_key_internal(key.data, key.size))
+            missed__uncounted(reader, entry->index, entry->index);
         if (status != SLUICE_OK)
-            continue; /* nothing came of it, or it has gone: then pump_reader has seen to that */
-        bool taken =
-            version.revision != entry->index || version.operation != number || deliver(reader, command, &version, body);
+            continue;
+        bool taken = !kept || deliver(reader, command, &version, body);
         version_release(&version);
         if (!taken) {
             reader->next_operation = number;
@@ -268,7 +270,6 @@ static void feed_behind(struct host__reader *reader, uint64_t upto)
     reader->behind_upto = upto;
     if (reader->feed.behind != NULL)
         reader->feed.behind(reader->feed.arg, from, upto);
-    missed__uncounted(reader, from, upto);
 }
 
 /* The entry at next_revision, and what it made. */
@@ -317,7 +318,9 @@ static void pump_reader(struct host__reader *reader, uint64_t now)
         }
         if (status == SLUICE_GONE && versions_next(replica->versions, reader->next_revision, &next) != SLUICE_CORRUPT) {
             /* Left out were entries that made nothing, or what retention dropped. */
-            reader->next_revision = next > reader->next_revision ? next : applied + 1;
+            next = next > reader->next_revision ? next : applied + 1;
+            missed__uncounted(reader, reader->next_revision, next - 1);
+            reader->next_revision = next;
             reader->next_operation = 0;
             continue;
         }

@@ -240,6 +240,37 @@ Test(retention, gives_an_upper_bound_for_what_went_without_a_tally)
     cr_assert_geq(lambda.offered + lambda.missed_at_most, 100);
 }
 
+/* The shard learns of the lambda only after retention has passed its start. The log still has all entries. */
+static void start_late(unsigned watched_versions)
+{
+    const struct host_retention wanted = {.count = 1, .map_epoch = 2};
+    host_group_retain(small.nodes[1].host, 1, &wanted);
+    for (unsigned i = 0; i < 5; i++) {
+        if (i < watched_versions)
+            small_put("cow", "x", 1);
+        small_put("calf", "x", 1);
+        small_run(20 * SMALL_MS);
+    }
+    small_run(500 * SMALL_MS);
+    cr_assert_gt(whole_from(), 5 + watched_versions);
+    cr_assert_eq(versions_gaps(small_replica(1)->versions), 0);
+    feed_named(UINT64_MAX, "late");
+    small_run(100 * SMALL_MS);
+}
+
+Test(retention, reports_no_loss_for_other_keys_and_its_own_entries)
+{
+    start_late(0);
+    cr_assert_eq(lambda.missed + lambda.missed_at_most, 0);
+}
+
+Test(retention, reports_no_loss_for_a_version_that_it_kept)
+{
+    start_late(4);
+    cr_assert_eq(lambda.offered, 1);
+    cr_assert_eq(lambda.missed + lambda.missed_at_most, 3);
+}
+
 /* Fewer values fill its memory than followers may lag by. */
 Test(retention, a_volatile_pool_of_large_values_takes_writes_whatever_a_lambda_does)
 {
