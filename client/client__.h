@@ -382,6 +382,7 @@ struct job {
     struct json_t *grants; /* as the client had them when it started */
     bool skips_purged;     /* see sluice_backup_list */
     bool whole_values;     /* the caller expects the value of every object in the answer */
+    uint8_t expired_cuts;  /* see cut__expired */
     char *name;            /* of what the call is about, where it has one */
     struct timer verdict;  /* answers with `status` at the next occasion */
     enum sluice_status status;
@@ -524,6 +525,9 @@ void cut__deinit(struct cut *self);
 bool cut__outdated(struct cut *self);
 /* The same for a job that keeps the shards it chose: if true, they are freed and reset. */
 bool cut__outdated_shards(struct cut *self, uint32_t **shards, size_t *count);
+/* For a job that reads the present and got an error. True: retention or a purge has passed its cut, and it may try a
+ * new one; the cut is deinitialized and the shards are freed and reset. */
+bool cut__expired(struct cut *self, struct job *job, const struct reply *reply, uint32_t **shards, size_t *count);
 
 /* --- A merge over shards (scan.c): the keys below a prefix at one time, in order -------------------------------------
  */

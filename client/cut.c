@@ -4,6 +4,8 @@
 
 #include "client/client__.h"
 
+#define CUTS_MAX 3U /* of one call, if they keep expiring */
+
 static void cut_end(struct cut *self, const struct reply *failed)
 {
     for (size_t i = 0; i < self->count; i++)
@@ -67,12 +69,26 @@ bool cut__outdated(struct cut *self)
     return true;
 }
 
+static void forget_shards(uint32_t **shards, size_t *count)
+{
+    free(*shards);
+    *shards = NULL;
+    *count = 0;
+}
+
 bool cut__outdated_shards(struct cut *self, uint32_t **shards, size_t *count)
 {
     if (!cut__outdated(self))
         return false;
-    free(*shards);
-    *shards = NULL;
-    *count = 0;
+    forget_shards(shards, count);
+    return true;
+}
+
+bool cut__expired(struct cut *self, struct job *job, const struct reply *reply, uint32_t **shards, size_t *count)
+{
+    if (reply->status != SLUICE_GONE || ++job->expired_cuts >= CUTS_MAX || clock_monotonic_ns() >= job->deadline_ns)
+        return false;
+    cut__deinit(self);
+    forget_shards(shards, count);
     return true;
 }

@@ -197,12 +197,20 @@ static void merge(struct scan *scan)
     }
 }
 
+static void go(struct job *job);
+
 static void scan_failed(struct scan *scan, const struct reply *reply)
 {
-    job__fail_reply(&LIST__OF(scan, struct delete_job, scan)->job, reply);
+    struct delete_job *self = LIST__OF(scan, struct delete_job, scan);
+    if (!cut__expired(&self->cut, &self->job, reply, &self->shards, &self->shard_count)) {
+        job__fail_reply(&self->job, reply);
+        return;
+    }
+    scan__deinit(scan);
+    while (self->count > 0)
+        free(self->targets[--self->count].key);
+    go(&self->job);
 }
-
-static void go(struct job *job);
 
 static void cut_known(struct cut *cut, const struct reply *failed)
 {

@@ -36,24 +36,31 @@ struct list_job {
     uint64_t known; /* the cut: by platform time the same as `at` */
     bool by_object_time;
     bool resumes;
+    bool present;                 /* the caller named no time */
     struct history_stamp history; /* first the cursor's, then the current one */
     uint32_t limit, pool;
     char delimiter;
     char **prefixes;
     size_t *prefix_sizes;
     size_t prefix_count, prefix_capacity;
-    size_t after_size;
+    size_t after_size, start_size;
     char after[WIRE_KEY_BYTES_MAX + 1]; /* the last key, or what lies beyond the last group */
+    char start[WIRE_KEY_BYTES_MAX + 1]; /* the first value of `after` */
 };
+
+static void drop_results(struct list_job *self)
+{
+    scan__deinit(&self->scan);
+    pages__free(&self->pages);
+    while (self->prefix_count > 0)
+        free(self->prefixes[--self->prefix_count]);
+}
 
 static void list_deinit(struct job *job)
 {
     struct list_job *self = (struct list_job *)job;
     cut__deinit(&self->cut);
-    scan__deinit(&self->scan);
-    pages__free(&self->pages);
-    for (size_t i = 0; i < self->prefix_count; i++)
-        free(self->prefixes[i]);
+    drop_results(self);
     free(self->prefixes);
     free(self->prefix_sizes);
     free(self->shards);
@@ -242,10 +249,20 @@ static void merge(struct scan *scan)
     }
 }
 
+static void go(struct job *job);
+
 static void scan_failed(struct scan *scan, const struct reply *reply)
 {
     struct list_job *self = LIST__OF(scan, struct list_job, scan);
-    job__fail_reply(&self->job, reply);
+    if (!self->present || !cut__expired(&self->cut, &self->job, reply, &self->shards, &self->shard_count)) {
+        job__fail_reply(&self->job, reply);
+        return;
+    }
+    drop_results(self);
+    self->at = 0;
+    self->after_size = self->start_size;
+    memcpy(self->after, self->start, self->start_size);
+    go(&self->job);
 }
 
 static void read_on(struct list_job *self)
@@ -265,8 +282,6 @@ static void read_on(struct list_job *self)
     if (!scan__start(&self->scan, &self->job, self->shards, self->shard_count, &prefix, &after, self->at))
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");
 }
-
-static void go(struct job *job);
 
 static void cut_known(struct cut *cut, const struct reply *failed)
 {
@@ -347,6 +362,9 @@ static void list_begin(struct list_job *self, const struct sluice_list *request)
     }
     if (request->cursor == NULL && request->start_after_size > 0)
         start_after(self, request->start_after, request->start_after_size);
+    self->present = self->at == 0 && !self->by_object_time;
+    self->start_size = self->after_size;
+    memcpy(self->start, self->after, self->after_size);
     job__when_mapped(&self->job, NULL, go);
 }
 

@@ -32,6 +32,7 @@ struct snapshot_job {
     uint64_t at;
     uint64_t known; /* by_object_time: as of this platform time */
     bool by_object_time;
+    bool present;  /* the caller named no time */
     bool changing; /* what is still to come may change the answer */
     uint64_t bytes;
 };
@@ -130,7 +131,25 @@ static bool count_bytes(struct snapshot_job *self, size_t size)
     return false;
 }
 
+static void go(struct job *job);
 static void go_on(struct snapshot_job *self);
+
+static void read_failed(struct snapshot_job *self, const struct reply *reply)
+{
+    if (!self->present || !cut__expired(&self->cut, &self->job, reply, &self->shards, &self->shard_count)) {
+        job__fail_reply(&self->job, reply);
+        return;
+    }
+    for (size_t i = 0; i < self->key_started; i++)
+        ask__cancel(&self->keys[i].ask);
+    scan__deinit(&self->scan);
+    pages__free(&self->pages);
+    self->scanning = false;
+    self->key_left = self->key_count;
+    self->key_started = self->prefix_next = 0;
+    self->at = self->bytes = 0;
+    go(&self->job);
+}
 
 /* --- Keys --- */
 
@@ -162,7 +181,7 @@ static void key_came(struct ask *ask, const struct reply *reply)
         (void)count_bytes(self, BYTES_MAX + 1);
         return;
     } else if (reply->status != SLUICE_NOT_FOUND && reply->status != SLUICE_TRIGGER_POOL) { /* nothing is there */
-        job__fail_reply(&self->job, reply);
+        read_failed(self, reply);
         return;
     }
     self->changing = self->changing || (reply->flags & WIRE_FLAG_CLOSED) == 0;
@@ -172,6 +191,8 @@ static void key_came(struct ask *ask, const struct reply *reply)
 
 static void start_key(struct snapshot_job *self, struct snapshot_key *key)
 {
+    key->object =
+        (struct sluice_object){.key = wire_query_key(key->query), .key_size = key->query->key_size, .content_type = ""};
     key->query->flags = WIRE_QUERY_AT;
     key->query->at = self->at;
     if (self->by_object_time) {
@@ -220,7 +241,7 @@ static void prefix_read(struct scan *scan)
 
 static void prefix_failed(struct scan *scan, const struct reply *reply)
 {
-    job__fail_reply(&LIST__OF(scan, struct snapshot_job, scan)->job, reply);
+    read_failed(LIST__OF(scan, struct snapshot_job, scan), reply);
 }
 
 static bool start_prefix(struct snapshot_job *self)
@@ -253,8 +274,6 @@ static void go_on(struct snapshot_job *self)
     if (self->key_left == 0 && !self->scanning)
         answer(self);
 }
-
-static void go(struct job *job);
 
 static void cut_known(struct cut *cut, const struct reply *failed)
 {
@@ -344,8 +363,6 @@ static const char *copy_request(struct snapshot_job *self, const struct sluice_s
         if (key->query == NULL)
             return "no memory for the request";
         self->key_count++;
-        key->object = (struct sluice_object){
-            .key = wire_query_key(key->query), .key_size = key->query->key_size, .content_type = ""};
     }
     for (size_t i = 0; i < request->prefix_count; i++) {
         why = query__prefix_error(request->prefixes[i], request->prefix_sizes[i]);
@@ -381,5 +398,6 @@ void sluice_snapshot(struct sluice_client *client, const struct sluice_snapshot 
     self->key_left = self->key_count;
     self->at = request->at_ns;
     self->by_object_time = request->by_object_time;
+    self->present = self->at == 0 && !self->by_object_time;
     job__when_mapped(&self->job, NULL, go);
 }

@@ -1,4 +1,5 @@
 /* Reads of one key and of many: the right question to the right node, and answers that hang together. */
+#include "api/sluice_removal.h"
 #include "tests/unit/client/fake.h"
 
 static struct wire_query asked;
@@ -567,6 +568,117 @@ Test(snapshot, keys_and_prefixes_are_of_one_time_and_each_is_there_once)
     }
     for (unsigned i = 0; i < pages; i++)
         cr_assert_eq(asked_at[i], got.at);
+    bed_close(&bed);
+    got_free(&got);
+}
+
+/* --- Retention passes a cut while it is being read --- */
+
+static uint64_t gone_until;
+static unsigned expiries;
+
+/* So many cuts expire after the first page of each shard. */
+static void expiring(struct fake *node, struct fabric_link *link, const struct wire_header *header, const uint8_t *body)
+{
+    uint64_t at = header->type == WIRE_TIME ? UINT64_MAX : note(node, header, body)->at;
+    if (header->type == WIRE_LIST && at > gone_until && pages >= 4 && expiries > 0) {
+        expiries--;
+        gone_until = at;
+        pages = 0;
+    }
+    if (at <= gone_until)
+        fake_refuse(node, link, header, SLUICE_GONE, "gone");
+    else
+        lists(node, link, header, body);
+}
+
+static void list_while_cuts_expire(const struct sluice_list *request, unsigned count, struct got *got)
+{
+    struct bed bed;
+    page_limit = 3;
+    expiries = count;
+    bed_open(&bed, 1, expiring);
+    sluice_list(bed.client, request, got_answer, got);
+    bed_run(&bed, &got->done, 3000);
+    bed_close(&bed);
+}
+
+Test(expired_cut, a_listing_of_the_present_starts_again)
+{
+    struct got got = {0};
+    list_while_cuts_expire(&(struct sluice_list){.prefix = "", .start_after = "d0/k04", .start_after_size = 6}, 2,
+                           &got);
+    cr_assert_eq(got.status, SLUICE_OK, "%s", got.detail);
+    cr_assert(expiries == 0 && got.at > gone_until);
+    cr_assert_eq(got.count, KEYS - 5);
+    cr_assert_str_eq(got.keys[0], "d0/k05");
+    got_free(&got);
+}
+
+Test(expired_cut, no_folder_is_listed_twice)
+{
+    struct got got = {0};
+    list_while_cuts_expire(&(struct sluice_list){.prefix = "", .delimiter = '/'}, 1, &got);
+    cr_assert(got.status == SLUICE_OK && expiries == 0);
+    cr_assert_eq(got.prefix_count, KEYS / 10);
+    got_free(&got);
+}
+
+Test(expired_cut, the_third_ends_the_call)
+{
+    struct got got = {0};
+    list_while_cuts_expire(&(struct sluice_list){.prefix = ""}, 4, &got);
+    cr_assert(got.status == SLUICE_GONE && expiries == 1);
+    got_free(&got);
+}
+
+Test(expired_cut, a_time_that_the_caller_chose_is_not_replaced)
+{
+    struct got got = {0};
+    list_while_cuts_expire(&(struct sluice_list){.prefix = "", .at_ns = 5}, 1, &got);
+    cr_assert(got.status == SLUICE_GONE && time_rounds == 0);
+    got_free(&got);
+}
+
+Test(expired_cut, a_snapshot_of_the_present_starts_again)
+{
+    const struct sluice_snapshot request = {.keys = (const char *[]){"d1/k11"},
+                                            .key_sizes = (size_t[]){6},
+                                            .key_count = 1,
+                                            .prefixes = (const char *[]){"d"},
+                                            .prefix_sizes = (size_t[]){1},
+                                            .prefix_count = 1};
+    struct bed bed;
+    struct got got = {0};
+    page_limit = 3;
+    expiries = 1;
+    bed_open(&bed, 1, expiring);
+    gone_until = bed.time + 4000; /* the first cut, which the get finds expired */
+    sluice_snapshot(bed.client, &request, got_answer, &got);
+    bed_run(&bed, &got.done, 3000);
+    cr_assert_eq(got.status, SLUICE_OK, "%s", got.detail);
+    cr_assert_eq(time_rounds, 3 * 4);
+    cr_assert_eq(got.count, KEYS);
+    cr_assert_str_eq(got.data[0], "val");
+    bed_close(&bed);
+    got_free(&got);
+}
+
+Test(expired_cut, the_deletion_of_a_prefix_lists_again)
+{
+    const struct sluice_delete_prefix request = {.prefix = "d", .prefix_size = 1, .dry_run = true};
+    struct bed bed;
+    struct got got = {0};
+    unsigned named = 0;
+    page_limit = 3;
+    expiries = 1;
+    bed_open(&bed, 1, expiring);
+    sluice_delete_prefix(bed.client, &request, got_answer, &got);
+    bed_run(&bed, &got.done, 3000);
+    cr_assert(got.status == SLUICE_OK && expiries == 0);
+    for (const char *at = got.json; (at = strstr(at, "/k")) != NULL; at++)
+        named++;
+    cr_assert_eq(named, KEYS, "%s", got.json);
     bed_close(&bed);
     got_free(&got);
 }
