@@ -228,6 +228,36 @@ static void reply(struct range *self, void *link, const struct wire_header *requ
     serve__send(host, link, &header, &part, size > 0 ? 1 : 0, NULL, 0, 0);
 }
 
+/* Restored versions are older than the log, so retention can reach them before it has passed any entry. If it has, and
+ * the range starts there, this raises `*whole` to the cutoff. */
+static enum sluice_status restored_whole_after(struct range *self, uint64_t *whole)
+{
+    uint64_t map_epoch, oldest = 0;
+    const struct versions_retention state = machine_retention(self->replica->machine, &map_epoch);
+    const uint64_t cutoff = state.rule_count == 0 ? 0 : state.rules[state.rule_count - 1].time;
+    struct entry entry;
+    /* A backup lists the objects where its history begins, which is impossible before the cutoff. */
+    if ((self->query->flags & WIRE_QUERY_SKIP_PURGED) != 0 && *whole != 0 && *whole < cutoff)
+        *whole = cutoff;
+    self->next = machine_restored(self->replica->machine)->first;
+    if (self->next == 0 || cutoff <= *whole || cutoff < self->query->time_from)
+        return SLUICE_OK;
+    enum sluice_status status = versions_entry(self->replica->versions, self->next, &entry);
+    if (status == SLUICE_OK) {
+        const struct wire_command *command = command_of(self, &entry);
+        struct wire_operation_view view;
+        size_t offset = 0;
+        while (oldest == 0 && command != NULL && wire_operation_next(command, &offset, &view))
+            oldest = wire_restored(&view)->cut == 0 ? wire_restored(&view)->time : 0;
+        buf_unref(entry.body);
+    } else if (status != SLUICE_GONE) {
+        return status;
+    }
+    if (oldest <= cutoff)
+        *whole = cutoff;
+    return SLUICE_OK;
+}
+
 uint64_t range__serve(struct replica *self, void *link, const struct wire_header *header,
                       const struct wire_query *query)
 {
@@ -241,6 +271,7 @@ uint64_t range__serve(struct replica *self, void *link, const struct wire_header
     uint64_t last = 0, whole = machine_restored(self->machine)->cut;
     if (versions_whole_after(self->versions) > whole)
         whole = versions_whole_after(self->versions);
+    enum sluice_status status = range.restored ? restored_whole_after(&range, &whole) : SLUICE_OK;
     if (query->time_from <= whole && whole != 0) {
         static const char text[] =
             "the history before that time is not kept here: retention has dropped it, or a restored cut had none";
@@ -254,7 +285,8 @@ uint64_t range__serve(struct replica *self, void *link, const struct wire_header
         reply(&range, link, header, SLUICE_GONE, purged, text, sizeof(text) - 1);
         return 0;
     }
-    enum sluice_status status = begin(&range, &last);
+    if (status == SLUICE_OK)
+        status = begin(&range, &last);
     uint64_t began = range.next;
     if (status == SLUICE_OK)
         status = walk(&range, last);

@@ -4,6 +4,7 @@ import http.client
 import json
 import os
 import stat
+import time
 
 import pytest
 from backup_tools import Store, blocks, stream_of
@@ -100,6 +101,28 @@ def test_a_restore_continues_only_forward_and_only_until_a_client_writes(chain, 
 
 
 @pytest.mark.deep
+@pytest.mark.parametrize("options", [("--history",), ()], ids=["history", "full"])
+def test_a_backup_of_a_restored_store_begins_after_the_cutoff_of_retention(options, tmp_path):
+    first, second = tmp_path / "first", tmp_path / "second"
+    with Store() as store:
+        assert store.put_pool("farm", shards=1).status == 200
+        old = store.put("farm/plan", "old")["time_ns"]
+        store.put("farm/plan", "new")
+        at = int(store.backup(*options, first)["at_ns"])
+    time.sleep(0.5)  # the cutoff is to fall between the backup and the start of the next store
+    with Store(options=("--history-ms-min", 100)) as store:
+        store.works("restore", first)
+        assert store.put_pool("farm", retention={"age": time.time_ns() - at}).status == 200
+        store.wait_for(lambda: store.client.call("GET", f"/v1/objects?at={at}").status == 410, 20, "there is no cutoff")
+        assert store.put_pool("farm", retention={}).status == 200
+        assert int(store.backup("--history", second)["cut_ns"]) > at
+        assert store.client.call("GET", f"/v1/history?from={old}").status == 410
+    with Store() as store:
+        store.works("restore", second)
+        assert store.contents() == {"farm/plan": "new"}
+        assert store.client.get("farm/plan", f"?at={old}").status == 410
+
+
 def test_a_file_with_several_backups_restores(chain, tmp_path):
     (tmp_path / "all.sluice").write_bytes(stream_of(chain[0]))
     with Store() as store:

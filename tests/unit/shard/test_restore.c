@@ -401,6 +401,27 @@ BOTH(before_a_restored_cut_what_stayed_behind_may_be_what_the_sensors_saw)
     cr_assert_eq(seen("c", OLD + 90), SLUICE_OK, "all of it came back");
 }
 
+static void retain_from(uint64_t time)
+{
+    struct host *host = small.nodes[1].host;
+    const struct host_retention wanted = {.age_ns = host_time(host) - time, .map_epoch = 1};
+    host_group_retain(host, 1, &wanted);
+    small_run(10 * SMALL_MS);
+    cr_assert_eq(versions_whole_from(small_replica(1)->versions), 1, "the cutoff is older than the log");
+}
+
+BOTH(a_range_is_gone_once_retention_reaches_restored_versions)
+{
+    cr_assert_eq(restore(history, 4), SLUICE_OK);
+    cr_assert_eq(restore(later, 2), SLUICE_OK);
+    retain_from(OLD / 2);
+    cr_assert_str_eq(range("farm/cow", 1, 3 * OLD, WIRE_QUERY_RESTORED, 0), "farm/cow:3 farm/cow:4 ");
+    retain_from(2 * OLD);
+    cr_assert_str_eq(at("farm/cow", OLD + 10), "-");
+    cr_assert_str_eq(range("farm/cow", 1, 3 * OLD, WIRE_QUERY_RESTORED, 0), "gone");
+    cr_assert_str_eq(range("farm/cow", link.header.after + 1, 3 * OLD, WIRE_QUERY_RESTORED, 0), "");
+}
+
 static uint16_t returning;
 
 static bool caught_up(void)
