@@ -288,6 +288,7 @@ def test_a_graph_that_is_replaced_under_load_misses_no_event():
             cluster.wait_for(lambda: client.get("greetings/w0k1").body.startswith(b"Hello, fe"), LOOP_S, "nothing passes the last graph")
             cluster.nodes[cluster.leader_of("mid/w0k1")].kill(signal.SIGKILL)
             time.sleep(1)
+            line.wait_beyond(50)
         total, said = line.verify()
         assert total > 50 and {"ba", "fe"} <= said, f"{total} events, of which came {said}"
         seen = stages(cluster)

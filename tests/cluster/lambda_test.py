@@ -81,6 +81,9 @@ class Farm(Busy):
         if kind is None and self.error:
             raise self.error
 
+    def wait_beyond(self, puts):
+        self.cluster.wait_for(lambda: self.error or sum(self.latest.copy().values()) > puts, LOOP_S, f"{puts} puts do not commit")
+
     def verify(self):
         """Each version of hello/K made exactly one version of greetings/K, in order."""
         client = self.cluster.http()
@@ -168,7 +171,7 @@ def test_python_is_uploaded_as_text_and_runs_on_every_node():
         assert upload(cluster, "greet", GREET).status == 201
         cluster.wait_for(lambda: status(cluster, "greet")["state"] == "active", LOOP_S, "it is not active")
         with Farm(cluster) as farm:  # keys of all shards, led by different nodes
-            time.sleep(1)
+            farm.wait_beyond(50)
         assert farm.verify() > 50
         put(client, "hello/mouse", b"crash", "crash")
         cluster.wait_for(lambda: status(cluster, "greet").get("parked_events"), LOOP_S, "it is not parked")
@@ -196,7 +199,7 @@ def test_c_is_uploaded_as_text_and_compiled_by_every_node():
         assert good.status == 201 and good.json["sha256"] == hashlib.sha256(source).hexdigest(), good.body
         cluster.wait_for(lambda: status(cluster)["state"] == "active", LOOP_S, "it is not active")
         with Farm(cluster) as farm:  # keys of all shards, led by different nodes
-            time.sleep(1)
+            farm.wait_beyond(50)
         assert farm.verify() > 50
         assert upload(cluster, "hello", source, more={"isolation": "process"}).status == 201
         cluster.wait_for(lambda: status(cluster)["version"] == 2 and status(cluster)["state"] == "active", LOOP_S, "it does not run in a process of its own")
@@ -337,6 +340,7 @@ def exactly_once_while(disturb, nodes=3, fabric="shm", name="", isolation=None):
             time.sleep(0.5)
             disturb(cluster)
             time.sleep(0.5)
+            farm.wait_beyond(50)
         total = farm.verify()
         assert total > 50, f"only {total} events"
         print(f"      {name}{total} events, each greeted once", flush=True)
