@@ -123,6 +123,7 @@ def test_a_backup_of_a_restored_store_begins_after_the_cutoff_of_retention(optio
         assert store.client.get("farm/plan", f"?at={old}").status == 410
 
 
+@pytest.mark.deep
 def test_a_file_with_several_backups_restores(chain, tmp_path):
     (tmp_path / "all.sluice").write_bytes(stream_of(chain[0]))
     with Store() as store:
