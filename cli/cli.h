@@ -43,6 +43,12 @@ enum cli_exit {
     "With --clock object, TIME is an event time (object time): each object is read at the version with the highest "   \
     "event time up to TIME. The result is final once the pool's lateness has passed; see sluice pool put "             \
     "--lateness.\n"
+#define CLI_AT_CLOCK_DOC                                                                                               \
+    "Clock of --at: platform (commit timestamp, the default), object (event time) or source (commit timestamp at a "   \
+    "mirror's source)"
+#define CLI_SOURCE_CLOCK_DOC                                                                                           \
+    "With --clock source, each mirrored key is read as it was at its source. The read waits until the mirrors have "   \
+    "passed TIME; without --at, it takes the latest instant that all have passed.\n"
 
 /* Options that every command takes. Place it in the command's own structure and hand it to cli_common_child through
  * state->child_inputs. */
@@ -57,6 +63,8 @@ struct cli_common {
 extern const struct argp_child cli_common_child[];
 /* Checks the value of --clock. */
 const char *cli_clock(const struct argp_state *state, const char *text);
+/* The same for a read at one instant, which can also use the source clock. */
+const char *cli_at_clock(const struct argp_state *state, const char *text);
 /* Says on standard error that an answer by the object clock is not closed. */
 void cli_tell_open(const struct cli_common *common);
 

@@ -146,6 +146,14 @@ const char *cli_clock(const struct argp_state *state, const char *text)
     return text;
 }
 
+const char *cli_at_clock(const struct argp_state *state, const char *text)
+{
+    by_object_clock = strcmp(text, "object") == 0;
+    if (!by_object_clock && strcmp(text, "platform") != 0 && strcmp(text, "source") != 0)
+        argp_error(state, "--clock: source, platform or object was expected; came: %s", text);
+    return text;
+}
+
 void cli_tell_open(const struct cli_common *common)
 {
     cli_complain(common, "this may still change: versions with such object times may come until the pool's lateness "

@@ -44,9 +44,10 @@ static const char *cursor_of(const json_t *page)
 /* Shows one page; returns how many lines that were. */
 typedef uint64_t (*show_page)(void *self, const json_t *page);
 
-/* Fetches page after page of `base` until the last, or until `limit` lines were shown. */
+/* Fetches page after page of `base` until the last, or until `limit` lines were shown. With `full_pages`, a line can
+ * stand for many entries, and `show` stops at the limit itself. */
 static int follow_pages(const struct cli_common *common, struct bytes *base, const char *what, uint64_t limit,
-                        show_page show, void *self)
+                        bool full_pages, show_page show, void *self)
 {
     char *cursor = NULL;
     uint64_t shown = 0;
@@ -56,7 +57,7 @@ static int follow_pages(const struct cli_common *common, struct bytes *base, con
         struct bytes path = {0};
         json_t *page = NULL;
         cli_must_status(bytes_append(&path, base->data, base->size));
-        page_limit(&path, limit, shown);
+        page_limit(&path, full_pages ? 0 : limit, shown);
         cli_query(&path, "cursor", cursor);
         free(cursor);
         cursor = NULL;
@@ -85,6 +86,8 @@ struct ls {
     bool timed, facts, labels;
     struct sluice_labels filter;
     char at[CLI_TIME_BYTES];
+    char *last_group; /* for show_grouped, like the next */
+    uint64_t shown;
 };
 
 static const struct argp_option ls_options[] = {
@@ -92,8 +95,7 @@ static const struct argp_option ls_options[] = {
     {"start-after", OPTION_START_AFTER, "KEY", 0, "List only the keys and groups that sort after KEY", 0},
     {"limit", OPTION_LIMIT, "N", 0, "Print at most N lines", 0},
     {"at", OPTION_AT, "TIME", 0, "List the objects as of this time", 0},
-    {"clock", OPTION_CLOCK, "CLOCK", 0,
-     "Clock of --at: platform (commit timestamp, the default) or object (event time)", 0},
+    {"clock", OPTION_CLOCK, "CLOCK", 0, CLI_AT_CLOCK_DOC, 0},
     {"label", OPTION_LABEL, "FILTER", 0, CLI_LABEL_FILTER_DOC, 0},
     {"show-labels", OPTION_SHOW_LABELS, NULL, 0, "Also show the labels, in the last column", 0},
     {"long", 'l', NULL, 0, "Also show version, size, content type and timestamp", 0},
@@ -127,7 +129,7 @@ static error_t parse_ls(int key, char *arg, struct argp_state *state)
         self->timed = true;
         return 0;
     case OPTION_CLOCK:
-        self->clock = cli_clock(state, arg);
+        self->clock = cli_at_clock(state, arg);
         return 0;
     case 'l':
         self->facts = true;
@@ -195,6 +197,32 @@ static uint64_t show_ls(void *arg, const json_t *page)
     return object_count + prefix_count;
 }
 
+/* The gateway takes no delimiter with the source clock, so this groups the keys of a plain listing. */
+static uint64_t show_grouped(void *arg, const json_t *page)
+{
+    struct ls *self = arg;
+    const json_t *objects = json_object_get(page, "objects");
+    json_t *grouped = cli_must(json_pack("{s:[],s:[]}", "objects", "prefixes"));
+    size_t prefix_size = self->prefix != NULL ? strlen(self->prefix) : 0;
+    for (size_t i = 0; i < json_array_size(objects) && (self->limit == 0 || self->shown < self->limit); i++) {
+        char scratch[CLI_NUMBER_BYTES];
+        const char *key = cli_member(json_array_get(objects, i), "key", scratch);
+        const char *end = strchr(key + strnlen(key, prefix_size), self->delimiter[0]);
+        if (end == NULL) {
+            json_array_append(json_object_get(grouped, "objects"), json_array_get(objects, i));
+            self->shown++;
+        } else if (strncmp(key, self->last_group, (size_t)(end + 1 - key)) != 0) {
+            free(self->last_group);
+            self->last_group = cli_must(strndup(key, (size_t)(end + 1 - key)));
+            json_array_append_new(json_object_get(grouped, "prefixes"), json_string(self->last_group));
+            self->shown++;
+        }
+    }
+    uint64_t lines = show_ls(self, grouped);
+    json_decref(grouped);
+    return lines;
+}
+
 int cli_ls(int argc, char **argv)
 {
     static const struct argp argp = {
@@ -210,19 +238,26 @@ int cli_ls(int argc, char **argv)
                "  sluice ls farm/ --start-after farm/cow2716/photo --limit 100\n"
                "  sluice ls farm/ --label cow=2716 --show-labels\n"
                "  sluice ls farm/ --at -1d --json | jq .key\n"
-               "  sluice ls cams/ --at -1s --clock object -l\n" CLI_CLOCK_DOC CLI_TIME_DOC CLI_EXIT_DOC};
+               "  sluice ls cams/ --at -1s --clock object -l\n" CLI_CLOCK_DOC CLI_SOURCE_CLOCK_DOC CLI_TIME_DOC
+                   CLI_EXIT_DOC};
     struct ls self = {0};
     cli_parse(&argp, argc, argv, &self);
 
+    bool groups = self.clock != NULL && strcmp(self.clock, "source") == 0 && self.delimiter != NULL &&
+                  strlen(self.delimiter) == 1 && (unsigned char)self.delimiter[0] < 0x80;
+    const char *after = self.start_after != NULL ? self.start_after : "";
+    self.last_group = cli_must(strdup(after + (after[0] == '/')));
     struct bytes path = {0};
     cli_must_status(bytes_printf(&path, "/v1/objects"));
     cli_query(&path, "prefix", self.prefix);
-    cli_query(&path, "delimiter", self.delimiter);
+    cli_query(&path, "delimiter", groups ? NULL : self.delimiter);
     cli_query(&path, "start_after", self.start_after);
     cli_query(&path, "at", self.timed ? self.at : NULL);
     cli_query(&path, "clock", self.clock);
     cli_label_filter_query(&path, &self.filter);
-    int code = follow_pages(&self.common, &path, self.prefix, self.limit, show_ls, &self);
+    int code =
+        follow_pages(&self.common, &path, self.prefix, self.limit, groups, groups ? show_grouped : show_ls, &self);
+    free(self.last_group);
     bytes_free(&path);
     return code;
 }
@@ -350,7 +385,7 @@ int cli_history(int argc, char **argv)
     cli_query(&path, "clock", self.clock);
     cli_query(&path, "order", self.descending ? "desc" : NULL);
     cli_label_filter_query(&path, &self.filter);
-    int code = follow_pages(&self.common, &path, self.key, self.limit, show_history, &self);
+    int code = follow_pages(&self.common, &path, self.key, self.limit, false, show_history, &self);
     bytes_free(&path);
     return code;
 }
@@ -367,8 +402,7 @@ struct snapshot {
 static const struct argp_option snapshot_options[] = {
     {"prefix", OPTION_PREFIX, "P", 0, "Include all objects whose keys start with P; may be repeated", 0},
     {"at", OPTION_AT, "TIME", 0, "Read as of this time (default: now)", 0},
-    {"clock", OPTION_CLOCK, "CLOCK", 0,
-     "Clock of --at: platform (commit timestamp, the default) or object (event time)", 0},
+    {"clock", OPTION_CLOCK, "CLOCK", 0, CLI_AT_CLOCK_DOC, 0},
     {0},
 };
 
@@ -392,7 +426,7 @@ static error_t parse_snapshot(int key, char *arg, struct argp_state *state)
         cli_read_time(state, arg, self->at);
         return 0;
     case OPTION_CLOCK:
-        json_object_set_new(self->body, "clock", json_string(cli_clock(state, arg)));
+        json_object_set_new(self->body, "clock", json_string(cli_at_clock(state, arg)));
         return 0;
     case ARGP_KEY_ARG:
         snapshot_add(self, "keys", arg);
@@ -450,7 +484,9 @@ int cli_snapshot(int argc, char **argv)
                "  sluice snapshot farm/gate farm/cow2716/position\n"
                "  sluice snapshot --prefix farm/ --at -10m\n"
                "  sluice snapshot farm/gate --json | jq -r '.objects[0].data' | base64 -d\n"
-               "  sluice snapshot --prefix cams/ --at -1s --clock object\n" CLI_CLOCK_DOC CLI_TIME_DOC CLI_EXIT_DOC};
+               "  sluice snapshot --prefix cams/ --at -1s --clock object\n"
+               "  sluice snapshot --prefix sites/ --clock source\n" CLI_CLOCK_DOC CLI_SOURCE_CLOCK_DOC CLI_TIME_DOC
+                   CLI_EXIT_DOC};
     struct snapshot self = {.body = cli_must(json_pack("{s:[],s:[]}", "keys", "prefixes"))};
     cli_parse(&argp, argc, argv, &self);
 

@@ -6,6 +6,7 @@
 #include "cli/copy/command.h"
 #include "cli/doctor/command.h"
 #include "cli/http.h"
+#include "cli/mirror.h"
 #include "cli/quota.h"
 #include "cli/removal.h"
 #include "core/node/node.h"
@@ -38,6 +39,7 @@ static const struct cli_command commands[] = {
     {"replay", "replay history, or copy it elsewhere", cli_replay},
     {"backup", "write all objects, or their history, to a file", cli_backup},
     {"restore", "restore backups into an empty store", cli_restore},
+    {"mirror", "replicate a prefix to or from another cluster", cli_mirror},
     {"pool", "manage pools and their policies", cli_pool},
     {"quota", "limit the storage and request rate of a prefix", cli_quota},
     {"hold", "keep timestamps readable despite retention", cli_hold},

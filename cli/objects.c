@@ -331,7 +331,7 @@ static const struct argp_option get_options[] = {
     {"output", 'o', "FILE", 0, "Write the value to FILE, replacing it only after a complete download", 0},
     {"version", 'v', "N", 0, "Read this version", 0},
     {"at", OPTION_AT, "TIME", 0, "Read the version that was the latest at this time", 0},
-    {"clock", 'c', "CLOCK", 0, "Clock of --at: platform (commit timestamp, the default) or object (event time)", 0},
+    {"clock", 'c', "CLOCK", 0, CLI_AT_CLOCK_DOC, 0},
     {"consistency", 's', "HOW", 0, "linearizable (default), or stable for a follower read, which may be stale", 0},
     {"range", 'r', "A-B", 0, "Read bytes A to B, counted from 0; A- reads to the end, and -N the last N bytes", 0},
     {"since", OPTION_SINCE, "N", 0,
@@ -381,7 +381,7 @@ static error_t parse_get(int key, char *arg, struct argp_state *state)
         self->timed = true;
         return 0;
     case 'c':
-        self->clock = cli_clock(state, arg);
+        self->clock = cli_at_clock(state, arg);
         return 0;
     case 's':
         if (strcmp(arg, "linearizable") != 0 && strcmp(arg, "stable") != 0)
@@ -541,7 +541,8 @@ int cli_get(int argc, char **argv)
                "  sluice get cams/gate --at -1s --clock object -o seen.jpg\n"
                "  sluice get farm/cow2716/photo --range 0-1023 | file -\n"
                "  sluice get farm/cow2716/photo --json | jq .content_type\n"
-               "  sluice get maps/farm --since 3 --from old.tif -o new.tif\n" CLI_CLOCK_DOC CLI_TIME_DOC CLI_EXIT_DOC};
+               "  sluice get maps/farm --since 3 --from old.tif -o new.tif\n" CLI_CLOCK_DOC CLI_SOURCE_CLOCK_DOC
+                   CLI_TIME_DOC CLI_EXIT_DOC};
     struct get self = {0};
     cli_parse(&argp, argc, argv, &self);
 
