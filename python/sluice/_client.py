@@ -12,7 +12,7 @@ import uuid
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import timedelta
-from typing import IO, Any, Literal, Self, TypeVar, overload
+from typing import IO, Any, Literal, Self, TypeAlias, TypeVar, overload
 
 from . import _http, _labels, _large, _objects, _query, _tensor, _time, _values
 from ._errors import Error, Unavailable
@@ -26,6 +26,7 @@ from ._watch import Watch
 from ._writes import Ack, Copy, Delete, Match, Patch, PatchFormat, Put, Write
 
 T = TypeVar("T")
+AtClock: TypeAlias = Literal["commit", "source"]
 DEFAULT_URL = "http://127.0.0.1:8080"
 HISTORY_BYTES = 8 << 20  # of values that `history` holds at a time
 COPY_BYTES_A_SECOND = 4 << 20  # the slowest copy of a large object that is waited for
@@ -172,45 +173,55 @@ class Client:
     def _resolve(self, time: Time | None, clock: Clock, prefix: str) -> int | None:
         return None if time is None else _time.for_gateway(time, clock, lambda: self._source.now(prefix))
 
-    def _instant(self, prefix: str, at: Time | None, event_time: Time | None) -> dict[str, object]:
+    def _instant(self, prefix: str, at: Time | None, event_time: Time | None, at_clock: AtClock = "commit") -> dict[str, object]:
+        if at_clock not in ("commit", "source"):
+            raise ValueError(f'clock must be "commit" or "source", not {at_clock!r}; to read by event time, give event_time')
+        if at_clock == "source" and event_time is not None:
+            raise TypeError('clock="source" takes at, not event_time')
         if at is not None and event_time is not None:
             raise TypeError("give either at or event_time")
         clock: Clock = "commit" if event_time is None else "event"
         time = self._resolve(at if event_time is None else event_time, clock, prefix)
-        instant = {"at": None if time is None else _time.to_text(time), "clock": API_CLOCK[clock]}
+        instant = {"at": None if time is None else _time.to_text(time), "clock": "source" if at_clock == "source" else API_CLOCK[clock]}
         return {name: value for name, value in instant.items() if value is not None}
 
     def get(self, key: str, *, version: int | None = None, at: Time | None = None, event_time: Time | None = None,
-            progress: Progress | None = None) -> Object:
-        """The latest version, that version, or the one as of a commit timestamp or event time. Raises NotFound."""
-        request = Request("GET", _http.path("objects", key), {"version": version, **self._instant(key, at, event_time)})
+            clock: AtClock = "commit", progress: Progress | None = None) -> Object:
+        """The latest version, that version, or the one as of a commit timestamp or event time. Raises NotFound.
+
+        With `clock="source"`, `at` is a commit timestamp at the source of the key's mirror, by default the latest that
+        has arrived. If the mirror does not pass `at` within the timeout, the call raises Unavailable."""
+        request = Request("GET", _http.path("objects", key), {"version": version, **self._instant(key, at, event_time, clock)})
         pieces: builtins.list[bytes] = []
         found = _large.download(self._transport, request, pieces.append, progress, lambda response: _from_headers(key, response))
         found.value = b"".join(pieces)
         return found
 
     def download(self, key: str, file: str | os.PathLike[str] | IO[bytes], *, version: int | None = None, at: Time | None = None,
-                 event_time: Time | None = None, progress: Progress | None = None) -> Object:
+                 event_time: Time | None = None, clock: AtClock = "commit", progress: Progress | None = None) -> Object:
         """Like `get`, but writes the value to a path or a binary file, and returns only the metadata."""
-        request = Request("GET", _http.path("objects", key), {"version": version, **self._instant(key, at, event_time)})
+        request = Request("GET", _http.path("objects", key), {"version": version, **self._instant(key, at, event_time, clock)})
         with _large.created(file) as out:
             return _large.download(self._transport, request, out.write, progress, lambda response: _from_headers(key, response))
 
-    def head(self, key: str, *, version: int | None = None, at: Time | None = None, event_time: Time | None = None) -> Object:
+    def head(self, key: str, *, version: int | None = None, at: Time | None = None, event_time: Time | None = None,
+             clock: AtClock = "commit") -> Object:
         """Like `get`, without the value."""
-        request = Request("HEAD", _http.path("objects", key), {"version": version, **self._instant(key, at, event_time)})
+        request = Request("HEAD", _http.path("objects", key), {"version": version, **self._instant(key, at, event_time, clock)})
         return self._transport.call(request, lambda response: _from_headers(key, response, response.read() or None))
 
     def list(self, prefix: str = "", *, at: Time | None = None, event_time: Time | None = None, delimiter: str | None = None,
-             limit: int | None = None, labels: _labels.Filter | None = None, start_after: str | None = None) -> Listing:
+             limit: int | None = None, labels: _labels.Filter | None = None, start_after: str | None = None,
+             clock: AtClock = "commit") -> Listing:
         """The objects whose keys start with the prefix, at one instant and without values.
 
         `labels` is a filter: the values that labels must have, or requirements such as "cow!=7" and "!reviewed".
-        `start_after` leaves out the keys and groups up to that text, and a group that contains it."""
+        `start_after` leaves out the keys and groups up to that text, and a group that contains it.
+        `clock="source"` is as in `get`; it lists only mirrored keys, and takes no delimiter."""
         listing = Listing()
         listing.prefixes = []
         query: dict[str, object] = {"prefix": prefix, "delimiter": delimiter, "label": _labels.requirements(labels),
-                                    "start_after": start_after, **self._instant(prefix, at, event_time)}
+                                    "start_after": start_after, **self._instant(prefix, at, event_time, clock)}
         for page in self._source.pages("/v1/objects", query, "objects", limit):
             listing.extend(map(_objects.from_json, page["objects"]))
             listing.prefixes += page["prefixes"]
@@ -218,12 +229,12 @@ class Client:
         return listing
 
     def snapshot(self, keys: Iterable[str] = (), *, prefixes: Iterable[str] = (), at: Time | None = None,
-                 event_time: Time | None = None) -> Snapshot:
-        """Objects with their values, at one instant. The values must not exceed 64 MiB in total."""
+                 event_time: Time | None = None, clock: AtClock = "commit") -> Snapshot:
+        """Objects with their values, at one instant. The values must not exceed 64 MiB in total. `clock` is as in `get`."""
         if isinstance(keys, str) or isinstance(prefixes, str):
             raise TypeError("snapshot takes lists of keys and prefixes")
         keys, prefixes = [*keys], [*prefixes]
-        response = self._source.snapshot({"keys": keys, "prefixes": prefixes, **self._instant([*keys, *prefixes, ""][0], at, event_time)})
+        response = self._source.snapshot({"keys": keys, "prefixes": prefixes, **self._instant([*keys, *prefixes, ""][0], at, event_time, clock)})
         snapshot = Snapshot((each["key"], _objects.from_json(each)) for each in response["objects"])
         snapshot.missing = response["missing"]
         snapshot._describe(response)
