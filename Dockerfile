@@ -36,6 +36,7 @@ RUN apt-get update \
         libjansson4 \
         libjpeg62-turbo \
         libmicrohttpd12 \
+        libmosquitto1 \
         libprotobuf-c1 \
         libpython3.11 \
         librdmacm1 \

@@ -124,6 +124,7 @@ $(libraries) $(check_library): $(out)/sources
 # One C++ linker for all: RocksDB, RE2 and gRPC are C++ inside. What a program does not use is not linked.
 link = $(CXX) $(mode) $(LDFLAGS) -pthread -o $@ $(filter %.o,$^) $(filter %.a,$^) -Wl,--as-needed $(libs) $(LDLIBS)
 $(out)/sluice: $(call objects,cli fuse)
+$(out)/sluice $(out)/fuzz_mqtt: LDLIBS += -lmosquitto
 $(out)/sluiced: $(call objects,core/node/main)
 $(out)/sluice-gateway: $(call objects,gateway/main)
 $(out)/fabric-perf: $(call objects,core/rdma/main)
@@ -330,6 +331,7 @@ fuzzers: $(addprefix $(out)/,$(fuzzers))
 # The gateway is fuzzed in front of the store in memory of its unit tests.
 $(out)/fuzz_http: $(patsubst %,$(out)/%.o,$(wildcard tests/unit/gateway/fake_*.c))
 $(out)/fuzz_layout: $(patsubst %,$(out)/cli/%.c.o,common show remote/layout)
+$(out)/fuzz_mqtt: $(patsubst %,$(out)/cli/%.c.o,common show bridge/event_time bridge/payload bridge/topic)
 $(out)/fuzz_operand: $(patsubst %,$(out)/cli/%.c.o,common show copy/operand)
 $(out)/fuzz_options: $(out)/core/node/options.c.o
 $(out)/fuzz_peer: $(out)/core/shard/peer.c.o

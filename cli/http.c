@@ -51,6 +51,14 @@ CURL *http_handle(void)
     return handle;
 }
 
+CURL *http_swap_handle(CURL *other)
+{
+    CURL *former = handle;
+    handle = other;
+    (void)pthread_setspecific(handle_key, handle);
+    return former;
+}
+
 /* --- the request ------------------------------------------------------------------------------------------------- */
 
 void http_add(const struct cli_common *common, struct http_request *request, const char *name, const char *value)

@@ -45,6 +45,9 @@ struct http_answer {
 };
 
 CURL *http_handle(void);
+/* Replaces this thread's handle and returns the former one, so that a sink can make requests while its own transfer is
+ * in progress. With NULL, the next request creates a handle. The caller owns the handle that is not in use. */
+CURL *http_swap_handle(CURL *other);
 /* Appends "NAME: VALUE". A line feed in the value is refused. */
 void http_add(const struct cli_common *common, struct http_request *request, const char *name, const char *value);
 /* A random Idempotency-Key, so that the request can be repeated. */

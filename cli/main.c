@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "cli/bench/command.h"
+#include "cli/bridge/command.h"
 #include "cli/cause.h"
 #include "cli/copy/command.h"
 #include "cli/doctor/command.h"
@@ -36,6 +37,7 @@ static const struct cli_command commands[] = {
     {"watch", "follow changes as they happen", cli_watch},
     {"snapshot", "read many objects at one instant", cli_snapshot},
     {"mount", "mount the store as a file system", cli_mount},
+    {"bridge", "connect an MQTT broker to the store", cli_bridge},
     {"replay", "replay history, or copy it elsewhere", cli_replay},
     {"backup", "write all objects, or their history, to a file", cli_backup},
     {"restore", "restore backups into an empty store", cli_restore},

@@ -1,0 +1,17 @@
+/* Times as devices send them: in any unit, and often without a zone. */
+#ifndef CLI_BRIDGE_EVENT_TIME_H
+#define CLI_BRIDGE_EVENT_TIME_H
+
+#include <jansson.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#define EVENT_TIME_S_MIN UINT64_C(978307200)  /* 2001 */
+#define EVENT_TIME_S_END UINT64_C(4102444800) /* 2100 */
+
+/* Sets the zone of times that have none, as the process's TZ: call it before threads start. False: no such zone. */
+bool event_time_set_zone(const char *zone);
+/* Reads a JSON string or number. `now_ns` decides a local time that occurs twice. Returns NULL, or a static error. */
+const char *event_time_read(const json_t *value, uint64_t now_ns, uint64_t *out_ns);
+
+#endif

@@ -1,0 +1,33 @@
+#ifndef CLI_BRIDGE_OPTIONS_H
+#define CLI_BRIDGE_OPTIONS_H
+
+#include "cli/cli.h"
+
+#define BRIDGE_LIST_MAX 64
+
+struct bridge_list {
+    const char *items[BRIDGE_LIST_MAX];
+    size_t count;
+};
+
+/* Strings live as long as the process. Those of options that were not given are NULL. */
+struct bridge_options {
+    struct cli_common common;
+    const char *name;
+    const char *prefix, *publish, *state; /* each ends with a slash */
+    struct bridge_list filters, time_fields;
+    const char *time_property;
+    bool retain;
+
+    const char *broker, *host;
+    int port, keepalive_s;
+    bool tls, mqtt5;
+    const char *ca_path, *certificate_path, *key_path;
+    const char *username, *password_path;
+};
+
+/* A mistake ends the process as a usage error. */
+void bridge_options_parse(int argc, char **argv, struct bridge_options *out);
+bool bridge_list_has(const struct bridge_list *list, const char *item);
+
+#endif

@@ -1,0 +1,159 @@
+#include "cli/bridge/store.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/base/text.h"
+
+#define SILENCE_NS (15 * NS_PER_S) /* beyond the timeout of a request */
+
+static bool on_moved(void *arg, uint64_t sent, uint64_t received)
+{
+    struct store_call *self = arg;
+    const uint64_t now = clock_monotonic_ns();
+    if (sent + received != self->moved_bytes) {
+        self->moved_bytes = sent + received;
+        self->moved_ns = now;
+    }
+    /* A write gets to finish: abandoning it could cause a duplicate. */
+    if (self->bridge->stopping && self->request.body == NULL)
+        return false;
+    return now - self->moved_ns < self->bridge->options.common.timeout_ms * NS_PER_MS + SILENCE_NS;
+}
+
+void store_call_init(struct store_call *self, struct bridge *bridge, const char *method, const char *route,
+                     const char *key)
+{
+    *self = (struct store_call){.bridge = bridge, .request = {.method = method, .moved = on_moved, .arg = self}};
+    cli_key_path(&self->path, route, key);
+}
+
+void store_call_init_put(struct store_call *self, struct bridge *bridge, const char *key, struct slice value,
+                         const char *type)
+{
+    store_call_init(self, bridge, "PUT", "/v1/objects/", key);
+    self->request.body = value.size > 0 ? value.data : "";
+    self->request.body_size = value.size;
+    http_add(&bridge->options.common, &self->request, "Content-Type", type);
+    http_add_idempotency(&bridge->options.common, &self->request, NULL);
+}
+
+void store_call_deinit(struct store_call *self)
+{
+    curl_slist_free_all(self->request.headers);
+    http_answer_free(&self->answer);
+    bytes_free(&self->path);
+}
+
+CURLcode store_call_attempt(struct store_call *self)
+{
+    const struct cli_common *common = &self->bridge->options.common;
+    self->request.path = cli_text(&self->path);
+    self->moved_ns = clock_monotonic_ns();
+    return http_attempt(common, &self->request, common->timeout_ms, &self->answer);
+}
+
+static enum store_result classify_status(struct store_call *self)
+{
+    const long status = self->answer.status;
+    if (status >= 200 && status < 300)
+        return STORE_DONE;
+    json_t *problem = json_loadb((const char *)self->answer.body.data, self->answer.body.size, 0, NULL);
+    const char *code = "", *detail = "";
+    if (json_unpack(problem, "{s:s, s:s}", "code", &code, "detail", &detail) == 0)
+        (void)snprintf(self->error, sizeof(self->error), "%s (%s)", detail, code);
+    else
+        (void)snprintf(self->error, sizeof(self->error), "HTTP status %ld", status);
+    for (size_t size = strlen(self->error); !text_utf8_valid(self->error, size);)
+        self->error[--size] = '\0'; /* it was cut within a character */
+    /* Waiting for one prefix's quota would hold up the topics of all others. */
+    const bool transient = status == 408 || status == 429 || (status >= 500 && strcmp(code, "quota_exceeded") != 0);
+    json_decref(problem);
+    return transient ? STORE_UNAVAILABLE : STORE_REFUSED;
+}
+
+static enum store_result classify_transfer(struct store_call *self, CURLcode code)
+{
+    (void)snprintf(self->error, sizeof(self->error), "%s",
+                   code == CURLE_ABORTED_BY_CALLBACK ? "no response" : curl_easy_strerror(code));
+    const bool misconfigured =
+        code == CURLE_URL_MALFORMAT || code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE;
+    return misconfigured ? STORE_REFUSED : STORE_UNAVAILABLE;
+}
+
+enum store_result store_call_classify(struct store_call *self, CURLcode code)
+{
+    const enum store_result result = code == CURLE_OK ? classify_status(self) : classify_transfer(self, code);
+    if (result == STORE_UNAVAILABLE && !self->bridge->stopping)
+        LOG_WARN_ONCE(BRIDGE_LOG, "waiting for the store at %s: %s", self->bridge->options.common.url, self->error);
+    return result;
+}
+
+enum store_result store_call_send(struct store_call *self)
+{
+    enum store_result result;
+    unsigned pause_ms = 0;
+    do
+        result = store_call_classify(self, store_call_attempt(self));
+    while (result == STORE_UNAVAILABLE && bridge_back_off(self->bridge, &pause_ms));
+    if (result != STORE_UNAVAILABLE && pause_ms > 0 && repeat_is_new(clock_monotonic_ns(), "the store is back"))
+        LOG_INFO(BRIDGE_LOG, "the store is available again");
+    return result;
+}
+
+bool store_await_labels(struct bridge *bridge)
+{
+    struct store_call call;
+    store_call_init(&call, bridge, "GET", "/v1/objects?limit=1&label=!mqtt-crc&prefix=", bridge->options.state);
+    unsigned pause_ms = 0;
+    while (store_call_send(&call) == STORE_REFUSED && call.answer.status == 400 && bridge_back_off(bridge, &pause_ms))
+        LOG_WARN_ONCE(BRIDGE_LOG, "waiting for the store to support labels: %s", call.error);
+    store_call_deinit(&call);
+    return !bridge->stopping;
+}
+
+bool store_load_state(struct bridge *bridge, const char *name, json_t **out)
+{
+    char key[KEY_BYTES_MAX + 1];
+    (void)snprintf(key, sizeof(key), "%s%s", bridge->options.state, name);
+    struct store_call call;
+    store_call_init(&call, bridge, "GET", "/v1/objects/", key);
+    const enum store_result result = store_call_send(&call);
+    const bool absent = result == STORE_REFUSED && call.answer.status == 404;
+    *out =
+        result == STORE_DONE ? json_loadb((const char *)call.answer.body.data, call.answer.body.size, 0, NULL) : NULL;
+    if (result == STORE_DONE && *out == NULL)
+        bridge_fail(bridge, "%s is not a bridge's state; delete it, or choose another --state", key);
+    else if (result == STORE_REFUSED && !absent)
+        bridge_fail(bridge, "cannot read %s from the store: %s", key, call.error);
+    store_call_deinit(&call);
+    return absent || *out != NULL;
+}
+
+bool store_save_state(struct bridge *bridge, const char *name, json_t *document)
+{
+    char key[KEY_BYTES_MAX + 1];
+    (void)snprintf(key, sizeof(key), "%s%s", bridge->options.state, name);
+    char *text = cli_must(json_dumps(document, JSON_COMPACT));
+    json_decref(document);
+    struct store_call call;
+    store_call_init_put(&call, bridge, key, (struct slice){text, strlen(text)}, "application/json");
+    const enum store_result result = store_call_send(&call);
+    if (result == STORE_REFUSED)
+        bridge_fail(bridge, "cannot write %s to the store: %s", key, call.error);
+    store_call_deinit(&call);
+    free(text);
+    return result == STORE_DONE;
+}
+
+bool store_dead_letter(struct bridge *bridge, const char *kind, const char *error, json_t *document)
+{
+    char name[64];
+    (void)snprintf(name, sizeof(name), "dead-letters/%llu-%s", (unsigned long long)clock_realtime_ns(), kind);
+    if (json_object_update_new(document, json_pack("{s:s, s:s}", "kind", kind, "error", error)) != 0)
+        cli_must(NULL);
+    if (!store_save_state(bridge, name, document))
+        return false;
+    LOG_WARN(BRIDGE_LOG, "dead letter %s%s: %s", bridge->options.state, name, error);
+    return true;
+}

@@ -1,0 +1,103 @@
+#include "cli/bridge/topic.h"
+
+#include <mosquitto.h>
+#include <openssl/sha.h>
+#include <string.h>
+
+#include "cli/cli.h"
+#include "core/base/text.h"
+#include "protocol/hex.h"
+
+#define HASH_MARK    "%~" /* no escape produces it */
+#define SHARED_START "$share/"
+
+enum side { IN_TOPIC, IN_KEY };
+
+static bool continues_character(uint8_t byte)
+{
+    return (byte & 0xc0) == 0x80;
+}
+
+/* Appends the other side's spelling if this is one of the levels that a key cannot have. */
+static bool translate_level(const char *level, size_t size, enum side side, struct bytes *out)
+{
+    static const char *const spellings[][2] = {{"", "%"}, {".", "%2E"}, {"..", "%2E%2E"}};
+    for (size_t i = 0; i < sizeof(spellings) / sizeof(spellings[0]); i++) {
+        if (strlen(spellings[i][side]) == size && memcmp(spellings[i][side], level, size) == 0) {
+            cli_must_status(bytes_printf(out, "%s", spellings[i][side == IN_KEY ? IN_TOPIC : IN_KEY]));
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Appends the other side's spelling of the character or escape at `at`, and returns its size. */
+static size_t translate_character(const char *at, enum side side, struct bytes *out)
+{
+    if (side == IN_KEY && strncmp(at, "%25", 3) == 0) {
+        cli_must_status(bytes_append(out, "%", 1));
+        return 3;
+    }
+    size_t size = 1;
+    while (continues_character((uint8_t)at[size]))
+        size++;
+    const bool escaped = side == IN_TOPIC
+                             ? *at == '%'
+                             : *at == '+' || *at == '#' || mosquitto_validate_utf8(at, (int)size) != MOSQ_ERR_SUCCESS;
+    for (size_t i = 0; i < size; i++)
+        cli_must_status(escaped ? bytes_printf(out, "%%%02X", (uint8_t)at[i]) : bytes_append(out, at + i, 1));
+    return size;
+}
+
+static void translate(const char *at, enum side side, struct bytes *out)
+{
+    for (;; at++) {
+        const char *end = strchrnul(at, '/');
+        if (translate_level(at, (size_t)(end - at), side, out))
+            at = end;
+        while (at < end)
+            at += translate_character(at, side, out);
+        if (*at == '\0')
+            return;
+        cli_must_status(bytes_append(out, "/", 1));
+    }
+}
+
+bool topic_to_key(const char *prefix, const char *topic, struct bytes *out)
+{
+    cli_must_status(bytes_printf(out, "%s", prefix));
+    translate(topic, IN_TOPIC, out);
+    if (out->size <= KEY_BYTES_MAX)
+        return true;
+    uint8_t hash[SHA256_DIGEST_LENGTH];
+    char digits[TOPIC_HASH_DIGITS + 1];
+    hex_write(cli_must(SHA256((const uint8_t *)topic, strlen(topic), hash)), sizeof(hash), digits);
+    out->size = KEY_BYTES_MAX - strlen(HASH_MARK) - TOPIC_HASH_DIGITS;
+    while (continues_character(out->data[out->size]))
+        out->size--;
+    cli_must_status(bytes_printf(out, "%s%s", HASH_MARK, digits));
+    return false;
+}
+
+void topic_from_key(const char *rest, struct bytes *out)
+{
+    translate(rest, IN_KEY, out);
+    if (out->size == 0) /* a topic cannot be one empty level */
+        cli_must_status(bytes_printf(out, "%s", rest));
+}
+
+bool topic_filter_reaches(const char *filter, const char *start)
+{
+    if (strncmp(filter, SHARED_START, strlen(SHARED_START)) == 0) {
+        filter = strchrnul(filter + strlen(SHARED_START), '/');
+        filter += *filter == '/';
+    }
+    while (*start != '\0' && *filter != '#') {
+        const size_t filter_size = strcspn(filter, "/"), start_size = strcspn(start, "/");
+        if (filter[filter_size] == '\0' || (*filter != '+' && strncmp(filter, start, start_size + 1) != 0))
+            return false;
+        filter += filter_size + 1;
+        start += start_size + 1;
+    }
+    return true;
+}

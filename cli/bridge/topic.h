@@ -1,0 +1,20 @@
+/* The mapping between topics and keys (docs/mqtt.md). Pure functions. */
+#ifndef CLI_BRIDGE_TOPIC_H
+#define CLI_BRIDGE_TOPIC_H
+
+#include <stdbool.h>
+
+#include "core/base/buf.h"
+
+#define TOPIC_PREFIX_BYTES_MAX 512
+#define TOPIC_HASH_DIGITS      64
+
+/* Writes a valid key to the empty `out`. `prefix` is a key and a slash; `topic` is UTF-8 without control characters,
+ * as libmosquitto ensures. Returns false if the key had to be shortened: it then ends with the topic's hash. */
+bool topic_to_key(const char *prefix, const char *topic, struct bytes *out);
+/* Writes a valid topic to the empty `out`. `rest` is a key without the prefix. */
+void topic_from_key(const char *rest, struct bytes *out);
+/* Can the filter match a topic that starts with `start`, which is empty or ends with a slash? */
+bool topic_filter_reaches(const char *filter, const char *start);
+
+#endif
