@@ -104,6 +104,7 @@ struct sse_parser {
     http_on_event on_event;
     void *arg;
     struct bytes line, type, data, id;
+    struct bytes next_id; /* becomes `id` once its event is complete */
     bool after_cr, begun, has_data, stopped;
     uint32_t retry_ms; /* what the server asked for; 0: nothing */
 };

@@ -19,6 +19,7 @@ static void assign(struct bytes *to, const uint8_t *data, size_t size)
 
 static void dispatch(struct sse_parser *self)
 {
+    assign(&self->id, self->next_id.data, self->next_id.size);
     if (self->has_data) {
         struct http_event event = {.type = self->type.size > 0 ? cli_text(&self->type) : "message",
                                    .id = cli_text(&self->id),
@@ -66,7 +67,7 @@ static void take_line(struct sse_parser *self)
         self->has_data = true;
     } else if (equals(line, name, "id")) {
         if (memchr(value, '\0', size) == NULL)
-            assign(&self->id, value, size);
+            assign(&self->next_id, value, size);
     } else if (equals(line, name, "retry")) {
         set_retry(self, value, size);
     }
@@ -105,6 +106,7 @@ bool sse_feed(struct sse_parser *self, const char *data, size_t size)
 
 void sse_reset(struct sse_parser *self)
 {
+    assign(&self->next_id, self->id.data, self->id.size);
     self->line.size = 0;
     self->type.size = 0;
     self->data.size = 0;
@@ -120,4 +122,5 @@ void sse_free(struct sse_parser *self)
     bytes_free(&self->type);
     bytes_free(&self->data);
     bytes_free(&self->id);
+    bytes_free(&self->next_id);
 }

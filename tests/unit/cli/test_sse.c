@@ -69,6 +69,19 @@ Test(sse, the_one_who_listens_can_end_it)
     sse_free(&parser);
 }
 
+Test(sse, the_cursor_of_an_unfinished_event_is_not_used)
+{
+    static const char first[] = "id: c7\ndata: x\n\nid: c8\ndata: half", second[] = "data: whole\n\n";
+    struct seen seen = {0};
+    struct sse_parser parser = {.on_event = note, .arg = &seen};
+    cr_assert(sse_feed(&parser, first, sizeof(first) - 1));
+    cr_assert_str_eq(cli_text(&parser.id), "c7");
+    sse_reset(&parser);
+    cr_assert(sse_feed(&parser, second, sizeof(second) - 1));
+    cr_assert_str_eq(seen.text, "message|c7|x;message|c7|whole;");
+    sse_free(&parser);
+}
+
 Test(sse, after_a_break_the_half_event_is_forgotten_and_the_cursor_kept)
 {
     static const char first[] = "id: c7\ndata: x\n\ndata: half", second[] = "data: whole\n\n";
