@@ -155,6 +155,7 @@ struct sluice_operation {
     bool if_absent;  /* If-None-Match: * */
     bool if_present; /* If-Match: * */
     bool has_object_time;
+    bool mirrored; /* only for the gateway's mirrors; leave it false */
     uint64_t object_time_ns;
     /* SLUICE_PATCH: the object keeps its content type. UNPROCESSABLE: it does not fit what is there; nothing has
      * changed. */

@@ -5,6 +5,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #ifdef __cplusplus
 extern "C" {
@@ -13,6 +14,9 @@ extern "C" {
 #define SLUICE_LABELS_MAX           32u   /* labels of a version, and requirements of a filter */
 #define SLUICE_LABELS_BYTES_MAX     1024u /* of the text: all names and values, and two bytes for each label */
 #define SLUICE_LABEL_NAME_BYTES_MAX 63u
+/* A mirror adds this label: the version's commit timestamp at the source. It does not count toward those limits. */
+#define SLUICE_SOURCE_TIME_LABEL "sluice/source-time"
+#define SLUICE_LABELS_TEXT_MAX   (SLUICE_LABELS_BYTES_MAX + 40u) /* with that label */
 
 /* Borrows from a text. Neither part ends with a NUL. */
 struct sluice_label {
@@ -26,7 +30,7 @@ struct sluice_label {
  * It is empty while `size` is 0; otherwise a NUL follows the text. */
 struct sluice_labels {
     size_t size;
-    char text[SLUICE_LABELS_BYTES_MAX + 1];
+    char text[SLUICE_LABELS_TEXT_MAX + 1];
 };
 
 /* The functions that return a string return NULL, or a static sentence that says what is wrong. */
@@ -43,6 +47,8 @@ const char *sluice_labels_read(const char *text, size_t size, struct sluice_labe
 /* Walks a text; start with *offset = 0. False at the end. */
 bool sluice_labels_next(const char *text, size_t size, size_t *offset, struct sluice_label *out);
 bool sluice_labels_find(const char *text, size_t size, const char *name, struct sluice_label *out);
+/* The value of SLUICE_SOURCE_TIME_LABEL; 0: there is none. */
+uint64_t sluice_labels_source_time(const char *text, size_t size);
 
 /* Adds one requirement to a filter: `name=value`, `name!=value`, `name` (the label exists) or `!name`. */
 const char *sluice_label_filter_add(struct sluice_labels *self, const char *requirement, size_t size);

@@ -148,7 +148,7 @@ static void written(struct ask *ask, const struct reply *reply)
 static const char *labels_error(const struct sluice_operation *operation)
 {
     struct sluice_labels labels;
-    if (operation->kind == SLUICE_DELETE)
+    if (operation->kind == SLUICE_DELETE && !operation->mirrored)
         return "a delete carries no labels";
     return sluice_labels_read(operation->labels, operation->labels_size, &labels);
 }
@@ -186,7 +186,7 @@ static const char *operation_error(const struct sluice_operation *operation, boo
 static uint8_t operation_flags(const struct sluice_operation *operation)
 {
     return (uint8_t)((operation->if_match ? WIRE_IF_VERSION : 0u) | (operation->if_absent ? WIRE_IF_ABSENT : 0u) |
-                     (operation->if_present ? WIRE_IF_PRESENT : 0u) |
+                     (operation->if_present ? WIRE_IF_PRESENT : 0u) | (operation->mirrored ? WIRE_MIRRORED : 0u) |
                      (operation->has_object_time ? WIRE_OBJECT_TIME : 0u));
 }
 

@@ -1,4 +1,5 @@
 #include "protocol/map__.h"
+#include "protocol/mirror.h"
 
 #include <isa-l/crc.h>
 #include <jansson.h>
@@ -56,6 +57,9 @@ void map_destroy(struct map *self)
         free(self->holds[i].name);
     free(self->holds);
     free(self->quotas);
+    for (size_t i = 0; i < self->mirror_count; i++)
+        json_decref(self->mirrors[i].document);
+    free(self->mirrors);
     map_history_clear(&self->history);
     free(self->nodes);
     free(self->pools);

@@ -14,7 +14,8 @@
 #include "protocol/release.h"
 
 struct json_t;
-struct map_quota; /* see quota.h */
+struct map_quota;  /* see quota.h */
+struct map_mirror; /* see mirror.h */
 
 #define MAP_GROUP        0u /* the Paxos group that keeps the map; shards are 1, 2, 3 … */
 #define MAP_FORMAT       1
@@ -204,6 +205,8 @@ struct map {
     size_t key_count;
     struct map_quota *quotas; /* sorted by prefix */
     size_t quota_count;
+    struct map_mirror *mirrors;
+    size_t mirror_count;
     struct map_history history;
     struct map_recovery recovery;
 };

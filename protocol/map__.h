@@ -45,6 +45,10 @@ bool map__write_history(const struct map *self, json_t *document);
 enum sluice_status map__read_quotas(const struct map__reading *reading, const json_t *document);
 bool map__write_quotas(const struct map *self, json_t *document);
 
+/* mirror.c */
+enum sluice_status map__read_mirrors(const struct map__reading *reading, const json_t *document);
+bool map__write_mirrors(const struct map *self, json_t *document);
+
 /* map_lambdas.c */
 enum sluice_status map__read_lambdas(const struct map__reading *reading, const json_t *document);
 enum sluice_status map__read_graphs(const struct map__reading *reading, const json_t *document);

@@ -296,7 +296,7 @@ char *map_format(const struct map *self)
                    json_pack("{s:I, s:o, s:I}", "generation", (json_int_t)self->recovery.generation, "survivors",
                              number_text(self->recovery.survivors), "shard", (json_int_t)self->recovery.shard));
     good = good && map__write_history(self, document);
-    good = good && map__write_quotas(self, document);
+    good = good && map__write_quotas(self, document) && map__write_mirrors(self, document);
     char *text = good ? json_dumps(document, JSON_COMPACT) : NULL;
     json_decref(document);
     return text;

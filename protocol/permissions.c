@@ -6,6 +6,7 @@
 
 #include "protocol/graph.h"
 #include "protocol/map__.h"
+#include "protocol/mirror.h"
 #include "protocol/reservation.h"
 #include "protocol/wire.h"
 
@@ -171,7 +172,7 @@ bool permissions_allow_pool(const json_t *self, const char *pool, bool partly)
 
 bool permissions_reach_pool(const struct map_lambda *lambda, const char *pool)
 {
-    if (strcmp(pool, RESERVATION_POOL) == 0)
+    if (strcmp(pool, RESERVATION_POOL) == 0 || strcmp(pool, MIRROR_POOL) == 0)
         return false;
     return pool[0] == '\0' || strcmp(pool, "_sluice") == 0 || wire_key_internal(pool, strlen(pool)) ||
            permissions_allow_pool(lambda->permissions, pool, true) ||

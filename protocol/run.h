@@ -8,6 +8,7 @@
 
 #include "protocol/bench.h"
 #include "protocol/large.h"
+#include "protocol/mirror.h"
 #include "protocol/reservation.h"
 #include "protocol/wheels.h"
 #include "protocol/wire.h"
@@ -25,7 +26,8 @@
 static inline bool run_is_internal_pool(const char *prefix)
 {
     return strcmp(prefix, RUN_STATE_POOL) == 0 || strcmp(prefix, WHEELS_POOL) == 0 ||
-           strcmp(prefix, RESERVATION_POOL) == 0 || large_pool_replicas(prefix) != 0 || bench_is_pool(prefix);
+           strcmp(prefix, RESERVATION_POOL) == 0 || strcmp(prefix, MIRROR_POOL) == 0 ||
+           large_pool_replicas(prefix) != 0 || bench_is_pool(prefix);
 }
 
 /* An event's number within its feed, and the parts of a sequence number. */

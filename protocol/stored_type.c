@@ -1,6 +1,6 @@
 #include "protocol/stored_type.h"
 
-_Static_assert(WIRE_STORED_TYPE_BYTES_MAX == WIRE_CONTENT_TYPE_BYTES_MAX + 1 + SLUICE_LABELS_BYTES_MAX, "all parts");
+_Static_assert(WIRE_STORED_TYPE_BYTES_MAX == WIRE_CONTENT_TYPE_BYTES_MAX + 1 + SLUICE_LABELS_TEXT_MAX, "all parts");
 
 struct stored_type stored_type_read(const char *field, size_t size)
 {
@@ -40,7 +40,7 @@ static size_t other_bytes(const struct stored_type *self)
 bool stored_type_fits(const char *field, size_t size)
 {
     const struct stored_type self = stored_type_read(field, size);
-    return other_bytes(&self) <= WIRE_CONTENT_TYPE_BYTES_MAX && self.labels_size <= SLUICE_LABELS_BYTES_MAX;
+    return other_bytes(&self) <= WIRE_CONTENT_TYPE_BYTES_MAX && self.labels_size <= SLUICE_LABELS_TEXT_MAX;
 }
 
 const char *stored_type_error(const char *field, size_t size)

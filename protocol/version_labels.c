@@ -99,6 +99,27 @@ bool sluice_labels_find(const char *text, size_t size, const char *name, struct 
     return find(text, size, &(struct sluice_label){.name = name, .name_size = strlen(name)}, out);
 }
 
+/* 0: it is another label, or its value is no time. */
+static uint64_t source_time(const struct sluice_label *label)
+{
+    uint64_t time = 0;
+    if (label->name_size != strlen(SLUICE_SOURCE_TIME_LABEL) || label->value_size > 19 ||
+        memcmp(label->name, SLUICE_SOURCE_TIME_LABEL, label->name_size) != 0)
+        return 0;
+    for (size_t i = 0; i < label->value_size; i++) {
+        if (label->value[i] < '0' || label->value[i] > '9')
+            return 0;
+        time = time * 10 + (uint64_t)(label->value[i] - '0');
+    }
+    return time;
+}
+
+uint64_t sluice_labels_source_time(const char *text, size_t size)
+{
+    struct sluice_label label;
+    return sluice_labels_find(text, size, SLUICE_SOURCE_TIME_LABEL, &label) ? source_time(&label) : 0;
+}
+
 const char *sluice_labels_add(struct sluice_labels *self, const struct sluice_label *label)
 {
     if (!name_valid(label->name, label->name_size))
@@ -107,16 +128,21 @@ const char *sluice_labels_add(struct sluice_labels *self, const struct sluice_la
     if (why != NULL)
         return why;
     struct sluice_label other;
-    size_t place = 0, count = 0, size = label->name_size + label->value_size + 2;
-    for (size_t offset = 0; sluice_labels_next(self->text, self->size, &offset, &other); count++) {
+    size_t place = 0, count = 0, used = 0, size = label->name_size + label->value_size + 2;
+    for (size_t offset = 0; sluice_labels_next(self->text, self->size, &offset, &other);) {
         int order = compare_names(&other, label);
         if (order == 0)
             return "a label's name is given twice";
         place = order < 0 ? offset : place;
+        if (source_time(&other) == 0) {
+            count++;
+            used += other.name_size + other.value_size + 2;
+        }
     }
-    if (count == SLUICE_LABELS_MAX)
+    bool counts = source_time(label) == 0;
+    if (counts && count == SLUICE_LABELS_MAX)
         return "a version has at most 32 labels";
-    if (size > SLUICE_LABELS_BYTES_MAX - self->size)
+    if (counts && size > SLUICE_LABELS_BYTES_MAX - used)
         return "a version's labels have at most 1,024 bytes: their names and values, and two bytes for each";
     char *at = self->text + place;
     memmove(at + size, at, self->size - place);

@@ -13,7 +13,7 @@ _Static_assert(sizeof(struct wire_header) % 8 == 0, "a body begins aligned");
 _Static_assert(sizeof(struct wire_command) % 8 == 0, "operations begin aligned");
 _Static_assert(WIRE_OPERATIONS_MAX <= UINT16_MAX, "operation_count is 16 bits");
 
-#define OPERATION_FLAGS (WIRE_IF_VERSION | WIRE_IF_ABSENT | WIRE_IF_PRESENT | WIRE_OBJECT_TIME)
+#define OPERATION_FLAGS (WIRE_IF_VERSION | WIRE_IF_ABSENT | WIRE_IF_PRESENT | WIRE_OBJECT_TIME | WIRE_MIRRORED)
 #define QUERY_FLAGS                                                                                                    \
     (WIRE_QUERY_VERSION | WIRE_QUERY_AT | WIRE_QUERY_VALUES | WIRE_QUERY_DESCENDING | WIRE_QUERY_TOMBSTONES |          \
      WIRE_QUERY_NO_VALUE | WIRE_QUERY_FROM_TIME | WIRE_QUERY_OBJECT_CLOCK | WIRE_QUERY_RANGE | WIRE_QUERY_RESTORED |   \

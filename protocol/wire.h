@@ -23,7 +23,7 @@
 #define WIRE_OPERATIONS_MAX         1024u
 #define WIRE_KEY_BYTES_MAX          1024u /* of keys, prefixes and patterns */
 #define WIRE_CONTENT_TYPE_BYTES_MAX 255u
-#define WIRE_STORED_TYPE_BYTES_MAX  1280u      /* of a content type with labels: see stored_type.h */
+#define WIRE_STORED_TYPE_BYTES_MAX  1320u      /* of a content type with labels: see stored_type.h */
 #define WIRE_EVENT_BYTES_MAX        (1u << 20) /* of a value in a trigger pool: a watch carries no more */
 #define WIRE_PAGE_BYTES                                                                                                \
     (256u << 10) /* list, history: a reply carries records up to this (at least one), then says MORE */
@@ -253,6 +253,9 @@ enum wire_operation_kind {
 /* A flag of a command's only put or patch, from cluster level 4. If the command is refused, its idempotency key stays
  * unused, so that a copy or an append can try again with another command. */
 #define WIRE_TENTATIVE 64u
+/* A mirror's put or delete, from cluster level 4, with SLUICE_SOURCE_TIME_LABEL. CONDITION_FAILED: the key's latest
+ * version has that source time or a later one. UNPROCESSABLE: it has an earlier one than if_version. */
+#define WIRE_MIRRORED 128u
 
 struct wire_operation {
     uint8_t kind;  /* enum wire_operation_kind */

@@ -22,7 +22,7 @@ struct derive {
     /* The source as this attempt has read it. Without its key and value. */
     struct sluice_object source;
     struct sluice_large source_large;
-    char source_type[WIRE_CONTENT_TYPE_BYTES_MAX], source_labels[SLUICE_LABELS_BYTES_MAX];
+    char source_type[WIRE_CONTENT_TYPE_BYTES_MAX], source_labels[SLUICE_LABELS_TEXT_MAX];
 
     /* The rest belongs to chunks.c. */
     bool in_place;           /* the upload is the source's own */

@@ -11,7 +11,7 @@ struct reading {
     struct sluice_large large;
     char owner[LARGE_ID_DIGITS]; /* the upload that is asked for the current chunk */
     struct sluice_trace trace;
-    char type[WIRE_CONTENT_TYPE_BYTES_MAX], labels[SLUICE_LABELS_BYTES_MAX];
+    char type[WIRE_CONTENT_TYPE_BYTES_MAX], labels[SLUICE_LABELS_TEXT_MAX];
     uint64_t offset, length, filled;
     struct sluice_value *joined; /* NULL: the range lies in one chunk */
 };

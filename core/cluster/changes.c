@@ -8,6 +8,7 @@
 #include "core/cluster/changes__.h"
 #include "core/cluster/cluster.h"
 #include "core/cluster/quotas__.h"
+#include "protocol/mirror.h"
 #include "protocol/quota.h"
 
 #define MAP_TEXT_BYTES_MAX (14u << 20)
@@ -113,6 +114,10 @@ static enum sluice_status dispatch(struct edit *edit)
         return change__hold(edit, name + 5);
     if ((strcmp(name, "quota_put") == 0 || strcmp(name, "quota_delete") == 0) && edit->next->level >= QUOTA_LEVEL)
         return change__quota(edit, name[6] == 'p');
+    if (strcmp(name, "mirror_put") == 0 && edit->next->level >= MIRROR_LEVEL)
+        return change__mirror_put(edit);
+    if (strcmp(name, "mirror_delete") == 0 && edit->next->level >= MIRROR_LEVEL)
+        return change__mirror_delete(edit);
     if (strncmp(name, "history_", 8) == 0)
         return change__history(edit, name);
     change__refuse(edit, SLUICE_INVALID, "\"%.64s\" is no change that this release knows", name);

@@ -99,4 +99,8 @@ enum sluice_status replicas__replan_without(struct edit *edit, uint16_t old, uin
 /* Replicas for shards that are new, from `first` on: the others stay where they are. */
 enum sluice_status replicas__place_new(struct map *map, size_t first) SLUICE_MUST_CHECK;
 
+/* mirrors.c */
+enum sluice_status change__mirror_put(struct edit *edit);
+enum sluice_status change__mirror_delete(struct edit *edit);
+
 #endif

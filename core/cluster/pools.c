@@ -316,7 +316,7 @@ static bool is_internal_pool(const struct map *map, const char *prefix, const st
         return map->level >= BENCH_LEVEL && policy->kind != MAP_POOL_TRIGGER;
     if (map->level < RUN_LEVEL || policy->kind != MAP_POOL_PERSISTENT)
         return false;
-    if (strcmp(prefix, WHEELS_POOL) == 0)
+    if (strcmp(prefix, WHEELS_POOL) == 0 || strcmp(prefix, MIRROR_POOL) == 0)
         return policy->shards == 1;
     if (large_pool_replicas(prefix) != 0)
         return policy->replicas == large_pool_replicas(prefix) && policy->affinity != NULL &&

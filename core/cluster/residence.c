@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/cluster/participant__.h"
+#include "core/shard/mirrored.h"
 #include "core/shard/quota.h"
 #include "protocol/generation.h"
 #include "protocol/large.h"
@@ -209,6 +210,7 @@ static void want_retention(struct participant *self, const struct map *map, cons
 {
     const struct map_pool *pool = &map->pools[shard->pool];
     uint64_t holds[MAP_HOLDS_MAX];
+    struct host_mirror mirrors[MIRROR_ENDS_MAX];
     struct host_retention wanted = {
         .count = pool->retention_count,
         .age_ns = pool->retention_age_ns,
@@ -217,10 +219,17 @@ static void want_retention(struct participant *self, const struct map *map, cons
         .max_bytes = pool->max_bytes == 0 ? 0 : (pool->max_bytes - 1) / pool->shard_count + 1,
         .map_epoch = map->epoch,
         .holds = holds,
+        .mirrors = mirrors,
         .lambdas = lambdas_awaited(map, pool)};
     for (size_t i = 0; i < map->hold_count; i++)
         if (wanted.hold_count == 0 || holds[wanted.hold_count - 1] != map->holds[i].time)
             holds[wanted.hold_count++] = map->holds[i].time;
+    for (size_t i = 0; i < map->mirror_count; i++) {
+        const struct map_mirror *end = &map->mirrors[i];
+        if (!end->target && mirror_has_pool(map, end, pool))
+            mirrors[wanted.mirror_count++] = (struct host_mirror){
+                .id = end->id, .age_ns = end->hold_ns, .bytes = end->hold_bytes / pool->shard_count};
+    }
     host_group_retain(self->host, shard->id, &wanted);
 }
 
@@ -343,7 +352,8 @@ void participant_follow(struct participant *self)
     host_set_level(self->host, map->level);
     host_clock_members(self->host, nodes_with_clocks(map));
     struct leftovers *leftovers = calloc(1, sizeof(*leftovers));
-    if (leftovers == NULL || quota_follow(self->host, map) != SLUICE_OK) {
+    if (leftovers == NULL || quota_follow(self->host, map) != SLUICE_OK ||
+        mirrored_follow(self->host, map) != SLUICE_OK) {
         free(leftovers);
         participant__fail(self, SLUICE_MEMORY, "no memory to follow the cluster map");
         return;

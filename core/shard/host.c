@@ -152,6 +152,7 @@ void host_destroy(struct host *self)
     trash_release_some(&self->trash, INT64_MAX);
     direct__destroy(self);
     quota__destroy(self);
+    free(self->mirrored);
     bytes_free(&self->relay_own);
     free(self->table);
     free(self);

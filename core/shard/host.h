@@ -209,6 +209,10 @@ void host_group_want(struct host *self, uint32_t group, const struct host_wanted
 void host_group_lost(struct host *self, uint32_t group, uint64_t nodes, uint64_t incarnation);
 /* What the group's pool says of late object times; 0: nothing. Told with every map; the leader puts it into the log. */
 void host_group_lateness(struct host *self, uint32_t group, uint64_t lateness_ns);
+/* A mirror that reads the group, and how much unsent history the group keeps for it. */
+struct host_mirror {
+    uint64_t id, age_ns, bytes;
+};
 /* What its pool keeps of history, and the holds of the map of `map_epoch`, by rising time. */
 struct host_retention {
     uint64_t count, age_ns, bytes; /* 0: no limit; bytes: of this one shard */
@@ -216,7 +220,9 @@ struct host_retention {
     uint64_t map_epoch;
     const uint64_t *holds; /* borrowed */
     uint32_t hold_count;
-    uint32_t lambdas; /* that have feeds from every group which are waited for */
+    uint32_t lambdas;                  /* that have feeds from every group which are waited for */
+    const struct host_mirror *mirrors; /* borrowed */
+    uint32_t mirror_count;
 };
 void host_group_retain(struct host *self, uint32_t group, const struct host_retention *wanted);
 /* Hands the lead over, to `node` or (0) to the replica that holds most; nothing happens where this one does not lead.

@@ -284,7 +284,9 @@ struct host {
     uint64_t map_epoch;
     uint32_t level; /* see host_set_level */
     struct host__budget budget;
-    struct host__quotas *quotas; /* see quota.h */
+    struct host__quotas *quotas;     /* see quota.h */
+    struct host__mirrored *mirrored; /* see mirrored.h */
+    size_t mirrored_count;
     bool started;
     struct {
         uint64_t origin;        /* the earliest at the last look; 0: none */

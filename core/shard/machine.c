@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/base/text.h"
+#include "protocol/stored_type.h"
 
 bool machine_prefix_closed(const struct machine *self, const char *key, size_t size)
 {
@@ -68,6 +69,27 @@ static bool condition_holds(const struct wire_operation *operation, const struct
     return false;
 }
 
+static uint64_t source_time(const char *field, size_t size)
+{
+    const struct stored_type type = stored_type_read(field, size);
+    return sluice_labels_source_time(type.labels, type.labels_size);
+}
+
+/* Lets a mirror repeat its writes, and have several of one key in flight. */
+static bool follows_in_mirror(const struct wire_operation_view *view, const struct version *latest,
+                              struct machine_outcome *outcome)
+{
+    uint64_t reached = source_time(latest->content_type, latest->content_type_size);
+    if (reached >= source_time(view->content_type, view->operation->content_type_size)) {
+        outcome->status = SLUICE_CONDITION_FAILED;
+        outcome->detail = "this version has been mirrored already";
+    } else if (reached < view->operation->if_version) {
+        outcome->status = SLUICE_UNPROCESSABLE;
+        outcome->detail = "the previous version has not been mirrored yet";
+    }
+    return outcome->status == SLUICE_OK;
+}
+
 inline struct version machine_version(const struct wire_operation_view *view, const struct entry *entry,
                                       uint32_t operation, uint64_t version)
 {
@@ -109,14 +131,17 @@ static enum sluice_status write_prepare(struct machine *self, const struct entry
         }
         struct version latest;
         const struct slice key = {view.key, operation->key_size};
-        enum sluice_status status = operation->kind == WIRE_PUT ? versions_peek(self->versions, key, &latest)
-                                                                : versions_latest(self->versions, key, false, &latest);
+        bool mirrored = (operation->flags & WIRE_MIRRORED) != 0;
+        enum sluice_status status = operation->kind == WIRE_PUT && !mirrored
+                                        ? versions_peek(self->versions, key, &latest)
+                                        : versions_latest(self->versions, key, false, &latest);
         if (status != SLUICE_OK && status != SLUICE_NOT_FOUND)
             return status;
         if (status == SLUICE_NOT_FOUND)
             latest = (struct version){0};
         struct machine_outcome unheard, *verdict = (operation->flags & WIRE_EXPIRED) ? &unheard : outcome;
-        bool holds = condition_holds(operation, &latest, number, verdict) &&
+        bool holds = (!mirrored || follows_in_mirror(&view, &latest, outcome)) &&
+                     condition_holds(operation, &latest, number, verdict) &&
                      (operation->kind != WIRE_PATCH || machine__patch_holds(&view, &latest, number, outcome));
         made[count] = machine_version(&view, entry, number,
                                       latest.version == 0 ? machine__first_number(self) : latest.version + 1);

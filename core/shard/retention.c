@@ -8,6 +8,7 @@
 #include "core/shard/idempotency.h"
 #include "core/shard/missed.h"
 #include "core/versions/floors.h"
+#include "protocol/mirror.h"
 
 #define SAMPLES_MAX      (2 * MACHINE_SAMPLES_MAX)
 #define SWEEP_MEMORY_NS  (500 * NS_PER_US)
@@ -42,7 +43,8 @@ struct host__retain {
     uint64_t purge_seen, purge_upto;
     uint64_t map_epoch;
     uint64_t holds[VERSIONS_HOLDS_MAX];
-    uint32_t hold_count, lambdas;
+    uint32_t hold_count, lambdas, mirror_count;
+    struct host_mirror *mirrors;
     uint64_t due_ns;   /* monotonic: when the leader looks again */
     uint64_t sweep_ns; /* monotonic: when the next piece may go; UINT64_MAX: nothing does */
     uint64_t retained; /* versions_retained: as of which word that is */
@@ -123,10 +125,24 @@ static bool needs_state(const struct replica *self)
 void retain__deinit(struct replica *self)
 {
     missed__deinit(self);
-    if (self->retain != NULL)
+    if (self->retain != NULL) {
         expiry__deinit(&self->retain->expiry);
+        free(self->retain->mirrors);
+    }
     free(self->retain);
     self->retain = NULL;
+}
+
+static bool set_mirrors(struct host__retain *retain, const struct host_retention *wanted)
+{
+    if (wanted->mirror_count > 0) {
+        struct host_mirror *mirrors = reallocarray(retain->mirrors, wanted->mirror_count, sizeof(*mirrors));
+        if (mirrors == NULL)
+            return false;
+        retain->mirrors = memcpy(mirrors, wanted->mirrors, wanted->mirror_count * sizeof(*mirrors));
+    }
+    retain->mirror_count = wanted->mirror_count;
+    return true;
 }
 
 void host_group_retain(struct host *self, uint32_t group, const struct host_retention *wanted)
@@ -137,7 +153,7 @@ void host_group_retain(struct host *self, uint32_t group, const struct host_rete
     if (replica == NULL || replica->machine == NULL || (nothing && replica->retain == NULL && !needs_state(replica)))
         return;
     struct host__retain *retain = state_of(replica);
-    if (retain == NULL)
+    if (retain == NULL || !set_mirrors(retain, wanted))
         return; /* with the next map */
     retain->count = wanted->count;
     retain->age_ns = wanted->age_ns != 0 ? wanted->age_ns : wanted->ttl_ns;
@@ -360,6 +376,21 @@ static uint64_t time_of_feeds(const struct replica *self, uint64_t now)
     return higher(least, higher(clock__before(self->host, options->retain_lambda_ns), time_of_bytes(self, most)));
 }
 
+/* History that a mirror has not sent is held back, within that mirror's limits. */
+static uint64_t time_of_mirrors(const struct replica *self)
+{
+    uint64_t least = UINT64_MAX;
+    for (uint32_t i = 0; i < self->retain->mirror_count; i++) {
+        const struct host_mirror *mirror = &self->retain->mirrors[i];
+        char name[MIRROR_CURSOR_BYTES];
+        size_t size = mirror_cursor_name(mirror->id, name);
+        uint64_t bytes = self->memory_only ? lower(mirror->bytes, room_bytes(self)) : mirror->bytes;
+        uint64_t limit = higher(clock__before(self->host, mirror->age_ns), time_of_bytes(self, bytes));
+        least = lower(least, higher(machine_cursor(self->machine, name, size), limit));
+    }
+    return least;
+}
+
 static bool passes(const struct versions_retention *state, uint64_t time, uint64_t keep)
 {
     for (uint32_t i = 0; i < state->rule_count; i++)
@@ -393,7 +424,7 @@ static uint32_t choose_rules(struct replica *self, const struct versions_retenti
         return 0;
     if (!passes(state, all, 1) && (retain->count == 0 || !passes(state, limit, retain->count)))
         return 0;
-    uint64_t feeds = time_of_feeds(self, now);
+    uint64_t feeds = lower(time_of_feeds(self, now), time_of_mirrors(self));
     all = lower(all, feeds);
     limit = lower(limit, feeds);
     if (passes(state, all, 1))

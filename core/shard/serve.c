@@ -10,6 +10,7 @@
 #include "core/shard/host__.h"
 #include "core/shard/idempotency.h"
 #include "core/shard/machine_runs.h"
+#include "core/shard/mirrored.h"
 #include "core/shard/quota.h"
 #include "core/versions/delta.h"
 #include "protocol/quota.h"
@@ -403,6 +404,9 @@ static const char *refusal(struct replica *self, const struct wire_header *heade
                            enum sluice_status *status)
 {
     struct host *host = self->host;
+    const char *why = mirrored__refusal(host, header, command, status);
+    if (why != NULL && !machine_answered(self->machine, command))
+        return why;
     *status = SLUICE_AGAIN;
     if (is_purge(command) && (host->level < MAP_LEVEL_EXPIRY || !retain__holds_follow(self, header->map_epoch)))
         return "the leader has not learnt the client's cluster map yet, or the cluster is below level 4; nothing was "

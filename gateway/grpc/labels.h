@@ -22,9 +22,9 @@ struct rpc_label {
 
 /* What a message's `labels` point to. */
 struct rpc_labels {
-    char text[SLUICE_LABELS_BYTES_MAX + 1];
-    struct rpc_label entries[SLUICE_LABELS_MAX];
-    struct rpc_label *pointers[SLUICE_LABELS_MAX];
+    char text[SLUICE_LABELS_TEXT_MAX + 1];
+    struct rpc_label entries[SLUICE_LABELS_MAX + 1];
+    struct rpc_label *pointers[SLUICE_LABELS_MAX + 1];
 };
 /* Fills `out->pointers` with the version's labels, as entries of that type. Returns their number. */
 size_t rpc_labels_show(const struct sluice_object *object, const ProtobufCMessageDescriptor *entry,

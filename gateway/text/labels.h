@@ -9,7 +9,7 @@ struct json_t;
 
 #define LABELS_HEADER "Sluice-Labels"
 /* Every byte may be percent-encoded. */
-#define LABELS_HEADER_BYTES (3 * SLUICE_LABELS_BYTES_MAX + 1)
+#define LABELS_HEADER_BYTES (3 * SLUICE_LABELS_TEXT_MAX + 1)
 
 /* These two add to `out`, and return NULL or a static sentence. */
 /* One line of the header: `name=value` pairs between commas, whose values are percent-decoded. */

@@ -35,7 +35,7 @@ static void check_labels(const struct sluice_labels *labels)
     struct sluice_labels again = {0};
     if (labels->size == 0)
         return;
-    ASSERT(labels->size <= SLUICE_LABELS_BYTES_MAX && text_utf8_valid(labels->text, labels->size));
+    ASSERT(labels->size <= SLUICE_LABELS_TEXT_MAX && text_utf8_valid(labels->text, labels->size));
     labels_to_header(labels->text, labels->size, header);
     for (const char *at = header; *at != '\0'; at++)
         ASSERT(*at >= ' ' && *at < 0x7f);
