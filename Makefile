@@ -50,7 +50,7 @@ say = $(if $(V),,@printf '%-7s %s\n' $(1) $(2);)
 # --- What is built -----------------------------------------------------------------------------------------------
 
 # From high to low, as the linker needs them; scripts/borders checks this order.
-folders := gateway gateway/http gateway/grpc gateway/service gateway/text core/node client core/lambda core/cluster core/shard core/clock core/versions core/rdma core/consensus core/base protocol
+folders := gateway gateway/http gateway/grpc gateway/service gateway/mirror gateway/text core/node client core/lambda core/cluster core/shard core/clock core/versions core/rdma core/consensus core/base protocol
 protos := $(wildcard api/proto/*.proto)
 lambdas := $(patsubst lambdas/%/,%,$(sort $(dir $(wildcard lambdas/*/*.c lambdas/*/*.cc))))
 units := $(patsubst tests/unit/%/,%,$(sort $(dir $(wildcard tests/unit/*/test_*.c))))

@@ -23,6 +23,7 @@
 #include "gateway/http/http.h"
 #include "gateway/http/listener.h"
 #include "gateway/loop.h"
+#include "gateway/mirror/mirror.h"
 #include "gateway/service/audit.h"
 #include "gateway/service/certificate.h"
 #include "gateway/service/token_feed.h"
@@ -50,7 +51,7 @@ struct gateway {
     struct worker *workers;
     size_t worker_count; /* that were begun */
     struct listener *listener;
-    struct service_timer reload_timer;
+    struct service_timer reload_timer, mirror_timer;
     struct service_job reload_job; /* may wait in the queue several times */
     struct gateway_grpc *grpc;
     int stop_fd;
@@ -156,13 +157,16 @@ static void transport_metrics(void *arg, struct emit *out)
 static enum sluice_status start_shared(struct gateway *self, char *error, size_t error_size)
 {
     const struct gateway_options *options = &self->options;
+    const struct sluice_options client = service_client_options(options);
+    self->shared.mirrors = mirrors_create(&client, self->object_bytes_max);
     self->shared.memory.limit = options->memory_max;
     self->shared.clients = options->threads > 1 ? sluice_group_create() : NULL;
     self->workers = calloc(options->threads, sizeof(*self->workers));
     self->stop_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (options->tokens_path == NULL)
         self->auth = auth_create_open();
-    if (self->workers == NULL || self->stop_fd < 0 || (options->threads > 1 && self->shared.clients == NULL) ||
+    if (self->workers == NULL || self->shared.mirrors == NULL || self->stop_fd < 0 ||
+        (options->threads > 1 && self->shared.clients == NULL) ||
         (options->tokens_path == NULL && self->auth == NULL)) {
         snprintf(error, error_size, "cannot set up the gateway: %s", strerror(errno));
         return SLUICE_MEMORY;
@@ -369,6 +373,14 @@ static void on_reload_timer(struct service_timer *timer)
         service_timer_set(&self->workers[0].loop.service, timer, clock_monotonic_ns() + RELOAD_POLL_MS * NS_PER_MS);
 }
 
+static void on_mirror_timer(struct service_timer *timer)
+{
+    struct gateway *self = (struct gateway *)(void *)((char *)timer - offsetof(struct gateway, mirror_timer));
+    struct service *service = &self->workers[0].loop.service;
+    mirrors_notice(self->shared.mirrors, service->client);
+    service_timer_set(service, timer, clock_monotonic_ns() + NS_PER_S);
+}
+
 static void reload_now(struct service_job *job)
 {
     (void)job;
@@ -390,6 +402,8 @@ void gateway_run(struct gateway *self)
     struct loop *first = &self->workers[0].loop;
     self->reload_timer.run = on_reload_timer;
     on_reload_timer(&self->reload_timer);
+    self->mirror_timer.run = on_mirror_timer;
+    on_mirror_timer(&self->mirror_timer);
     serve(self, first);
     drain(self, first);
 }
@@ -436,8 +450,10 @@ void gateway_destroy(struct gateway *self)
     if (self->worker_count > 0) {
         gateway_stop(self);
         join_threads(self);
+        mirrors_stop(self->shared.mirrors);
         destroy_loops(self);
     }
+    mirrors_destroy(self->shared.mirrors);
     free(self->workers);
     sluice_group_destroy(self->shared.clients);
     certificate_destroy(self->shared.certificate);

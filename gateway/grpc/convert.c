@@ -159,7 +159,9 @@ const char *convert_batch(const Sluice__V1__BatchRequest *in, struct sluice_oper
 static const char *clock_of(Sluice__V1__Clock clock, bool *by_object_time)
 {
     *by_object_time = clock == SLUICE__V1__CLOCK__OBJECT;
-    return *by_object_time || clock == SLUICE__V1__CLOCK__PLATFORM ? NULL : "clock is PLATFORM or OBJECT";
+    return *by_object_time || clock == SLUICE__V1__CLOCK__PLATFORM || clock == SLUICE__V1__CLOCK__SOURCE
+               ? NULL
+               : "clock is PLATFORM, OBJECT or SOURCE";
 }
 
 const char *convert_get(const Sluice__V1__GetRequest *in, struct sluice_get *out)
@@ -202,6 +204,8 @@ const char *convert_history(const Sluice__V1__HistoryRequest *in, struct sluice_
     const char *error = time_of(in->time_from_ns, &out->time_from_ns);
     if (error == NULL)
         error = time_of(in->time_to_ns, &out->time_to_ns);
+    if (in->clock == SLUICE__V1__CLOCK__SOURCE)
+        return "the clock of a history is PLATFORM or OBJECT";
     return error != NULL ? error : clock_of(in->clock, &out->by_object_time);
 }
 

@@ -266,6 +266,7 @@ static void get_start(struct rpc *self)
         return;
     if (get.call.after_ns > self->call.store.after_ns)
         self->call.store.after_ns = get.call.after_ns;
+    self->call.source_clock = ((const Sluice__V1__GetRequest *)self->request)->clock == SLUICE__V1__CLOCK__SOURCE;
     service_get(rpc_call(self), &get, get_done, self);
 }
 
@@ -285,6 +286,7 @@ static void list_start(struct rpc *self)
     struct sluice_list list;
     struct sluice_labels filter;
     const Sluice__V1__ListRequest *request = (const Sluice__V1__ListRequest *)self->request;
+    self->call.source_clock = request->clock == SLUICE__V1__CLOCK__SOURCE;
     if (!malformed(self, convert_list(request, &list)) &&
         !malformed(self, rpc_label_filter_read(request->label, request->n_label, &filter, &list.label_filter,
                                                &list.label_filter_size)) &&
@@ -318,6 +320,7 @@ static void snapshot_start(struct rpc *self)
     if (malformed(self, convert_snapshot(request, names, sizes, names + keys, sizes + keys, &snapshot)) ||
         !rpc_passed(self, times_convert_snapshot(&self->call, times_bare(snapshot.at_ns), &snapshot)))
         goto done;
+    self->call.source_clock = request->clock == SLUICE__V1__CLOCK__SOURCE;
     service_snapshot(rpc_call(self), &snapshot, snapshot_done, self);
 done:
     free(names);

@@ -289,6 +289,8 @@ void range__run(struct request *request);
 void backup__run(struct request *request);
 bool restore__check(struct request *request);
 void restore__run(struct request *request);
+bool mirror__check(struct request *request);
+void mirror__run(struct request *request);
 void snapshot__run(struct request *request);
 void batch__run(struct request *request);
 bool watch__check(struct request *request);

@@ -23,6 +23,8 @@ static const struct endpoint special[] = {
     {.name = "appendToUpload", .body = BODY_CHUNKS, .check = upload__check, .run = upload__append},
     {.name = "backup", .no_head = true, .run = backup__run},
     {.name = "restore", .body = BODY_BACKUP, .check = restore__check, .run = restore__run},
+    {.name = "callMirrorTarget", .body = BODY_BACKUP, .check = mirror__check, .run = mirror__run},
+    {.name = "callMirrorSource", .body = BODY_JSON, .check = mirror__check, .run = mirror__run},
     {.name = "followLambdaLog", .no_head = true, .run = lambda__log},
     {.name = "uploadLambda", .body = BODY_LAMBDA, .check = control__check_upload, .run = control__upload},
     {.name = "getMetrics", .run = status__run_metrics},

@@ -49,6 +49,9 @@ static bool check_choice(struct service_call *self, const struct parameter *para
     for (size_t i = 0; text != NULL && parameter->choices[i] != NULL; i++)
         if (strcmp(text, parameter->choices[i]) == 0)
             return true;
+    if (parameter->choices[2] != NULL)
+        return service_refuse(self, SLUICE_INVALID, "%s is %s, %s or %s", parameter->name, parameter->choices[0],
+                              parameter->choices[1], parameter->choices[2]);
     return service_refuse(self, SLUICE_INVALID, "%s is %s or %s", parameter->name, parameter->choices[0],
                           parameter->choices[1]);
 }

@@ -31,6 +31,7 @@ struct service_call {
     void *arg;
     uint8_t charged[32];         /* a bit for each quota toward whose rate the call has counted */
     enum timestamp_form at_form; /* see times_at */
+    bool source_clock;           /* gRPC's form of the argument clock=source */
     char *warning;               /* for the response, whatever its status; owned; NULL: none */
     enum sluice_status status;   /* how the call was refused, or how it ended */
     char why[SERVICE_WHY_BYTES];

@@ -3,6 +3,7 @@
 #include "api/sluice_large.h"
 #include "core/base/text.h"
 #include "gateway/service/archive.h"
+#include "gateway/service/mirrors.h"
 #include "gateway/service/quotas.h"
 #include "gateway/service/rules.h"
 
@@ -104,14 +105,22 @@ void service_copy(struct service_call *call, struct sluice_write *write, struct 
 void service_get(struct service_call *call, struct sluice_get *get, sluice_done done, void *arg)
 {
     bool allowed = service_allow_key(call, get->key, get->key_size) && valid(call, rules_get(get));
-    if (proceed(call, allowed, &get->call, done, arg))
+    if (!proceed(call, allowed, &get->call, done, arg))
+        return;
+    if (get->version == 0 && mirrors__clock(call))
+        mirrors__get(call, get, done, arg);
+    else
         sluice_get(call->service->client, get, done, arg);
 }
 
 void service_list(struct service_call *call, struct sluice_list *list, sluice_done done, void *arg)
 {
     bool allowed = allow_prefix(call, list->prefix, list->prefix_size) && valid(call, rules_list(list));
-    if (proceed(call, allowed, &list->call, done, arg))
+    if (!proceed(call, allowed, &list->call, done, arg))
+        return;
+    if (mirrors__clock(call))
+        mirrors__list(call, list, done, arg);
+    else
         sluice_list(call->service->client, list, done, arg);
 }
 
@@ -142,7 +151,11 @@ static bool allow_snapshot(struct service_call *call, const struct sluice_snapsh
 
 void service_snapshot(struct service_call *call, struct sluice_snapshot *snapshot, sluice_done done, void *arg)
 {
-    if (proceed(call, allow_snapshot(call, snapshot), &snapshot->call, done, arg))
+    if (!proceed(call, allow_snapshot(call, snapshot), &snapshot->call, done, arg))
+        return;
+    if (mirrors__clock(call))
+        mirrors__snapshot(call, snapshot, done, arg);
+    else
         sluice_snapshot(call->service->client, snapshot, done, arg);
 }
 

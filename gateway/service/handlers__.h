@@ -30,6 +30,10 @@ void hold__get(struct service_call *call);
 void hold__put(struct service_call *call);
 void hold__delete(struct service_call *call);
 
+void mirror__put(struct service_call *call);
+void mirror__get(struct service_call *call);
+void mirror__delete(struct service_call *call);
+
 void lambda__get(struct service_call *call);
 void lambda__upload(struct service_call *call);
 void lambda__configure(struct service_call *call);

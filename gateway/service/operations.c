@@ -31,6 +31,9 @@
 #define LIMIT      {QUERY("limit", NUMBER), RANGE(1, LIMIT_PAGE_RECORDS)}
 #define ACK        {QUERY("ack", CHOICE), .choices = {"persisted", "delivered"}}
 #define CLOCK      {QUERY("clock", CHOICE), .choices = {"platform", "object"}}
+#define ANY_CLOCK  {QUERY("clock", CHOICE), .choices = {"platform", "object", "source"}}
+#define MIRROR_END {QUERY("prefix", PREFIX), .required = true}, {QUERY("name", NAME), .required = true}, \
+                   {QUERY("step", CHOICE), .choices = {"open", "page", "close"}, .required = true}
 #define VALUE      {BODY("data", BYTES)}
 #define VALUES     {QUERY("data", FLAG)}, {QUERY("truncate", FLAG)}
 #define UPLOAD     {QUERY("upload", TEXT), .required = true, .hint = "the ID that POST /v1/uploads/KEY returned"}
@@ -46,7 +49,7 @@ const struct operation operation_table[] = {
     /* Objects */
     {"getObject", "GET", "/v1/objects/{key}", "/sluice.v1.Store/Get",
      .role = AUTH_READ, .scope = SCOPE_TARGET,
-     .parameters = TAKES(KEY, {QUERY("version", NUMBER), RANGE(1, UINT64_MAX)}, AT, CLOCK,
+     .parameters = TAKES(KEY, {QUERY("version", NUMBER), RANGE(1, UINT64_MAX)}, AT, ANY_CLOCK,
                          {QUERY("consistency", CHOICE), .choices = {"linearizable", "stable"}}, {QUERY("since", TEXT)})},
     {"putObject", "PUT", "/v1/objects/{key}", "/sluice.v1.Store/Put",
      .role = AUTH_WRITE, .scope = SCOPE_TARGET,
@@ -60,7 +63,8 @@ const struct operation operation_table[] = {
      .role = AUTH_WRITE, .scope = SCOPE_TARGET, .parameters = TAKES(KEY, ACK)},
     {"listObjects", "GET", "/v1/objects", "/sluice.v1.Store/List",
      .role = AUTH_READ, .scope = SCOPE_TARGET,
-     .parameters = TAKES(PREFIX, {QUERY("delimiter", TEXT)}, {QUERY("start_after", TEXT)}, LIMIT, CURSOR, AT, CLOCK, LABEL)},
+     .parameters = TAKES(PREFIX, {QUERY("delimiter", TEXT)}, {QUERY("start_after", TEXT)}, LIMIT, CURSOR, AT,
+                         ANY_CLOCK, LABEL)},
     {"getHistory", "GET", "/v1/history/{key}", "/sluice.v1.Store/History",
      .role = AUTH_READ, .scope = SCOPE_TARGET,
      .parameters = TAKES(KEY, {QUERY("from", TEXT), .field = "time_from_ns"},
@@ -78,7 +82,7 @@ const struct operation operation_table[] = {
     {"snapshot", "POST", "/v1/snapshot", "/sluice.v1.Store/Snapshot",
      .role = AUTH_READ, .scope = SCOPE_EACH,
      .parameters = TAKES({MEMBER("keys", TEXTS)}, {MEMBER("prefixes", TEXTS)}, {MEMBER("at", TIME)},
-                         {MEMBER("clock", CHOICE), .choices = {"platform", "object"}})},
+                         {MEMBER("clock", CHOICE), .choices = {"platform", "object", "source"}})},
     {"batch", "POST", "/v1/batch", "/sluice.v1.Store/Batch",
      .role = AUTH_WRITE, .scope = SCOPE_EACH,
      .parameters = TAKES(ACK, {BODY("operations", DOCUMENT), .field = "operations"})},
@@ -162,6 +166,21 @@ const struct operation operation_table[] = {
      .role = AUTH_ADMIN, .scope = SCOPE_PARENT, .run = quotas__delete, .parameters = TAKES(POOL)},
     {"listQuotas", "GET", "/v1/quotas", "/sluice.v1.Quotas/List",
      .role = AUTH_READ, .scope = SCOPE_ANYWHERE, .run = quotas__list},
+
+    /* Mirrors. The last two are for the gateways of other clusters. */
+    {"getMirror", "GET", "/v1/mirrors/{name}", "/sluice.v1.Mirrors/Get",
+     .role = AUTH_READ, .scope = SCOPE_EVERYTHING, .run = mirror__get, .parameters = TAKES(NAME)},
+    {"putMirror", "PUT", "/v1/mirrors/{name}", "/sluice.v1.Mirrors/Put",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = mirror__put,
+     .parameters = TAKES(NAME, {BODY("definition", DOCUMENT), .required = true, .hint = "prefix, and to or from"})},
+    {"deleteMirror", "DELETE", "/v1/mirrors/{name}", "/sluice.v1.Mirrors/Delete",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = mirror__delete, .parameters = TAKES(NAME, FORCE)},
+    {"listMirrors", "GET", "/v1/mirrors", "/sluice.v1.Mirrors/List",
+     .role = AUTH_READ, .scope = SCOPE_EVERYTHING, .run = mirror__get},
+    {"callMirrorTarget", "POST", "/v1/mirror-targets", NULL,
+     .role = AUTH_WRITE, .scope = SCOPE_TARGET, .parameters = TAKES(MIRROR_END, VALUE)},
+    {"callMirrorSource", "POST", "/v1/mirror-sources", NULL,
+     .role = AUTH_READ, .scope = SCOPE_TARGET, .parameters = TAKES(MIRROR_END, VALUE)},
 
     /* Lambdas, signing keys and graphs */
     {"enableLambda", "POST", "/v1/lambdas/{name}/enable", "/sluice.v1.Lambdas/Enable",

@@ -128,22 +128,27 @@ uint64_t service_timeout_ns(const struct service *self)
     return due < ns ? due : ns;
 }
 
+struct sluice_options service_client_options(const struct gateway_options *options)
+{
+    return (struct sluice_options){.size = sizeof(struct sluice_options),
+                                   .nodes = options->nodes,
+                                   .node_count = options->node_count,
+                                   .in_flight_max = options->connections_max + 4096,
+                                   .prefer_tcp = options->prefer_tcp,
+                                   .trust_verbs_network = options->trust_verbs_network,
+                                   .verbs_traffic_class = options->verbs_traffic_class,
+                                   .tls = {options->core_tls_ca, options->core_tls_certificate, options->core_tls_key}};
+}
+
 enum sluice_status service_init(struct service *self, const struct gateway_options *options, uint64_t object_bytes_max,
                                 const struct auth *auth, char *error, size_t error_size)
 {
     *self = (struct service){
         .options = options, .object_bytes_max = object_bytes_max, .auth = auth, .now_ns = clock_monotonic_ns()};
     char why[256] = "";
-    struct sluice_options client = {.size = sizeof(client),
-                                    .nodes = options->nodes,
-                                    .node_count = options->node_count,
-                                    .in_flight_max = options->connections_max + 4096,
-                                    .prefer_tcp = options->prefer_tcp,
-                                    .trust_verbs_network = options->trust_verbs_network,
-                                    .verbs_traffic_class = options->verbs_traffic_class,
-                                    .tls = {options->core_tls_ca, options->core_tls_certificate, options->core_tls_key},
-                                    .error = why,
-                                    .error_size = sizeof(why)};
+    struct sluice_options client = service_client_options(options);
+    client.error = why;
+    client.error_size = sizeof(why);
     enum sluice_status status = sluice_open(&client, &self->client);
     if (status != SLUICE_OK) {
         (void)snprintf(error, error_size, "cannot open the store's client: %s", why);

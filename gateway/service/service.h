@@ -21,6 +21,7 @@ struct service_shared {
     struct budget memory;
     struct sluice_group *clients;    /* NULL with one thread */
     struct certificate *certificate; /* NULL: no TLS */
+    struct mirrors *mirrors;
 };
 
 /* A point in time at which the loop calls back. The caller's storage; zero-initialise it. The loop's thread alone. */
@@ -60,6 +61,8 @@ struct service {
     void *transport_arg;
 };
 
+/* How the gateway's clients reach the nodes. Borrows from `options`. */
+struct sluice_options service_client_options(const struct gateway_options *options);
 /* Borrows `options` and `auth`. After a failure, `error` names the cause and service_close and service_deinit are still
  * due. */
 enum sluice_status service_init(struct service *self, const struct gateway_options *options, uint64_t object_bytes_max,

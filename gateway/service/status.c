@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "api/sluice_quota.h"
+#include "gateway/mirror/mirror.h"
 #include "gateway/service/grants.h"
 #include "gateway/service/handlers__.h"
 #include "gateway/service/quotas.h"
@@ -67,6 +68,9 @@ static void answer_metrics(struct service_call *call, const struct emit *cluster
 
 static void finish(struct scrape *self)
 {
+    const char *why = NULL;
+    if (auth_everything(self->call->subject, AUTH_METRICS, &why) == SLUICE_OK)
+        mirrors_emit_metrics(self->call->service->shared->mirrors, &self->cluster);
     answer_metrics(self->call, &self->cluster);
     emit_free(&self->cluster);
     free(self);

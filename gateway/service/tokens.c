@@ -127,20 +127,8 @@ static bool is_current(struct service_call *call)
 
 static bool read_duration(struct service_call *call, const char *text, uint64_t *out)
 {
-    static const struct {
-        const char *name;
-        uint64_t ns;
-    } units[] = {
-        {"ms", NS_PER_MS}, {"s", NS_PER_S}, {"m", 60 * NS_PER_S}, {"h", 3600 * NS_PER_S}, {"d", 86400 * NS_PER_S}};
-    size_t digits = strspn(text, "0123456789");
-    uint64_t count;
-    for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
-        if (strcmp(text + digits, units[i].name) == 0 && parse_u64(text, digits, &count) &&
-            count <= NS_PER_S * 86400 * LIFETIME_DAYS_MAX / units[i].ns) {
-            *out = count * units[i].ns;
-            return true;
-        }
-    }
+    if (parse_duration(text, NS_PER_S * 86400 * LIFETIME_DAYS_MAX, out))
+        return true;
     return service_refuse(
         call, SLUICE_INVALID,
         "expires_in is a whole number with the unit ms, s, m, h or d, such as 90d, and at most %ud; a "

@@ -5,6 +5,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "core/base/clock.h"
+
 static int hex_digit(char c)
 {
     if (c >= '0' && c <= '9')
@@ -156,6 +158,25 @@ bool parse_u64(const char *text, size_t size, uint64_t *out)
     }
     *out = value;
     return true;
+}
+
+bool parse_duration(const char *text, uint64_t max_ns, uint64_t *out)
+{
+    static const struct {
+        const char *name;
+        uint64_t ns;
+    } units[] = {
+        {"ms", NS_PER_MS}, {"s", NS_PER_S}, {"m", 60 * NS_PER_S}, {"h", 3600 * NS_PER_S}, {"d", 86400 * NS_PER_S}};
+    size_t digits = strspn(text, "0123456789");
+    uint64_t count;
+    for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
+        if (strcmp(text + digits, units[i].name) == 0 && parse_u64(text, digits, &count) &&
+            count <= max_ns / units[i].ns) {
+            *out = count * units[i].ns;
+            return true;
+        }
+    }
+    return false;
 }
 
 bool parse_timeout(const char *text, uint32_t *out_ms)

@@ -1,0 +1,156 @@
+/* Adds and removes a mirror, which takes both clusters. */
+#include "core/base/crc.h"
+#include "core/base/pattern.h"
+#include "gateway/mirror/remote__.h"
+
+#define UNDO_NS (3 * NS_PER_S)
+
+/* The same for each attempt, so that a retry finds what an interrupted one has left in the other cluster. */
+static json_t *foreign_name(const struct map *map, const char *name)
+{
+    const struct map_mirror *end = mirror_find(map, name);
+    json_t *known = end != NULL ? json_object_get(json_object_get(end->document, "remote"), "name") : NULL;
+    uint64_t site = map->history.id ^ (uint64_t)crc32c(map->cluster, sizeof(map->cluster)) << 16;
+    return known != NULL ? json_incref(known) : json_sprintf("%s@%012llx", name, site & 0xffffffffffffULL);
+}
+
+static bool check_options(struct local_store *store, json_t *options, const char *prefix)
+{
+    struct settings settings;
+    size_t size = 0;
+    if (!settings__read(store, options, &settings))
+        return false;
+    const char *start = settings.glob != NULL ? pattern_prefix(settings.glob, &size) : "";
+    const char *glob = member_text(options, "glob");
+    bool reaches = strncmp(start, prefix, size < strlen(prefix) ? size : strlen(prefix)) == 0 &&
+                   (glob[0] == '\0' || strchr(glob, '/') != NULL || strstr(glob, "**") != NULL);
+    settings__free(&settings);
+    return reaches ||
+           local__fail(store, SLUICE_INVALID,
+                       "glob must match whole source keys, as in %.100s**.jpg; this one matches none", prefix);
+}
+
+/* out->document becomes the request that opens the local end. `definition` is left with the options. */
+static bool read_definition(struct local_store *store, const char *name, json_t *definition, struct map_mirror *out)
+{
+    static const char *const others[] = {"prefix", "into", "to", "from", "token", "ca", "resume"};
+    char prefix[PREFIX_BYTES], into[PREFIX_BYTES];
+    json_t *to = json_object_get(definition, "to"), *from = json_object_get(definition, "from");
+    const json_t *resume = json_object_get(definition, "resume");
+    if (map_lambda_name_error(name) != NULL)
+        return local__fail(
+            store, SLUICE_INVALID,
+            "a mirror's name has 1 to 48 of the characters a-z A-Z 0-9 _ - . and does not begin with a dot");
+    if ((to == NULL) == (from == NULL))
+        return local__fail(store, SLUICE_INVALID, "a mirror has either \"to\" or \"from\": the other gateway's URL");
+    if (resume != NULL && !json_is_boolean(resume))
+        return local__fail(store, SLUICE_INVALID, "resume is true or false");
+    if (!settings__prefix(store, definition, "prefix", prefix) ||
+        !settings__prefix(store, definition, json_object_get(definition, "into") != NULL ? "into" : "prefix", into))
+        return false;
+    out->target = from != NULL;
+    memcpy(out->name, name, strlen(name) + 1);
+    memcpy(out->prefix, out->target ? into : prefix, PREFIX_BYTES);
+    out->document = json_pack("{s:s, s:b, s:O, s:{s:O, s:o, s:O*, s:O*}}", "peer_prefix", out->target ? prefix : into,
+                              "resume", json_is_true(resume), "options", definition, "remote", "url",
+                              out->target ? from : to, "name", foreign_name(sluice__map(store->client), name), "token",
+                              json_object_get(definition, "token"), "ca", json_object_get(definition, "ca"));
+    for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++)
+        json_object_del(definition, others[i]);
+    return (out->document != NULL || local__no_memory(store)) && check_options(store, definition, prefix) &&
+           remote__check(store, json_object_get(out->document, "remote"));
+}
+
+/* `*linked` is what ends__linked says there. */
+static bool open_remote(struct local_store *store, const struct map_mirror *end, bool exists, bool *linked)
+{
+    json_auto_t *request =
+        json_pack("{s:s, s:O, s:b, s:b, s:b}", "peer_prefix", end->prefix, "options",
+                  json_object_get(end->document, "options"), "resume", member_flag(end->document, "resume"), "exists",
+                  exists, "linked", ends__linked(store, end->prefix, end->target));
+    json_auto_t *response = remote__call(store, end, "open", request);
+    *linked = member_flag(response, "linked");
+    return response != NULL;
+}
+
+static bool close_remote(struct local_store *store, const struct map_mirror *end)
+{
+    json_auto_t *response = remote__call(store, end, "close", NULL);
+    return response != NULL;
+}
+
+static bool open_local(struct local_store *store, const struct map_mirror *end, const json_t *request)
+{
+    return ends__open(store, end->name, end->prefix, end->target, request, NULL);
+}
+
+/* Both ends are registered before either is checked for the last time. So of the mirrors of a cycle, the one that is
+ * registered last sees its neighbours, even if they are added at the same time. An end without "remote" does not run.
+ */
+static bool link_ends(struct local_store *store, const struct map_mirror *end, bool linked)
+{
+    json_auto_t *pending = json_copy(end->document);
+    json_object_del(pending, "remote");
+    if (json_object_set_new(pending, "linked", json_boolean(linked)) != 0)
+        return local__no_memory(store);
+    if (!open_local(store, end, pending))
+        return false;
+    if (!ends__linked(store, end->prefix, end->target))
+        return true;
+    return open_remote(store, end, true, &linked) && (!linked || ends__refuse_cycle(store));
+}
+
+/* On a copy of the store, which keeps the error. */
+static void undo(struct local_store store, const struct map_mirror *end)
+{
+    struct map_mirror local = {0};
+    store.deadline_ns = clock_monotonic_ns() + UNDO_NS;
+    bool found = local__find_end(&store, end->name, &local);
+    if (json_object_get(local.document, "remote") == NULL && (!found || ends__close(&store, &local)))
+        (void)close_remote(&store, end);
+    json_decref(local.document);
+}
+
+static bool add(struct local_store *store, const struct map_mirror *end)
+{
+    const struct map_mirror *known = mirror_find(sluice__map(store->client), end->name);
+    bool linked, exists = known != NULL && json_object_get(known->document, "remote") != NULL;
+    if (!open_remote(store, end, exists, &linked))
+        return false;
+    if (exists || link_ends(store, end, linked))
+        return open_local(store, end, end->document);
+    undo(*store, end);
+    return false;
+}
+
+bool admin__put(struct local_store *store, struct mirror_task *task)
+{
+    json_error_t error;
+    struct map_mirror end = {0};
+    json_auto_t *definition = json_loads(member_text(task->arguments, "definition"), JSON_REJECT_DUPLICATES, &error);
+    if (definition == NULL)
+        return local__fail(store, SLUICE_INVALID, "the definition is not valid JSON at line %d, column %d", error.line,
+                           error.column);
+    bool good = read_definition(store, member_text(task->arguments, "name"), definition, &end) && add(store, &end);
+    json_decref(end.document);
+    return good && status__get(store, task);
+}
+
+static bool remove_ends(struct local_store *store, const struct map_mirror *end, bool force)
+{
+    if (force)
+        store->deadline_ns = clock_monotonic_ns() + UNDO_NS;
+    if (json_object_get(end->document, "remote") != NULL && !close_remote(store, end) && !force)
+        return local__fail(store, store->status, "%.300s; --force removes only this cluster's end", store->why);
+    store->deadline_ns += UNDO_NS;
+    return ends__close(store, end);
+}
+
+bool admin__delete(struct local_store *store, struct mirror_task *task)
+{
+    struct map_mirror end = {0};
+    bool good = local__find_end(store, member_text(task->arguments, "name"), &end) &&
+                remove_ends(store, &end, member_flag(task->arguments, "force"));
+    json_decref(end.document);
+    return good && status__respond(task, json_pack("{s:s, s:b}", "name", end.name, "deleted", true));
+}

@@ -1,0 +1,130 @@
+/* What the files of this folder share. local__.h says how they report errors. */
+#ifndef GATEWAY_MIRROR_MIRROR___H
+#define GATEWAY_MIRROR_MIRROR___H
+
+#include <pthread.h>
+
+#include "gateway/mirror/local__.h"
+#include "gateway/mirror/page.h"
+
+#define STEP_TIMEOUT_S     30u /* for reading or storing one page */
+#define HOLD_NS_DEFAULT    (NS_PER_S * 86400 * 7)
+#define HOLD_BYTES_DEFAULT (UINT64_C(10) << 30)
+#define GAPS_MAX           16u
+#define PREFIX_BYTES       (MIRROR_PREFIX_BYTES_MAX + 2)
+
+/* --- settings.c --- */
+
+/* The "options" of an end. They borrow from that JSON object. */
+struct settings {
+    struct sluice_filter filter;
+    struct sluice_labels labels;
+    struct pattern *glob;                 /* NULL: all keys */
+    uint64_t every_ns, one_in, bandwidth; /* 0: not set */
+    uint64_t heartbeat_ns, hold_ns, hold_bytes;
+    bool no_history;
+};
+/* After success, call settings__free. */
+bool settings__read(struct local_store *store, json_t *options, struct settings *out);
+void settings__free(struct settings *self);
+bool settings__has_key(const struct settings *self, const struct sluice_object *object);
+/* Do the filters let this version through? `every_ns` is left to the caller. */
+bool settings__select(const struct settings *self, const struct sluice_object *object);
+/* Reads a folder as people type it, and ends it with a slash. */
+bool settings__prefix(struct local_store *store, const json_t *object, const char *name, char out[PREFIX_BYTES]);
+
+/* --- source.c --- */
+
+/* Reads up to about `budget` bytes from page->to on, and advances that. The records go to `records`, which is empty. */
+bool source__read(struct local_store *store, const struct map_mirror *end, const struct settings *settings,
+                  size_t budget, struct page *page, struct emit *records);
+/* Records the target's state, and lets retention remove what has arrived. */
+bool source__acknowledge(struct local_store *store, const struct map_mirror *end, const json_t *state);
+
+/* --- target.c --- */
+
+/* Stores the page if it starts at the target's position, and returns the state; `bytes` may be empty. The state is
+ *   position, history   where the mirror is, and the target's local__history
+ *   versions, bytes     counters
+ *   start               the source time before which the history was not copied
+ *   gaps, gap_count     [{from, to}], each without its bounds
+ *   ahead               the most by which a source time exceeded the local time of its arrival; usually negative
+ *   upload              of the large version that is arriving */
+json_t *target__store(struct local_store *store, const struct map_mirror *end, struct slice bytes);
+uint64_t state__closed(const json_t *state);
+
+/* --- writes.c --- */
+
+/* Stores up to LOCAL_BATCH versions, whose keys lack the prefix. Those that are there already are skipped. */
+bool writes__store(struct local_store *store, const char *prefix, const struct sluice_object *versions, size_t count);
+/* Stores the chunk that a page has, and with the last one its version. NOT_FOUND: the state's upload has expired. */
+bool writes__store_chunk(struct local_store *store, const char *prefix, const struct page *page, json_t *state);
+
+/* --- ends.c --- */
+
+/* Adds or updates an end. The request has peer_prefix, options and resume, and "linked" if that is known of the other
+ * end. `subject` is NULL in the cluster that runs the mirror. */
+bool ends__open(struct local_store *store, const char *name, const char *prefix, bool target, const json_t *request,
+                const char *subject);
+/* Does a target feed another mirror, or does a source receive one? */
+bool ends__linked(const struct local_store *store, const char *prefix, bool target);
+bool ends__refuse_cycle(struct local_store *store);
+bool ends__close(struct local_store *store, const struct map_mirror *end);
+/* MIRROR_CALL_TARGET and MIRROR_CALL_SOURCE. */
+bool ends__serve(struct local_store *store, struct mirror_task *task);
+
+/* --- admin.c, status.c, cuts.c: the other operations --- */
+
+bool admin__put(struct local_store *store, struct mirror_task *task);
+bool admin__delete(struct local_store *store, struct mirror_task *task);
+bool status__get(struct local_store *store, struct mirror_task *task);
+/* AGAIN: a site is behind. */
+bool cuts__read(struct local_store *store, struct mirror_task *task);
+
+/* Takes the document that answers the task. */
+bool status__respond(struct mirror_task *task, json_t *document);
+/* Lists the records of all ends. The caller frees the answer. */
+struct sluice_answer *status__records(struct local_store *store);
+/* One of them, or NULL; its object goes to `*object` unless `object` is NULL. */
+json_t *status__record(const struct sluice_answer *records, uint64_t id, const char *kind,
+                       const struct sluice_object **object);
+void status__emit_metrics(struct local_store *store, const struct sluice_answer *records, struct emit *out);
+
+/* --- search.c --- */
+
+/* The search for the version that one key had at a source time. */
+struct search {
+    const struct sluice_object *latest; /* version 0: the key has none */
+    uint64_t local_ns;                  /* whatever is later at the source arrived after this local time */
+    const struct sluice_object *found;  /* the result, without its value; NULL: the key had no version */
+    struct sluice_answer *owner;        /* of `found`, or NULL; the caller frees it, also after an error */
+    /* Private. */
+    uint64_t low, high, step, probe, through, high_ns;
+    struct sluice_answer *pending;
+};
+bool search__run(struct local_store *store, uint64_t at_ns, struct search *searches, size_t count);
+
+/* --- pump.c, supervisor.c --- */
+
+/* A mirror that this gateway runs. */
+struct runner {
+    struct local_store store;
+    struct map_mirror end;
+    atomic_bool stop, ended;
+    pthread_t thread;
+    pthread_mutex_t lock; /* of `error` */
+    char error[MIRROR_WHY_BYTES];
+};
+/* The runner's thread. */
+void *pump__run(void *runner);
+
+struct supervisor {
+    char holder[24]; /* names this gateway in leases */
+    struct runner *runners[MIRROR_OWN_MAX];
+    struct sluice_answer *records; /* as last read; NULL: never */
+};
+/* Renews and takes leases, and starts and stops runners. Call it every second. */
+void supervisor__turn(struct supervisor *self, struct local_store *store);
+void supervisor__deinit(struct supervisor *self);
+
+#endif

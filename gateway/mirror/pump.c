@@ -1,0 +1,362 @@
+/* Moves the pages of one mirror. Several travel at once, each on its own connection, and the target stores them in
+ * order: a push holds back a page's last byte until the previous page is acknowledged, and a pull asks for the next
+ * page as soon as it has the head of the previous one. */
+#include <sys/param.h>
+
+#include "core/base/log.h"
+#include "gateway/mirror/remote__.h"
+
+#define WINDOW         4u
+#define BUDGET_MIN     (32u << 10)
+#define BUDGET_FIRST   (256u << 10)
+#define PAGE_QUICK_NS  (2 * NS_PER_S) /* pages grow while they take less, and shrink beyond the next */
+#define PAGE_SLOW_NS   (6 * NS_PER_S)
+#define ACKNOWLEDGE_NS (500 * NS_PER_MS)
+#define TICK_MS        100u
+#define RETRY_MIN_NS   (200 * NS_PER_MS)
+#define RETRY_MAX_NS   (5 * NS_PER_S)
+#define SCAN_PAUSE_NS  (20 * NS_PER_MS) /* after a scan that found nothing to send */
+
+struct transfer {
+    struct exchange exchange;
+    struct position to;
+    bool known; /* `to` is set */
+    bool more, done;
+    CURLcode result;
+    uint64_t started_ns;
+};
+
+struct pump {
+    struct runner *runner;
+    struct local_store *store;
+    const struct map_mirror *end;
+    struct settings settings;
+    CURLM *multi;
+    struct transfer transfers[WINDOW]; /* a ring */
+    size_t first, count, budget;
+    struct position sent;    /* where the last page that was started ends */
+    struct position scanned; /* at or beyond it; nothing in between is to be sent */
+    json_t *state;           /* the target's */
+    bool more;               /* the source has more beyond `scanned` */
+    bool changed;            /* it may have by now */
+    bool unacknowledged;     /* the source has not seen `state` */
+    struct sluice_watch *watch;
+    uint64_t started_ns, allowed_ns, acknowledged_ns, retry_ns;
+};
+
+static struct transfer *transfer_at(struct pump *self, size_t index)
+{
+    return &self->transfers[(self->first + index) % WINDOW];
+}
+
+static void drop_first(struct pump *self)
+{
+    struct transfer *transfer = transfer_at(self, 0);
+    (void)curl_multi_remove_handle(self->multi, transfer->exchange.curl);
+    remote__close(&transfer->exchange);
+    self->first++;
+    self->count--;
+}
+
+static void report(struct pump *self, const char *error)
+{
+    struct runner *runner = self->runner;
+    pthread_mutex_lock(&runner->lock);
+    if (error[0] != '\0' && runner->error[0] == '\0')
+        LOG_WARN("mirror", "the mirror %s is failing, and keeps retrying: %s", self->end->name, error);
+    else if (error[0] == '\0' && runner->error[0] != '\0')
+        LOG_INFO("mirror", "the mirror %s works again", self->end->name);
+    (void)snprintf(runner->error, sizeof(runner->error), "%s", error);
+    pthread_mutex_unlock(&runner->lock);
+}
+
+/* Takes the target's state. Unless the target is at `expected`, the pages in flight are dropped. */
+static bool follow(struct pump *self, json_t *state, const struct position *expected)
+{
+    struct position position;
+    if (state == NULL)
+        return false;
+    if (self->state != NULL && member_number(state, "gap_count") > member_number(self->state, "gap_count"))
+        LOG_WARN("mirror", "the mirror %s has a gap: the source no longer has all unsent versions", self->end->name);
+    json_decref(self->state);
+    self->state = state;
+    self->unacknowledged = true;
+    if (!position_read(json_object_get(state, "position"), &position))
+        return local__fail(self->store, SLUICE_INVALID, "the target's position is malformed");
+    if (expected != NULL && position_equal(&position, expected))
+        return true;
+    while (self->count > 0)
+        drop_first(self);
+    self->sent = self->scanned = position;
+    self->more = true;
+    self->started_ns = 0;
+    return true;
+}
+
+static bool acknowledgement_due(struct pump *self)
+{
+    uint64_t now = clock_monotonic_ns();
+    if (!self->unacknowledged || now < self->acknowledged_ns + ACKNOWLEDGE_NS)
+        return false;
+    self->unacknowledged = false;
+    self->acknowledged_ns = now;
+    return true;
+}
+
+/* --- Starting a page --- */
+
+static void note_page(struct pump *self, struct transfer *transfer, const struct page *page, uint64_t size)
+{
+    transfer->known = true;
+    transfer->to = self->sent = self->scanned = page->to;
+    transfer->more = self->more = page->more;
+    if (self->settings.bandwidth != 0)
+        self->allowed_ns = transfer->started_ns + size * NS_PER_S / self->settings.bandwidth;
+}
+
+static size_t budget_of(const struct pump *self)
+{
+    return self->settings.bandwidth == 0 ? self->budget : MIN(self->budget, self->settings.bandwidth);
+}
+
+static bool heartbeat_due(const struct pump *self)
+{
+    return self->started_ns == 0 || clock_monotonic_ns() >= self->started_ns + self->settings.heartbeat_ns;
+}
+
+/* Leaves the request empty if there is nothing to say. */
+static bool prepare_push(struct pump *self, struct transfer *transfer)
+{
+    struct page page = {.from = self->sent, .to = self->scanned};
+    struct emit records = {0};
+    bool good = source__read(self->store, self->end, &self->settings, budget_of(self), &page, &records);
+    if (good && (records.out.size > 0 || page.more || self->sent.shard != 0 || heartbeat_due(self))) {
+        page_write(&page, &transfer->exchange.request);
+        transfer->exchange.held = self->count > 0;
+        note_page(self, transfer, &page, transfer->exchange.request.out.size);
+    } else if (good) {
+        self->scanned = page.to;
+        self->more = false;
+        self->allowed_ns = clock_monotonic_ns() + SCAN_PAUSE_NS;
+    }
+    emit_free(&records);
+    return good;
+}
+
+static void prepare_pull(struct pump *self, struct transfer *transfer)
+{
+    json_auto_t *request =
+        json_pack("{s:o, s:I, s:O*}", "from", position_json(&self->sent), "budget", (json_int_t)budget_of(self),
+                  "state", acknowledgement_due(self) ? self->state : NULL);
+    emit_json(&transfer->exchange.request, request);
+    self->more = false;
+}
+
+static bool start_page(struct pump *self)
+{
+    struct transfer *transfer = transfer_at(self, self->count);
+    struct exchange *exchange = &transfer->exchange;
+    *transfer = (struct transfer){.started_ns = clock_monotonic_ns()};
+    self->changed = false;
+    if (self->end->target)
+        prepare_pull(self, transfer);
+    else if (!prepare_push(self, transfer))
+        return false;
+    else if (!transfer->known)
+        return true;
+    self->count++;
+    self->started_ns = transfer->started_ns;
+    if (!remote__open(self->store, self->end, "page", exchange))
+        return false;
+    /* Pages are paced as a whole; this spreads out a single value that is larger than a page. */
+    curl_easy_setopt(exchange->curl, CURLOPT_MAX_SEND_SPEED_LARGE, (curl_off_t)self->settings.bandwidth);
+    curl_easy_setopt(exchange->curl, CURLOPT_MAX_RECV_SPEED_LARGE, (curl_off_t)self->settings.bandwidth);
+    return curl_multi_add_handle(self->multi, exchange->curl) == CURLM_OK || local__no_memory(self->store);
+}
+
+static bool page_wanted(const struct pump *self)
+{
+    return self->count == 0 ? self->more || self->changed || heartbeat_due(self) : self->more && self->count < WINDOW;
+}
+
+/* --- Finishing a page --- */
+
+static struct slice response_of(const struct transfer *transfer)
+{
+    return (struct slice){transfer->exchange.response.out.data, transfer->exchange.response.out.size};
+}
+
+static void adapt_budget(struct pump *self, const struct transfer *transfer)
+{
+    uint64_t took = clock_monotonic_ns() - transfer->started_ns;
+    size_t size = transfer->exchange.request.out.size + transfer->exchange.response.out.size;
+    if (took > PAGE_SLOW_NS)
+        self->budget = MAX(MIN(self->budget, size / 2), BUDGET_MIN);
+    else if (took < PAGE_QUICK_NS && transfer->more)
+        self->budget = MIN(MAX(self->budget, size * 2), PAGE_BYTES_MAX);
+}
+
+static bool finish_page(struct pump *self)
+{
+    struct transfer *transfer = transfer_at(self, 0);
+    if (!remote__succeeded(self->store, &transfer->exchange, transfer->result))
+        return false;
+    if (!transfer->known)
+        return local__fail(self->store, SLUICE_INVALID, "the other cluster's response is not a mirror's page");
+    json_t *state = self->end->target ? target__store(self->store, self->end, response_of(transfer))
+                                      : remote__json(self->store, &transfer->exchange);
+    /* A source that had something is asked again at once. */
+    self->changed |= member_number(state, "versions") != member_number(self->state, "versions");
+    adapt_budget(self, transfer);
+    drop_first(self);
+    if (!follow(self, state, &transfer->to))
+        return false;
+    if (self->count > 0)
+        remote__release(&transfer_at(self, 0)->exchange);
+    self->retry_ns = RETRY_MIN_NS;
+    report(self, "");
+    return true;
+}
+
+static void perform(struct pump *self)
+{
+    int left;
+    (void)curl_multi_perform(self->multi, &left);
+    for (const CURLMsg *message; (message = curl_multi_info_read(self->multi, &left)) != NULL;) {
+        for (size_t i = 0; i < self->count; i++) {
+            struct transfer *transfer = transfer_at(self, i);
+            if (transfer->exchange.curl == message->easy_handle) {
+                transfer->done = true;
+                transfer->result = message->data.result;
+            }
+        }
+    }
+    struct transfer *last = transfer_at(self, self->count - 1);
+    struct page page;
+    if (!last->known && page_peek(response_of(last), &page)) {
+        curl_off_t size = -1;
+        curl_easy_getinfo(last->exchange.curl, CURLINFO_CONTENT_LENGTH_DOWNLOAD_T, &size);
+        note_page(self, last, &page, size < 0 ? budget_of(self) : MIN((uint64_t)size, WIRE_BODY_BYTES_MAX));
+    }
+}
+
+/* --- Waiting --- */
+
+static void stop_watch(struct pump *self)
+{
+    if (self->watch != NULL)
+        sluice_watch_stop(self->watch);
+    self->watch = NULL;
+}
+
+static void on_event(void *arg, const struct sluice_watch_event *event)
+{
+    struct pump *self = arg;
+    if (event->type == SLUICE_WATCH_PROGRESS || event->type == SLUICE_WATCH_READY)
+        return;
+    if (event->type == SLUICE_WATCH_END)
+        self->watch = NULL;
+    stop_watch(self);
+    self->changed = true;
+}
+
+/* Only while a push is idle, so that a busy source does not send each version's metadata twice. */
+static void watch_source(struct pump *self)
+{
+    uint64_t every = self->settings.every_ns;
+    if (every != 0) {
+        self->changed = sluice_now_ns(self->store->client) / every > self->scanned.time / every;
+        return;
+    }
+    char cursor[EMIT_U64_BYTES], error[256];
+    emit_u64_text(self->scanned.time, cursor);
+    const struct sluice_watch_options options = {.kind = WIRE_PATTERN_PREFIX,
+                                                 .pattern = self->end->prefix,
+                                                 .pattern_size = strlen(self->end->prefix),
+                                                 .cursor = cursor};
+    if (self->watch == NULL &&
+        sluice_watch_start(self->store->client, &options, on_event, self, &self->watch, error) != SLUICE_OK)
+        self->watch = NULL; /* the heartbeat finds the changes */
+}
+
+static void wait_for_work(struct pump *self)
+{
+    static const bool never;
+    uint64_t now = clock_monotonic_ns(),
+             paced_ms = (self->allowed_ns - MIN(now, self->allowed_ns) + NS_PER_MS - 1) / NS_PER_MS;
+    bool wanted = page_wanted(self);
+    uint32_t pause_ms = wanted ? (uint32_t)MIN(paced_ms, TICK_MS) : TICK_MS;
+    if (self->count > 0) {
+        (void)curl_multi_poll(self->multi, NULL, 0, (int)pause_ms, NULL);
+        sluice_process(self->store->client);
+        return;
+    }
+    if (!wanted && !self->end->target)
+        watch_source(self);
+    (void)sluice_wait(self->store->client, wanted ? &never : &self->changed, pause_ms);
+}
+
+/* --- The thread --- */
+
+static bool turn(struct pump *self)
+{
+    self->store->deadline_ns = clock_monotonic_ns() + STEP_TIMEOUT_S * NS_PER_S;
+    if (self->count > 0)
+        perform(self);
+    if (self->count > 0 && transfer_at(self, 0)->done)
+        return finish_page(self);
+    if (!self->end->target && acknowledgement_due(self))
+        return source__acknowledge(self->store, self->end, self->state);
+    if (page_wanted(self) && clock_monotonic_ns() >= self->allowed_ns)
+        return start_page(self);
+    wait_for_work(self);
+    return true;
+}
+
+/* Until an error, or until the runner is stopped. */
+static void run_session(struct pump *self)
+{
+    struct local_store *store = self->store;
+    store->deadline_ns = clock_monotonic_ns() + STEP_TIMEOUT_S * NS_PER_S;
+    if (!local__connect(store) ||
+        !settings__read(store, json_object_get(self->end->document, "options"), &self->settings))
+        return;
+    self->multi = curl_multi_init();
+    json_t *state = self->end->target ? target__store(store, self->end, (struct slice){0})
+                                      : remote__call(store, self->end, "page", NULL);
+    bool good = follow(self, state, NULL) && (self->multi != NULL || local__no_memory(store));
+    while (good && !atomic_load(store->stop))
+        good = turn(self);
+    if (self->count > 0)
+        self->budget = MAX(MIN(self->budget / 2, BUDGET_FIRST), BUDGET_MIN);
+    while (self->count > 0)
+        drop_first(self);
+    stop_watch(self);
+    curl_multi_cleanup(self->multi);
+    settings__free(&self->settings);
+}
+
+void *pump__run(void *arg)
+{
+    struct runner *runner = arg;
+    struct pump self = {.runner = runner,
+                        .store = &runner->store,
+                        .end = &runner->end,
+                        .budget = BUDGET_FIRST,
+                        .retry_ns = RETRY_MIN_NS};
+    for (uint64_t again_ns = 0; !atomic_load(&runner->stop);) {
+        if (clock_monotonic_ns() < again_ns) {
+            nanosleep(&(struct timespec){.tv_nsec = TICK_MS * NS_PER_MS}, NULL);
+            continue;
+        }
+        run_session(&self);
+        if (!atomic_load(&runner->stop))
+            report(&self, self.store->why);
+        again_ns = clock_monotonic_ns() + self.retry_ns;
+        self.retry_ns = MIN(self.retry_ns * 2, RETRY_MAX_NS);
+    }
+    json_decref(self.state);
+    local__close(self.store);
+    atomic_store(&runner->ended, true);
+    return NULL;
+}

@@ -1,0 +1,350 @@
+/* Reads pages from a source's history or, after a gap, from a listing. It scans metadata first, and then fetches only
+ * the values that the page takes. */
+#include <sys/param.h>
+
+#include "api/sluice_backup.h"
+#include "api/sluice_large.h"
+#include "core/base/crc.h"
+#include "gateway/mirror/mirror__.h"
+
+#define SCAN_NS         NS_PER_S /* a page ends after so long, however little has passed the filters */
+#define SCAN_FIRST      16u
+#define RECORD_OVERHEAD 96u
+
+struct reader {
+    struct local_store *store;
+    const struct map_mirror *end;
+    const struct settings *settings;
+    struct page *page;
+    struct position *at;
+    struct emit *records;
+    uint64_t now, until; /* the source's present, and the time at which the page ends at the latest */
+    uint64_t budget, used, scanned, count;
+    bool full;
+};
+
+enum choice { SKIP, NAME_ONLY, SEND };
+
+static bool read_range(struct reader *self, struct sluice_range range, struct sluice_answer **answer)
+{
+    range.call = local__call(self->store);
+    range.prefix = self->end->prefix;
+    range.prefix_size = strlen(range.prefix);
+    sluice_backup_range(self->store->client, &range, LOCAL_KEEP(*answer));
+    return local__await(self->store, answer);
+}
+
+/* Finds the present and, if `whole` is not NULL, the time after which the history is complete. */
+static bool read_bounds(struct reader *self, uint64_t *whole)
+{
+    struct sluice_answer *answer = NULL;
+    bool good =
+        read_range(self, (struct sluice_range){.time_from_ns = whole != NULL ? 0 : INT64_MAX, .limit = 1}, &answer);
+    self->now = answer->at_ns;
+    if (whole != NULL)
+        *whole = answer->from_ns - (answer->from_ns != 0);
+    sluice_answer_free(answer);
+    return good;
+}
+
+static bool scan(struct reader *self, uint32_t limit, struct sluice_answer **answer)
+{
+    const struct position *at = self->at;
+    if (at->cut != 0) {
+        char after[PREFIX_BYTES + sizeof(at->key)];
+        const struct sluice_list list = {
+            .call = local__call(self->store),
+            .prefix = self->end->prefix,
+            .prefix_size = strlen(self->end->prefix),
+            .limit = limit,
+            .at_ns = at->cut,
+            .deleted = true,
+            .start_after = after,
+            .start_after_size = (size_t)snprintf(after, sizeof(after), "%s%s", self->end->prefix, at->key)};
+        sluice_backup_list(self->store->client, &list, LOCAL_KEEP(*answer));
+        return local__await(self->store, answer);
+    }
+    /* Always up to the present, so that the range leaves out whatever has been purged. */
+    struct sluice_range range = {.time_from_ns = at->time + 1, .time_to_ns = self->now, .limit = limit};
+    char cursor[SLUICE_RANGE_CURSOR_BYTES];
+    if (at->shard != 0) {
+        const struct sluice_object last = {.time_ns = at->time,
+                                           .shard = (uint32_t)at->shard,
+                                           .restored = at->restored != 0,
+                                           .revision = at->revision,
+                                           .operation = (uint32_t)at->operation};
+        sluice_range_cursor(&last, self->now, cursor);
+        range.time_from_ns = at->time;
+        range.cursor = cursor;
+    }
+    return read_range(self, range, answer);
+}
+
+static void pass(struct reader *self, const struct sluice_object *object)
+{
+    struct position *at = self->at;
+    at->large = at->offset = 0;
+    if (at->cut != 0) {
+        (void)snprintf(at->key, sizeof(at->key), "%s", object->key + strlen(self->end->prefix));
+        return;
+    }
+    at->time = object->time_ns;
+    at->shard = object->shard;
+    at->restored = object->restored;
+    at->revision = object->revision;
+    at->operation = object->operation;
+}
+
+/* The listing, or the history up to `until`, has been read to its end. */
+static void pass_end(struct reader *self)
+{
+    struct position *at = self->at;
+    struct position next = {.time = at->cut != 0 ? at->cut : self->until, .history = at->history};
+    if (next.time < at->time)
+        return; /* the interval of subsampling has grown */
+    next.relist = at->relist > next.time ? at->relist : 0;
+    if (at->cut != 0)
+        next.overtaken = at->overtaken;
+    else if (at->relist != next.relist)
+        next.cut = next.time;
+    self->page->more = at->cut != 0 || next.cut != 0;
+    *at = next;
+}
+
+/* Keeps only the versions that their keys still had at the end of their intervals. */
+static bool subsample(struct reader *self, const struct sluice_object *objects, size_t count, enum choice *choices)
+{
+    struct sluice_answer *answers[LOCAL_BATCH];
+    uint64_t every = self->settings->every_ns;
+    bool good = true;
+    for (size_t i = 0; i < count; i++) {
+        const struct sluice_get get = {.at_ns = (objects[i].time_ns + every - 1) / every * every, .head = true};
+        if (choices[i] == SEND)
+            local__get(self->store, &objects[i], get, &answers[i]);
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (choices[i] != SEND)
+            continue;
+        sluice_await(self->store->client, &answers[i]);
+        if (answers[i]->status != SLUICE_DELETED && !local__await(self->store, &answers[i]))
+            good = false;
+        else if (answers[i]->objects[0].version != objects[i].version)
+            choices[i] = SKIP;
+        sluice_answer_free(answers[i]);
+    }
+    return good;
+}
+
+static bool choose(struct reader *self, const struct sluice_object *objects, size_t count, enum choice *choices)
+{
+    bool listing = self->at->cut != 0;
+    for (size_t i = 0; i < count; i++) {
+        bool is_new = !listing || objects[i].time_ns > position_closed(self->at);
+        choices[i] = is_new && settings__select(self->settings, &objects[i]) ? SEND : SKIP;
+        if (choices[i] == SKIP && listing && !objects[i].deleted && !self->settings->filter.no_deletes &&
+            settings__has_key(self->settings, &objects[i]))
+            choices[i] = NAME_ONLY;
+    }
+    return listing || self->settings->every_ns == 0 || subsample(self, objects, count, choices);
+}
+
+/* How many of the objects the page has room for. A large one never fits. */
+static size_t fit(struct reader *self, const struct sluice_object *objects, size_t count, const enum choice *choices)
+{
+    for (size_t i = 0; i < count; i++) {
+        const struct sluice_object *object = &objects[i];
+        if (choices[i] == SKIP)
+            continue;
+        uint64_t size = RECORD_OVERHEAD + object->key_size;
+        if (choices[i] == SEND)
+            size += object->content_type_size + object->labels_size + object->size;
+        self->full = (choices[i] == SEND && object->large != NULL) || self->count == PAGE_RECORDS_MAX ||
+                     (self->count > 0 && self->used + size > self->budget);
+        if (self->full)
+            return i;
+        self->used += size;
+        self->count++;
+    }
+    return count;
+}
+
+static bool add_records(struct reader *self, const struct sluice_object *objects, size_t count,
+                        const enum choice *choices)
+{
+    struct sluice_answer *answers[LOCAL_BATCH];
+    bool good = true;
+    for (size_t i = 0; i < count; i++)
+        if (choices[i] == SEND && objects[i].size > 0)
+            local__get(self->store, &objects[i], (struct sluice_get){.version = objects[i].version}, &answers[i]);
+    for (size_t i = 0; i < count; i++) {
+        struct sluice_object object = objects[i];
+        struct sluice_answer *value = NULL;
+        if (choices[i] != SEND) {
+            object = (struct sluice_object){.key = object.key, .key_size = object.key_size, .time_ns = object.time_ns};
+        } else if (object.size == 0) {
+            object.data = "";
+        } else {
+            good = local__await(self->store, &answers[i]) && good;
+            value = answers[i];
+            object = good ? value->objects[0] : object;
+        }
+        if (choices[i] != SKIP)
+            page_add_record(self->records, &object, strlen(self->end->prefix));
+        sluice_answer_free(value);
+    }
+    return good;
+}
+
+static bool add_chunk(struct reader *self, const struct sluice_object *object)
+{
+    struct position *at = self->at;
+    uint64_t identity = object->time_ns ^ crc32c(object->key, object->key_size);
+    uint64_t offset = at->large == identity && at->offset < object->size ? at->offset : 0;
+    uint64_t size = MIN(SLUICE_CHUNK_BYTES, object->size - offset);
+    const struct sluice_call call = local__call(self->store);
+    struct sluice_answer *answer = NULL;
+    sluice_large_read(self->store->client, &call, object, offset, size, LOCAL_KEEP(answer));
+    bool good = local__await(self->store, &answer);
+    if (good)
+        page_add_record(self->records, &answer->objects[0], strlen(self->end->prefix));
+    sluice_answer_free(answer);
+    self->page->large_size = object->size;
+    self->page->large_offset = offset;
+    at->large = identity;
+    at->offset = offset + size;
+    if (at->offset == object->size)
+        pass(self, object);
+    return good;
+}
+
+static bool take(struct reader *self, const struct sluice_answer *scanned)
+{
+    const struct sluice_object *objects = scanned->objects;
+    enum choice choices[LOCAL_BATCH] = {SKIP};
+    size_t count = 0;
+    while (count < scanned->object_count && (self->at->cut != 0 || objects[count].time_ns <= self->until))
+        count++;
+    if (!choose(self, objects, count, choices))
+        return false;
+    size_t taken = fit(self, objects, count, choices);
+    if (!add_records(self, objects, taken, choices))
+        return false;
+    if (taken > 0)
+        pass(self, &objects[taken - 1]);
+    self->scanned += taken;
+    if (self->full)
+        return self->count > 0 || add_chunk(self, &objects[taken]);
+    if (scanned->cursor == NULL || count < scanned->object_count) {
+        self->full = true;
+        self->page->more = false;
+        pass_end(self);
+    }
+    return true;
+}
+
+/* The history from the position on is incomplete, so the mirror goes on with a listing. Retention keeps moving while
+ * the mirror is at its limit, so each further attempt leaves a wider margin. */
+static bool skip_to_listing(struct reader *self)
+{
+    struct position *at = self->at;
+    uint64_t whole, closed = position_closed(at), overtaken = at->overtaken;
+    if (!read_bounds(self, &whole))
+        return false;
+    whole = MIN(MAX(whole, MAX(at->cut, closed + 1)), self->now);
+    uint64_t cut = overtaken == 0 ? whole : overtaken == 1 ? whole + (self->now - whole) / 8 : self->now;
+    if (closed == 0 && self->settings->no_history)
+        cut = self->now;
+    *at = (struct position){
+        .time = closed, .cut = cut, .history = at->history, .relist = at->relist, .overtaken = overtaken + 1};
+    self->page->gap = cut;
+    return true;
+}
+
+static bool fill(struct reader *self)
+{
+    uint64_t end_ns = clock_monotonic_ns() + SCAN_NS, limit = SCAN_FIRST;
+    bool good = true;
+    while (good && !self->full && (self->scanned == 0 || clock_monotonic_ns() < end_ns)) {
+        struct sluice_answer *answer = NULL;
+        if (scan(self, (uint32_t)limit, &answer)) {
+            good = take(self, answer) && local__has_time(self->store);
+        } else {
+            bool lost = answer->status == SLUICE_GONE || answer->status == SLUICE_EPOCH_LOST;
+            good = lost && (self->scanned > 0 || skip_to_listing(self));
+            self->full = true;
+        }
+        sluice_answer_free(answer);
+        /* The nodes read whole log entries, so ask for little more than will fit. */
+        uint64_t room = self->budget - MIN(self->used, self->budget);
+        limit = MIN(LOCAL_BATCH, 2 + room * self->scanned / (self->used + 1));
+    }
+    return good;
+}
+
+bool source__read(struct local_store *store, const struct map_mirror *end, const struct settings *settings,
+                  size_t budget, struct page *page, struct emit *records)
+{
+    struct position *at = &page->to;
+    struct reader self = {.store = store,
+                          .end = end,
+                          .settings = settings,
+                          .page = page,
+                          .at = at,
+                          .records = records,
+                          .budget = MIN(budget, PAGE_BYTES_MAX)};
+    uint64_t history = local__history(store, end);
+    bool starts = at->history == 0;
+    bool changed = starts ? !settings->no_history && (history & HISTORY_WHOLE) == 0 : at->history != history;
+    if (!read_bounds(&self, NULL))
+        return false;
+    if (self.now < at->time) {
+        /* Each shard has its own clock, and a new one may not have heard of the time that was closed. */
+        store->after_ns = at->time;
+        bool good = read_bounds(&self, NULL);
+        store->after_ns = 0;
+        if (!good)
+            return local__fail(store, store->status, "the source has not reached the mirror's time: %s", store->why);
+    }
+    self.until = self.now - (settings->every_ns != 0 ? self.now % settings->every_ns : 0);
+    self.until = at->relist != 0 ? MIN(self.until, at->relist) : self.until;
+    at->history = history;
+    page->more = true;
+    if (changed)
+        page->gap = at->relist = self.now;
+    else if (!(starts && settings->no_history ? skip_to_listing(&self) : fill(&self)))
+        return false;
+    page->records = (struct slice){records->out.data, records->out.size};
+    if (history != local__history(store, end))
+        return local__fail(store, SLUICE_UNAVAILABLE, "a pool of the source was lost or removed during the read");
+    return !records->failed || local__no_memory(store);
+}
+
+/* The state comes from another cluster, so only its known members are kept. */
+static json_t *summary(const json_t *state, const struct position *position)
+{
+    const json_t *given = json_object_get(state, "gaps");
+    json_t *gaps = json_array();
+    for (size_t i = 0; i < MIN(json_array_size(given), GAPS_MAX); i++)
+        json_array_append_new(gaps, json_pack("{s:I, s:I}", "from",
+                                              (json_int_t)member_number(json_array_get(given, i), "from"), "to",
+                                              (json_int_t)member_number(json_array_get(given, i), "to")));
+    return json_pack("{s:o, s:o, s:I, s:I, s:I}", "position", position_json(position), "gaps", gaps, "gap_count",
+                     (json_int_t)member_number(state, "gap_count"), "versions",
+                     (json_int_t)member_number(state, "versions"), "bytes", (json_int_t)member_number(state, "bytes"));
+}
+
+bool source__acknowledge(struct local_store *store, const struct map_mirror *end, const json_t *state)
+{
+    struct position position;
+    if (!position_read(json_object_get(state, "position"), &position))
+        return local__fail(store, SLUICE_INVALID, "the target's position is malformed");
+    const struct sluice_call call = local__call(store);
+    struct sluice_answer *answer = NULL;
+    uint64_t sent = MIN(MAX(position.cut, position_closed(&position)), sluice_now_ns(store->client));
+    sluice__mirror_release(store->client, &call, end, sent, LOCAL_KEEP(answer));
+    json_auto_t *record = summary(state, &position);
+    /* It only informs. A source whose disk is full must go on sending. */
+    if (record != NULL)
+        (void)local__save(store, end->id, "state", record, RECORD_ANY_VERSION);
+    return local__finish(store, &answer);
+}

@@ -1,0 +1,155 @@
+"""Clusters for the tests of mirrors, and a link between them that a test can break."""
+
+import contextlib
+import json
+import socket
+import threading
+import urllib.parse
+
+from harness import Empty
+
+SOURCE_TIME = "sluice/source-time"
+wait_for = Empty.wait_for
+
+
+class Site(Empty):
+    def __init__(self, *options, nodes=1):
+        super().__init__(nodes=nodes, sluiced_options=options)
+        self.url = f"http://127.0.0.1:{self.http_port}"
+
+    def ask(self, method, path, body=None, **headers):
+        if isinstance(body, dict):
+            body, headers["Content_Type"] = json.dumps(body), "application/json"
+        return self.http(70).call(method, "/v1/" + path, body, **{"Sluice_Timeout": "60s", **headers})
+
+    def ok(self, method, path, body=None, **headers):
+        answer = self.ask(method, path, body, **headers)
+        assert answer.status in (200, 201), answer.body
+        return answer.json
+
+    def put(self, key, value, **headers):
+        return int(self.ok("PUT", "objects/" + urllib.parse.quote(key), value, **headers)["time_ns"])
+
+    def delete(self, key):
+        return int(self.ok("DELETE", "objects/" + urllib.parse.quote(key))["time_ns"])
+
+    def now(self):
+        return int(self.ok("GET", "objects?limit=1")["at_ns"])
+
+    def pages(self, path):
+        cursor = ""
+        while True:
+            page = self.ok("GET", path + cursor)
+            yield from page["objects"]
+            if not page.get("cursor"):
+                return
+            cursor = "&cursor=" + page["cursor"]
+
+    def histories(self, prefix, mirrored=False):
+        """Each key's versions with all that a mirror keeps of them."""
+        found = {}
+        lines = self.ask("GET", f"history?prefix={prefix}&data=true&truncate=true", Accept="application/x-ndjson").body.splitlines()
+        for version in map(json.loads, lines):
+            labels = version.get("labels", {})
+            stamp = labels.pop(SOURCE_TIME, None)
+            kept = {name: version.get(name) for name in ("data", "size", "deleted", "content_type", "object_time_ns", "traceparent")}
+            found.setdefault(version["key"][len(prefix):], []).append({**kept, "labels": labels, "time": int(stamp if mirrored else version["time_ns"])})
+        return found
+
+    def values(self, prefix, at=None, clock="platform"):
+        request = {"prefixes": [prefix], "clock": clock, **({"at": str(at)} if at else {})}
+        return {each["key"][len(prefix):]: each.get("data") for each in self.ok("POST", "snapshot", request)["objects"]}
+
+
+class Link:
+    """A TCP relay to a site's gateway. Once it has passed `allowance` bytes, it drops every connection."""
+
+    def __init__(self, site):
+        self.port, self.allowance, self.passed = site.http_port, float("inf"), 0
+        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.url = f"http://127.0.0.1:{self.listener.getsockname()[1]}"
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def accept(self):
+        with contextlib.suppress(OSError):
+            while True:
+                threading.Thread(target=self.connect, args=self.listener.accept()[:1], daemon=True).start()
+
+    def connect(self, near):
+        with contextlib.suppress(OSError), near, socket.create_connection(("127.0.0.1", self.port)) as far:
+            back = threading.Thread(target=self.relay, args=(far, near), daemon=True)
+            back.start()
+            self.relay(near, far)
+            back.join()
+
+    def relay(self, source, sink):
+        with contextlib.suppress(OSError):
+            sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            while (data := source.recv(1 << 18)) and self.passed < self.allowance:
+                self.passed += len(data)
+                sink.sendall(data)
+        for end in (source, sink):
+            with contextlib.suppress(OSError):
+                end.shutdown(socket.SHUT_RDWR)
+
+    def close(self):
+        self.listener.shutdown(socket.SHUT_RDWR)
+        self.listener.close()
+
+
+class Mirror:
+    """Copies NAME/ of the source into copy/NAME/ of the target. `direction` is "to" or "from"."""
+
+    def __init__(self, name, source, target, direction):
+        self.name, self.source, self.target, self.direction = name, source, target, direction
+        self.owner, self.other = (source, target) if direction == "to" else (target, source)
+        self.prefix, self.into, self.link = f"{name}/", f"copy/{name}/", Link(self.other)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.link.allowance = float("inf")
+        print(self.owner.ask("GET", f"mirrors/{self.name}").body)
+        self.owner.ask("DELETE", f"mirrors/{self.name}?force=true")
+        self.link.close()
+
+    def try_add(self, **options):
+        definition = {"prefix": self.prefix, "into": self.into, self.direction: self.link.url, "heartbeat": "100ms", **options}
+        return self.owner.ask("PUT", f"mirrors/{self.name}", definition)
+
+    def add(self, **options):
+        answer = self.try_add(**options)
+        assert answer.status == 200, answer.body
+
+    def status(self, site=None):
+        return next(each for each in (site or self.target).ask("GET", "mirrors").json["mirrors"] if each["name"].split("@")[0] == self.name)
+
+    def put(self, key, value=b"x", **headers):
+        return self.source.put(self.prefix + key, value, **headers)
+
+    def catch_up(self):
+        now = self.source.now()
+        wait_for(lambda: int(self.status()["closed_ns"]) >= now, 60, "the mirror does not catch up")
+
+    def fails_with(self, words):
+        wait_for(lambda: words in self.status(self.owner)["error"], 60, f"the mirror does not report {words!r}")
+
+    @contextlib.contextmanager
+    def disconnected(self):
+        self.link.allowance = 0
+        yield
+        self.link.allowance = float("inf")
+
+    def arrived(self):
+        self.catch_up()
+        return self.target.histories(self.into, mirrored=True)
+
+    def times(self):
+        return {key: [each["time"] for each in versions] for key, versions in self.arrived().items()}
+
+    def check(self):
+        assert self.arrived() == self.source.histories(self.prefix) != {}
+
+    def read(self, key, at, **headers):
+        return self.target.ask("GET", f"objects/{self.into}{key}?clock=source&at={at}", **headers)

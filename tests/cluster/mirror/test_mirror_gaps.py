@@ -1,0 +1,132 @@
+"""Disconnection, retention, lost data and restarts."""
+
+import subprocess
+
+import pytest
+from harness import BUILD
+from mirror_sites import Mirror, Site, wait_for
+
+
+def wait_until_removed(site, key):
+    """Writes the key until retention has removed the first of those versions."""
+    at = site.put(key, bytes(2000))
+    wait_for(lambda: site.put(key, bytes(2000)) and site.ask("GET", f"objects/{key}?at={at}").status == 410, 60, "retention removes nothing")
+
+
+def test_retention_waits_for_unsent_versions(mirror):
+    for pool in (mirror.name, mirror.name + "-control"):
+        mirror.source.ok("PUT", f"pools/{pool}", {"shards": 2, "retention": {"count": 1}})
+    mirror.add()
+    mirror.catch_up()
+    with mirror.disconnected():
+        times = [mirror.put("k") for _ in range(20)]
+        wait_until_removed(mirror.source, mirror.name + "-control/k")
+    assert (mirror.times(), mirror.status()["gap_count"]) == ({"k": times}, 0)
+    wait_for(lambda: mirror.source.ask("GET", f"objects/{mirror.prefix}k?version=1").status == 410, 60, "sent versions stay")
+
+
+@pytest.mark.parametrize("limit", [{"hold_bytes": "20kB"}, pytest.param({"hold_age": "3s"}, marks=pytest.mark.deep)], ids=["bytes", "age"])
+def test_beyond_the_limit_a_gap_is_reported_and_all_keys_are_brought_up_to_date(mirror, limit):
+    mirror.source.ok("PUT", f"pools/{mirror.name}", {"shards": 1, "retention": {"age": "200ms"}})
+    mirror.add(**limit)
+    for key in ("a-deleted", "changed", "z-deleted"):
+        mirror.put(key)
+    before = mirror.put("unchanged")
+    mirror.catch_up()
+    with mirror.disconnected():
+        lost = mirror.put("changed", b"lost")
+        mirror.put("changed", b"last")
+        mirror.source.ok("POST", "batch", {"operations": [{"op": "put", "key": f"{mirror.prefix}new{i}", "data": "eHh4" * 300} for i in range(600)]})
+        for key in ("a-deleted", "z-deleted"):
+            mirror.source.delete(mirror.prefix + key)
+        while mirror.source.ask("GET", f"objects/{mirror.prefix}z-deleted").code != "not_found":
+            wait_until_removed(mirror.source, mirror.prefix + "filler")
+    times = mirror.times()
+    assert mirror.target.values(mirror.into) == mirror.target.values(mirror.into, clock="source") == mirror.source.values(mirror.prefix)
+    assert times["unchanged"] == [before] and lost not in times["changed"]
+    assert any(int(gap["from_ns"]) < lost < int(gap["to_ns"]) for gap in mirror.status()["gaps"])
+    refused = mirror.read("changed", lost)
+    assert refused.status == 410 and b"has a gap" in refused.body
+    wait_for(lambda: mirror.status(mirror.source)["gap_count"] > 0, 30, "the source does not show the gap")
+
+
+def test_a_mirror_starts_with_the_history_that_is_left(push):
+    push.source.ok("PUT", f"pools/{push.name}", {"retention": {"count": 2}})
+    at = push.put("old")
+    wait_until_removed(push.source, push.prefix + "hot")
+    push.add()
+    assert push.times()["old"] == [at]
+    assert push.target.values(push.into) == push.source.values(push.prefix)
+    assert (push.status()["gap_count"], push.read("old", at).status) == (0, 410)
+
+
+def test_a_purge_arrives_as_a_delete_and_costs_no_other_history(push):
+    push.add()
+    push.put("person")
+    push.catch_up()
+    with push.disconnected():
+        times = [push.put("k"), push.put("k")]
+        push.put("person", b"secret")
+        push.source.ok("POST", f"purge/{push.prefix}person")
+    assert [each["deleted"] for each in push.arrived()["person"]] == [False, True]
+    assert push.times()["k"] == times
+
+
+def test_removed_pools_at_either_end(push):
+    push.source.ok("PUT", f"pools/{push.prefix}cache", {"shards": 1})
+    push.source.ok("PUT", f"pools/{push.prefix}events", {"kind": "trigger", "shards": 1})
+    push.target.ok("PUT", f"pools/{push.into}herd", {"shards": 1})
+    push.add()
+    push.put("cache/k")
+    push.catch_up()
+    with push.disconnected():
+        times = {key: [push.put(key), push.put(key)] for key in ("herd/k", "k")}
+        push.source.ok("DELETE", f"pools/{push.prefix}cache?force=true")
+    arrived = push.times()
+    assert {key: arrived[key] for key in times} == times and push.status()["gap_count"] == 1
+    assert set(push.target.values(push.into)) == set(times)
+    push.target.ok("DELETE", f"pools/{push.into}herd?force=true")
+    assert push.read("herd/k", push.put("later")).status == 200
+    assert push.times().items() > arrived.items()
+
+
+@pytest.mark.deep
+def test_a_refused_version_stops_the_mirror_and_nothing_arrives_twice(mirror):
+    blocked = "k" * (1024 - len(mirror.prefix))
+    for _ in range(5):
+        mirror.put("a")
+        mirror.source.delete(mirror.prefix + "a")
+    mirror.put(blocked)
+    mirror.put("z")
+    mirror.add()
+    mirror.fails_with("kkkk")
+    mirror.add(glob=mirror.prefix + "?")
+    expected = mirror.source.histories(mirror.prefix)
+    del expected[blocked]
+    assert mirror.arrived() == expected
+
+
+@pytest.mark.deep
+def test_restarts_lose_only_volatile_objects_and_a_restored_target_resumes(tmp_path):
+    with Site() as source, Site() as target, Site() as restored:
+        source.ok("PUT", "pools/farm/live", {"kind": "volatile", "shards": 1})
+        with Mirror("farm", source, target, "to") as mirror:
+            mirror.add()
+            mirror.put("live/frame")
+            times = [mirror.put("k"), source.delete("farm/k")]
+            mirror.catch_up()
+            subprocess.run([BUILD / "sluice", "backup", "--history", tmp_path / "backup"], env={"SLUICE_URL": target.url}, check=True)
+            with mirror.disconnected():
+                times += [mirror.put("k"), mirror.put("k")]
+                for site in (source, target):
+                    site.nodes[1].kill()
+                    site.gateway.kill()
+                    site.start()
+            assert mirror.times()["k"] == times
+            assert (set(target.values(mirror.into)), mirror.status()["gap_count"]) == ({"k"}, 1)
+        subprocess.run([BUILD / "sluice", "restore", tmp_path / "backup"], env={"SLUICE_URL": restored.url}, check=True)
+        with Mirror("farm", source, restored, "to") as mirror:
+            assert mirror.try_add().status == 409
+            mirror.add(resume=True)
+            assert mirror.times()["k"] == times
+            assert set(restored.values(mirror.into)) == {"k"}
