@@ -12,6 +12,10 @@
 #define REGISTER_EVERY_NS (200 * NS_PER_MS)
 #define SETTLE_EVERY_NS   (50 * NS_PER_MS)
 #define SETTLE_REPORT_MAX 256 /* shards in one report */
+/* Each report makes a map that every node must read, so a node waits between two reports: this long for every 8 nodes.
+ */
+#define REPORT_PAUSE_NS    (25 * NS_PER_MS)
+#define REPORT_PAUSE_NODES 8
 /* The lead goes to whom the map prefers once that node has been there for a while; a try that failed is not repeated
  * for longer. */
 #define LEAD_EVERY_NS   NS_PER_S
@@ -145,6 +149,10 @@ static bool anything_moves(const struct map *map)
 
 void arrival__settle(struct participant *self, const struct map *map, uint64_t now)
 {
+    if (now < self->report_at_ns) {
+        self->settle_at_ns = self->report_at_ns;
+        return;
+    }
     struct settling settling = {.map = map, .shards = json_array()};
     self->settle_at_ns = UINT64_MAX;
     if (!anything_moves(map)) {
@@ -153,6 +161,8 @@ void arrival__settle(struct participant *self, const struct map *map, uint64_t n
     }
     host_each_group(self->host, look_whether_settled, &settling);
     bool told = json_array_size(settling.shards) > 0;
+    if (told)
+        self->report_at_ns = now + map->node_count / REPORT_PAUSE_NODES * REPORT_PAUSE_NS;
     /* A report that is lost is made again; one that arrives brings a new map, which looks anew. */
     self->settle_at_ns = now + (told ? 4 * SETTLE_EVERY_NS : SETTLE_EVERY_NS);
     json_t *document = told ? json_pack("{s:s, s:O}", "change", "shards_settled", "shards", settling.shards) : NULL;

@@ -15,6 +15,7 @@ enum exchange_kind {
 };
 
 #define FULL_LASTS_NS (5 * NS_PER_S)
+#define RELAYS_MAX    4u
 
 /* Sent when a link comes up, and again when what it says has changed. Frozen layout, little-endian. */
 struct exchange_greeting {
@@ -25,13 +26,20 @@ struct exchange_greeting {
 };
 _Static_assert(sizeof(struct exchange_greeting) == 24, "frozen layout");
 
-void participant_send(struct participant *self, uint16_t node, uint8_t kind, const void *head, size_t size)
+/* The header's `group` carries the epoch of the map in the message, or 0. Earlier releases send 0 and ignore it. */
+static void send_message(struct participant *self, uint16_t node, uint8_t kind, uint32_t epoch, const void *head,
+                         size_t size)
 {
     struct peer_header header = {
-        .magic = PEER_MAGIC, .version = PEER_VERSION_MIN, .kind = kind, .time = host_time(self->host)};
+        .magic = PEER_MAGIC, .version = PEER_VERSION_MIN, .kind = kind, .group = epoch, .time = host_time(self->host)};
     peer_header_seal(&header, head, size);
     const struct slice parts[2] = {{&header, sizeof(header)}, {head, size}};
     self->env.send(self->env.arg, node, parts, 2);
+}
+
+void participant_send(struct participant *self, uint16_t node, uint8_t kind, const void *head, size_t size)
+{
+    send_message(self, node, kind, 0, head, size);
 }
 
 static void greet(struct participant *self, uint16_t node)
@@ -104,7 +112,7 @@ static void tell(struct participant *self, uint16_t node)
         return;
     const char *text = participant_map_text(self);
     peer->map_epoch = map->epoch;
-    participant_send(self, node, EXCHANGE_MAP, text, strlen(text));
+    send_message(self, node, EXCHANGE_MAP, map->epoch <= UINT32_MAX ? (uint32_t)map->epoch : 0, text, strlen(text));
 }
 
 /* Does the map group's log feed this node, as far as it is known here? Not each one does that keeps a replica: it may
@@ -116,11 +124,26 @@ static bool is_fed(const struct participant *self, const struct map *map, uint16
            (members == 0 || (members >> node & 1) != 0);
 }
 
+/* A replica of the map group sends a new map to all nodes. Any other node relays it only to the next few that it
+ * reaches, which covers broken links without sending every map between every two nodes. */
+static uint64_t audience(const struct participant *self)
+{
+    uint64_t nodes = 0;
+    if (host_group_has(self->host, MAP_GROUP, NULL))
+        return UINT64_MAX;
+    for (unsigned i = 1; i < PARTICIPANT_NODES && paxos_mask_count(nodes) < RELAYS_MAX; i++) {
+        unsigned node = (self->options.node + i) % PARTICIPANT_NODES;
+        nodes |= (uint64_t)(self->peers[node].up && self->peers[node].greeted) << node;
+    }
+    return nodes;
+}
+
 void exchange__tell(struct participant *self)
 {
+    const uint64_t nodes = audience(self);
     const struct map *map = participant_map(self);
     for (uint16_t node = 1; map != NULL && node < PARTICIPANT_NODES; node++)
-        if (self->peers[node].map_epoch < map->epoch && !is_fed(self, map, node))
+        if ((nodes >> node & 1) != 0 && self->peers[node].map_epoch < map->epoch && !is_fed(self, map, node))
             tell(self, node);
 }
 
@@ -153,8 +176,10 @@ static void on_greeting(struct participant *self, uint16_t from, const void *dat
         tell(self, from);
 }
 
-static void on_map(struct participant *self, uint16_t from, const void *data, size_t size)
+static void on_map(struct participant *self, uint16_t from, uint64_t epoch, const void *data, size_t size)
 {
+    if (epoch != 0 && self->told_map != NULL && self->told_map->epoch >= epoch)
+        return; /* several nodes send each map, and parsing a large one takes milliseconds */
     char error[256];
     struct map *map = NULL;
     enum sluice_status status = map_parse(data, size, &map, error);
@@ -204,7 +229,7 @@ bool participant_message(struct participant *self, uint16_t from, const void *da
     else if (header.kind == EXCHANGE_GREETING)
         on_greeting(self, from, body, size);
     else if (header.kind == EXCHANGE_MAP)
-        on_map(self, from, body, size);
+        on_map(self, from, header.group, body, size);
     else if (header.kind == EXCHANGE_FULL)
         self->peers[from].full_until_ns = self->env.monotonic_ns(self->env.arg) + FULL_LASTS_NS;
     /* Another kind is of a later release, whose nodes use it among themselves. */
