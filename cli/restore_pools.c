@@ -124,7 +124,8 @@ static bool needs_policy(const json_t *existing, const json_t *wanted, const jso
             return false;
         differs = differs || !same_member(existing, wanted, *name);
     }
-    return differs && backup_pools_alike(existing, wanted);
+    /* The root pool is the same pool in every store, whatever shard count the store was founded with. */
+    return differs && (backup_text(wanted, "prefix")[0] == '\0' || backup_pools_alike(existing, wanted));
 }
 
 int restore_pools_finish(const struct backup_chain *chain, const json_t *begins)

@@ -133,6 +133,14 @@ bool labels_add(char labels[LABELS_BYTES], const char *text, char error[LABEL_ER
     return true;
 }
 
+void labels_get(const char *labels, const char *key, char out[LABEL_WORD_BYTES_MAX + 1])
+{
+    struct word value;
+    (void)label_find(labels, (struct word){key, strlen(key)}, &value);
+    memcpy(out, value.text, value.size);
+    out[value.size] = '\0';
+}
+
 json_t *labels_json(const char *labels)
 {
     json_t *object = json_object();

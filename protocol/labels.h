@@ -12,9 +12,15 @@ struct json_t;
 #define SELECTOR_BYTES       256u  /* with the NUL */
 #define LABEL_ERROR_BYTES    192u
 
+/* The labels that name a node's failure domains. */
+#define LABEL_ZONE "zone"
+#define LABEL_HOST "host"
+
 /* Adds those of "KEY=VALUE,..." to `labels`, which stay sorted by key. False with a message; `labels` may have gained
  * some of them then. */
 bool labels_add(char labels[LABELS_BYTES], const char *text, char error[LABEL_ERROR_BYTES]);
+/* Copies the value of the label `key`; "" if there is none. */
+void labels_get(const char *labels, const char *key, char out[LABEL_WORD_BYTES_MAX + 1]);
 /* An object with a member for each label; the caller's. NULL: out of memory. */
 struct json_t *labels_json(const char *labels);
 

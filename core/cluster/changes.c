@@ -191,7 +191,7 @@ enum sluice_status change_apply(struct change *self, const char *json, size_t si
     return status;
 }
 
-char *cluster_bootstrap(const uint8_t cluster[16], const uint16_t *nodes, size_t node_count)
+char *cluster_bootstrap(const uint8_t cluster[16], const uint16_t *nodes, size_t node_count, size_t root_shards)
 {
     struct map map = {.next_shard = 1};
     struct map_pool root = {
@@ -206,7 +206,7 @@ char *cluster_bootstrap(const uint8_t cluster[16], const uint16_t *nodes, size_t
         map.nodes[i] = (struct map_node){.id = nodes[i], .level_min = 1, .level_max = 1};
     map.pools = &root;
     map.pool_count = 1;
-    if (change__add_shards(&map, &root, 0, CLUSTER_ROOT_SHARDS) == SLUICE_OK)
+    if (change__add_shards(&map, &root, 0, root_shards) == SLUICE_OK)
         text = map_format(&map);
     if (text != NULL && asprintf(&change, "{\"change\":\"bootstrap\",\"map\":%s}", text) < 0)
         change = NULL;

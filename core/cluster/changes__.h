@@ -89,8 +89,8 @@ enum sluice_status membership__admit(struct edit *edit) SLUICE_MUST_CHECK;
 bool replicas__held(const struct map *map, uint16_t node);
 /* The nodes that replicas may be put on, as a mask. */
 uint64_t replicas__usable(const struct map *map);
-/* Has any pool a selector? */
-bool replicas__selective(const struct map *map);
+/* Can the labels that changed since `before` affect the placement, through a selector or a failure domain? */
+bool replicas__labels_matter(const struct map *before, const struct map *map);
 /* Places all replicas anew, moving as few as possible. */
 enum sluice_status replicas__replan(struct edit *edit) SLUICE_MUST_CHECK;
 /* The same without node `old`, which hands its places to `new` unless that is 0. Refused if a pool with a selector

@@ -230,7 +230,7 @@ enum sluice_status membership__register(struct edit *edit)
     if (status != SLUICE_OK)
         return status;
     forget_memory(map, (uint16_t)id, incarnation);
-    if (node->compute || !(arrives || (relabelled && replicas__selective(map))))
+    if (node->compute || !(arrives || (relabelled && replicas__labels_matter(edit->change->map, map))))
         return SLUICE_OK;
     return replicas__replan(edit);
 }

@@ -5,6 +5,7 @@
 #include "core/base/panic.h"
 
 struct loads {
+    const struct topology *topology;
     size_t replicas[PLACEMENT_NODES_MAX];
     size_t leaders[PLACEMENT_NODES_MAX];
 };
@@ -22,7 +23,19 @@ static uint64_t mask_of(const struct placement_shard *shard)
     return mask;
 }
 
-/* Strikes the nodes that may not be used and those that are too many: of these the most loaded one, the leader last. */
+uint64_t placement_nodes(const struct placement_shard *shard)
+{
+    return mask_of(shard);
+}
+
+/* Is node `a` a worse place than `b` for a replica beside those on `others`: more crowded, or else more loaded? */
+static bool worse(const struct loads *loads, uint64_t others, unsigned a, unsigned b)
+{
+    unsigned at_a = topology_crowding(loads->topology, a, others), at_b = topology_crowding(loads->topology, b, others);
+    return at_a != at_b ? at_a > at_b : loads->replicas[a] > loads->replicas[b];
+}
+
+/* Strikes the nodes that may not be used and those that are too many: of these the worst one, the leader last. */
 static void strike(uint64_t usable, uint32_t wanted, struct placement_shard *shard, struct loads *loads)
 {
     uint32_t kept = 0;
@@ -36,7 +49,7 @@ static void strike(uint64_t usable, uint32_t wanted, struct placement_shard *sha
     while (shard->count > wanted) {
         uint32_t worst = shard->count - 1;
         for (uint32_t i = 1; i < shard->count; i++)
-            if (loads->replicas[shard->nodes[i]] > loads->replicas[shard->nodes[worst]])
+            if (worse(loads, mask_of(shard), shard->nodes[i], shard->nodes[worst]))
                 worst = i;
         loads->replicas[shard->nodes[worst]]--;
         memmove(&shard->nodes[worst], &shard->nodes[worst + 1], (shard->count - worst - 1) * sizeof(shard->nodes[0]));
@@ -44,14 +57,14 @@ static void strike(uint64_t usable, uint32_t wanted, struct placement_shard *sha
     }
 }
 
-/* The least loaded usable node outside of `taken`; among equals the first one from `turn` on, so that ties do not all
+/* The best usable node outside of `taken`; among equals the first one from `turn` on, so that ties do not all
  * fall on the same pair of nodes. 0: none. */
 static uint16_t least(uint64_t usable, uint64_t taken, const struct loads *loads, size_t turn)
 {
     uint16_t found = 0;
     for (unsigned i = 0; i < PLACEMENT_NODES_MAX; i++) {
         unsigned node = (unsigned)((turn + i) % PLACEMENT_NODES_MAX);
-        if (in(usable, node) && !in(taken, node) && (found == 0 || loads->replicas[node] < loads->replicas[found]))
+        if (in(usable, node) && !in(taken, node) && (found == 0 || worse(loads, taken, found, node)))
             found = (uint16_t)node;
     }
     return found;
@@ -67,6 +80,37 @@ static void fill(uint64_t usable, uint32_t wanted, struct placement_shard *shard
     }
 }
 
+static void move(struct placement_shard *shard, unsigned from, unsigned to, struct loads *loads)
+{
+    for (uint32_t i = 0; i < shard->count; i++)
+        if (shard->nodes[i] == from)
+            shard->nodes[i] = (uint16_t)to;
+    loads->replicas[from]--;
+    loads->replicas[to]++;
+}
+
+/* Moves the worst replica that has a less crowded node to go to. False: there is none. Each move lowers the number of
+ * pairs of replicas that share a zone, or else a host, so repeating this ends. */
+static bool separate(uint64_t usable, struct placement_shard *shard, struct loads *loads, size_t turn)
+{
+    const uint64_t all = mask_of(shard);
+    unsigned from = 0, to = 0;
+    for (uint32_t i = shard->count; i-- > 0;) {
+        unsigned node = shard->nodes[i], crowding = topology_crowding(loads->topology, node, all);
+        if (crowding == 0 || (from != 0 && !worse(loads, all, node, from)))
+            continue;
+        uint64_t others = all & ~(UINT64_C(1) << node);
+        unsigned best = least(usable, others, loads, turn);
+        if (topology_crowding(loads->topology, best, others) < crowding) {
+            from = node;
+            to = best;
+        }
+    }
+    if (from != 0)
+        move(shard, from, to, loads);
+    return from != 0;
+}
+
 static void extremes(uint64_t usable, const size_t *load, unsigned *low, unsigned *high)
 {
     *low = *high = 0;
@@ -80,38 +124,72 @@ static void extremes(uint64_t usable, const size_t *load, unsigned *low, unsigne
     }
 }
 
-/* A node with at least two replicas more than another holds a shard that the other does not: one of them moves. Each
- * move takes a node one closer to its share, so no smaller number of moves would do. */
-static void even_out(uint64_t usable, struct placement_shard *shards, size_t count, size_t first, struct loads *loads)
+/* Those of `candidates` to which the shard's replica on `from` can move without becoming more crowded. */
+static uint64_t destinations(const struct topology *topology, const struct placement_shard *shard, unsigned from,
+                             uint64_t candidates)
 {
-    size_t from = 0,
-           movable =
-               count -
-               first; /* goes on where the last move ended, so that one shard does not move twice where another can */
-    for (;;) {
-        unsigned low, high;
-        extremes(usable, loads->replicas, &low, &high);
-        if (loads->replicas[high] <= loads->replicas[low] + 1)
-            return;
-        struct placement_shard *chosen = NULL;
-        for (size_t i = 0; i < movable && chosen == NULL; i++) {
-            struct placement_shard *shard = &shards[first + (from + i) % movable];
-            uint64_t mask = mask_of(shard);
-            if (in(mask, high) && !in(mask, low)) {
-                chosen = shard;
-                from = (from + i + 1) % movable;
-            }
+    uint64_t all = mask_of(shard), others = all & ~(UINT64_C(1) << from), found = 0;
+    if (all == others)
+        return 0;
+    unsigned crowding = topology_crowding(topology, from, others);
+    for (uint64_t rest = candidates & ~all; rest != 0; rest &= rest - 1)
+        if (topology_crowding(topology, (unsigned)__builtin_ctzll(rest), others) <= crowding)
+            found |= rest & -rest;
+    return found;
+}
+
+/* The shards that may move. */
+struct movable {
+    struct placement_shard *shards;
+    size_t count;
+    size_t next; /* goes on where the last move ended, so that one shard does not move twice where another can */
+};
+
+static bool move_any(struct movable *movable, unsigned from, unsigned to, struct loads *loads)
+{
+    for (size_t i = 0; i < movable->count; i++) {
+        struct placement_shard *shard = &movable->shards[(movable->next + i) % movable->count];
+        if (destinations(loads->topology, shard, from, UINT64_C(1) << to) != 0) {
+            move(shard, from, to, loads);
+            movable->next = (movable->next + i + 1) % movable->count;
+            return true;
         }
-        if (chosen == NULL) {
-            ASSERT(first > 0);
-            return;
-        }
-        for (uint32_t i = 0; i < chosen->count; i++)
-            if (chosen->nodes[i] == high)
-                chosen->nodes[i] = (uint16_t)low;
-        loads->replicas[high]--;
-        loads->replicas[low]++;
     }
+    return false;
+}
+
+static bool shares_domains(const struct topology *topology, uint64_t usable)
+{
+    for (unsigned node = 1; node < PLACEMENT_NODES_MAX; node++)
+        if (in(usable, node) && (topology->zone[node] & usable) != 0)
+            return true;
+    return false;
+}
+
+/* The most loaded node gives a replica to the least loaded one that can take it, while they differ by two or more.
+ * Returns whether another pass may move more. Without shared domains it ends at the first pair that has no shard to
+ * move: nodes of earlier releases do, and must compute the same map. */
+static bool even_out(uint64_t usable, struct movable *movable, struct loads *loads)
+{
+    uint64_t barred[PLACEMENT_NODES_MAX] = {0}; /* for each node, those that can take none of its replicas */
+    bool moved = false;
+    for (uint64_t donors = usable; donors != 0;) {
+        unsigned low, high, unused;
+        extremes(donors, loads->replicas, &unused, &high);
+        extremes(usable & ~barred[high], loads->replicas, &low, &unused);
+        if (low == 0 || loads->replicas[high] <= loads->replicas[low] + 1) {
+            donors &= ~(UINT64_C(1) << high);
+        } else if (move_any(movable, high, low, loads)) {
+            moved = true;
+        } else if (shares_domains(loads->topology, usable)) {
+            barred[high] = usable;
+            for (size_t i = 0; i < movable->count; i++)
+                barred[high] &= ~destinations(loads->topology, &movable->shards[i], high, barred[high]);
+        } else {
+            return false;
+        }
+    }
+    return moved;
 }
 
 static void lead(struct placement_shard *shard, uint16_t node)
@@ -175,9 +253,10 @@ static void spread_leaders(uint64_t usable, struct placement_shard *shards, size
     }
 }
 
-void placement_solve(uint64_t usable, struct placement_shard *shards, size_t count, size_t first)
+void placement_solve(const struct topology *topology, uint64_t usable, struct placement_shard *shards, size_t count,
+                     size_t first)
 {
-    struct loads loads = {0};
+    struct loads loads = {.topology = topology};
     usable &= ~UINT64_C(1);
     ASSERT(usable != 0 && first <= count);
     uint32_t nodes = (uint32_t)__builtin_popcountll(usable);
@@ -188,6 +267,11 @@ void placement_solve(uint64_t usable, struct placement_shard *shards, size_t cou
         strike(usable, shards[i].wanted < nodes ? shards[i].wanted : nodes, &shards[i], &loads);
     for (size_t i = first; i < count; i++)
         fill(usable, shards[i].wanted < nodes ? shards[i].wanted : nodes, &shards[i], &loads, i + 1);
-    even_out(usable, shards, count, first, &loads);
+    for (size_t i = first; i < count; i++)
+        while (separate(usable, &shards[i], &loads, i + 1))
+            continue;
+    struct movable movable = {.shards = shards + first, .count = count - first};
+    while (even_out(usable, &movable, &loads))
+        continue;
     spread_leaders(usable, shards, count, first, &loads);
 }

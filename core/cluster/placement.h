@@ -2,13 +2,16 @@
  *
  * It keeps what can stay, gives each shard as many replicas as it wants (or as there are nodes), evens out the number
  * of replicas per node to within one with as few moves as that takes, and then does the same for the preferred leaders,
- * by reordering alone. */
+ * by reordering alone.
+ *
+ * Failure domains come before balance: a shard's replicas are spread as evenly as possible over zones, then over hosts,
+ * and no move for balance makes that worse. */
 #ifndef CLUSTER_PLACEMENT_H
 #define CLUSTER_PLACEMENT_H
 
-#include "protocol/map.h"
+#include "core/cluster/topology.h"
 
-#define PLACEMENT_NODES_MAX 64
+#define PLACEMENT_NODES_MAX TOPOLOGY_NODES_MAX
 
 struct placement_shard {
     uint32_t wanted;                  /* replicas, at least 1 */
@@ -17,6 +20,9 @@ struct placement_shard {
 };
 
 /* `usable` is a mask of nodes 1 … 63, not empty. Shards before `first` are counted and stay as they are. */
-void placement_solve(uint64_t usable, struct placement_shard *shards, size_t count, size_t first);
+void placement_solve(const struct topology *topology, uint64_t usable, struct placement_shard *shards, size_t count,
+                     size_t first);
+/* The shard's nodes as a mask. */
+uint64_t placement_nodes(const struct placement_shard *shard);
 
 #endif

@@ -1,5 +1,6 @@
 /* Which nodes the map wants each shard on: the placement (placement.h), within each pool's selector. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "core/cluster/changes__.h"
 #include "core/cluster/placement.h"
@@ -33,12 +34,15 @@ uint64_t replicas__usable(const struct map *map)
     return mask;
 }
 
-bool replicas__selective(const struct map *map)
+bool replicas__labels_matter(const struct map *before, const struct map *map)
 {
     for (size_t i = 0; i < map->pool_count; i++)
         if (map->pools[i].selector[0] != '\0')
             return true;
-    return false;
+    struct topology old, new;
+    topology_init(&old, before, replicas__usable(before));
+    topology_init(&new, map, replicas__usable(map));
+    return memcmp(&old, &new, sizeof(old)) != 0;
 }
 
 static void take_placement(const struct map_shard *shard, uint32_t wanted, struct placement_shard *out)
@@ -85,8 +89,8 @@ static bool give_placement(const struct map *map, const struct placement_shard *
 /* ---- Selectors ---- */
 
 /* Solves the shards whose pools select exactly `nodes`. `alike` is scratch memory for all shards. */
-static void solve_alike(const struct map *map, const uint64_t *selected, uint64_t nodes, size_t first,
-                        struct placement_shard *placements, struct placement_shard *alike)
+static void solve_alike(const struct map *map, const struct topology *topology, const uint64_t *selected,
+                        uint64_t nodes, size_t first, struct placement_shard *placements, struct placement_shard *alike)
 {
     size_t count = 0, fixed = 0;
     for (size_t i = 0; i < map->shard_count; i++) {
@@ -98,7 +102,7 @@ static void solve_alike(const struct map *map, const uint64_t *selected, uint64_
     if (fixed == count)
         return;
     if (nodes != 0)
-        placement_solve(nodes, alike, count, fixed);
+        placement_solve(topology, nodes, alike, count, fixed);
     for (size_t i = fixed; nodes == 0 && i < count; i++)
         alike[i].count = 0;
     for (size_t i = 0, next = 0; i < map->shard_count; i++)
@@ -115,7 +119,7 @@ static void keep_misplaced(const struct map_shard *shard, uint64_t others, struc
 }
 
 /* Pools that select the same nodes are balanced together. A shard from `first` on may end up without a node. */
-static enum sluice_status solve(const struct map *map, uint64_t usable, size_t first,
+static enum sluice_status solve(const struct map *map, const struct topology *topology, uint64_t usable, size_t first,
                                 struct placement_shard *placements)
 {
     uint64_t *selected = calloc(map->pool_count + 1, sizeof(*selected));
@@ -128,7 +132,7 @@ static enum sluice_status solve(const struct map *map, uint64_t usable, size_t f
         while (selected[earliest] != selected[i])
             earliest++;
         if (earliest == i)
-            solve_alike(map, selected, selected[i], first, placements, alike);
+            solve_alike(map, topology, selected, selected[i], first, placements, alike);
     }
     for (size_t i = first; good && i < map->shard_count; i++)
         keep_misplaced(&map->shards[i], usable & ~selected[map->shards[i].pool], &placements[i]);
@@ -138,10 +142,10 @@ static enum sluice_status solve(const struct map *map, uint64_t usable, size_t f
 }
 
 /* Only a forced recovery leaves a shard with neither a replica nor a matching node. It must be somewhere. */
-static void place_homeless(uint64_t usable, struct placement_shard *placement)
+static void place_homeless(const struct topology *topology, uint64_t usable, struct placement_shard *placement)
 {
     if (placement->count == 0)
-        placement_solve(usable, placement, 1, 0);
+        placement_solve(topology, usable, placement, 1, 0);
 }
 
 /* False: refused. */
@@ -176,12 +180,26 @@ static void hand_over(struct placement_shard *placement, uint16_t old, uint16_t 
             placement->nodes[k] = new;
 }
 
-static void give_placements(struct edit *edit, uint64_t usable, struct placement_shard *placements)
+/* Five replicas, unless three tolerate more: with zones of 3, 1 and 1 nodes, the first would hold a majority of five.
+ */
+static void place_group(const struct topology *topology, uint64_t usable, struct placement_shard *group)
+{
+    struct placement_shard many = *group;
+    many.wanted = GROUP_MANY;
+    placement_solve(topology, usable, &many, 1, 0);
+    placement_solve(topology, usable, group, 1, 0);
+    if (many.count == GROUP_MANY &&
+        topology_tolerance(topology, placement_nodes(&many)) >= topology_tolerance(topology, placement_nodes(group)))
+        *group = many;
+}
+
+static void give_placements(struct edit *edit, const struct topology *topology, uint64_t usable,
+                            struct placement_shard *placements)
 {
     struct map *map = edit->next;
     bool good = give_placement(map, &placements[map->shard_count], &map->group);
     for (size_t i = 0; good && i < map->shard_count; i++) {
-        place_homeless(usable, &placements[i]);
+        place_homeless(topology, usable, &placements[i]);
         good = give_placement(map, &placements[i], &map->shards[i]);
     }
     if (!good)
@@ -198,13 +216,15 @@ enum sluice_status replicas__replan_without(struct edit *edit, uint16_t old, uin
     if (placements == NULL)
         return SLUICE_MEMORY;
     struct placement_shard *group = &placements[map->shard_count];
-    take_placement(&map->group, (uint32_t)__builtin_popcountll(usable) >= GROUP_MANY ? GROUP_MANY : GROUP_FEW, group);
+    take_placement(&map->group, GROUP_FEW, group);
     for (size_t i = 0; new != 0 && i <= map->shard_count; i++)
         hand_over(&placements[i], old, new);
-    placement_solve(usable, group, 1, 0);
-    enum sluice_status status = solve(map, usable, 0, placements);
+    struct topology topology;
+    topology_init(&topology, map, usable);
+    place_group(&topology, usable, group);
+    enum sluice_status status = solve(map, &topology, usable, 0, placements);
     if (status == SLUICE_OK && (old == 0 || selectors_keep_replicas(edit, placements)))
-        give_placements(edit, usable, placements);
+        give_placements(edit, &topology, usable, placements);
     free(placements);
     return status;
 }
@@ -217,12 +237,14 @@ enum sluice_status replicas__replan(struct edit *edit)
 enum sluice_status replicas__place_new(struct map *map, size_t first)
 {
     uint64_t usable = replicas__usable(map);
+    struct topology topology;
+    topology_init(&topology, map, usable);
     struct placement_shard *placements = placements_create(map);
-    enum sluice_status status = placements == NULL ? SLUICE_MEMORY : solve(map, usable, first, placements);
+    enum sluice_status status = placements == NULL ? SLUICE_MEMORY : solve(map, &topology, usable, first, placements);
     for (size_t i = first; status == SLUICE_OK && i < map->shard_count; i++) {
         struct map_shard *shard = &map->shards[i];
         bool in_memory = map->pools[shard->pool].kind == MAP_POOL_VOLATILE;
-        place_homeless(usable, &placements[i]);
+        place_homeless(&topology, usable, &placements[i]);
         shard->replica_count = placements[i].count;
         for (uint32_t k = 0; k < placements[i].count; k++) {
             const struct map_node *node = map_node_find(map, placements[i].nodes[k]);

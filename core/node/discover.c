@@ -31,6 +31,7 @@ struct founder {
     struct fabric_link *link;
     bool up; /* it has no cluster either */
     bool agreed;
+    bool dissents; /* it would found the cluster with another number of root shards */
     size_t turn;
     uint64_t dial_at_ns;
     char problem[200], logged[200];
@@ -64,6 +65,32 @@ static uint64_t founder_mask(const struct node *node)
     return mask;
 }
 
+uint32_t discover__root_shards(const struct node *self)
+{
+    return self->options.root_shards != 0 ? self->options.root_shards : CLUSTER_ROOT_SHARDS;
+}
+
+/* The last 8 bytes of a placeholder: what the initial members must agree on. */
+struct terms {
+    uint32_t members_crc, root_shards;
+};
+_Static_assert(MAGIC_BYTES + NAME_BYTES + sizeof(struct terms) == ID_BYTES, "the terms fill the placeholder");
+
+static void make_placeholder(const struct node *node, uint8_t out[ID_BYTES])
+{
+    const uint64_t members = founder_mask(node);
+    const struct terms terms = {crc32c(&members, sizeof(members)), discover__root_shards(node)};
+    make_id(node, UNFOUNDED, 0, out);
+    memcpy(out + MAGIC_BYTES + NAME_BYTES, &terms, sizeof(terms));
+}
+
+static struct terms terms_of(const uint8_t placeholder[ID_BYTES])
+{
+    struct terms terms;
+    memcpy(&terms, placeholder + MAGIC_BYTES + NAME_BYTES, sizeof(terms));
+    return terms;
+}
+
 void discover__found_alone(struct node *self)
 {
     /* Several nodes that found a cluster without talking to each other must arrive at the same ID. */
@@ -73,9 +100,19 @@ void discover__found_alone(struct node *self)
 static void drop_link(struct founder *founder, const char *problem)
 {
     founder->link = NULL;
-    founder->up = false;
+    founder->up = founder->dissents = false;
     founder->dial_at_ns = clock_monotonic_ns() + REDIAL_NS;
     snprintf(founder->problem, sizeof(founder->problem), "%s", problem);
+}
+
+/* The count cannot be corrected later, so a majority does not outvote a member that is running with another. */
+static void note_dissent(struct founder *founder, uint32_t theirs, uint32_t ours)
+{
+    founder->dissents = true;
+    LOG_ERROR("node",
+              "cannot found the cluster: node %u has --root-shards %u, and this node has %u; restart the initial "
+              "members that have the wrong value",
+              founder->member->id, theirs, ours);
 }
 
 static void meet(struct discovery *self, struct founder *founder)
@@ -83,13 +120,16 @@ static void meet(struct discovery *self, struct founder *founder)
     const struct fabric_identity *peer = fabric_link_peer(founder->link);
     bool unfounded = memcmp(peer->cluster, UNFOUNDED, MAGIC_BYTES) == 0;
     bool named = unfounded || memcmp(peer->cluster, FOUNDED, MAGIC_BYTES) == 0;
+    const struct terms theirs = terms_of(peer->cluster), ours = terms_of(self->placeholder);
     const char *problem = NULL;
     if (peer->role != FABRIC_ROLE_NODE || peer->node != founder->member->id)
         problem = "another node answers at its address";
     else if (named && memcmp(peer->cluster + MAGIC_BYTES, self->placeholder + MAGIC_BYTES, NAME_BYTES) != 0)
         problem = "it has another --cluster-name";
-    else if (unfounded && memcmp(peer->cluster, self->placeholder, ID_BYTES) != 0)
+    else if (unfounded && theirs.members_crc != ours.members_crc)
         problem = "its --peer options name other nodes";
+    else if (unfounded && theirs.root_shards != ours.root_shards)
+        note_dissent(founder, theirs.root_shards, ours.root_shards);
     else if (unfounded)
         founder->up = true;
     else if (memcmp(peer->cluster, self->offer, ID_BYTES) == 0)
@@ -147,12 +187,13 @@ static void dial(struct discovery *self, struct founder *founder, uint64_t now)
 static void offer_if_due(struct discovery *self, uint64_t now)
 {
     uint32_t present = 1;
-    bool lowest = true;
+    bool lowest = true, dissent = false;
     for (size_t i = 0; i < self->count; i++) {
         present += self->founders[i].up;
+        dissent = dissent || self->founders[i].dissents;
         lowest = lowest && !(self->founders[i].up && self->founders[i].member->id < self->node->options.id);
     }
-    if (present < quorum_size((uint32_t)self->count + 1))
+    if (dissent || present < quorum_size((uint32_t)self->count + 1))
         self->majority_ns = 0;
     else if (self->majority_ns == 0)
         self->majority_ns = now;
@@ -205,7 +246,7 @@ enum sluice_status discover__cluster(struct node *node, bool may_found, bool *fo
     for (size_t i = 0; i < node->member_count; i++)
         if (node->members[i].id != node->options.id)
             self.founders[self.count++].member = &node->members[i];
-    make_id(node, UNFOUNDED, founder_mask(node), self.placeholder);
+    make_placeholder(node, self.placeholder);
     make_id(node, FOUNDED, random_os(), self.offer);
     const struct fabric_identity client = {.role = FABRIC_ROLE_CLIENT};
     struct fabric_identity unfounded = {.role = FABRIC_ROLE_NODE, .node = node->options.id};

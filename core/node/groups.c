@@ -40,12 +40,23 @@ static const char *env_address(void *arg, unsigned index)
 static char *env_bootstrap(void *arg)
 {
     const struct node *self = arg;
-    return cluster_bootstrap(self->identity.cluster, self->identity.founders, self->identity.founder_count);
+    return cluster_bootstrap(self->identity.cluster, self->identity.founders, self->identity.founder_count,
+                             discover__root_shards(self));
+}
+
+static void check_root_shards(const struct node *self, const struct map *map)
+{
+    const struct map_pool *root = map_pool_of(map, "", 0);
+    if (self->options.root_shards != 0 && root != NULL && root->shard_count != self->options.root_shards)
+        LOG_WARN("node", "--root-shards %u is ignored: the cluster was founded with %zu, and that cannot change",
+                 self->options.root_shards, root->shard_count);
 }
 
 static bool env_map_comes(void *arg, const struct map *map)
 {
     struct node *self = arg;
+    if (self->level_seen == 0) /* the first map of this process */
+        check_root_shards(self, map);
     levels__follow_map(self, map);
     if (!self->failed)
         members__follow_map(self, map);

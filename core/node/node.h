@@ -69,6 +69,7 @@ struct node_options {
     bool compute;              /* it joins as a node that holds no replica */
     char labels[LABELS_BYTES]; /* as labels_add makes them */
     uint64_t upload_keep_ms;   /* until chunks that no version has are collected; 0: one hour */
+    uint32_t root_shards;      /* of a cluster that this node founds; 0: 8 */
 };
 
 /* A program that holds a node calls this before anything else in main: a node starts its own program once more to try

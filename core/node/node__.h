@@ -152,6 +152,8 @@ enum sluice_status discover__cluster(struct node *node, bool may_found, bool *fo
                                      size_t error_size) SLUICE_MUST_CHECK;
 /* Chooses the cluster's ID without asking anybody. */
 void discover__found_alone(struct node *self);
+/* The shard count of the root pool, if this node founds a cluster. */
+uint32_t discover__root_shards(const struct node *self);
 
 /* join.c: a node with an empty data directory learns the running cluster from its members. A new node asks to be taken
  * in; a member is to be rebuilt. Blocks. */

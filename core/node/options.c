@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "core/base/thread.h"
+#include "core/cluster/cluster.h"
 
 #define MIB            (UINT64_C(1) << 20)
 #define TIB            (UINT64_C(1) << 40)
@@ -41,6 +42,8 @@ static bool parse_id(void *settings, const char *text, char error[OPTION_ERROR_B
     uint64_t id = 0;
     bool good = strcasecmp(text, "auto") == 0 ? id_from_host_name(&id, error)
                                               : option_parse_number(text, 1, ID_MAX, &id, error);
+    if (!good && option_parse_number(text, ID_MAX + 1, UINT64_MAX, &id, (char[OPTION_ERROR_BYTES]){0}))
+        return option_refuse("a number from 1 to 63 (a cluster has at most 63 nodes)", text, error);
     options_of(settings)->id = (uint16_t)id;
     return good;
 }
@@ -123,7 +126,8 @@ const struct option_row node_option_table[] = {
      .help = "Address at which others reach this node, in addition to its --peer entry (default: the listen address)"},
     {.name = "label", .kind = OPTION_CUSTOM, .argument = "KEY=VALUE", MEMBER(options.labels), .parse = parse_label,
      .variable = "LABELS", .repeatable = true,
-     .help = "A label by which pools and lambdas can select this node, such as disk=ssd; may be repeated"},
+     .help = "A label by which pools and lambdas can select this node, such as disk=ssd; may be repeated. Replicas "
+             "are spread over the values of the labels zone and host"},
     {.name = "role", .kind = OPTION_CUSTOM, .argument = "storage|compute", .parse = parse_role,
      .help = "A compute node holds no replicas, and runs only the lambdas that select it. Fixed once the node has "
              "joined (default: storage)"},
@@ -136,6 +140,10 @@ const struct option_row node_option_table[] = {
              " volume"},
     {.name = "cluster-name", .kind = OPTION_TEXT, .argument = "NAME", MEMBER(options.cluster_name),
      .help = "Name of a new cluster (default: sluice)"},
+    {.name = "root-shards", .kind = OPTION_NUMBER, .argument = "N", MEMBER(options.root_shards), .low = 1,
+     .high = CLUSTER_POOL_SHARDS_MAX,
+     .help = "Shards of a new cluster's root pool, 1 to 256; the same on all initial members, and fixed afterward "
+             "(default: 8)"},
     {.name = "tls-ca", .kind = OPTION_PATH, .argument = "FILE", MEMBER(options.tls_ca), .aliases = {"core-tls-ca"},
      .help = "Require mutual TLS 1.3 on all TCP links, with certificates signed by this CA (PEM). Use it on all nodes,"
              " gateways and clients, or on none. Read at startup"},

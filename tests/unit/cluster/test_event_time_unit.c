@@ -26,7 +26,7 @@ Test(event_time_unit, it_and_sizes_with_units_need_level_4)
     static const char unit[] = "{\"change\":\"pool_begin\",\"prefix\":\"\",\"policy\":{\"event_time_unit\":\"ms\"}}";
     static const char size[] =
         "{\"change\":\"pool_begin\",\"prefix\":\"\",\"policy\":{\"retention\":{\"bytes\":\"1G\"}}}";
-    char *bootstrap = cluster_bootstrap((const uint8_t[16]){1}, (const uint16_t[]){1}, 1);
+    char *bootstrap = cluster_bootstrap((const uint8_t[16]){1}, (const uint16_t[]){1}, 1, CLUSTER_ROOT_SHARDS);
     cr_assert_eq(change(bootstrap), SLUICE_OK);
     free(bootstrap);
     cr_assert_lt(map->level, 4);

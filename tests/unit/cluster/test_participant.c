@@ -131,7 +131,7 @@ static char *env_bootstrap(void *arg)
 {
     static const uint16_t nodes[] = {1};
     (void)arg;
-    return cluster_bootstrap(cluster_id, nodes, 1);
+    return cluster_bootstrap(cluster_id, nodes, 1, CLUSTER_ROOT_SHARDS);
 }
 
 static bool env_map_comes(void *arg, const struct map *map)

@@ -10,6 +10,7 @@
 #define SHARDS_MAX 200
 #define CLUSTERS   400
 
+static const struct topology unlabelled;
 static struct random dice;
 static struct placement_shard shards[SHARDS_MAX];
 static size_t count;
@@ -42,7 +43,7 @@ static void fresh(void)
     count = 1 + random_below(&dice, SHARDS_MAX);
     for (size_t i = 0; i < count; i++)
         shards[i] = (struct placement_shard){.wanted = 1 + (uint32_t)random_below(&dice, 5)};
-    placement_solve(usable, shards, count, 0);
+    placement_solve(&unlabelled, usable, shards, count, 0);
 }
 
 static uint64_t mask_of(const struct placement_shard *shard)
@@ -107,7 +108,7 @@ Test(placement, leaders_are_even_where_every_shard_has_replicas_to_choose_from)
         count = 1 + random_below(&dice, SHARDS_MAX);
         for (size_t k = 0; k < count; k++)
             shards[k] = (struct placement_shard){.wanted = 3};
-        placement_solve(usable, shards, count, 0);
+        placement_solve(&unlabelled, usable, shards, count, 0);
         for (size_t k = 0; k < count; k++)
             leaders[shards[k].nodes[0]]++;
         spread(leaders, &low, &high);
@@ -122,7 +123,7 @@ Test(placement, what_is_placed_well_stays)
     for (int i = 0; i < CLUSTERS; i++) {
         fresh();
         memcpy(before, shards, sizeof(before));
-        placement_solve(usable, shards, count, 0);
+        placement_solve(&unlabelled, usable, shards, count, 0);
         cr_assert_eq(memcmp(before, shards, sizeof(before)), 0);
     }
 }
@@ -138,13 +139,13 @@ Test(placement, a_node_that_comes_takes_its_share_and_nothing_else_moves)
         count = 1 + random_below(&dice, SHARDS_MAX);
         for (size_t k = 0; k < count; k++)
             shards[k] = (struct placement_shard){.wanted = 1 + (uint32_t)random_below(&dice, 5)};
-        placement_solve(usable, shards, count, 0);
+        placement_solve(&unlabelled, usable, shards, count, 0);
         memcpy(before, shards, sizeof(before));
         do
             came = UINT64_C(1) << (1 + random_below(&dice, 63));
         while ((usable & came) != 0);
         usable |= came;
-        placement_solve(usable, shards, count, 0);
+        placement_solve(&unlabelled, usable, shards, count, 0);
         check_whole();
         for (size_t k = 0; k < count; k++) {
             uint64_t new = mask_of(&shards[k]) & ~mask_of(&before[k]);
@@ -167,7 +168,7 @@ Test(placement, a_node_that_goes_moves_what_it_held_and_nothing_else)
         count = 1 + random_below(&dice, SHARDS_MAX);
         for (size_t k = 0; k < count; k++)
             shards[k] = (struct placement_shard){.wanted = 1 + (uint32_t)random_below(&dice, 5)};
-        placement_solve(usable, shards, count, 0);
+        placement_solve(&unlabelled, usable, shards, count, 0);
         memcpy(before, shards, sizeof(before));
         do
             gone = (uint16_t)(1 + random_below(&dice, 63));
@@ -175,7 +176,7 @@ Test(placement, a_node_that_goes_moves_what_it_held_and_nothing_else)
         for (size_t k = 0; k < count; k++)
             held += (mask_of(&shards[k]) >> gone & 1) != 0;
         usable &= ~(UINT64_C(1) << gone);
-        placement_solve(usable, shards, count, 0);
+        placement_solve(&unlabelled, usable, shards, count, 0);
         check_whole();
         /* Where a shard is on all the least loaded nodes already, evening out may take a further step. */
         cr_assert_leq(moves(before), held + nodes_in(usable), "%zu moved for %zu", moves(before), held);
@@ -192,7 +193,7 @@ Test(placement, shards_before_the_first_are_counted_and_left_alone)
         for (size_t k = first; k < count; k++)
             shards[k].count = 0;
         memcpy(before, shards, sizeof(before));
-        placement_solve(usable, shards, count, first);
+        placement_solve(&unlabelled, usable, shards, count, first);
         cr_assert_eq(memcmp(before, shards, first * sizeof(before[0])), 0);
         for (size_t k = first; k < count; k++)
             cr_assert_eq(nodes_in(mask_of(&shards[k])),
@@ -207,7 +208,7 @@ Test(placement, five_nodes_share_three_replicas_of_eight_shards)
     count = 8;
     for (size_t k = 0; k < count; k++)
         shards[k] = (struct placement_shard){.wanted = 3, .nodes = {1, 2, 3}, .count = 3};
-    placement_solve(usable, shards, count, 0);
+    placement_solve(&unlabelled, usable, shards, count, 0);
     check_whole();
     for (size_t k = 0; k < count; k++)
         for (uint32_t j = 0; j < 3; j++)

@@ -49,7 +49,7 @@ static void join(unsigned node, const char *role, const char *labels)
 /* Nodes 1 and 2 have disk=ssd. A node repeats its labels once the cluster has reached their level. */
 static void found(void)
 {
-    char *text = cluster_bootstrap((const uint8_t[16]){1}, (const uint16_t[]){1, 2, 3}, 3);
+    char *text = cluster_bootstrap((const uint8_t[16]){1}, (const uint16_t[]){1, 2, 3}, 3, CLUSTER_ROOT_SHARDS);
     map = NULL;
     memset(&last, 0, sizeof(last));
     cr_assert_eq(change("%s", text), SLUICE_OK);
@@ -209,4 +209,35 @@ Test(selectors, relabelling_never_costs_a_replica_or_leaves_a_matching_node_unus
         cr_assert_eq(__builtin_popcountll(matching) >= 3 ? used : used & matching, matching, "seed %llu",
                      (unsigned long long)seed);
     }
+}
+
+Test(selectors, the_map_has_five_replicas_only_if_they_tolerate_the_loss_of_a_zone)
+{
+    for (unsigned node = 1; node <= 3; node++)
+        cr_assert_eq(start(node, "storage", "zone=a"), SLUICE_OK);
+    join(4, "storage", "zone=b");
+    join(5, "storage", "zone=c");
+    cr_assert_eq(map->group.replica_count, 3);
+    cr_assert_eq(map_wanted(&map->group) & ~NODES(1, 2, 3), NODES(4, 5, 0));
+    cr_assert_eq(start(3, "storage", "zone=b"), SLUICE_OK);
+    cr_assert_eq(map->group.replica_count, 5);
+}
+
+Test(selectors, a_pool_is_spread_over_the_zones_of_the_nodes_that_it_selects)
+{
+    for (unsigned node = 1; node <= 3; node++)
+        cr_assert_eq(start(node, "storage", "disk=ssd,zone=a"), SLUICE_OK);
+    join(4, "storage", "disk=ssd,zone=b");
+    join(5, "storage", "disk=hdd,zone=c");
+    cr_assert_eq(put_pool("disk=ssd", 3), SLUICE_OK);
+    for (size_t i = CLUSTER_ROOT_SHARDS; i < map->shard_count; i++)
+        cr_assert_eq(map_wanted(&map->shards[i]) & ~NODES(1, 2, 3), NODES(4, 0, 0));
+}
+
+Test(selectors, compute_nodes_count_toward_the_limit_of_63)
+{
+    for (unsigned node = 4; node <= 63; node++)
+        join(node, "compute", "");
+    cr_assert_eq(change("{\"change\":\"node_add\"}"), SLUICE_CONFLICT);
+    cr_assert_not_null(strstr(last.words, "at most 63 nodes"));
 }

@@ -1,0 +1,65 @@
+#include "core/cluster/topology.h"
+
+#include <string.h>
+
+struct location {
+    char zone[LABEL_WORD_BYTES_MAX + 1], host[LABEL_WORD_BYTES_MAX + 1];
+};
+
+static bool same_zone(const struct location *a, const struct location *b)
+{
+    return a->zone[0] != '\0' && strcmp(a->zone, b->zone) == 0;
+}
+
+/* Host names need to be unique only within a zone. */
+static bool same_host(const struct location *a, const struct location *b)
+{
+    return a->host[0] != '\0' && strcmp(a->host, b->host) == 0 &&
+           (a->zone[0] == '\0' || b->zone[0] == '\0' || same_zone(a, b));
+}
+
+void topology_init(struct topology *self, const struct map *map, uint64_t nodes)
+{
+    struct location locations[TOPOLOGY_NODES_MAX] = {0};
+    *self = (struct topology){0};
+    for (size_t i = 0; i < map->node_count; i++) {
+        const struct map_node *node = &map->nodes[i];
+        if (node->id >= TOPOLOGY_NODES_MAX || (nodes >> node->id & 1) == 0)
+            continue;
+        labels_get(node->labels, LABEL_ZONE, locations[node->id].zone);
+        labels_get(node->labels, LABEL_HOST, locations[node->id].host);
+    }
+    for (unsigned a = 1; a < TOPOLOGY_NODES_MAX; a++)
+        for (unsigned b = 1; b < TOPOLOGY_NODES_MAX; b++) {
+            bool host = a != b && same_host(&locations[a], &locations[b]);
+            bool zone = a != b && same_zone(&locations[a], &locations[b]);
+            self->host[a] |= (uint64_t)host << b;
+            self->zone[a] |= (uint64_t)(host || zone) << b;
+        }
+}
+
+static unsigned count(uint64_t nodes)
+{
+    return (unsigned)__builtin_popcountll(nodes);
+}
+
+unsigned topology_crowding(const struct topology *self, unsigned node, uint64_t others)
+{
+    uint64_t neighbors = self->zone[node] & others;
+    return neighbors == 0 ? 0 : count(neighbors) * (MAP_REPLICAS_MAX + 1) + count(self->host[node] & others);
+}
+
+static bool keeps_majority(const uint64_t domains[TOPOLOGY_NODES_MAX], uint64_t replicas)
+{
+    for (uint64_t rest = replicas; rest != 0; rest &= rest - 1)
+        if (2 * (1 + count(domains[__builtin_ctzll(rest)] & replicas)) >= count(replicas))
+            return false;
+    return true;
+}
+
+enum topology_tolerance topology_tolerance(const struct topology *self, uint64_t replicas)
+{
+    if (keeps_majority(self->zone, replicas))
+        return TOPOLOGY_TOLERATES_ZONE;
+    return keeps_majority(self->host, replicas) ? TOPOLOGY_TOLERATES_HOST : TOPOLOGY_TOLERATES_NONE;
+}
