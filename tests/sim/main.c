@@ -1,6 +1,6 @@
 /* The simulator's command line: one seed, or many.
  *
- * sim [--seed N] [--seeds COUNT | --minutes M] [--steps EVENTS] [--verbose] */
+ * sim [--seed N] [--seeds COUNT | --minutes M] [--steps EVENTS | --zones NODES] [--verbose] */
 #include <getopt.h>
 #include <signal.h>
 #include <stdio.h>
@@ -9,6 +9,7 @@
 
 #include "tests/sim/delivered.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/zones.h"
 
 #define COUNT(number) ((unsigned long long)(number))
 
@@ -48,11 +49,14 @@ static void aborted(int number)
 
 int main(int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"seed", required_argument, NULL, 's'},    {"seeds", required_argument, NULL, 'n'},
-        {"minutes", required_argument, NULL, 'm'}, {"steps", required_argument, NULL, 't'},
-        {"verbose", no_argument, NULL, 'v'},       {0}};
-    uint64_t seed = 1, seeds = 1, steps = 20000, done = 0;
+    static const struct option options[] = {{"seed", required_argument, NULL, 's'},
+                                            {"seeds", required_argument, NULL, 'n'},
+                                            {"minutes", required_argument, NULL, 'm'},
+                                            {"steps", required_argument, NULL, 't'},
+                                            {"verbose", no_argument, NULL, 'v'},
+                                            {"zones", required_argument, NULL, 'z'},
+                                            {0}};
+    uint64_t seed = 1, seeds = 1, steps = 20000, done = 0, zoned_nodes = 0;
     double minutes = 0, begin = seconds();
     struct sim_totals totals = {0};
     int option;
@@ -65,10 +69,16 @@ int main(int argc, char **argv)
             minutes = strtod(optarg, NULL);
         else if (option == 't')
             steps = strtoull(optarg, NULL, 10);
+        else if (option == 'z')
+            zoned_nodes = strtoull(optarg, NULL, 10);
         else if (option == 'v')
             sim.verbose = true;
         else
             return 64;
+    }
+    if (zoned_nodes != 0 && (zoned_nodes < SIM_ZONES_NODES_MIN || zoned_nodes > SIM_ZONES_NODES_MAX)) {
+        fprintf(stderr, "--zones takes %d to %d nodes\n", SIM_ZONES_NODES_MIN, SIM_ZONES_NODES_MAX);
+        return 64;
     }
     if (minutes > 0)
         seeds = UINT64_MAX;
@@ -76,7 +86,11 @@ int main(int argc, char **argv)
     signal(SIGABRT, aborted);
     signal(SIGSEGV, aborted);
     for (; done < seeds && (minutes <= 0 || seconds() - begin < 60 * minutes); done++) {
-        sim_run_seed(seed + done, steps);
+        sim.zoned_nodes = (uint32_t)zoned_nodes;
+        if (zoned_nodes != 0)
+            sim_zones_run(seed + done);
+        else
+            sim_run_seed(seed + done, steps);
         sim_delivered_settle();
         sim_check_history();
         sim_check_end();

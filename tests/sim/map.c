@@ -10,15 +10,16 @@
 
 const char *sim_address(uint32_t node)
 {
-    static const char *const addresses[SIM_NODES_MAX + 1] = {"",           "tcp:node:1", "tcp:node:2",
-                                                             "tcp:node:3", "tcp:node:4", "tcp:node:5"};
+    static char addresses[SIM_NODES_MAX + 1][24];
+    (void)snprintf(addresses[node], sizeof(addresses[node]), "tcp:node:%u", node);
     return addresses[node];
 }
 
 static void fill_shard(struct map_shard *shard, uint32_t id)
 {
-    *shard = (struct map_shard){.id = id, .epoch = 1, .replica_count = sim.replica_count};
-    for (uint32_t i = 0; i < sim.replica_count; i++)
+    uint32_t count = sim.replica_count < sim.node_count ? sim.replica_count : sim.node_count;
+    *shard = (struct map_shard){.id = id, .epoch = 1, .replica_count = count};
+    for (uint32_t i = 0; i < count; i++)
         shard->replicas[i] = (struct map_replica){
             .node = (uint16_t)(1 + (id + i) % sim.node_count), /* the preferred leaders are spread */
             .incarnation = sim.memory_only ? 1 : 0};

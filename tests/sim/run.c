@@ -8,6 +8,8 @@
 #include "tests/sim/quotas.h"
 #include "tests/sim/sim.h"
 
+#define GROUPS_DRAWN_MAX 3
+
 #define FAULT_TICK_NS (10 * NS_PER_MS)
 #define HEAL_NS       (5 * NS_PER_S)
 #define HEAL_TIMES    4
@@ -30,7 +32,7 @@ static int64_t near_skew(void)
 static void draw(void)
 {
     sim.node_count = random_below(&sim.random, 4) == 0 ? 5 : random_below(&sim.random, 10) == 0 ? 1 : 3;
-    sim.group_count = 1 + (uint32_t)random_below(&sim.random, SIM_GROUPS_MAX);
+    sim.group_count = 1 + (uint32_t)random_below(&sim.random, GROUPS_DRAWN_MAX);
     sim.client_count = 2 + (uint32_t)random_below(&sim.random, SIM_CLIENTS_MAX - 1);
     sim.user_count = (uint32_t)random_below(&sim.random, SIM_USERS_MAX + 1);
     sim.replica_count = sim.node_count == 5 && random_below(&sim.random, 2) == 0 ? 3 : sim.node_count;

@@ -12,8 +12,7 @@
 #include "tests/sim/disk.h"
 #include "tests/sim/users.h"
 
-#define SIM_NODES_MAX   5
-#define SIM_GROUPS_MAX  3
+#define SIM_NODES_MAX   63
 #define SIM_CLIENTS_MAX 8
 #define SIM_MAPS_MAX    4096
 #define SIM_EPOCH_NS    (UINT64_C(1700000000) * NS_PER_S) /* the wall clock where the run begins */
@@ -309,6 +308,7 @@ struct sim {
     struct sim_totals totals; /* of this run */
     uint64_t trace;           /* a digest of everything that happened, to prove that a seed replays */
     bool verbose;
+    uint32_t zoned_nodes; /* of a run of zones.c; else 0 */
 };
 
 extern struct sim sim;

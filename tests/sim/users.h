@@ -7,6 +7,7 @@
 
 #include "api/sluice.h"
 
+#define SIM_GROUPS_MAX   24
 #define SIM_USERS_MAX    3
 #define SIM_KEYS         6
 #define SIM_PROGRESS_MAX 64
@@ -21,7 +22,7 @@ struct sim_watch {
     uint64_t ready_at;       /* when it was subscribed everywhere for the first time */
     uint64_t last[SIM_KEYS]; /* the newest version seen of each key; 0: none yet */
     uint64_t first[SIM_KEYS];
-    uint64_t revision[8], operation[8]; /* by shard: of the latest event */
+    uint64_t revision[SIM_GROUPS_MAX + 1], operation[SIM_GROUPS_MAX + 1]; /* by shard: of the latest event */
     uint64_t closed;
     struct {
         uint64_t closed, last[SIM_KEYS];

@@ -17,8 +17,12 @@ void sim_fail(const char *format, ...)
     va_start(arguments, format);
     vfprintf(stderr, format, arguments);
     va_end(arguments);
-    fprintf(stderr, "\nTo see it again: make sim SEED=%llu STEPS=%llu\n", (unsigned long long)sim.seed,
-            (unsigned long long)sim.steps);
+    if (sim.zoned_nodes != 0)
+        fprintf(stderr, "\nTo see it again: make sim SEED=%llu ARGS=--zones=%u\n", (unsigned long long)sim.seed,
+                sim.zoned_nodes);
+    else
+        fprintf(stderr, "\nTo see it again: make sim SEED=%llu STEPS=%llu\n", (unsigned long long)sim.seed,
+                (unsigned long long)sim.steps);
     exit(1);
 }
 
