@@ -1,5 +1,6 @@
 """Fast checks of the rendered chart, and of its membership check against a real cluster."""
 
+import hashlib
 import json
 import os
 
@@ -192,7 +193,7 @@ def test_a_compute_pod_joins_with_its_labels_and_again_with_an_empty_volume(tmp_
     group = '{"firstId":32,"replicas":2,"labels":{"gpu":"a100","site":"barn"},"allowInprocess":false}'
     objects = manifests("--set-json", f'compute.gpu={group},core.labels={{"disk":"ssd"}}')
     sets = {each["metadata"]["labels"]["app.kubernetes.io/component"]: each for each in objects if each["kind"] == "StatefulSet"}
-    assert variables(sets["core"])["SLUICE_LABELS"] == "disk=ssd"
+    assert {"name": "LABELS", "value": "disk=ssd"} in sets["core"]["spec"]["template"]["spec"]["initContainers"][0]["env"]
     assert variables(sets["compute"])["SLUICE_ALLOW_INPROCESS"] == "no"
     assert "node ID 3, which a core node" in template("--set-json", f"compute.gpu={group.replace('32', '3')}", check=False).stderr
     with Cluster(nodes=1, fabric="tcp") as cluster:
@@ -207,3 +208,25 @@ def test_a_compute_pod_joins_with_its_labels_and_again_with_an_empty_volume(tmp_
             assert [(node["id"], node["role"]) for node in cluster.status()["nodes"]] == [(1, "storage"), (33, "compute")]
             pod.kill()
             cluster.wait_for(lambda: not cluster.status()["nodes"][-1]["reachable"], 30, "the pod is still reachable")
+
+
+@pytest.mark.parametrize(("given", "name", "zone", "expected"), [
+    ("", "n1.example", "eu-1a", "host=n1.example zone=eu-1a"),
+    ("disk=ssd,timezone=utc", "n1", "a", "disk=ssd timezone=utc host=n1 zone=a"),
+    ("zone=barn", "n1", "a", "zone=barn host=n1"),
+    ("", "n" * 64, "", f"host={'n' * 50}-{hashlib.sha256(b'n' * 64).hexdigest()[:12]}"),
+])
+def test_a_core_node_gets_its_host_and_zone_as_labels(default, tmp_path, given, name, zone, expected):
+    core, output = workload(default, "StatefulSet"), tmp_path / "labels.conf"
+    init = core["spec"]["template"]["spec"]["initContainers"][0]
+    option, path = container(core)["args"]
+    assert {"name": "OUTPUT", "value": path} in init["env"] and "SLUICE_LABELS" not in variables(core)
+    run(*init["command"], env={"OUTPUT": output, "LABELS": given, "NODE_NAME": name, "ZONE": zone})
+    assert output.read_text().splitlines() == [f"label = {label}" for label in expected.split()]
+    run(BUILD / "sluiced", "--check-config", "--id=1", "--listen=shm:unused", option, output)
+
+
+def test_the_topology_can_be_turned_off_and_the_root_shards_chosen():
+    core = workload(manifests("--set", "core.topology.enabled=false,core.labels.disk=ssd,core.rootShards=64"), "StatefulSet")
+    assert "initContainers" not in core["spec"]["template"]["spec"] and "args" not in container(core)
+    assert (variables(core)["SLUICE_LABELS"], variables(core)["SLUICE_ROOT_SHARDS"]) == ("disk=ssd", "64")

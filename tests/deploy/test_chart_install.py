@@ -79,6 +79,7 @@ def test_founders_and_name_are_fixed_and_volumes_grow_by_the_documented_steps(ku
     kube.release("install", *size)
     core_pods(kube, 3)
     assert "installed with 3" in refusal(kube, "upgrade", *size, "--set", "core.founders=5,core.replicas=5")
+    assert "founded with 8 shards" in refusal(kube, "upgrade", *size, "--set", "core.rootShards=16")
     assert "cannot be renamed" in refusal(kube, "upgrade", *size, "--set", "core.clusterName=other")
     assert "--cascade=orphan" in refusal(kube, "upgrade", "--set", "core.persistence.size=40Gi")
     kube.release("upgrade", *size)
@@ -127,6 +128,25 @@ def test_the_job_forbids_founding_once_a_node_is_ready(kube, tmp_path):
     kube.kubectl("delete", "configmap", "sluice-state")
     kube.release("install")
     assert mode() is None
+
+
+def test_the_init_container_reads_the_zone_of_its_node(kube, tmp_path):
+    node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n1", "labels": {"topology.kubernetes.io/zone": "eu-1a"}}}
+    kube.kubectl("create", "--filename", "-", input=json.dumps(node))
+    kube.release("install", "--set", "core.topology.readNodes=true")
+    core_pods(kube, 3)
+    pod = kube.get("pod/sluice-core-0")["spec"]
+    assert "account" not in [mount["name"] for mount in pod["containers"][0]["volumeMounts"]]
+    (tmp_path / "token").write_text(kube.kubectl("create", "token", pod["serviceAccountName"]).stdout.strip())
+    (tmp_path / "ca.crt").symlink_to(kube.folder / "ca.crt")
+    init = pod["initContainers"][0]
+    env = {each["name"]: each.get("value", "") for each in init["env"]}
+    env["NODES_URL"] = env["NODES_URL"].replace("https://kubernetes.default.svc", kube.url)
+    env |= {"ACCOUNT": tmp_path, "OUTPUT": tmp_path / "labels.conf"}
+
+    assert run(*init["command"], env=env | {"NODE_NAME": "unknown"}, check=False).returncode != 0
+    wait_for(lambda: run(*init["command"], env=env | {"NODE_NAME": "n1"}, check=False).returncode == 0, 60, "the role to take effect")
+    assert (tmp_path / "labels.conf").read_text() == "label = host=n1\nlabel = zone=eu-1a\n"
 
 
 def test_a_release_of_the_previous_chart_upgrades(kube, tmp_path):

@@ -33,6 +33,8 @@ core:
   founders: 3
   # The number of nodes. It can rise at any time: new nodes join, and shards move to them.
   replicas: 3
+  # The root pool's shard count, 1 to 256. It cannot change after the installation.
+  rootShards: 8
   # Allows replicas to fall. A hook still refuses unless the nodes that would stop were removed with `sluice cluster remove`.
   allowScaleDown: false
   # auto: the initial members found the cluster, and a Job then forbids founding another one.
@@ -45,6 +47,13 @@ core:
   logLevel: info
   # Labels of all core nodes, by which pools and lambdas can select them: {disk: ssd}. They are not the pods' labels.
   labels: {}
+  topology:
+    # Gives each core node the labels host and zone of its Kubernetes node, so that replicas are spread over them.
+    enabled: true
+    # false: the zone comes from the pod's label, which Kubernetes sets from version 1.35 on.
+    # true: an init container reads the node's label, on any version. The chart then creates a ClusterRole to get nodes.
+    readNodes: false
+    zoneLabel: topology.kubernetes.io/zone # another label needs readNodes
   # Lambdas may run inside the core nodes, as trusted code. false: only in sandboxed processes.
   allowInprocess: true
   # Lambdas may be uploaded as C source, which the nodes compile in a sandbox.
@@ -80,7 +89,7 @@ core:
   nodeSelector: {}
   tolerations: []
   affinity: {} # default: one core node a machine where possible
-  topologySpreadConstraints: []
+  topologySpreadConstraints: [] # default: evenly over zones where possible
   priorityClassName: ""
   terminationGracePeriodSeconds: 30
   podDisruptionBudget:

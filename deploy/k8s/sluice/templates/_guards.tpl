@@ -37,6 +37,10 @@
 {{- if and $founders (ne (int $founders) (int $core.founders)) }}
 {{- fail (printf "core.founders is %d, but the cluster was installed with %s, and its initial members cannot change. Set core.founders=%s; core.replicas sets the number of nodes" (int $core.founders) $founders $founders) }}
 {{- end }}
+{{- $rootShards := int ($state.rootShards | default 8) }}
+{{- if and $founders (ne $rootShards (int ($core.rootShards | default 8))) }}
+{{- fail (printf "the root pool was founded with %d shards, and that cannot change. Set core.rootShards=%d, and create another pool for more shards" $rootShards $rootShards) }}
+{{- end }}
 {{- if and $clusterName (ne $clusterName (include "sluice.clusterName" .)) }}
 {{- fail (printf "the cluster is named %q and cannot be renamed to %q. Set core.clusterName to its name" $clusterName (include "sluice.clusterName" .)) }}
 {{- end }}

@@ -142,7 +142,8 @@ tolerations:
 {{- end }}
 {{- end }}
 
-{{/* A container that runs a script from files/. Called with (dict "root" $ "script" "NAME.sh"). */}}
+{{/* A container that runs a script from files/. Called with (dict "root" $ "script" "NAME.sh"). An init
+     container also passes the "resources" of its pod, which keeps the pod's QoS class. */}}
 {{- define "sluice.jobContainer" -}}
 image: {{ include "sluice.image" .root | quote }}
 imagePullPolicy: {{ .root.Values.image.pullPolicy }}
@@ -154,8 +155,12 @@ command:
 securityContext:
   {{- include "sluice.containerSecurity" .root | nindent 2 }}
 resources:
+  {{- with .resources }}
+  {{- toYaml . | nindent 2 }}
+  {{- else }}
   requests: {cpu: 50m, memory: 64Mi}
   limits: {memory: 512Mi}
+  {{- end }}
 {{- end }}
 
 {{/* Appends extraEnv to a container's env, which it may not override. Called with (dict "own" NAMES "extra" LIST "path" TEXT). */}}
@@ -168,6 +173,15 @@ resources:
 {{- with .extra }}
 {{- toYaml . }}
 {{- end }}
+{{- end }}
+
+{{/* A map of node labels as KEY=VALUE,... */}}
+{{- define "sluice.nodeLabels" -}}
+{{- $labels := list }}
+{{- range $key, $value := . }}
+{{- $labels = append $labels (printf "%s=%s" $key $value) }}
+{{- end }}
+{{- join "," $labels }}
 {{- end }}
 
 {{/* The variables that core and compute nodes share. Called with (dict "root" $ "node" VALUES). */}}
@@ -215,12 +229,8 @@ resources:
   value: /etc/sluice/fabric-tls/tls.key
 {{- end }}
 {{- with .labels }}
-{{- $labels := list }}
-{{- range $key, $value := . }}
-{{- $labels = append $labels (printf "%s=%s" $key $value) }}
-{{- end }}
 - name: SLUICE_LABELS
-  value: {{ join "," $labels | quote }}
+  value: {{ include "sluice.nodeLabels" . | quote }}
 {{- end }}
 {{- end }}
 {{- end }}

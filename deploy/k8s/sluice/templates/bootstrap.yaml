@@ -13,6 +13,7 @@ metadata:
   {{- end }}
 data:
   founders: {{ .Values.core.founders | quote }}
+  rootShards: {{ .Values.core.rootShards | default 8 | quote }}
   clusterName: {{ include "sluice.clusterName" . | quote }}
   {{- if $founded }}
   bootstrap: never

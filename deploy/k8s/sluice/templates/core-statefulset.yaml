@@ -1,6 +1,7 @@
 {{- $root := . }}
 {{- include "sluice.guards" . }}
 {{- with .Values.core }}
+{{- $topology := dig "enabled" false (.topology | default dict) }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -49,11 +50,18 @@ spec:
       terminationGracePeriodSeconds: {{ .terminationGracePeriodSeconds }}
       securityContext:
         {{- include "sluice.podSecurity" $root | nindent 8 }}
+      {{- if $topology }}
+      initContainers:
+        {{- include "sluice.labelsContainer" $root | nindent 8 }}
+      {{- end }}
       containers:
         - name: sluiced
           image: {{ include "sluice.image" $root | quote }}
           imagePullPolicy: {{ $root.Values.image.pullPolicy }}
           command: [sluiced]
+          {{- if $topology }}
+          args: [--config, /etc/sluice/labels/labels.conf]
+          {{- end }}
           env:
             - name: SLUICE_ID
               value: auto # the pod's ordinal plus one
@@ -73,6 +81,8 @@ spec:
               value: {{ printf "0.0.0.0:%d" (int .ports.health) | quote }}
             - name: SLUICE_CLUSTER_NAME
               value: {{ include "sluice.clusterName" $root | quote }}
+            - name: SLUICE_ROOT_SHARDS
+              value: {{ .rootShards | default 8 | quote }}
             - name: SLUICE_BOOTSTRAP
               {{- if eq (toString .bootstrap) "never" }}
               value: never
@@ -84,9 +94,9 @@ spec:
               value: {{ int64 .cacheBytes | toString | quote }}
             - name: SLUICE_VOLATILE_BYTES
               value: {{ int64 .volatileBytes | toString | quote }}
-            {{- include "sluice.nodeEnv" (dict "root" $root "node" .) | trim | nindent 12 }}
-            {{- $own := splitList " " "SLUICE_ID SLUICE_DATA SLUICE_LISTEN SLUICE_PEERS POD_NAME SLUICE_ADVERTISE SLUICE_HEALTH SLUICE_CLUSTER_NAME SLUICE_BOOTSTRAP SLUICE_CACHE_BYTES SLUICE_VOLATILE_BYTES SLUICE_PEER_TIMEOUT_MS SLUICE_PEER_TIMEOUT_MAX_MS SLUICE_ALLOW_INPROCESS SLUICE_ALLOW_COMPILER SLUICE_LAMBDA_CAPS SLUICE_LAMBDA_ENV SLUICE_LOG_LEVEL SLUICE_TLS_CA SLUICE_TLS_CERT SLUICE_TLS_KEY" }}
-            {{- if .labels }}{{ $own = append $own "SLUICE_LABELS" }}{{ end }}
+            {{- include "sluice.nodeEnv" (dict "root" $root "node" (ternary (omit . "labels") . $topology)) | trim | nindent 12 }}
+            {{- $own := splitList " " "SLUICE_ID SLUICE_DATA SLUICE_LISTEN SLUICE_PEERS POD_NAME SLUICE_ADVERTISE SLUICE_HEALTH SLUICE_CLUSTER_NAME SLUICE_ROOT_SHARDS SLUICE_BOOTSTRAP SLUICE_CACHE_BYTES SLUICE_VOLATILE_BYTES SLUICE_PEER_TIMEOUT_MS SLUICE_PEER_TIMEOUT_MAX_MS SLUICE_ALLOW_INPROCESS SLUICE_ALLOW_COMPILER SLUICE_LAMBDA_CAPS SLUICE_LAMBDA_ENV SLUICE_LOG_LEVEL SLUICE_TLS_CA SLUICE_TLS_CERT SLUICE_TLS_KEY" }}
+            {{- if or .labels $topology }}{{ $own = append $own "SLUICE_LABELS" }}{{ end }}
             {{- if eq ($root.Values.logFormat | default "text") "json" }}{{ $own = append $own "SLUICE_LOG_FORMAT" }}{{ end }}
             {{- include "sluice.extraEnv" (dict "own" $own "extra" .extraEnv "path" "core.extraEnv") | nindent 12 }}
           ports:
@@ -124,7 +134,15 @@ spec:
             {{- end }}
             - name: tmp
               mountPath: /tmp
+            {{- if $topology }}
+            - name: labels
+              mountPath: /etc/sluice/labels
+              readOnly: true
+            {{- end }}
       volumes:
+        {{- if $topology }}
+        {{- include "sluice.labelsVolumes" $root | nindent 8 }}
+        {{- end }}
         {{- with $root.Values.fabricTls.nodesSecret }}
         - name: fabric-tls
           secret:
@@ -154,9 +172,17 @@ spec:
                   matchLabels:
                     {{- include "sluice.selector" (dict "root" $root "component" "core") | nindent 20 }}
         {{- end }}
-      {{- with .topologySpreadConstraints }}
+      {{- if .topologySpreadConstraints }}
       topologySpreadConstraints:
-        {{- toYaml . | nindent 8 }}
+        {{- toYaml .topologySpreadConstraints | nindent 8 }}
+      {{- else if $topology }}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: {{ include "sluice.zoneLabel" $root | quote }}
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              {{- include "sluice.selector" (dict "root" $root "component" "core") | nindent 14 }}
       {{- end }}
   volumeClaimTemplates:
     - metadata:
