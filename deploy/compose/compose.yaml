@@ -9,7 +9,9 @@
 #
 # Further ones are written like node4: a number and a volume of their own, and the name under which the others reach them.
 #
-# Only the gateway is published, to this machine alone. It has no tokens, and says so with --insecure: beyond a machine of
+# --profile edge adds a farm: an MQTT broker, a bridge, and a store of one node that mirrors its data to this cluster.
+#
+# Ports are published to this machine alone. The gateway has no tokens, and says so with --insecure: beyond a machine of
 # one's own, give it --tokens and TLS, or put it behind a proxy that does.
 name: sluice
 
@@ -113,6 +115,65 @@ services:
       node2: {condition: service_healthy}
       node3: {condition: service_healthy}
 
+  # The farm: broker -> bridge -> edge -> mirror -> gateway. The cluster above is its cloud.
+  broker:
+    <<: *node
+    profiles: [edge]
+    image: localhost/sluice-broker
+    build: {context: ., dockerfile: broker.Dockerfile}
+    command: [mosquitto, -c, /etc/mosquitto/mosquitto.conf]
+    volumes: ["broker:/var/lib/mosquitto"]
+    ports: ["127.0.0.1:1883:1883"]
+    networks: [farm]
+    healthcheck:
+      test: ["CMD", "mosquitto_sub", "-h", "127.0.0.1", "-t", "health", "-E"]
+      interval: 5s
+      timeout: 3s
+
+  edge:
+    <<: *node
+    profiles: [edge]
+    command: [sluice, up, --data=/var/lib/sluice, "--http=0.0.0.0:8080", "--grpc=0.0.0.0:8081", --insecure]
+    volumes: ["edge:/var/lib/sluice"]
+    ports: ["127.0.0.1:8090:8080"]
+    networks: [farm, outside]
+    healthcheck:
+      test: ["CMD", "curl", "-fsS", "-o", "/dev/null", "http://127.0.0.1:8080/readyz"]
+      interval: 5s
+      timeout: 3s
+      start_period: 60s
+    depends_on: {node1: {condition: service_started}} # node1 builds the image
+
+  # Adds the mirror and exits. The edge then keeps and runs it.
+  add-mirror:
+    <<: *node
+    profiles: [edge]
+    command: [sluice, mirror, add, cloud, --prefix=farm/, "--to=http://gateway:8080", --into=sites/a/]
+    environment: {SLUICE_URL: "http://edge:8080"}
+    restart: "no"
+    networks: [farm]
+    healthcheck: {disable: true}
+    depends_on:
+      edge: {condition: service_healthy}
+      gateway: {condition: service_healthy}
+
+  bridge:
+    <<: *node
+    profiles: [edge]
+    command:
+      [sluice, bridge, mqtt, barn, "--broker=mqtt://broker", --prefix=farm/, "--subscribe=#", --time-field=time,
+       --publish=farm/commands/, --retain]
+    environment: {SLUICE_URL: "http://edge:8080"}
+    networks: [farm]
+    healthcheck: # both exist once the bridge has begun; from then on, messages and changes wait for it
+      test: ["CMD", "curl", "-fsSI", "--fail-early", "http://edge:8080/v1/objects/bridges/barn/{subscriptions,cursor}"]
+      interval: 5s
+      timeout: 3s
+      start_period: 60s
+    depends_on:
+      broker: {condition: service_healthy}
+      add-mirror: {condition: service_completed_successfully}
+
 volumes:
   node1:
   node2:
@@ -120,8 +181,11 @@ volumes:
   node4:
   node5:
   state:
+  broker:
+  edge:
 
 networks:
   fabric:
     internal: true
   outside:
+  farm:

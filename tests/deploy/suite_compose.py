@@ -1,5 +1,6 @@
 """The image and the compose file on a real Docker engine: `make test-deploy`. The tests share one cluster, in order."""
 
+import base64
 import json
 import re
 import struct
@@ -42,10 +43,10 @@ def compose(engine):
     def call(*arguments, **more):
         return engine("compose", "--file", ROOT / "deploy/compose/compose.yaml", *arguments, **more)
 
-    call("--profile", "more", "down", "--volumes")
+    call("--profile", "*", "down", "--volumes")
     yield call
-    (BUILD / "test-deploy/compose.log").write_text(call("--profile", "more", "logs", "--timestamps").stdout)
-    call("--profile", "more", "down", "--volumes")
+    (BUILD / "test-deploy/compose.log").write_text(call("--profile", "*", "logs", "--timestamps").stdout)
+    call("--profile", "*", "down", "--volumes")
 
 
 @pytest.fixture(scope="module")
@@ -168,3 +169,30 @@ def test_the_data_outlives_the_containers(store, engine, compose):
     compose("down")
     compose("up", "--wait")
     store.verify()
+
+
+def test_an_mqtt_message_reaches_the_cloud_through_the_edge(store, engine, compose, follow):
+    def in_the_cloud(topic):
+        status, body = store.call("GET", f"/v1/history/sites/a/{topic}?data=true", headers={"Accept": "application/x-ndjson"})
+        return [json.loads(line) for line in body.splitlines()] if status == 200 else []
+
+    def container(action, service):
+        engine(action, f"sluice-{service}-1")  # Compose would also start what it depends on
+
+    assert "38.5" in follow("Add a broker and an edge site").stdout
+    (version,) = in_the_cloud("cow1/temperature")
+    assert (version["object_time_ns"], version["labels"]["mqtt-bridge"]) == ("1795401600000000000", "barn")
+
+    outages = ["gateway", "edge", "bridge"]
+    for sent, service in enumerate(outages):
+        container("stop", service)
+        compose("exec", "-T", "broker", "mosquitto_pub", "-q", "0", "-t", "outage", "-m", service)
+        if service == "bridge":
+            container("restart", "broker")
+        container("start", service)
+        wait_for(lambda sent=sent: len(in_the_cloud("outage")) > sent, 180, f"the message sent without {service}")
+    assert [base64.b64decode(each["data"]).decode() for each in in_the_cloud("outage")] == outages
+
+    wait_for(lambda: compose("--profile", "edge", "up", "--wait", check=False).returncode == 0, 120, "a repeated start")
+    compose("exec", "-T", "edge", "sh", "-c", "printf open | sluice put farm/commands/gate")
+    assert compose("exec", "-T", "broker", "mosquitto_sub", "-t", "commands/gate", "-C", "1", "-W", "120").stdout == "open\n"

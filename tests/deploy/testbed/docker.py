@@ -20,10 +20,11 @@ MIRROR_PORT = 3142
 
 
 def image_packages():
-    """The packages that the two stages of the Dockerfile install."""
+    """The packages that the two stages of the Dockerfile install, and those of the broker's image."""
     section = re.search(r"(?ms)^\[build\]$(.*?)(?=^\[|\Z)", (ROOT / "scripts/packages.txt").read_text()).group(1)
     build = re.findall(r"(?m)^[a-z]\S*", section)
-    runtime = re.findall(r"(?m)^ {8}([a-z][a-z0-9.+-]*) \\$", (ROOT / "Dockerfile").read_text())
+    recipes = "".join((ROOT / name).read_text() for name in ("Dockerfile", "deploy/compose/broker.Dockerfile"))
+    runtime = re.findall(r"(?m)^ {8}([a-z][a-z0-9.+-]*) \\$", recipes)
     return sorted({*build, *runtime})
 
 
