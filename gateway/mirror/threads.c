@@ -131,10 +131,10 @@ static bool run(struct local_store *store, struct mirror_task *task)
 static void serve(struct mirrors *self, struct local_store *store, struct mirror_task *task)
 {
     bool good = run(store, task), waited = task->why[0] != '\0';
-    uint64_t again_ns = clock_monotonic_ns() + AGAIN_NS;
-    bool behind = !good && store->status == SLUICE_AGAIN, late = again_ns + AGAIN_NS >= task->deadline_ns;
+    uint64_t now = clock_monotonic_ns();
+    bool behind = !good && store->status == SLUICE_AGAIN, late = now >= task->deadline_ns;
     /* An attempt that the deadline has cut short keeps the message that names the site. */
-    bool cut_short = !good && waited && clock_monotonic_ns() >= task->deadline_ns;
+    bool cut_short = !good && waited && late;
     if (!cut_short)
         (void)snprintf(task->why, sizeof(task->why), "%s", good ? "" : store->why);
     if (!good)
@@ -144,7 +144,7 @@ static void serve(struct mirrors *self, struct local_store *store, struct mirror
         wake_supervisor(self, true);
     pthread_mutex_lock(&self->lock);
     if (behind && !late)
-        enqueue(self, task, again_ns);
+        enqueue(self, task, now + 2 * AGAIN_NS < task->deadline_ns ? now + AGAIN_NS : task->deadline_ns);
     else
         self->task_count--;
     pthread_mutex_unlock(&self->lock);

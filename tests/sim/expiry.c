@@ -46,11 +46,11 @@ static struct slice key_name(uint32_t key, char out[sizeof(KEY_TEMPLATE)])
     return (struct slice){out, (size_t)snprintf(out, sizeof(KEY_TEMPLATE), "frames/%u", key % KEYS)};
 }
 
-bool sim_expiry_pool(struct map_pool *out)
+bool sim_expiry_pool(bool allowed, struct map_pool *out)
 {
     static char prefix[] = "frames";
     memset(&pool, 0, sizeof(pool));
-    if (!sim.retains || sim.group_count < 2 || sim.user_count == 0)
+    if (!allowed || !sim.retains || sim.group_count < 2 || sim.user_count == 0)
         return false;
     random_seed(&pool.random, sim.seed ^ UINT64_C(0x657870697279));
     pool.group = sim.group_count;

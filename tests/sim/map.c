@@ -5,6 +5,7 @@
 
 #include "core/base/crc.h"
 #include "tests/sim/expiry.h"
+#include "tests/sim/mirror.h"
 #include "tests/sim/quotas.h"
 #include "tests/sim/sim.h"
 
@@ -66,9 +67,10 @@ void sim_map_make(void)
     if (sim_labelled())
         strcpy(pool.selector, SIM_SELECTOR);
     struct map_pool pools[2] = {pool};
-    bool expires = sim_expiry_pool(&pools[1]);
+    bool mirrors = sim_mirror_pool(&pools[1]);
+    bool second = sim_expiry_pool(!mirrors, &pools[1]) || mirrors;
     memcpy(pools[1].selector, pool.selector, sizeof(pool.selector));
-    pools[0].shard_count -= expires;
+    pools[0].shard_count -= second;
     char hold_name[] = "hold";
     struct map_hold hold = {.name = hold_name, .time = sim.hold_time, .since = 1, .live = true};
     const struct map map = {.cluster = SIM_CLUSTER,
@@ -80,7 +82,7 @@ void sim_map_make(void)
                             .nodes = nodes,
                             .node_count = sim.node_count,
                             .pools = pools,
-                            .pool_count = 1 + expires,
+                            .pool_count = 1 + second,
                             .shards = shards,
                             .shard_count = sim.group_count};
     sim.map_first = map_format(&map);

@@ -5,6 +5,7 @@
 #include "tests/sim/clocks.h"
 #include "tests/sim/delivered.h"
 #include "tests/sim/expiry.h"
+#include "tests/sim/mirror.h"
 #include "tests/sim/quotas.h"
 #include "tests/sim/sim.h"
 
@@ -330,6 +331,7 @@ void sim_run_seed(uint64_t seed, uint64_t steps)
     sim_users_start();
     sim_past_start();
     sim_expiry_start();
+    sim_mirror_start();
     while (sim.events_run < steps && sim_run_one())
         if ((sim.events_run & 63) == 0)
             sim_check_leases();

@@ -115,7 +115,7 @@ def note(event, context):
     at = push.put("k")
     wait_for(lambda: push.target.ask("GET", f"objects/seen/{push.name}").body == b"%d" % at, 60, "the lambda does not run")
     push.check()
-    print(push.target.ok("GET", "lambdas/note"))
+    assert push.target.ok("GET", "lambdas/note")["refused"] == 1
     push.target.ok("DELETE", "lambdas/note")
 
 

@@ -73,7 +73,7 @@ def test_bad_definitions_name_the_cause_and_leave_nothing(push):
 
 def test_a_token_reaches_only_its_prefix_and_is_never_shown(two_sites, tmp_path):
     admin, centre = "a" * 40, Site()
-    (tmp_path / "tokens").write_text(json.dumps([{"token": admin, "subject": "root", "role": "admin"}]))
+    (tmp_path / "tokens").write_text(json.dumps({"tokens": [{"token": admin, "subject": "root", "role": "admin"}]}))
     with centre, Mirror("north", two_sites[0], centre, "to") as up, Mirror("models", centre, two_sites[0], "from") as down:
         centre.gateway.kill()
         centre.gateway.command += ["--tokens", str(tmp_path / "tokens"), "--audit-log", str(tmp_path / "audit")]
