@@ -24,6 +24,11 @@ info:
     therefore final (`Sluice-Closed: true`) once the lateness has passed, and never in a pool without a lateness. If you
     cannot wait, read at the current time and read again later for the final result.
 
+    **Mirrors.** With `clock=source`, a get, listing or snapshot shows mirrored keys as of a commit timestamp at their
+    sources. It waits until every mirror that it covers has passed `at`; the default is the latest instant that all have
+    passed. 504 names a mirror that is behind, 410 means a gap or a time before the copied history, and 400 that no
+    mirror writes the key or prefix. Other writes under a mirror's target prefix get 403.
+
     **Digests.** Any request body can have a `Content-Digest` or a `Content-MD5`. If the body differs, the response is
     400 and nothing is written.
 
@@ -46,6 +51,7 @@ tags:
   - name: objects
   - name: watches
   - name: pools
+  - name: mirrors
   - name: lambdas
   - name: tokens
   - name: operation
@@ -64,7 +70,7 @@ paths:
       parameters:
         - $ref: "#/components/parameters/Version"
         - $ref: "#/components/parameters/At"
-        - $ref: "#/components/parameters/Clock"
+        - $ref: "#/components/parameters/AtClock"
         - $ref: "#/components/parameters/Consistency"
         - $ref: "#/components/parameters/Since"
         - $ref: "#/components/parameters/AcceptDatetime"
@@ -139,7 +145,7 @@ paths:
       parameters:
         - $ref: "#/components/parameters/Version"
         - $ref: "#/components/parameters/At"
-        - $ref: "#/components/parameters/Clock"
+        - $ref: "#/components/parameters/AtClock"
         - $ref: "#/components/parameters/Consistency"
         - $ref: "#/components/parameters/AcceptDatetime"
         - $ref: "#/components/parameters/IfMatch"
@@ -456,7 +462,7 @@ paths:
         - {name: limit, in: query, description: Maximum number of objects and prefixes together., schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
         - $ref: "#/components/parameters/Cursor"
         - $ref: "#/components/parameters/At"
-        - $ref: "#/components/parameters/Clock"
+        - $ref: "#/components/parameters/AtClock"
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/After"
         - $ref: "#/components/parameters/Label"
@@ -1082,6 +1088,139 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
         "414": {$ref: "#/components/responses/TargetTooLong"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+
+  /v1/mirrors:
+    get:
+      tags: [mirrors]
+      operationId: listMirrors
+      summary: Lists the mirrors from and to this cluster. Needs the read role for all keys.
+      parameters:
+        - $ref: "#/components/parameters/Timeout"
+      responses:
+        "200":
+          description: This cluster's end of each mirror.
+          content: {application/json: {schema: {type: object, required: [mirrors], properties: {mirrors: {type: array, items: {$ref: "#/components/schemas/Mirror"}}}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+
+  /v1/mirrors/{name}:
+    parameters:
+      - {name: name, in: path, required: true, description: "1 to 48 of `a-z A-Z 0-9 _ - .`, not starting with a dot. A mirror that another cluster runs is NAME@ID.", schema: {type: string}, example: frames}
+      - $ref: "#/components/parameters/Timeout"
+    get:
+      tags: [mirrors]
+      operationId: getMirror
+      summary: Shows a mirror's state, lag and gaps. Needs the read role for all keys.
+      responses:
+        "200": {description: The mirror., content: {application/json: {schema: {$ref: "#/components/schemas/Mirror"}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+    put:
+      tags: [mirrors]
+      operationId: putMirror
+      summary: Adds a mirror that this cluster runs, or replaces its URL, token and options. Needs the admin role for all keys.
+      description: >-
+        The gateway calls the other cluster, so allow for the link with a timeout such as `30s`. A mirror's direction and
+        prefixes cannot change. The target prefix must have no other mirror and, without `resume`, no objects. Both
+        clusters need level 4. 422 means that the other gateway refused the request or is not trusted, and 503 can mean
+        that it is unreachable.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/MirrorDefinition"}
+            example: {prefix: barn/, into: sites/north/, to: "https://centre.example:8080", bandwidth: 500kB}
+      responses:
+        "200": {description: The mirror., content: {application/json: {schema: {$ref: "#/components/schemas/Mirror"}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "415": {$ref: "#/components/responses/UnsupportedMedia"}
+        "422": {$ref: "#/components/responses/Unprocessable"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+    delete:
+      tags: [mirrors]
+      operationId: deleteMirror
+      summary: Removes a mirror from both clusters. The copied objects stay. Needs the admin role for all keys.
+      description: For NAME@ID, it removes only this cluster's end. Without `force`, a refusal by the other cluster gets 422, and a broken link 503.
+      parameters:
+        - {name: force, in: query, description: Remove this cluster's end even if the other cluster is unreachable., schema: {type: boolean, default: false}}
+      responses:
+        "200": {description: Removed., content: {application/json: {schema: {type: object, required: [name, deleted], properties: {name: {type: string}, deleted: {const: true}}}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "422": {$ref: "#/components/responses/Unprocessable"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+
+  /v1/mirror-targets:
+    post:
+      tags: [mirrors]
+      operationId: callMirrorTarget
+      summary: Receives versions from another cluster's mirror. Needs the write role for the prefix.
+      description: Only the gateway that runs a mirror calls this. The bodies are in Sluice's internal format.
+      parameters:
+        - $ref: "#/components/parameters/MirrorPrefix"
+        - $ref: "#/components/parameters/MirrorEnd"
+        - $ref: "#/components/parameters/MirrorStep"
+        - $ref: "#/components/parameters/Timeout"
+      requestBody:
+        content: {application/octet-stream: {schema: {type: string, format: binary}}}
+      responses:
+        "200": {description: The result of the step., content: {application/octet-stream: {schema: {type: string, format: binary}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "410": {$ref: "#/components/responses/Gone"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+        "507": {$ref: "#/components/responses/StorageFull"}
+
+  /v1/mirror-sources:
+    post:
+      tags: [mirrors]
+      operationId: callMirrorSource
+      summary: Serves versions to another cluster's mirror. Needs the read role for the prefix.
+      description: Only the gateway that runs a mirror calls this. The bodies are in Sluice's internal format.
+      parameters:
+        - $ref: "#/components/parameters/MirrorPrefix"
+        - $ref: "#/components/parameters/MirrorEnd"
+        - $ref: "#/components/parameters/MirrorStep"
+        - $ref: "#/components/parameters/Timeout"
+      requestBody:
+        content: {application/octet-stream: {schema: {type: string, format: binary}}}
+      responses:
+        "200": {description: The result of the step., content: {application/octet-stream: {schema: {type: string, format: binary}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "410": {$ref: "#/components/responses/Gone"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
 
@@ -2106,6 +2245,10 @@ components:
     Version: {name: version, in: query, description: Read this version., schema: {type: integer, minimum: 1}}
     At: {name: at, in: query, description: Read the latest version whose commit timestamp is at or before this time. Waits until the time is closed., schema: {$ref: "#/components/schemas/TimeText"}}
     Clock: {name: clock, in: query, description: "The clock that times refer to: `platform` (commit timestamp) or `object` (event time; the default time is now). A read by event time does not wait, and `Sluice-Closed` says whether its result is final.", schema: {enum: [platform, object], default: platform}}
+    AtClock: {name: clock, in: query, description: "The clock that `at` refers to: `platform` (commit timestamp), `object` (event time; the default time is now) or `source` (commit timestamp at a mirror's source). A read by event time does not wait, and `Sluice-Closed` says whether its result is final. A listing by source time takes no delimiter.", schema: {enum: [platform, object, source], default: platform}}
+    MirrorPrefix: {name: prefix, in: query, required: true, description: The mirror's folder in this cluster., schema: {type: string}, example: sites/north/}
+    MirrorEnd: {name: name, in: query, required: true, description: "The mirror's name in this cluster, as NAME@ID.", schema: {type: string}}
+    MirrorStep: {name: step, in: query, required: true, description: "`open` creates or updates this cluster's end, `page` transfers versions, and `close` removes the end.", schema: {enum: [open, page, close]}}
     Since: {name: since, in: query, description: "The version that the client has, as in its ETag. The response is a patch from that version if the patch is less than half the size of the value. Its format is that of the pool's delta codec, `application/vnd.sluice.append` or `application/zstd` (`zstd -d --patch-from=OLD`). Otherwise the response is the whole value, without Sluice-Since.", schema: {type: string, pattern: "^([1-9][0-9]*[.])?[1-9][0-9]*$"}}
     Consistency: {name: consistency, in: query, description: "`stable` is a follower read: any replica serves it, and it may be stale.", schema: {enum: [linearizable, stable], default: linearizable}}
     Offset: {name: offset, in: query, description: "Where in the upload the body begins: a multiple of its `chunk_size`, or, without a body, the number of bytes stored.", schema: {type: integer, format: int64, minimum: 0, maximum: 17179869184, default: 0}}
@@ -2151,7 +2294,7 @@ components:
   responses:
     BadRequest: {description: The request is malformed or not supported., content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}, example: {type: about:blank, title: the request is malformed, status: 400, code: invalid_argument, detail: the query parameter "foo" is not known here}}}}
     Unauthenticated: {description: A valid token is required., headers: {WWW-Authenticate: {schema: {type: string}}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
-    Forbidden: {description: "The token, Host or Origin is not allowed to do this.", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
+    Forbidden: {description: "The token, Host or Origin is not allowed to do this, or a mirror writes the key.", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     NotFound: {description: "It does not exist (`not_found`), or it is deleted (`deleted`, with the tombstone's Sluice-Version).", headers: {Sluice-Version: {$ref: "#/components/headers/Version"}, Sluice-Time: {$ref: "#/components/headers/CutTime"}, Sluice-Closed: {$ref: "#/components/headers/Closed"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     TriggerPool: {description: "The key is in a trigger pool, which stores nothing (`trigger_pool`).", headers: {Allow: {$ref: "#/components/headers/Allow"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     Conflict: {description: "The request conflicts with the current state. For a batch that spans shards, the error lists each key's shard.", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
@@ -2211,6 +2354,61 @@ components:
         state: {description: "While it is `counting`, `used` is a lower bound.", enum: [live, counting]}
         used: {type: object, required: [bytes, objects, shards], properties: {bytes: {type: integer}, objects: {type: integer}, shards: {type: integer}}}
         refused: {description: Writes that the running nodes have refused for each limit., type: object, required: [bytes, objects], properties: {bytes: {type: integer}, objects: {type: integer}}}
+    MirrorDefinition:
+      description: Durations have a unit, as in `10s`. Sizes are bytes, or have a unit, as in `500kB`.
+      type: object
+      additionalProperties: false
+      required: [prefix]
+      oneOf: [{required: [to]}, {required: [from]}]
+      properties:
+        prefix: {description: The folder at the source; not the root., type: string, minLength: 1, maxLength: 256}
+        into: {description: The folder at the target. The default is `prefix`., type: string, minLength: 1, maxLength: 256}
+        to: {description: The URL of the target's gateway. This cluster is the source., type: string}
+        from: {description: The URL of the source's gateway. This cluster is the target., type: string}
+        token: {description: A token of the other cluster., type: string, writeOnly: true}
+        ca: {description: "CA certificates to trust for the URL, in PEM. The default is the system's.", type: string, maxLength: 16384, writeOnly: true}
+        resume: {description: Accept a target prefix that has objects of the same source., type: boolean, default: false}
+        history: {description: "If false, begin with the present objects.", type: boolean, default: true}
+        glob: {description: Only source keys that match., type: string}
+        label: {description: "Only puts whose labels meet all of these requirements: `name=value`, `name!=value`, `name` or `!name`.", type: array, maxItems: 32, items: {type: string}}
+        content_type: {description: Only puts of this content type., type: string}
+        max_size: {description: Only puts of at most this size., type: [integer, string], minimum: 0}
+        events: {description: "`put` sends no deletes.", enum: [put]}
+        every: {description: "Only each key's last version in each interval, of 10 ms to 1 day.", type: string}
+        one_in: {description: Only every Nth version of a key., type: integer, minimum: 1}
+        bandwidth: {description: At most this many bytes a second., type: [integer, string], minimum: 8000}
+        heartbeat: {description: "How often an idle mirror calls the other cluster, from 100 ms to 1 hour.", type: string, default: 1s}
+        hold_age: {description: The source keeps unsent history up to this age in spite of its retention., type: string, default: 7d}
+        hold_bytes: {description: The source keeps up to this much unsent history in each pool., type: [integer, string], minimum: 0, default: 10GiB}
+    Mirror:
+      type: object
+      required: [name, role, prefix, into, state, lag_seconds, versions, bytes, gap_count, gaps, options]
+      properties:
+        name: {description: NAME@ID if the other cluster runs the mirror., type: string}
+        role: {description: This cluster's end., enum: [source, target]}
+        prefix: {description: The folder at the source., type: string}
+        into: {description: The folder at the target., type: string}
+        url: {description: The other cluster's gateway. Absent if that cluster runs the mirror., type: string}
+        state: {description: "`behind`: the lag is more than 10 s beyond two heartbeats and `every`.", enum: [starting, current, behind, failing]}
+        closed: {description: The source time up to which everything has arrived. Absent until there is one., type: string, format: date-time}
+        closed_ns: {type: string, pattern: "^[0-9]+$"}
+        lag_seconds: {description: This cluster's time minus `closed`., type: number}
+        versions: {description: Versions sent., type: integer, minimum: 0}
+        bytes: {description: Bytes sent., type: integer, minimum: 0}
+        gap_count: {type: integer, minimum: 0}
+        gaps:
+          description: Spans of source time whose versions may be missing. Beyond 16, the oldest are merged.
+          type: array
+          items:
+            type: object
+            required: [from, from_ns, to, to_ns]
+            properties:
+              from: {type: string, format: date-time}
+              from_ns: {type: string, pattern: "^[0-9]+$"}
+              to: {type: string, format: date-time}
+              to_ns: {type: string, pattern: "^[0-9]+$"}
+        error: {description: Why it is failing; only in the cluster that runs it., type: string}
+        options: {description: "The options of its definition, without `token` and `ca`.", type: object}
     NodeId: {description: A node ID., type: integer, minimum: 1, maximum: 63}
     NodeAddresses:
       description: The node's addresses. A node reports them itself when it joins.
@@ -2279,9 +2477,10 @@ components:
     Labels:
       description: >-
         User metadata of a version; left out if it has none. Names and values have at most 1,024 bytes in all, counting
-        two more for each label. Values have no control characters. Labels need cluster level 4.
+        two more for each label. Values have no control characters. Labels need cluster level 4. A version has at most
+        32, and beyond these limits the `sluice/source-time` that a mirror adds.
       type: object
-      maxProperties: 32
+      maxProperties: 33
       propertyNames: {pattern: "^[A-Za-z0-9][A-Za-z0-9._/-]{0,62}$"}
       additionalProperties: {type: string}
     Facts:
@@ -2391,7 +2590,7 @@ components:
         keys: {type: array, items: {type: string}, maxItems: 10000}
         prefixes: {type: array, items: {type: string}, maxItems: 10000}
         at: {$ref: "#/components/schemas/TimeText"}
-        clock: {description: The clock that `at` refers to., enum: [platform, object], default: platform}
+        clock: {description: The clock that `at` refers to., enum: [platform, object, source], default: platform}
     Snapshot:
       type: object
       required: [at, at_ns, objects, missing]

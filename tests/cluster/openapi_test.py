@@ -367,6 +367,50 @@ def triggers(port):
     call(port, "DELETE", "/v1/pools/bell", 200)
 
 
+def mirrors(port):
+    path, slow = "/v1/mirrors/north", (*JSON, "Sluice-Timeout: 30s")
+    definition = json.dumps({"prefix": "edge/", "into": "site/", "to": f"http://127.0.0.1:{port}"}).encode()
+    labels = ",".join(f"n{number}=1" for number in range(32))
+    at = json.loads(call(port, "PUT", "/v1/objects/edge/gate", 201, b"open", (f"Sluice-Labels: {labels}",))[2])["time_ns"]
+    call(port, "PUT", path, 200, definition, slow, seconds=40)
+    for method in "GET", "HEAD":
+        call(port, method, f"/v1/objects/site/gate?clock=source&at={at}", 200, headers=slow, seconds=40)
+    call(port, "GET", "/v1/objects?prefix=site/&clock=source", 200)
+    call(port, "POST", "/v1/snapshot", 200, b'{"prefixes": ["site/"], "clock": "source"}', JSON)
+    call(port, "DELETE", "/v1/objects/site/gate", 403)
+    call(port, "POST", "/v1/delete-prefix?prefix=site/", 403, b"")
+    call(port, "GET", path, 200)
+    call(port, "GET", "/v1/mirrors", 200)
+    call(port, "GET", "/v1/mirrors?x=1", 400)
+    call(port, "PUT", "/v1/mirrors/second", 409, definition, slow, seconds=40)
+    call(port, "PUT", path, 400, b"{}", JSON)
+    call(port, "PUT", path, 415, b"{}", ("Content-Type: text/plain",))
+    call(port, "PUT", path, 413, headers=(*JSON, "Content-Length: 99999999999"), seconds=3)
+    call(port, "DELETE", path, 200, headers=slow, seconds=40)
+    for method in "GET", "DELETE":
+        call(port, method, path, 404)
+        call(port, method, f"{path}?force=perhaps", 400)
+    for ends in "targets", "sources":
+        step = f"/v1/mirror-{ends}?prefix=site/&name=none@1&step="
+        for name, status in ("open", 400), ("page", 409), ("close", 200):
+            call(port, "POST", step + name, status, b"x", ("Content-Type: application/octet-stream",))
+        call(port, "POST", step + "page", 413, headers=("Content-Length: 99999999999",), seconds=3)
+
+
+def refused_mirror(port, other):
+    """The gateway at `other` requires tokens."""
+    path, admin = "/v1/mirrors/refused", (*JSON, "Authorization: Bearer admin-token-0123456789")
+    definition = {"prefix": "idle/", "into": "guarded/", "to": f"http://127.0.0.1:{other}"}
+    call(port, "PUT", path, 422, json.dumps(definition).encode(), JSON)
+    token = json.loads(call(other, "POST", "/v1/tokens", 201, b'{"subject": "edge", "grants": ["write:guarded/"]}', admin)[2])
+    call(port, "PUT", path, 200, json.dumps(definition | {"token": token["token"]}).encode(), (*JSON, "Sluice-Timeout: 30s"), seconds=40)
+    call(other, "DELETE", f"/v1/tokens/{token['id']}", 200, headers=admin)
+    Cluster.wait_for(lambda: Http(port).call("GET", path).json["state"] == "failing", 30, "the revoked token still works")
+    call(port, "GET", path, 200)
+    call(port, "DELETE", path, 422)
+    call(port, "DELETE", f"{path}?force=true", 200)
+
+
 def quotas(port):
     path = "/v1/quotas/team"
     call(port, "PUT", path, 200, b'{"bytes": 0, "rate": 1}', JSON)
@@ -735,11 +779,12 @@ def missing():
 
 def main():
     with Cluster(nodes=1) as cluster:
-        for part in (objects, patches, sensors, many, backups, uploads, pools, triggers, holds, removal, reservations, keys, lambdas, graphs, members, service, quotas, long_targets):
+        for part in (objects, patches, sensors, many, backups, uploads, pools, triggers, holds, removal, reservations, keys, lambdas, graphs, members, service, mirrors, quotas, long_targets):
             part(cluster.http_port)
         with guarded(cluster) as port:
             refusals(port, cluster.http_port)
             tokens(port, cluster.http_port)
+            refused_mirror(cluster.http_port, port)
     recovery()
     missing()
     for problem in problems:

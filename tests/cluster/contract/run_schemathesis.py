@@ -18,8 +18,8 @@ CHECKS = ("not_a_server_error,status_code_conformance,content_type_conformance,r
           "response_schema_conformance,unsupported_method")
 HOOKS = {"SCHEMATHESIS_HOOKS": "schemathesis_hooks", "PYTHONPATH": str(pathlib.Path(__file__).resolve().parent)}
 ENDLESS = ("watch", "followLambdaLog")
-# Each group gets a new cluster: changes of membership and signing keys would spoil it for the others.
-GROUPS = ("^/v1/cluster/", "^/v1/lambda-keys", "^(?!/v1/cluster/|/v1/lambda-keys)")
+# Each group gets a new cluster: changes of membership, signing keys and mirrors would spoil it for the others.
+GROUPS = ("^/v1/cluster/", "^/v1/lambda-keys", "^/v1/mirror", "^(?!/v1/cluster/|/v1/lambda-keys|/v1/mirror)")
 
 
 def run(paths):
@@ -33,7 +33,8 @@ def run(paths):
                    "--suppress-health-check=all", "--generation-database=none", "--request-timeout=70", "--no-color",
                    "--warnings=off",
                    *sys.argv[2:]]
-        status = subprocess.run(command, cwd=cluster.directory, env=os.environ | HOOKS, check=False).returncode
+        environment = os.environ | HOOKS | {"SLUICE_URL": f"http://127.0.0.1:{cluster.http_port}"}
+        status = subprocess.run(command, cwd=cluster.directory, env=environment, check=False).returncode
         assert status == 0, paths  # the cluster then prints its logs
         assert cluster.gateway.running() and cluster.nodes[1].running()
 

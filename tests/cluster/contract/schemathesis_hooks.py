@@ -1,6 +1,7 @@
 """Keeps generated requests from asking for a 5xx response, and lets more of them reach the store."""
 
 import itertools
+import os
 import re
 import urllib.parse
 
@@ -29,6 +30,9 @@ def before_call(context, case, kwargs):
     if case.meta.generation.mode.is_positive and next(numbers) % 4 != 0:
         for name in [name for name in headers if name.startswith(("Sluice-", "If-", "Accept-", "Range", "Content-MD5", "Content-Digest"))]:
             del headers[name]
+    # The gateway connects to a mirror's URL, so that must be its own.
+    if case.path == "/v1/mirrors/{name}" and isinstance(case.body, dict):
+        case.body.update({name: os.environ["SLUICE_URL"] for name in ("to", "from") if isinstance(case.body.get(name), str)})
     # A recovery that succeeds restarts the node.
     if case.path == "/v1/cluster/recover" and isinstance(case.body, dict) and case.body.get("generation") == 0:
         case.body["generation"] += 1

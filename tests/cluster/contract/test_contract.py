@@ -137,6 +137,23 @@ def test_holds(client, transport):
     assert client.call("getHold", name="now").code == "not_found"
 
 
+def test_mirrors(store, client, transport):
+    token, source, target = store.tokens["write", ""], f"{transport}/barn/", f"{transport}/site/"
+    definition = {"prefix": source, "into": target, "to": f"http://127.0.0.1:{store.http_port}", "token": token, "heartbeat": "100ms"}
+    assert ok(client.call("putMirror", name=transport, definition=definition))["role"] == "source"
+    at, _ = (int(ok(client.call("putObject", key=f"{source}gate", data=data))["time_ns"]) for data in (b"closed", b"open"))
+    assert ok(client.call("getObject", key=f"{target}gate", at=at, clock="source"))["data"] == b"closed"
+    assert [each["size"] for each in ok(client.call("listObjects", prefix=target, at=at, clock="source"))["objects"]] == [6]
+    assert [each["size"] for each in ok(client.call("snapshot", prefixes=[target], at=at, clock="source"))["objects"]] == [6]
+    assert client.call("getHistory", key=f"{target}gate", clock="source").code == "invalid_argument"
+    assert client.call("putObject", key=f"{target}gate", data=b"").code == "forbidden"
+    assert ok(client.call("getMirror", name=transport))["into"] == target
+    mirrors = ok(client.call("listMirrors"))["mirrors"]
+    assert sorted(each["role"] for each in mirrors) == ["source", "target"] and token not in str(mirrors)
+    ok(client.call("deleteMirror", name=transport))
+    assert client.call("getMirror", name=transport).code == "not_found"
+
+
 def test_signing_keys(client):
     private = subprocess.run(["openssl", "genpkey", "-algorithm", "ed25519"], capture_output=True, check=True).stdout
     public = subprocess.run(["openssl", "pkey", "-pubout"], input=private, capture_output=True, check=True).stdout.decode()

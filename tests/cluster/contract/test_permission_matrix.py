@@ -36,11 +36,13 @@ def test_the_table_keeps_the_rules_of_the_manual():
     assert {name for name, row in TABLE.items() if row["scope"] == "public"} == {"getHealth", "getReadiness", "getInterface", "getConsole", "getConsoleFile"}
     assert {name for name, row in TABLE.items() if row["role"] == "metrics"} == {"getMetrics"}
     for name, row in TABLE.items():
-        changes = row["method"] != "GET" and name not in ("snapshot", "createTicket")
-        of_objects = row["path"].startswith(("/v1/objects", "/v1/uploads", "/v1/reservations", "/v1/batch", "/v1/delete-prefix"))
+        changes = row["method"] != "GET" and name not in ("snapshot", "createTicket", "callMirrorSource")
+        of_objects = row["path"].startswith(("/v1/objects", "/v1/uploads", "/v1/reservations", "/v1/batch", "/v1/delete-prefix", "/v1/mirror-"))
         if changes:
             assert row["role"] == "admin" or (of_objects and row["role"] == "write"), name
         if changes and row["path"].startswith(("/v1/cluster", "/v1/restore", "/v1/holds", "/v1/lambda-keys")):
+            assert row["scope"] == "everything", name
+        if row["path"].startswith("/v1/mirrors"):
             assert row["scope"] == "everything", name
         if of_objects or row["path"].startswith(("/v1/history", "/v1/watch", "/v1/snapshot")):
             assert row["scope"] in ("target", "each"), name

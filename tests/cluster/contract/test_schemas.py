@@ -7,7 +7,7 @@ from harness import ROOT
 from transports import TABLE, method_of
 
 OPENAPI = yaml.safe_load((ROOT / "openapi.yaml").read_text())
-REST_ONLY = {"getHealth", "getReadiness", "getMetrics", "getInterface", "getConsole", "getConsoleFile"}
+REST_ONLY = {"getHealth", "getReadiness", "getMetrics", "getInterface", "getConsole", "getConsoleFile", "callMirrorTarget", "callMirrorSource"}
 JSON_TYPES = {"flag": "boolean", "number": "integer", "fraction": "number", "texts": "array", "numbers": "array"}
 
 
