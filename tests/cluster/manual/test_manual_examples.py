@@ -18,7 +18,7 @@ sys.path.insert(0, str(ROOT / "tests/cluster/mount"))
 
 from mount_kit import why_not_mountable
 
-QUICK = ["README.md", "docs/lambdas/tutorial.md", "docs/lambdas/recipes.md"]
+QUICK = ["README.md", "docs/lambdas/tutorial.md", "docs/lambdas/recipes.md", "docs/mirrors.md"]
 DEEP = [page for page in source_files(r"^docs/.*\.md$") if page not in QUICK and "```sh\n" in read(page)]
 PAGE_SECONDS = 120
 
@@ -77,7 +77,9 @@ def test_examples_run(page, tmp_path):
 
 def test_the_monitoring_page_lists_exactly_the_gateway_metrics(tmp_path):
     script = f"""sluice lambda put {BUILD.resolve()}/lambdas/hello.so
-                 until curl -fsS http://127.0.0.1:8080/metrics >metrics && grep -q sluice_lambda_runs metrics; do
+                 sluice mirror add demo --prefix barn/ --into copy/ --to http://127.0.0.1:8080
+                 until curl -fsS http://127.0.0.1:8080/metrics >metrics && grep -q sluice_lambda_runs metrics &&
+                       grep -q sluice_mirror_lag metrics; do
                      sleep 0.1
                  done"""
     (tmp_path / "build").symlink_to(BUILD.resolve())

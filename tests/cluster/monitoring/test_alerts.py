@@ -57,6 +57,13 @@ SYNTHETIC = [
     ({'sluiced_memory_used_bytes{budget="volatile"}': "95x40", 'sluiced_memory_limit_bytes{budget="volatile"}': "100x40"}, ["SluiceVolatileMemoryLow"]),
     ({'sluiced_memory_used_bytes{budget="cache"}': "95x40", 'sluiced_memory_limit_bytes{budget="cache"}': "100x40"}, []),
     ({'sluice_lambda_lag_seconds{lambda="slow"}': "0+60x40"}, ["SluiceLambdaLagging"]),
+    ({'sluice_mirror_lag_seconds{mirror="a"}': "0+60x40", 'sluice_mirror_behind{mirror="a"}': "1x40"}, ["SluiceMirrorBehind"]),
+    ({'sluice_mirror_lag_seconds{mirror="a"}': "0x40", 'sluice_mirror_behind{mirror="a"}': "0x40", 'sluice_mirror_failing{mirror="a"}': "1x40"},
+     ["SluiceMirrorBehind"]),
+    ({'sluice_mirror_lag_seconds{mirror="hourly"}': "0+60x40", 'sluice_mirror_behind{mirror="hourly"}': "0x40"}, []),
+    ({'sluice_mirror_gaps_total{mirror="a"}': "0x30 1x10"}, ["SluiceMirrorGap"]),
+    ({'sluice_mirror_gaps_total{mirror="a",instance="old"}': "2x20", 'sluice_mirror_gaps_total{mirror="a",instance="new"}': "_x30 3x10"}, ["SluiceMirrorGap"]),
+    ({'sluice_mirror_gaps_total{mirror="a"}': "2x40"}, []),
     ({"sluiced_supported_level": "5x1500", "sluiced_cluster_level": "4x1500"}, ["SluiceUpgradeUnfinished"]),
 ]
 

@@ -178,3 +178,28 @@ groups:
         annotations:
           summary: Lambda {{ $labels.lambda }} is {{ $value | humanizeDuration }} behind.
           description: Check its state with `sluice lambda get`. Shorten its runs, or raise --lambda-workers.
+
+  # Every gateway reports all mirrors.
+  - name: sluice-mirrors
+    rules:
+      - alert: SluiceMirrorBehind
+        expr: |
+          max by (cluster, namespace, mirror, role)
+            (sluice_mirror_lag_seconds and (sluice_mirror_behind == 1 or sluice_mirror_failing == 1))
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Mirror {{ $labels.mirror }} is {{ $value | humanizeDuration }} behind.
+          description: Check the link. `sluice mirror ls` shows the error in the cluster that runs the mirror.
+
+      # increase() would miss a gap that is recorded while the gateways are replaced.
+      - alert: SluiceMirrorGap
+        expr: |
+          max by (cluster, namespace, mirror, role) (sluice_mirror_gaps_total)
+          >
+          min by (cluster, namespace, mirror, role) (min_over_time(sluice_mirror_gaps_total[1h]))
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Mirror {{ $labels.mirror }} has a new gap, so its target may lack versions.
+          description: "`sluice mirror show {{ $labels.mirror }}` gives the span. Raise --hold-age or --hold-bytes."
