@@ -105,6 +105,12 @@ bool local__find_end(struct local_store *self, const char *name, struct map_mirr
     return true;
 }
 
+bool local__has_end(struct local_store *self, const struct map_mirror *end)
+{
+    const struct map_mirror *current = mirror_find(sluice__map(self->client), end->name);
+    return (current != NULL && current->id == end->id) || local__fail(self, SLUICE_CONFLICT, "the mirror was removed");
+}
+
 uint64_t local__history(const struct local_store *self, const struct map_mirror *end)
 {
     const struct map *map = sluice__map(self->client);

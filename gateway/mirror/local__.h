@@ -47,6 +47,8 @@ void local__get(struct local_store *self, const struct sluice_object *object, st
 bool local__change_map(struct local_store *self, json_t *change);
 /* The caller releases out->document. */
 bool local__find_end(struct local_store *self, const char *name, struct map_mirror *out);
+/* False once the end is removed, even if another has taken its name. */
+bool local__has_end(struct local_store *self, const struct map_mirror *end);
 /* A number that changes when keys under the end's prefix may have vanished without a delete. It is never 0, and has
  * HISTORY_WHOLE until a pool there is lost or removed. */
 #define HISTORY_WHOLE (UINT64_C(1) << 32)

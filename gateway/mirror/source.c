@@ -295,7 +295,7 @@ bool source__read(struct local_store *store, const struct map_mirror *end, const
     uint64_t history = local__history(store, end);
     bool starts = at->history == 0;
     bool changed = starts ? !settings->no_history && (history & HISTORY_WHOLE) == 0 : at->history != history;
-    if (!read_bounds(&self, NULL))
+    if (!read_bounds(&self, NULL) || !local__has_end(store, end))
         return false;
     if (self.now < at->time) {
         /* Each shard has its own clock, and a new one may not have heard of the time that was closed. */

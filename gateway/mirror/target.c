@@ -184,5 +184,7 @@ json_t *target__store(struct local_store *store, const struct map_mirror *end, s
 {
     uint64_t version;
     json_auto_t *state = local__load(store, end->id, "state", &version);
-    return state != NULL && advance(store, end, bytes, state, version) ? json_incref(state) : NULL;
+    return state != NULL && local__has_end(store, end) && advance(store, end, bytes, state, version)
+               ? json_incref(state)
+               : NULL;
 }

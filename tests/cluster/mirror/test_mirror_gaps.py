@@ -1,5 +1,7 @@
 """Disconnection, retention, lost data and restarts."""
 
+import os
+import random
 import subprocess
 
 import pytest
@@ -48,6 +50,29 @@ def test_beyond_the_limit_a_gap_is_reported_and_all_keys_are_brought_up_to_date(
     refused = mirror.read("changed", lost)
     assert refused.status == 410 and b"has a gap" in refused.body
     wait_for(lambda: mirror.status(mirror.source)["gap_count"] > 0, 30, "the source does not show the gap")
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("policy", [{"retention": {"age": "200ms"}}, {"kind": "volatile", "retention": {"count": 2}}], ids=["age", "volatile"])
+def test_each_version_arrives_once_or_lies_in_a_gap(push, policy):
+    chance = random.Random(os.environ.get("SLUICE_SEED", "24"))
+    push.source.ok("PUT", f"pools/{push.name}", {"shards": 3, **policy})
+    push.add(hold_bytes="300kB")
+    push.catch_up()
+    written, live = [], set()
+    for _ in range(int(os.environ.get("SLUICE_MIRROR_WRITES", "2000"))):
+        key = f"k{int(chance.expovariate(0.05))}"
+        if chance.random() < 0.005:
+            push.link.allowance = push.link.passed + chance.choice([0, 100_000, 10**9])
+        deletes = key in live and chance.random() < 0.2
+        written.append((key, push.source.delete(push.prefix + key) if deletes else push.put(key, chance.randbytes(3000))))
+        live = live - {key} if deletes else live | {key}
+    push.link.allowance = float("inf")
+    arrived = push.times()
+    gaps = [range(int(gap["from_ns"]) + 1, int(gap["to_ns"]) + 1) for gap in push.status()["gaps"]]
+    assert all(times == sorted(set(times)) for times in arrived.values())
+    assert [(key, at) for key, at in written if at not in arrived.get(key, ()) and not any(at in gap for gap in gaps)] == []
+    assert push.target.values(push.into) == push.source.values(push.prefix)
 
 
 def test_a_mirror_starts_with_the_history_that_is_left(push):
@@ -130,3 +155,7 @@ def test_restarts_lose_only_volatile_objects_and_a_restored_target_resumes(tmp_p
             mirror.add(resume=True)
             assert mirror.times()["k"] == times
             assert set(restored.values(mirror.into)) == {"k"}
+        with Mirror("onward", restored, target, "to") as onward:
+            onward.prefix = mirror.into
+            onward.add()
+            onward.check()
