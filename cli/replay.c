@@ -233,7 +233,8 @@ static int put(const struct replay *self, const json_t *event, bool deleted)
     char time_text[CLI_TIME_BYTES];
     struct http_request request = {
         .method = deleted ? "DELETE" : "PUT", .path = cli_text(&path), .what = cli_text(&name)};
-    if (!cli_labels_resend(&self->common, &request, event)) {
+    /* A mirrored delete has a label, but a client's delete cannot. */
+    if (!deleted && !cli_labels_resend(&self->common, &request, event)) {
         bytes_free(&path);
         bytes_free(&name);
         bytes_free(&value);

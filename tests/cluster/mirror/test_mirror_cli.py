@@ -172,6 +172,11 @@ def test_a_read_that_times_out_names_the_mirror(store):
                        30, f"{command[0]} does not name the mirror")
 
 
+def test_replay_copies_a_mirrored_delete(store):
+    run(store, "replay", "sites/north/b", "--prefix-to", "replayed", "--speed", "max")
+    assert [each.deleted for each in store.client.history("replayed")] == [False, True]
+
+
 def test_python_reads_by_source_time(store):
     client, then = store.client, {"at": store.then, "clock": "source"}
     found = client.get("sites/north/gate", **then)
