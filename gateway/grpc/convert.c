@@ -161,7 +161,7 @@ static const char *clock_of(Sluice__V1__Clock clock, bool *by_object_time)
     *by_object_time = clock == SLUICE__V1__CLOCK__OBJECT;
     return *by_object_time || clock == SLUICE__V1__CLOCK__PLATFORM || clock == SLUICE__V1__CLOCK__SOURCE
                ? NULL
-               : "clock is PLATFORM, OBJECT or SOURCE";
+               : "clock is PLATFORM or OBJECT, or SOURCE for mirrored keys";
 }
 
 const char *convert_get(const Sluice__V1__GetRequest *in, struct sluice_get *out)
