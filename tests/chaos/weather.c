@@ -144,6 +144,9 @@ int main(int argc, char **argv)
         fprintf(stderr, "weather: the queue cannot be bound: %s\n", strerror(errno));
         return 1;
     }
+    /* With the default buffer, a burst of a few hundred packets overflows, which adds loss that nobody asked for. */
+    const int buffer_bytes = HELD_MAX * 1024;
+    (void)setsockopt(nfq_fd(netlink), SOL_SOCKET, SO_RCVBUFFORCE, &buffer_bytes, sizeof(buffer_bytes));
     puts("ready");
     fflush(stdout);
     int status = serve(netlink, queue, signal_fd);
