@@ -210,7 +210,7 @@ class Scenario:
         for writer in self.writers.values():
             writer.large_wanted = seconds > 0
         number = 0
-        while number == 0 or time.monotonic() < self.began + seconds:
+        while number < (2 if seconds else 1) or time.monotonic() < self.began + seconds:
             self.round_of_faults(number)
             number += 1
         self.check_results()
