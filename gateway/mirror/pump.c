@@ -9,6 +9,7 @@
 #define WINDOW         4u
 #define BUDGET_MIN     (32u << 10)
 #define BUDGET_FIRST   (256u << 10)
+#define GROWTH_MAX     8u
 #define PAGE_QUICK_NS  (2 * NS_PER_S) /* pages grow while they take less, and shrink beyond the next */
 #define PAGE_SLOW_NS   (6 * NS_PER_S)
 #define ACKNOWLEDGE_NS (500 * NS_PER_MS)
@@ -190,10 +191,11 @@ static void adapt_budget(struct pump *self, const struct transfer *transfer)
 {
     uint64_t took = clock_monotonic_ns() - transfer->started_ns;
     size_t size = transfer->exchange.request.out.size + transfer->exchange.response.out.size;
+    size_t growth = MIN(1 + PAGE_QUICK_NS / (took + 1), GROWTH_MAX);
     if (took > PAGE_SLOW_NS)
         self->budget = MAX(MIN(self->budget, size / 2), BUDGET_MIN);
     else if (took < PAGE_QUICK_NS && transfer->more)
-        self->budget = MIN(MAX(self->budget, size * 2), PAGE_BYTES_MAX);
+        self->budget = MIN(MAX(self->budget, size * growth), PAGE_BYTES_MAX);
 }
 
 static bool finish_page(struct pump *self)
@@ -303,12 +305,13 @@ static bool turn(struct pump *self)
     self->store->deadline_ns = clock_monotonic_ns() + STEP_TIMEOUT_S * NS_PER_S;
     if (self->count > 0)
         perform(self);
-    if (self->count > 0 && transfer_at(self, 0)->done)
-        return finish_page(self);
     if (!self->end->target && acknowledgement_due(self))
         return source__acknowledge(self->store, self->end, self->state);
     if (page_wanted(self) && clock_monotonic_ns() >= self->allowed_ns)
         return start_page(self);
+    /* After the window is refilled, because storing a page blocks, and the link needs work for that time. */
+    if (self->count > 0 && transfer_at(self, 0)->done)
+        return finish_page(self);
     wait_for_work(self);
     return true;
 }
