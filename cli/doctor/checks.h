@@ -31,6 +31,7 @@ void doctor_check_domains(struct findings *out, const json_t *status);
 bool doctor_shards_are_settled(const json_t *status);
 void doctor_check_shards(struct findings *out, const json_t *status, const json_t *earlier);
 void doctor_check_lambdas(struct findings *out, const json_t *response);
+void doctor_check_mirrors(struct findings *out, const json_t *response);
 void doctor_check_quotas(struct findings *out, const json_t *response);
 
 #endif

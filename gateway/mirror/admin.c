@@ -123,6 +123,15 @@ static bool add(struct local_store *store, const struct map_mirror *end)
     return false;
 }
 
+static void drop_nulls(json_t *object)
+{
+    for (void *each = json_object_iter(object), *next; each != NULL; each = next) {
+        next = json_object_iter_next(object, each);
+        if (json_is_null(json_object_iter_value(each)))
+            json_object_del(object, json_object_iter_key(each));
+    }
+}
+
 bool admin__put(struct local_store *store, struct mirror_task *task)
 {
     json_error_t error;
@@ -131,6 +140,7 @@ bool admin__put(struct local_store *store, struct mirror_task *task)
     if (definition == NULL)
         return local__fail(store, SLUICE_INVALID, "the definition is not valid JSON at line %d, column %d", error.line,
                            error.column);
+    drop_nulls(definition);
     bool good = read_definition(store, member_text(task->arguments, "name"), definition, &end) && add(store, &end);
     json_decref(end.document);
     return good && status__get(store, task);

@@ -96,20 +96,24 @@ static bool check_complete(struct cut *self, const struct site *site)
 static bool check_closed(struct cut *self)
 {
     const struct site *last = &self->sites[0];
+    bool given = self->at_ns != 0, complete = true;
     size_t behind = 0;
     for (size_t i = 0; i < self->site_count; i++) {
         last = self->sites[i].closed < last->closed ? &self->sites[i] : last;
         behind += self->sites[i].closed < MAX(self->at_ns, 1);
     }
-    self->at_ns = self->at_ns != 0 ? self->at_ns : last->closed;
-    if (behind == 0)
-        return true;
+    self->at_ns = given ? self->at_ns : last->closed;
+    for (size_t i = 0; complete && i < self->site_count; i++)
+        complete = check_complete(self, &self->sites[i]);
+    /* Without a given time, a gap only means that the last site must come further. */
+    if (complete ? behind == 0 : given)
+        return complete;
     char reached[EMIT_TIME_BYTES] = "no source time yet";
     if (last->closed != 0)
         emit_time_text(last->closed, reached);
     return local__fail(self->store, SLUICE_AGAIN,
                        SITE_FORMAT " is behind: it has reached %s (%zu of %zu mirrors behind)", SITE_ARGUMENTS(last),
-                       reached, behind, self->site_count);
+                       reached, MAX(behind, 1), self->site_count);
 }
 
 static bool open_sites(struct cut *self)
@@ -119,8 +123,6 @@ static bool open_sites(struct cut *self)
     for (struct site *site = self->sites; site < self->sites + self->site_count; site++) {
         json_int_t ahead = json_integer_value(json_object_get(site->state, "ahead"));
         site->local_ns = ahead < (json_int_t)self->at_ns ? self->at_ns - (uint64_t)ahead : 1;
-        if (!check_complete(self, site))
-            return false;
     }
     return true;
 }
@@ -165,7 +167,10 @@ static bool resolve(struct cut *self, const struct sluice_object *latest, size_t
     bool good = search__run(self->store, self->at_ns, searches, mirrored);
     for (size_t i = 0; i < mirrored; i++) {
         const struct sluice_object absent = {.key = searches[i].latest->key, .key_size = searches[i].latest->key_size};
-        const struct sluice_object *found = searches[i].found != NULL ? searches[i].found : &absent;
+        const struct sluice_object *found = searches[i].found;
+        /* A resumed mirror's prefix can have objects that were written here. */
+        if (found == NULL || (!found->deleted && sluice_labels_source_time(found->labels, found->labels_size) == 0))
+            found = &absent;
         if (named || (found->version != 0 && !found->deleted &&
                       sluice_labels_match(filter, strlen(filter), found->labels, found->labels_size)))
             good = good && add(self, found);

@@ -97,7 +97,12 @@ bool local__change_map(struct local_store *self, json_t *change)
 
 bool local__find_end(struct local_store *self, const char *name, struct map_mirror *out)
 {
-    const struct map_mirror *end = mirror_find(sluice__map(self->client), name);
+    const struct map *map = sluice__map(self->client);
+    const struct map_mirror *end = mirror_find(map, name);
+    for (size_t i = 0; end == NULL && i < map->mirror_count; i++)
+        if (strncmp(map->mirrors[i].name, name, strlen(name)) == 0 && map->mirrors[i].name[strlen(name)] == '@')
+            return local__fail(self, SLUICE_NOT_FOUND, "there is no mirror %s; another cluster's has an ID, as in %s",
+                               name, map->mirrors[i].name);
     if (end == NULL)
         return local__fail(self, SLUICE_NOT_FOUND, "there is no mirror %.64s", name);
     *out = *end;

@@ -115,8 +115,8 @@ struct runner {
     pthread_mutex_t lock; /* of `error` */
     char error[MIRROR_WHY_BYTES];
 };
-/* The runner's thread. */
-void *pump__run(void *runner);
+/* The thread of the runner at `arg`. */
+void *pump__run(void *arg);
 
 struct supervisor {
     char holder[24]; /* names this gateway in leases */

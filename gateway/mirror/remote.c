@@ -167,13 +167,23 @@ static json_t *parse_response(const struct exchange *self)
     return json_loadb((const char *)self->response.out.data, self->response.out.size, 0, NULL);
 }
 
+static bool fail_transfer(struct local_store *store, const struct exchange *self, CURLcode result)
+{
+    const char *advice = "";
+    if (result == CURLE_PEER_FAILED_VERIFICATION || result == CURLE_SSL_CACERT_BADFILE)
+        advice = "; check the URL's host name and --remote-ca";
+    else if (result == CURLE_UNSUPPORTED_PROTOCOL || strstr(self->error, "wrong version number") != NULL)
+        advice = "; check the URL's scheme and port";
+    return local__fail(store, advice[0] != '\0' ? SLUICE_UNPROCESSABLE : SLUICE_UNAVAILABLE,
+                       "cannot reach the other cluster: %s%s",
+                       self->error[0] != '\0' ? self->error : curl_easy_strerror(result), advice);
+}
+
 bool remote__succeeded(struct local_store *store, const struct exchange *self, CURLcode result)
 {
     long code = 0;
     if (result != CURLE_OK)
-        return local__fail(store, result == CURLE_PEER_FAILED_VERIFICATION ? SLUICE_UNPROCESSABLE : SLUICE_UNAVAILABLE,
-                           "cannot reach the other cluster: %s",
-                           self->error[0] != '\0' ? self->error : curl_easy_strerror(result));
+        return fail_transfer(store, self, result);
     curl_easy_getinfo(self->curl, CURLINFO_RESPONSE_CODE, &code);
     if (code == 200)
         return true;
@@ -181,10 +191,13 @@ bool remote__succeeded(struct local_store *store, const struct exchange *self, C
     const char *detail = member_text(problem, "detail");
     if (code == 404 || (detail[0] == '\0' && code < 500))
         detail = "the URL is not that of a Sluice gateway with mirrors";
+    const char *advice = code == 401 || code == 403 ? "; --remote-token-file needs a token of that cluster, with write "
+                                                      "for --into or, with --from, read for --prefix"
+                                                    : "";
     /* Its 401 or 404 must not pass for one of this cluster. */
     enum sluice_status status = code >= 500 || code == 429 ? SLUICE_UNAVAILABLE : SLUICE_UNPROCESSABLE;
-    return local__fail(store, code == 409 ? SLUICE_CONFLICT : status, "the other cluster responded with %ld: %s", code,
-                       detail);
+    return local__fail(store, code == 409 ? SLUICE_CONFLICT : status, "the other cluster responded with %ld: %s%s",
+                       code, detail, advice);
 }
 
 json_t *remote__json(struct local_store *store, const struct exchange *self)

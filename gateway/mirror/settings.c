@@ -7,6 +7,7 @@
 
 #define DAY_NS            (86400 * NS_PER_S)
 #define SIZE_MAX_BYTES    (UINT64_C(1) << 53)
+#define BANDWIDTH_MIN     8000u
 #define OPTIONS_BYTES_MAX 8192u
 
 struct bounds {
@@ -33,6 +34,15 @@ static bool read_size(struct local_store *store, const char *name, const json_t 
                        (unsigned long long)low);
 }
 
+static bool read_bandwidth(struct local_store *store, const json_t *value, const char *text, uint64_t *out)
+{
+    const char *slash = strchr(text, '/');
+    if (strchr(text, 'b') != NULL)
+        return local__fail(store, SLUICE_INVALID, "bandwidth is in bytes a second, not bits: 1MB is 8 Mbit/s");
+    json_auto_t *amount = slash != NULL && strcmp(slash, "/s") == 0 ? json_stringn(text, (size_t)(slash - text)) : NULL;
+    return read_size(store, "bandwidth", amount != NULL ? amount : value, BANDWIDTH_MIN, out);
+}
+
 static bool read_labels(struct local_store *store, const json_t *list, struct sluice_labels *out)
 {
     const char *why = json_is_array(list) ? NULL : "expected a list of requirements, such as [\"cow=2716\"]";
@@ -48,7 +58,7 @@ static bool read_glob(struct local_store *store, const char *text, struct patter
 {
     char error[256] = "expected a pattern such as farm/*/temp";
     text += text[0] == '/';
-    return (text[0] != '\0' &&
+    return (text[0] != '\0' && text[strlen(text) - 1] != '/' &&
             pattern_compile(WIRE_PATTERN_GLOB, text, strlen(text), out, error, sizeof(error)) == SLUICE_OK) ||
            local__fail(store, SLUICE_INVALID, "glob: %s", error);
 }
@@ -65,10 +75,8 @@ static bool read_option(struct local_store *store, const char *name, const json_
         return read_duration(store, name, value, (struct bounds){0, 3650 * DAY_NS, "0s to 3650d"}, &out->hold_ns);
     if (strcmp(name, "hold_bytes") == 0)
         return read_size(store, name, value, 0, &out->hold_bytes);
-    if (strcmp(name, "bandwidth") == 0 && strchr(text, 'b') != NULL)
-        return local__fail(store, SLUICE_INVALID, "bandwidth is in bytes a second, not bits: 1MB is 8 Mbit/s");
     if (strcmp(name, "bandwidth") == 0)
-        return read_size(store, name, value, 8000, &out->bandwidth);
+        return read_bandwidth(store, value, text, &out->bandwidth);
     if (strcmp(name, "max_size") == 0) {
         bool good = read_size(store, name, value, 0, &out->filter.size_end);
         out->filter.size_end++;
@@ -144,6 +152,8 @@ bool settings__prefix(struct local_store *store, const json_t *object, const cha
     if (size == 0 || size > MIRROR_PREFIX_BYTES_MAX)
         return local__fail(store, SLUICE_INVALID, "%s is a folder such as farm/, of at most %u bytes, and not the root",
                            name, MIRROR_PREFIX_BYTES_MAX);
+    if (strchr(text, '*') != NULL)
+        return local__fail(store, SLUICE_INVALID, "%s is a folder, without *; select keys with --glob", name);
     (void)snprintf(out, PREFIX_BYTES, "%.*s/", (int)size, text);
     const char *why =
         wire_key_internal(out, size + 1) ? "keys below _sluice/ cannot be mirrored" : text_key_error(text, size);

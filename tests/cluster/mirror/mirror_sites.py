@@ -16,6 +16,7 @@ class Site(Empty):
     def __init__(self, *options, nodes=1):
         super().__init__(nodes=nodes, sluiced_options=options)
         self.url = f"http://127.0.0.1:{self.http_port}"
+        self.gateway.command += ["--drain-timeout", "1s"]
 
     def ask(self, method, path, body=None, **headers):
         if isinstance(body, dict):
@@ -143,6 +144,7 @@ class Mirror:
 
     def arrived(self):
         self.catch_up()
+        self.catch_up()  # the first time can lie in a gap that has not ended
         return self.target.histories(self.into, mirrored=True)
 
     def times(self):

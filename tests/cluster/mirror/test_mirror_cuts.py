@@ -54,6 +54,11 @@ def test_a_site_that_is_behind_is_named(push):
             wait_for(lambda: b"mirror south into copy/south/ is behind" in push.target.ask("POST", "snapshot", {**request, "at": str(at)}, Sluice_Timeout="300ms").body,
                      30, "the site is not named")
             assert [each["data"] for each in push.target.ok("POST", "snapshot", request)["objects"]] == ["b2xk", "b2xk"]
+            with Mirror("newer", push.source, push.target, "to") as newer:
+                newer.add(history=False)
+                newer.catch_up()
+                wait_for(lambda: b"copy/south/ is behind" in push.target.ask("GET", "objects?prefix=copy/&clock=source", Sluice_Timeout="300ms").body,
+                         30, "a read without a time blames the newer mirror")
         assert south.read("k", at).body == b"old"
 
 

@@ -111,8 +111,8 @@ def test_removed_pools_at_either_end(push):
     assert {key: arrived[key] for key in times} == times and push.status()["gap_count"] == 1
     assert set(push.target.values(push.into)) == set(times)
     push.target.ok("DELETE", f"pools/{push.into}herd?force=true")
-    assert push.read("herd/k", push.put("later")).status == 200
-    assert push.times().items() > arrived.items()
+    assert set(push.target.values(push.into, clock="source")) == set(times)
+    assert push.times() == arrived
 
 
 @pytest.mark.deep
@@ -129,6 +129,20 @@ def test_a_refused_version_stops_the_mirror_and_nothing_arrives_twice(mirror):
     expected = mirror.source.histories(mirror.prefix)
     del expected[blocked]
     assert mirror.arrived() == expected
+
+
+@pytest.mark.deep
+def test_a_large_object_starts_again_when_its_upload_is_gone(push):
+    value = random.Random(3).randbytes(68_000_000)
+    at = push.put("model", value)
+    push.link.allowance = 30_000_000
+    push.add()
+    push.fails_with("cannot reach")
+    states = [push.target.ok("GET", "objects/" + each["key"]) for each in push.target.pages("objects?prefix=_sluice/mirrors/")]
+    upload = next(each["upload"] for each in states if "offset" in each.get("position", {}))
+    push.target.ok("DELETE", f"uploads/{push.into}model?upload={upload}")
+    push.link.allowance = float("inf")
+    assert push.times() == {"model": [at]} and push.read("model", at).body == value
 
 
 @pytest.mark.deep

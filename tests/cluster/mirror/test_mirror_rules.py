@@ -1,16 +1,17 @@
 """What is refused: other writers, cycles, bad definitions, and tokens without the role."""
 
 import json
+import subprocess
 
 import pytest
-from harness import free_ports
+from harness import BUILD, free_ports
 from mirror_sites import Mirror, Site, wait_for
 
 
 def test_a_prefix_has_one_writer_until_the_mirror_is_removed(mirror):
     mirror.put("k")
     mirror.add()
-    mirror.add()
+    mirror.add(bandwidth="500kB/s", glob=None)
     mirror.check()
     for method in ("PUT", "DELETE"):
         refused = mirror.target.ask(method, f"objects/{mirror.into}k")
@@ -25,6 +26,10 @@ def test_a_prefix_has_one_writer_until_the_mirror_is_removed(mirror):
     assert b"not empty" in mirror.try_add().body
     assert mirror.source.ok("GET", "mirrors") == mirror.target.ok("GET", "mirrors") == {"mirrors": []}
     mirror.target.put(mirror.into + "k", b"free again")
+    mirror.target.put(mirror.into + "own", b"written here")
+    mirror.add(resume=True)
+    mirror.catch_up()
+    assert mirror.target.values(mirror.into, clock="source") == mirror.source.values(mirror.prefix)
 
 
 def test_the_tombstones_of_an_earlier_mirror_count_as_objects(push):
@@ -55,6 +60,8 @@ def test_the_other_cluster_can_remove_its_end(push):
         assert b"--force" in push.owner.ask("DELETE", f"mirrors/{push.name}").body
     push.other.ok("DELETE", "mirrors/" + push.status()["name"])
     push.fails_with("has no mirror")
+    doctor = subprocess.run([BUILD / "sluice", "doctor", "--url", push.owner.url], capture_output=True, text=True, check=False)
+    assert f"{push.name} is failing" in doctor.stdout
     assert push.try_add().status == 409
 
 
@@ -65,10 +72,20 @@ def test_bad_definitions_name_the_cause_and_leave_nothing(push):
         ({"to": f"http://127.0.0.1:{free_ports(1)[0]}"}, "cannot reach"), ({"token": "a\r\nb"}, "token"), ({"ca": "ca.pem"}, "PEM"),
         ({"every": "10"}, "unit"), ({"heartbeat": "2h"}, "1h"), ({"bandwidth": "5Mbit"}, "bandwidth"), ({"bandwidth": "5Mb"}, "bytes"),
         ({"one_in": 0}, "one_in"), ({"label": "a=b"}, "list"), ({"glob": "*.jpg"}, "whole source keys"), ({"colour": 1}, "colour"),
+        ({"prefix": "farm/*"}, "--glob"), ({"glob": push.prefix}, "glob"),
     ]:
         refused = push.try_add(**options)
         assert refused.status >= 400 and words in refused.json["detail"], options
     assert push.source.ok("GET", "mirrors") == push.target.ok("GET", "mirrors") == {"mirrors": []}
+
+
+@pytest.mark.deep
+def test_both_clusters_need_level_4(two_sites, released):
+    old, new = Site(), two_sites[0]
+    old.nodes[1].command[0] = str(released / "sluiced")
+    with old, Mirror("up", old, new, "to") as up, Mirror("down", new, old, "to") as down:
+        assert b"level 4" in up.try_add().body and b"level 4" in down.try_add().body
+        assert old.ok("GET", "mirrors") == new.ok("GET", "mirrors") == {"mirrors": []}
 
 
 def test_a_token_reaches_only_its_prefix_and_is_never_shown(two_sites, tmp_path):
