@@ -2006,6 +2006,7 @@ paths:
         - $ref: "#/components/parameters/NodeId"
         - $ref: "#/components/parameters/Timeout"
         - {name: force, in: query, description: Remove it even if pools end up with fewer replicas than they require., schema: {type: boolean, default: false}}
+        - {name: domain, in: query, description: "Also remove the storage nodes that share its `host` or `zone` label.", schema: {type: string, enum: [node, host, zone], default: node}}
       responses:
         "200":
           description: The removal is in progress or complete.

@@ -340,7 +340,7 @@ static int cluster_show(int argc, char **argv)
 
 /* --- Members ----------------------------------------------------------------------------------------------------- */
 
-enum { OPTION_FORCE = 256, OPTION_ADDRESS, OPTION_WITH, OPTION_SHARD, OPTION_FROM, OPTION_TO };
+enum { OPTION_FORCE = 256, OPTION_ADDRESS, OPTION_WITH, OPTION_SHARD, OPTION_FROM, OPTION_TO, OPTION_DOMAIN };
 
 struct members {
     struct cli_common common;
@@ -348,6 +348,7 @@ struct members {
     uint64_t node; /* 0: none given */
     json_t *body;
     bool force;
+    const char *domain;
 };
 
 static error_t parse_members(int key, char *arg, struct argp_state *state)
@@ -360,6 +361,11 @@ static error_t parse_members(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_FORCE:
         self->force = true;
+        return 0;
+    case OPTION_DOMAIN:
+        if (strcmp(arg, "host") != 0 && strcmp(arg, "zone") != 0)
+            argp_error(state, "--domain: expected host or zone, but got \"%s\"", arg);
+        self->domain = arg;
         return 0;
     case OPTION_ADDRESS:
         if (!address_known(arg))
@@ -474,6 +480,7 @@ static int cluster_remove(int argc, char **argv)
 {
     static const struct argp_option options[] = {
         {"force", OPTION_FORCE, NULL, 0, "Remove it even if pools end up with fewer replicas than they require", 0},
+        {"domain", OPTION_DOMAIN, "host|zone", 0, "Also remove the storage nodes that share this label with it", 0},
         {0},
     };
     static const struct argp argp = {.options = options,
@@ -490,6 +497,8 @@ static int cluster_remove(int argc, char **argv)
     json_t *json = NULL;
     cli_parse(&argp, argc, argv, &self);
     snprintf(path, sizeof(path), "/v1/cluster/nodes/%u%s", (unsigned)self.node, self.force ? "?force=true" : "");
+    if (self.domain != NULL)
+        snprintf(path + strlen(path), sizeof(path) - strlen(path), "%cdomain=%s", self.force ? '&' : '?', self.domain);
     snprintf(what, sizeof(what), "node %u", (unsigned)self.node);
     int code = members_call(&self, "DELETE", path, what, &json);
     if (code == CLI_OK && !self.common.json) {

@@ -7,7 +7,7 @@
  * bootstrap       map                                the first one; ignored later
  * node_register   node, incarnation, addresses, levels    a process speaks for the node; one that was declared is up
  * node_add        node?, addresses?                  declares a node; without a number it gets one
- * node_remove     node, force?                       its replicas move away; then it has gone
+ * node_remove     node, force?, domain?              its replicas move away; then it has gone
  * node_replace    old, new?, addresses?              the new one takes every place of the old one, which goes
  * shards_settled  shards [{shard, epoch, moving, members}]    the logs' members are what is wanted
  * pool_begin      prefix, policy                     shards are placed, keys are not yet routed there; repeated with a

@@ -6,6 +6,7 @@
 
 #include "core/cluster/changes__.h"
 #include "core/cluster/cluster.h"
+#include "core/cluster/topology.h"
 
 #define NODE_ID_MAX      63u
 #define ADDRESSES_MAX    8u
@@ -421,6 +422,21 @@ static const struct map_node *gone(const struct edit *edit, const char *field)
     return node != NULL && node->state == MAP_NODE_GONE ? node : NULL;
 }
 
+/* The nodes that a removal takes out of service. One at a time, the nodes of a zone would pass their replicas to each
+ * other, which never completes if they are down. */
+static uint64_t removed_with(const struct edit *edit, const struct map_node *node)
+{
+    const char *domain = text_of(edit, "domain");
+    uint64_t nodes = node->state == MAP_NODE_DRAINING ? 0 : bit(node->id);
+    if (domain == NULL || node->id > NODE_ID_MAX)
+        return nodes;
+    struct topology topology;
+    topology_init(&topology, edit->next, replicas__usable(edit->next) | bit(node->id));
+    if (strcmp(domain, LABEL_ZONE) == 0)
+        return nodes | topology.zone[node->id];
+    return strcmp(domain, LABEL_HOST) == 0 ? nodes | topology.host[node->id] : nodes;
+}
+
 enum sluice_status membership__remove(struct edit *edit)
 {
     if (!level_reached(edit))
@@ -432,11 +448,13 @@ enum sluice_status membership__remove(struct edit *edit)
     if (node == NULL)
         return SLUICE_OK;
     enum sluice_status status = SLUICE_OK;
-    if (node->state != MAP_NODE_DRAINING) {
-        if (!enough_left(edit, replicas__usable(edit->next) & ~bit(node->id)))
+    const uint64_t nodes = removed_with(edit, node);
+    if (nodes != 0) {
+        if (!enough_left(edit, replicas__usable(edit->next) & ~nodes))
             return SLUICE_OK;
-        node->state = MAP_NODE_DRAINING;
-        status = node->compute ? SLUICE_OK : replicas__replan_without(edit, node->id, 0);
+        for (uint64_t rest = nodes; rest != 0; rest &= rest - 1)
+            node_of(edit->next, (uint64_t)__builtin_ctzll(rest))->state = MAP_NODE_DRAINING;
+        status = node->compute && nodes == bit(node->id) ? SLUICE_OK : replicas__replan_without(edit, node->id, 0);
         finish_drains(edit->next);
     }
     return status != SLUICE_OK || edit->change->outcome != SLUICE_OK ? status : reply(edit, node, NULL);

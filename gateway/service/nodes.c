@@ -54,7 +54,8 @@ void nodes__add(struct service_call *call)
 void nodes__remove(struct service_call *call)
 {
     change(call, "node_remove",
-           json_pack("{s:O, s:b}", "node", given(call, "id"), "force", service_flag(call, "force")));
+           json_pack("{s:O, s:b, s:O*}", "node", given(call, "id"), "force", service_flag(call, "force"), "domain",
+                     given(call, "domain")));
 }
 
 void nodes__replace(struct service_call *call)

@@ -200,6 +200,6 @@ def test_members(client, transport):
     assert (added["node"], added["state"]) == (node, "joining")
     assert node in [each["id"] for each in ok(client.call("getCluster"))["nodes"]]
     assert client.call("replaceNode", id=63, **{"with": 62}).code == "not_found"
-    assert ok(client.call("removeNode", id=node, force=True))["node"] == node
+    assert ok(client.call("removeNode", id=node, force=True, domain="host"))["node"] == node
     assert ok(client.call("transferLead", shard=0, to=1))["shards"] == []
     assert client.call("recoverCluster", keep=[1], generation=7).code == "conflict"

@@ -241,3 +241,15 @@ Test(selectors, compute_nodes_count_toward_the_limit_of_63)
     cr_assert_eq(change("{\"change\":\"node_add\"}"), SLUICE_CONFLICT);
     cr_assert_not_null(strstr(last.words, "at most 63 nodes"));
 }
+
+Test(selectors, a_host_or_a_zone_is_removed_in_one_change_if_enough_nodes_are_left)
+{
+    for (unsigned node = 1; node <= 3; node++)
+        cr_assert_eq(start(node, "storage", node < 3 ? "host=x,zone=a" : "host=y,zone=a"), SLUICE_OK);
+    join(4, "storage", "host=x,zone=b");
+    join(5, "storage", "zone=c");
+    cr_assert_eq(change("{\"change\":\"node_remove\",\"node\":1,\"domain\":\"zone\"}"), SLUICE_CONFLICT);
+    cr_assert_eq(change("{\"change\":\"node_remove\",\"node\":1,\"domain\":\"host\"}"), SLUICE_OK);
+    for (size_t i = 0; i < map->shard_count; i++)
+        cr_assert_eq(map_wanted(&map->shards[i]), NODES(3, 4, 5));
+}
