@@ -10,8 +10,10 @@
 #define BUDGET_MIN     (32u << 10)
 #define BUDGET_FIRST   (256u << 10)
 #define GROWTH_MAX     8u
-#define PAGE_QUICK_NS  (2 * NS_PER_S) /* pages grow while they take less, and shrink beyond the next */
-#define PAGE_SLOW_NS   (6 * NS_PER_S)
+#define QUICK_TRIPS    10u /* a page waits a round trip for each page before it */
+#define QUICK_MIN_NS   NS_PER_S
+#define QUICK_MAX_NS   (5 * NS_PER_S)
+#define SLOW_FACTOR    3u
 #define ACKNOWLEDGE_NS (500 * NS_PER_MS)
 #define TICK_MS        100u
 #define RETRY_MIN_NS   (200 * NS_PER_MS)
@@ -43,6 +45,7 @@ struct pump {
     bool unacknowledged;     /* the source has not seen `state` */
     struct sluice_watch *watch;
     uint64_t started_ns, allowed_ns, acknowledged_ns, retry_ns;
+    uint64_t round_trip_ns; /* the shortest TCP handshake of this session */
 };
 
 static struct transfer *transfer_at(struct pump *self, size_t index)
@@ -187,14 +190,28 @@ static struct slice response_of(const struct transfer *transfer)
     return (struct slice){transfer->exchange.response.out.data, transfer->exchange.response.out.size};
 }
 
+static void note_round_trip(struct pump *self, CURL *curl)
+{
+    long connects = 0;
+    curl_off_t resolved_us = 0, connected_us = 0;
+    curl_easy_getinfo(curl, CURLINFO_NUM_CONNECTS, &connects);
+    curl_easy_getinfo(curl, CURLINFO_NAMELOOKUP_TIME_T, &resolved_us);
+    curl_easy_getinfo(curl, CURLINFO_CONNECT_TIME_T, &connected_us);
+    if (connects > 0 && connected_us >= resolved_us)
+        self->round_trip_ns = MIN(self->round_trip_ns, (uint64_t)(connected_us - resolved_us) * NS_PER_US);
+}
+
+/* Pages grow while they are quick. Larger ones would leave the link idle for longer whenever the first page's
+ * connection gets less than its share. */
 static void adapt_budget(struct pump *self, const struct transfer *transfer)
 {
     uint64_t took = clock_monotonic_ns() - transfer->started_ns;
     size_t size = transfer->exchange.request.out.size + transfer->exchange.response.out.size;
-    size_t growth = MIN(1 + PAGE_QUICK_NS / (took + 1), GROWTH_MAX);
-    if (took > PAGE_SLOW_NS)
+    uint64_t quick = MAX(QUICK_TRIPS * self->round_trip_ns, QUICK_MIN_NS);
+    size_t growth = MIN(1 + quick / (took + 1), GROWTH_MAX);
+    if (took > SLOW_FACTOR * quick)
         self->budget = MAX(MIN(self->budget, size / 2), BUDGET_MIN);
-    else if (took < PAGE_QUICK_NS && transfer->more)
+    else if (took < quick && transfer->more)
         self->budget = MIN(MAX(self->budget, size * growth), PAGE_BYTES_MAX);
 }
 
@@ -209,6 +226,7 @@ static bool finish_page(struct pump *self)
                                       : remote__json(self->store, &transfer->exchange);
     /* A source that had something is asked again at once. */
     self->changed |= member_number(state, "versions") != member_number(self->state, "versions");
+    note_round_trip(self, transfer->exchange.curl);
     adapt_budget(self, transfer);
     drop_first(self);
     if (!follow(self, state, &transfer->to))
@@ -325,6 +343,7 @@ static void run_session(struct pump *self)
         !settings__read(store, json_object_get(self->end->document, "options"), &self->settings))
         return;
     self->multi = curl_multi_init();
+    self->round_trip_ns = QUICK_MAX_NS / QUICK_TRIPS;
     json_t *state = self->end->target ? target__store(store, self->end, (struct slice){0})
                                       : remote__call(store, self->end, "page", NULL);
     bool good = follow(self, state, NULL) && (self->multi != NULL || local__no_memory(store));
