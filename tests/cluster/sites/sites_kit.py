@@ -180,7 +180,7 @@ class Network:
 
     def set_rate(self, mbit):
         """The bottleneck queues one round trip's worth of packets. 0 removes it."""
-        queue = f"tbf rate {mbit}mbit burst {mbit}kb latency {2 * ONE_WAY_MS}ms" if mbit else "pfifo limit 100000"
+        queue = f"tbf rate {mbit}mbit burst {max(mbit, 4)}kb latency {2 * ONE_WAY_MS}ms" if mbit else "pfifo limit 100000"
         for site in self.sites:
             self.router.run(f"tc qdisc replace dev {site.name} root {queue}")
 
