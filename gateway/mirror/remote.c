@@ -105,8 +105,9 @@ static bool set_url(CURL *curl, const struct map_mirror *end, const json_t *remo
 
 static bool set_headers(struct exchange *self, const json_t *remote)
 {
-    char timeout[32], authorization[TOKEN_BYTES_MAX + 32];
-    (void)snprintf(timeout, sizeof(timeout), "Sluice-Timeout: %us", STEP_TIMEOUT_S);
+    char timeout[48], authorization[TOKEN_BYTES_MAX + 32];
+    /* Sluice-Timeout would include the time that the page spends on a slow link. */
+    (void)snprintf(timeout, sizeof(timeout), "Sluice-Processing-Timeout: %us", STEP_TIMEOUT_S);
     (void)snprintf(authorization, sizeof(authorization), "Authorization: Bearer %s", member_text(remote, "token"));
     self->headers = curl_slist_append(NULL, "Content-Type: application/octet-stream");
     return self->headers != NULL && curl_slist_append(self->headers, "Expect:") != NULL &&
