@@ -141,7 +141,7 @@ def test_the_init_container_reads_the_zone_of_its_node(kube, tmp_path):
     (tmp_path / "ca.crt").symlink_to(kube.folder / "ca.crt")
     init = pod["initContainers"][0]
     env = {each["name"]: each.get("value", "") for each in init["env"]}
-    env["NODES_URL"] = env["NODES_URL"].replace("https://kubernetes.default.svc", kube.url)
+    env["KUBERNETES_SERVICE_HOST"], env["KUBERNETES_SERVICE_PORT"] = kube.url.removeprefix("https://").split(":")
     env |= {"ACCOUNT": tmp_path, "OUTPUT": tmp_path / "labels.conf"}
 
     assert run(*init["command"], env=env | {"NODE_NAME": "unknown"}, check=False).returncode != 0

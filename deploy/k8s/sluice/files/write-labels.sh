@@ -1,7 +1,7 @@
 #!/bin/sh
 # Writes a core node's labels, including its host and zone, to the configuration file OUTPUT.
 # LABELS: KEY=VALUE,... from the chart's values, which take precedence. NODE_NAME: the Kubernetes node.
-# ZONE: the pod's zone label, or empty. If NODES_URL is set, the zone is the node's label ZONE_LABEL in the Kubernetes
+# ZONE: the pod's zone label, or empty. If ZONE_LABEL is set, the zone is that label of the node in the Kubernetes
 # API instead, and ACCOUNT is the folder with the service account's token and ca.crt.
 set -eu
 
@@ -12,10 +12,13 @@ add() {
     esac
 }
 
-if [ -n "${NODES_URL:-}" ]; then
+if [ -n "${ZONE_LABEL:-}" ]; then
+    # The API server's certificate need not name kubernetes.default.svc.
+    server=$KUBERNETES_SERVICE_HOST
+    case $server in *:*) server="[$server]" ;; esac
     node=$(printf 'Authorization: Bearer %s' "$(cat "$ACCOUNT/token")" |
         curl --silent --show-error --fail --noproxy '*' --max-time 30 --cacert "$ACCOUNT/ca.crt" --header @- \
-            "$NODES_URL/$NODE_NAME")
+            "https://$server:$KUBERNETES_SERVICE_PORT/api/v1/nodes/$NODE_NAME")
     ZONE=$(printf '%s' "$node" | jq --raw-output '.metadata.labels[env.ZONE_LABEL] // ""')
 fi
 

@@ -43,8 +43,6 @@ subjects:
         fieldRef:
           fieldPath: spec.nodeName
     {{- if $core.topology.readNodes }}
-    - name: NODES_URL
-      value: https://kubernetes.default.svc/api/v1/nodes
     - name: ZONE_LABEL
       value: {{ include "sluice.zoneLabel" . | quote }}
     - name: ACCOUNT
