@@ -103,7 +103,7 @@ def test_the_job_forbids_founding_once_a_node_is_ready(kube, tmp_path):
     (tmp_path / "ca.crt").symlink_to(kube.folder / "ca.crt")
     absent, health = free_ports(2)
     env = {each["name"]: each["value"] for each in pod["containers"][0]["env"]}
-    env["STATE_URL"] = env["STATE_URL"].replace("https://kubernetes.default.svc", kube.url)
+    env["KUBERNETES_SERVICE_HOST"], env["KUBERNETES_SERVICE_PORT"] = kube.url.removeprefix("https://").split(":")
     env |= {"ACCOUNT": tmp_path, "READY_URLS": f"http://127.0.0.1:{absent}/readyz http://127.0.0.1:{health}/readyz"}
     node = ["--id=1", f"--data={tmp_path}/data", "--listen=tcp:127.0.0.1:7000", "--peer=1=tcp:127.0.0.1:7000"]
 

@@ -85,8 +85,8 @@ spec:
       env:
         - name: READY_URLS
           value: {{ join " " $urls | quote }}
-        - name: STATE_URL
-          value: https://kubernetes.default.svc/api/v1/namespaces/{{ .Release.Namespace }}/configmaps/{{ include "sluice.state" . }}
+        - name: STATE_PATH
+          value: /api/v1/namespaces/{{ .Release.Namespace }}/configmaps/{{ include "sluice.state" . }}
         - name: ACCOUNT
           value: /var/run/secrets/kubernetes.io/serviceaccount
 {{- end }}
