@@ -116,6 +116,9 @@ static enum sluice_status check_operation(const struct wire_operation *operation
     if (operation->content_type_size > WIRE_CONTENT_TYPE_BYTES_MAX &&
         !stored_type_fits((const char *)(operation + 1) + operation->key_size, operation->content_type_size))
         return refuse(SLUICE_INVALID, "a content type has at most 255 bytes", why);
+    if ((operation->flags & WIRE_MIRRORED) != 0 &&
+        !stored_type_may_have_labels((const char *)(operation + 1) + operation->key_size, operation->content_type_size))
+        return refuse(SLUICE_INVALID, "a mirrored operation has its source time as a label", why);
     if (operation->kind == WIRE_PATCH)
         return check_delta(operation, why);
     return SLUICE_OK;

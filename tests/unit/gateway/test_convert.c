@@ -166,7 +166,7 @@ Test(convert, a_get_is_by_version_or_by_time)
     get.clock = SLUICE__V1__CLOCK__OBJECT;
     cr_assert_null(convert_get(&get, &out));
     cr_assert(out.by_object_time);
-    get.clock = 2;
+    get.clock = 3;
     cr_assert_not_null(convert_get(&get, &out));
     get.clock = SLUICE__V1__CLOCK__PLATFORM;
     get.consistency = 2;

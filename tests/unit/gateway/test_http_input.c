@@ -76,7 +76,7 @@ Test(http_input, malformed_queries_are_named)
         {"/v1/history/k?data=yes", "data"},
         {"/v1/history/k?data=true", "Accept"},
         {"/v1/history/k?clock=sun", "clock is platform or object"},
-        {"/v1/objects?clock=sun", "clock is platform or object"},
+        {"/v1/objects?clock=sun", "clock is platform, object or source"},
         {"/v1/watch", "one of key"},
         {"/v1/watch?key=a&prefix=b", "one of key"},
         {"/v1/watch?regex=%5B", "1"},
