@@ -173,7 +173,7 @@ struct http_server {
     bool resumed;                        /* connections wait for libmicrohttpd's next turn */
     struct peer *waiting, *waiting_last; /* for a request, the longest first */
     struct peer *uploading, *uploading_last;
-    struct service_timer waiting_timer, uploading_timer, stream_timer, lapse_timer;
+    struct service_timer waiting_timer, arriving_timer, stream_timer, lapse_timer;
     struct stream *streams;
     struct stream *wakes, *wakes_last;   /* that have something for a client that waits, the first come first */
     struct certificate_pair *first_pair; /* that libmicrohttpd was started with; NULL: no TLS */

@@ -1,6 +1,7 @@
 /* libmicrohttpd, driven from outside: its epoll descriptor is one of the loop's, and a connection that waits for the
  * store is suspended. Suspending, resuming and queueing happen in the loop's thread alone, so the library's own wake-up
  * channel is not needed (in this mode it does not create one). */
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,7 +18,8 @@
 #include "gateway/http/send_ring.h"
 #include "gateway/service/certificate.h"
 
-#define CUT_LINES_MAX 100u
+#define CUT_LINES_MAX     100u
+#define ARRIVING_CHECK_NS NS_PER_S
 
 /* --- Connections ------------------------------------------------------------------------------------------------- */
 
@@ -71,9 +73,26 @@ static void on_waiting_timer(struct service_timer *timer)
         service_timer_set(self->service, timer, peer->since_ns + HTTP_HEADERS_NS);
 }
 
-static void on_uploading_timer(struct service_timer *timer)
+/* libmicrohttpd waits for a new epoll edge after a short read, so it misses a close that arrived with those bytes.
+ * Shutting down a direction that is already closed raises an edge, and discards nothing. Returns whether any request
+ * is still arriving. */
+static bool signal_missed_closes(struct http_server *self)
 {
-    struct http_server *self = (struct http_server *)((char *)timer - offsetof(struct http_server, uploading_timer));
+    bool arriving = false;
+    for (const struct request *request = self->in_flight; request != NULL; request = request->next) {
+        if (request->stage == STAGE_RUNNING)
+            continue;
+        arriving = true;
+        struct pollfd closed = {.fd = request->peer->fd, .events = POLLRDHUP};
+        if (poll(&closed, 1, 0) == 1)
+            shutdown(closed.fd, SHUT_RD);
+    }
+    return arriving;
+}
+
+static void on_arriving_timer(struct service_timer *timer)
+{
+    struct http_server *self = (struct http_server *)((char *)timer - offsetof(struct http_server, arriving_timer));
     struct peer *next;
     for (struct peer *peer = self->uploading; peer != NULL; peer = next) {
         next = peer->next;
@@ -84,8 +103,8 @@ static void on_uploading_timer(struct service_timer *timer)
             peer_leave(self, peer);
         }
     }
-    if (self->uploading != NULL)
-        service_timer_set(self->service, timer, self->service->now_ns + 5 * NS_PER_S);
+    if (signal_missed_closes(self))
+        service_timer_set(self->service, timer, self->service->now_ns + ARRIVING_CHECK_NS);
 }
 
 static void wait_for_request(struct http_server *self, struct peer *peer)
@@ -99,8 +118,6 @@ static void wait_for_body(struct http_server *self, struct peer *peer, struct re
 {
     peer_enter(self, peer, &self->uploading);
     peer->request = request;
-    if (!self->uploading_timer.armed)
-        service_timer_set(self->service, &self->uploading_timer, self->service->now_ns + 5 * NS_PER_S);
 }
 
 static gnutls_session_t tls_session(struct MHD_Connection *connection)
@@ -187,6 +204,8 @@ static void *on_target(void *arg, const char *target, struct MHD_Connection *con
         request->peer = info->socket_context;
         request->peer->unread = true; /* libmicrohttpd refuses some headers by itself */
     }
+    if (!self->arriving_timer.armed)
+        service_timer_set(self->service, &self->arriving_timer, self->service->now_ns + ARRIVING_CHECK_NS);
     return request;
 }
 
@@ -524,7 +543,7 @@ enum sluice_status server__start(struct http_server *self, char *error, size_t e
         return SLUICE_IO;
     }
     self->waiting_timer.run = on_waiting_timer;
-    self->uploading_timer.run = on_uploading_timer;
+    self->arriving_timer.run = on_arriving_timer;
     return SLUICE_OK;
 }
 

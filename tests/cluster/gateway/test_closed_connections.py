@@ -1,6 +1,7 @@
-"""A connection that ends in the middle of a response is freed at once, also while an older connection is idle."""
+"""A connection that ends in the middle of a request or response is freed, also while an older connection is idle."""
 
 import contextlib
+import socket
 
 import pytest
 from gateway_tools import Watch, connect, gateway, metric, read_to_end
@@ -39,3 +40,16 @@ def test_a_shutdown_ends_a_watch_over_http_1_0_while_an_upload_goes_on(process):
             assert b"event: error" not in lines.read()
         upload.sendall(b"1")
         assert read_to_end(upload).startswith(b"HTTP/1.1 201")
+
+
+@pytest.mark.parametrize("rest", [b"Content-Le", b"Content-Length: 9\r\n\r\n", b"Content-Length: 9\r\n\r\npart", b"Transfer-Encoding: chunked\r\n\r\n4\r\npart\r\n"],
+                         ids=["in-headers", "after-headers", "in-body", "after-chunk"])
+def test_an_upload_ends_if_the_close_arrives_with_its_last_bytes(process, rest):
+    with connect(process.port) as upload:
+        upload.sendall(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        assert upload.recv(4096).startswith(b"HTTP/1.1 200")
+        upload.sendall(b"PUT /v1/objects/closed/b HTTP/1.1\r\nHost: localhost\r\n" + rest, socket.MSG_MORE)
+        upload.shutdown(socket.SHUT_WR)
+        upload.settimeout(20)  # after 30 s, the limit on slow bodies would close it
+        assert b"HTTP/1.1" not in read_to_end(upload)
+    assert Http(process.port).call("GET", "/v1/objects/closed/b").status == 404

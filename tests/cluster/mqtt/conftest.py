@@ -7,7 +7,6 @@ from mqtt_kit import Site
 def mqtt_cluster():
     with Cluster(nodes=1) as cluster:
         yield cluster
-        cluster.gateway.kill()  # a graceful stop can wait 25 s for the puts that a relay cut short
 
 
 @pytest.fixture
