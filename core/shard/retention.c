@@ -353,12 +353,20 @@ uint64_t retain__time_before(const struct replica *self, uint64_t revision)
     return entry.time - 1;
 }
 
+/* The earliest time to which a reader with these limits can hold retention back. */
+static uint64_t time_of_limits(const struct replica *self, uint64_t age_ns, uint64_t bytes)
+{
+    if (self->memory_only)
+        bytes = lower(bytes, room_bytes(self));
+    return higher(clock__before(self->host, age_ns), time_of_bytes(self, bytes));
+}
+
 /* What a lambda is not done with is held back, within bounds. One that has no feed, since it is being loaded or since
  * this replica has only begun to lead, may need everything. */
 static uint64_t time_of_feeds(const struct replica *self, uint64_t now)
 {
     const struct host_options *options = &self->host->options;
-    uint64_t most = options->retain_lambda_bytes, least = now;
+    uint64_t least = now;
     uint32_t fed = 0;
     for (const struct host__reader *reader = self->feeds; reader != NULL; reader = reader->feed_next) {
         if (reader->feed.unawaited)
@@ -371,9 +379,7 @@ static uint64_t time_of_feeds(const struct replica *self, uint64_t now)
     }
     if (fed < self->retain->lambdas && missed__awaits_feed(self))
         least = 0;
-    if (self->memory_only)
-        most = lower(most, room_bytes(self));
-    return higher(least, higher(clock__before(self->host, options->retain_lambda_ns), time_of_bytes(self, most)));
+    return higher(least, time_of_limits(self, options->retain_lambda_ns, options->retain_lambda_bytes));
 }
 
 /* History that a mirror has not sent is held back, within that mirror's limits. */
@@ -384,8 +390,7 @@ static uint64_t time_of_mirrors(const struct replica *self)
         const struct host_mirror *mirror = &self->retain->mirrors[i];
         char name[MIRROR_CURSOR_BYTES];
         size_t size = mirror_cursor_name(mirror->id, name);
-        uint64_t bytes = self->memory_only ? lower(mirror->bytes, room_bytes(self)) : mirror->bytes;
-        uint64_t limit = higher(clock__before(self->host, mirror->age_ns), time_of_bytes(self, bytes));
+        uint64_t limit = time_of_limits(self, mirror->age_ns, mirror->bytes);
         least = lower(least, higher(machine_cursor(self->machine, name, size), limit));
     }
     return least;
