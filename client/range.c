@@ -5,6 +5,7 @@
 
 #include "api/sluice_backup.h"
 #include "client/client__.h"
+#include "client/mirror.h"
 #include "client/reads.h"
 #include "protocol/stored_type.h"
 
@@ -57,7 +58,7 @@ struct range_job {
     struct range_token last; /* what was given before; time 0: nothing */
     uint32_t limit, pool;
     struct read_cut seen; /* until 0: everything */
-    bool open, values;
+    bool open, values, skips_purged_later;
     bool checked;                 /* it resumes from a cursor whose history must still hold */
     struct history_stamp history; /* of that cursor */
 };
@@ -303,7 +304,7 @@ static bool run_init(struct range_job *self, struct run *run, uint32_t shard, bo
         return false;
     run->query->flags = (uint16_t)(WIRE_QUERY_RANGE | WIRE_QUERY_AT | (self->values ? WIRE_QUERY_VALUES : 0u) |
                                    (restored ? WIRE_QUERY_RESTORED : 0u));
-    run->query->flags |= job__purged_flag(&self->job);
+    run->query->flags |= job__purged_flag(&self->job) | (self->skips_purged_later ? WIRE_QUERY_SKIP_PURGED_LATER : 0u);
     run->query->at = run->query->time_to = self->to;
     run->query->time_from = self->last.time > self->from ? self->last.time : self->from;
     run->query->limit = self->limit + 1;
@@ -425,6 +426,15 @@ void sluice_backup_range(struct sluice_client *client, const struct sluice_range
     if (self == NULL)
         return;
     self->job.skips_purged = true;
+    range_begin(self, request, &(struct read_cut){0});
+}
+
+void sluice__mirror_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done, void *arg)
+{
+    struct range_job *self = job__create(client, sizeof(*self), &request->call, done, arg, range_deinit);
+    if (self == NULL)
+        return;
+    self->job.skips_purged = self->skips_purged_later = true;
     range_begin(self, request, &(struct read_cut){0});
 }
 

@@ -17,7 +17,7 @@ _Static_assert(WIRE_OPERATIONS_MAX <= UINT16_MAX, "operation_count is 16 bits");
 #define QUERY_FLAGS                                                                                                    \
     (WIRE_QUERY_VERSION | WIRE_QUERY_AT | WIRE_QUERY_VALUES | WIRE_QUERY_DESCENDING | WIRE_QUERY_TOMBSTONES |          \
      WIRE_QUERY_NO_VALUE | WIRE_QUERY_FROM_TIME | WIRE_QUERY_OBJECT_CLOCK | WIRE_QUERY_RANGE | WIRE_QUERY_RESTORED |   \
-     WIRE_QUERY_CUT | WIRE_QUERY_SKIP_PURGED | WIRE_QUERY_AUTHOR)
+     WIRE_QUERY_CUT | WIRE_QUERY_SKIP_PURGED | WIRE_QUERY_SKIP_PURGED_LATER | WIRE_QUERY_AUTHOR)
 
 static enum sluice_status refuse(enum sluice_status status, const char *sentence, const char **why)
 {

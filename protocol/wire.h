@@ -341,6 +341,8 @@ enum wire_pattern_kind { WIRE_PATTERN_KEY = 1, WIRE_PATTERN_PREFIX = 2, WIRE_PAT
 #define WIRE_QUERY_CUT 1024u /* history, with AT, from cluster level 4: see wire_query */
 /* List and range, from cluster level 4: versions that were purged are left out, instead of making the result GONE. */
 #define WIRE_QUERY_SKIP_PURGED 2048u
+/* Range, with SKIP_PURGED: also those that were purged after its end. 4096 is WIRE_QUERY_AUTHOR. */
+#define WIRE_QUERY_SKIP_PURGED_LATER 8192u
 
 /* Of a watch: bounds of the time between two progress events. Whoever reads wants a sign of life each second. */
 #define WIRE_PROGRESS_MS_MIN 10u

@@ -35,6 +35,8 @@ bool purged__after_time(const struct host__reader *reader)
 
 uint64_t purged__from_range(const struct replica *replica, const struct wire_query *query)
 {
+    if ((query->flags & WIRE_QUERY_SKIP_PURGED_LATER) != 0)
+        return 0;
     for (const struct floor *floor = floors_newest(replica->versions);
          floor != NULL && floor->mark.time >= query->time_from; floor = floor->older) {
         /* A purge after the range's end may have come between two of its pages, and left a part of the key. */

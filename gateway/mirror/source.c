@@ -30,7 +30,7 @@ static bool read_range(struct reader *self, struct sluice_range range, struct sl
     range.call = local__call(self->store);
     range.prefix = self->end->prefix;
     range.prefix_size = strlen(range.prefix);
-    sluice_backup_range(self->store->client, &range, LOCAL_KEEP(*answer));
+    sluice__mirror_range(self->store->client, &range, LOCAL_KEEP(*answer));
     return local__await(self->store, answer);
 }
 
@@ -64,7 +64,6 @@ static bool scan(struct reader *self, uint32_t limit, struct sluice_answer **ans
         sluice_backup_list(self->store->client, &list, LOCAL_KEEP(*answer));
         return local__await(self->store, answer);
     }
-    /* Always up to the present, so that the range leaves out whatever has been purged. */
     struct sluice_range range = {.time_from_ns = at->time + 1, .time_to_ns = self->now, .limit = limit};
     char cursor[SLUICE_RANGE_CURSOR_BYTES];
     if (at->shard != 0) {

@@ -97,6 +97,18 @@ def test_a_purge_arrives_as_a_delete_and_costs_no_other_history(push):
     assert push.times()["k"] == times
 
 
+def test_purges_while_the_mirror_reads_cause_no_gap(mirror):
+    mirror.add()
+    mirror.catch_up()
+    times = []
+    for number in range(300):
+        times.append(mirror.put("k"))
+        mirror.put(f"person{number}", b"")
+        mirror.source.ok("POST", f"purge/{mirror.prefix}person{number}")
+    assert (mirror.times()["k"], mirror.status()["gaps"]) == (times, [])
+    assert set(mirror.target.values(mirror.into)) == {"k"}
+
+
 def test_removed_pools_at_either_end(push):
     push.source.ok("PUT", f"pools/{push.prefix}cache", {"shards": 1})
     push.source.ok("PUT", f"pools/{push.prefix}events", {"kind": "trigger", "shards": 1})
