@@ -16,7 +16,6 @@ class Site(Empty):
     def __init__(self, *options, nodes=1):
         super().__init__(nodes=nodes, sluiced_options=options)
         self.url = f"http://127.0.0.1:{self.http_port}"
-        self.gateway.command += ["--drain-timeout", "1s"]
 
     def ask(self, method, path, body=None, **headers):
         if isinstance(body, dict):
@@ -139,6 +138,7 @@ class Mirror:
     @contextlib.contextmanager
     def disconnected(self):
         self.link.allowance = 0
+        self.fails_with("cannot reach")  # until then, it can read a page that passes the link once that is back
         yield
         self.link.allowance = float("inf")
 
