@@ -1,7 +1,8 @@
-"""Shared setup of the pytest tests: the cluster harness on the import path, markers, and the released binaries."""
+"""Shared setup of the pytest tests: the cluster harness on the import path, markers, and common fixtures."""
 
 import os
 import pathlib
+import subprocess
 import sys
 
 import pytest
@@ -23,6 +24,15 @@ def released():
     if not (folder / "sluiced").exists():
         pytest.skip(f"the released commit is not built in {folder} (scripts/released)" if (ROOT / ".git").exists() else "this tree has no git history")
     return folder
+
+
+@pytest.fixture
+def disk(tmp_path):
+    """A file system of 120 MiB."""
+    if os.geteuid() != 0 or subprocess.run(["mount", "-t", "tmpfs", "-o", "size=120m", "tmpfs", tmp_path], check=False).returncode != 0:
+        pytest.skip("needs root to mount a tmpfs")
+    yield tmp_path
+    subprocess.run(["umount", "--lazy", tmp_path], check=True)
 
 
 @pytest.hookimpl(hookwrapper=True)

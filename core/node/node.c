@@ -461,6 +461,7 @@ static void look_at_space(struct node *self, uint64_t now)
         LOG_WARN("node", "more than %u%% of the disk is free again: this node takes writes",
                  self->options.free_percent_min);
     self->storage_full = full;
+    store_want_space(self->store, full);
 }
 
 enum sluice_status node_create(const struct node_options *options, struct node **out, char *error, size_t error_size)

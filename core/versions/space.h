@@ -14,5 +14,7 @@ struct store_space {
 };
 /* As of the last flush, and at most a few seconds old. */
 struct store_space store_space(const struct store *self);
+/* While space is wanted, the store frees dropped history without waiting for more to accumulate. */
+void store_want_space(struct store *self, bool wanted);
 
 #endif

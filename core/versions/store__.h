@@ -141,7 +141,7 @@ struct store {
     uint64_t since_flush;           /* bytes written */
     uint64_t flush_bytes;           /* that the flush covers which runs */
     struct sweep_mark *sweep_marks; /* store_retain.c */
-    uint64_t dropped_bytes;         /* the index thread's: by sweeps, since space was given back last */
+    _Atomic uint64_t dropped_bytes; /* by sweeps, since space was given back last */
     uint64_t (*free_bytes)(const char *path, uint64_t *total);
     atomic_bool damaged; /* see store_damaged */
     atomic_bool full;    /* the flush thread waits for room */
@@ -156,6 +156,7 @@ struct store {
     bool compactions_paused; /* under that one */
     atomic_bool space_low;   /* see struct store_space, for these three */
     atomic_uint_fast64_t reserve_bytes, background_errors;
+    atomic_bool space_wanted;
     pthread_t reclaim_thread;
     char *path;
     struct store_item stop_item, flush_item; /* the latter is queued at most once */

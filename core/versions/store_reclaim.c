@@ -21,6 +21,8 @@
 #define RETRY_MIN_NS     (5 * NS_PER_S)
 #define RETRY_MAX_NS     (300 * NS_PER_S)
 #define MARGIN_BYTES     (4u << 20)
+#define EARLY_BYTES_MIN  (1u << 20)
+#define EARLY_PAUSE      3u /* times the duration of the last attempt */
 
 enum attempt { ATTEMPT_DONE, ATTEMPT_NO_ROOM, ATTEMPT_FAILED };
 
@@ -173,11 +175,12 @@ static bool left_pending(const struct store *self)
 struct job {
     bool pending, collected, compacted;
     enum attempt last;
-    uint64_t retry_at_ns, backoff_ns;
+    uint64_t retry_at_ns, backoff_ns, early_at_ns;
 };
 
 static void work(struct store *self, struct job *job)
 {
+    const uint64_t began_ns = clock_monotonic_ns();
     /* The value files come first, since freeing their blocks takes next to no room. */
     const enum attempt values = job->collected ? ATTEMPT_DONE : collect_values(self);
     job->collected = values == ATTEMPT_DONE;
@@ -186,7 +189,9 @@ static void work(struct store *self, struct job *job)
     job->backoff_ns = result != ATTEMPT_FAILED || job->last != ATTEMPT_FAILED ? RETRY_MIN_NS
                       : job->backoff_ns < RETRY_MAX_NS / 2                    ? 2 * job->backoff_ns
                                                                               : RETRY_MAX_NS;
-    job->retry_at_ns = clock_monotonic_ns() + job->backoff_ns;
+    const uint64_t ended_ns = clock_monotonic_ns();
+    job->retry_at_ns = ended_ns + job->backoff_ns;
+    job->early_at_ns = ended_ns + EARLY_PAUSE * (ended_ns - began_ns);
     char path[PATH_MAX];
     pending_path(self, path);
     pthread_mutex_lock(&self->space_mutex);
@@ -209,6 +214,16 @@ static void work(struct store *self, struct job *job)
     job->last = result;
 }
 
+/* A node that refuses writes may never drop enough history to reach the sweep's threshold. */
+static void request_early(struct store *self, const struct job *job)
+{
+    if (!atomic_load(&self->space_wanted) || atomic_load(&self->dropped_bytes) < EARLY_BYTES_MIN ||
+        clock_monotonic_ns() < job->early_at_ns)
+        return;
+    atomic_store(&self->dropped_bytes, 0);
+    store__reclaim(self);
+}
+
 static void *reclaim_run(void *arg)
 {
     struct store *self = arg;
@@ -222,6 +237,7 @@ static void *reclaim_run(void *arg)
         store__measure_space(self);
         if (job.pending && clock_monotonic_ns() >= job.retry_at_ns && !atomic_load(&self->damaged))
             work(self, &job);
+        request_early(self, &job);
         struct timespec until;
         (void)clock_gettime(CLOCK_MONOTONIC, &until);
         until.tv_sec += LOOK_EVERY_S;

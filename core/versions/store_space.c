@@ -19,6 +19,11 @@ struct store_space store_space(const struct store *self)
                                 .low = atomic_load(&self->space_low)};
 }
 
+void store_want_space(struct store *self, bool wanted)
+{
+    atomic_store(&self->space_wanted, wanted);
+}
+
 uint64_t store__property(const struct store *self, const char *name)
 {
     uint64_t value = 0;

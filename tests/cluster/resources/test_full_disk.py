@@ -14,14 +14,6 @@ from harness import Cluster
 MIB = 1 << 20
 
 
-@pytest.fixture
-def disk(tmp_path):
-    if os.geteuid() != 0 or subprocess.run(["mount", "-t", "tmpfs", "-o", "size=120m", "tmpfs", tmp_path], check=False).returncode != 0:
-        pytest.skip("needs root to mount a tmpfs")
-    yield tmp_path
-    subprocess.run(["umount", "--lazy", tmp_path], check=True)
-
-
 def small_cluster(disk, tmp_path_factory):
     """Only the data directory is on the small disk."""
     cluster = Cluster(nodes=1, sluiced_options=("--segment-bytes", 8 * MIB), directory=tmp_path_factory.mktemp("logs"))
@@ -133,3 +125,22 @@ def test_a_writer_that_fills_the_disk_within_a_second_is_refused_and_does_not_ti
         client, value = cluster.http(), os.urandom(MIB)
         responses = (client.put(f"frames/{number}", value) for number in range(120))
         assert next(each.status for each in responses if each.status != 201) == 507
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("value_bytes", [20_000, 100_000], ids=["blobs", "value-files"])
+def test_a_read_only_node_frees_history_that_is_otherwise_too_little(disk, tmp_path_factory, value_bytes):
+    cluster = small_cluster(disk, tmp_path_factory)
+    cluster.nodes[1].command += ["--history-ms-min", "200"]
+    with cluster:
+        client = cluster.http()
+        assert client.call("PUT", "/v1/pools/frames", '{"shards": 1, "retention": {"age": "1h"}}', Content_Type="application/json").status == 200
+        for _ in range(40 * MIB // value_bytes):
+            last = os.urandom(value_bytes)
+            assert client.put("frames/camera", last).status in (200, 201)
+        (disk / "other").write_bytes(bytes(shutil.disk_usage(disk).free - 28 * MIB))
+        cluster.wait_for(lambda: client.put("probe", b"x").status == 507, 30, "the disk is not full")
+        before = store_bytes(disk)
+        assert client.call("PUT", "/v1/pools/frames", '{"retention": {"count": 1}}', Content_Type="application/json").status == 200
+        assert_freed(cluster, disk, before, [])
+        assert client.get("frames/camera").body == last
