@@ -4,6 +4,7 @@
 #include "gateway/mirror/mirror__.h"
 
 #define BEHIND_NS (10 * NS_PER_S)
+#define STALE_NS  (15 * NS_PER_S)
 
 struct sluice_answer *status__records(struct local_store *store)
 {
@@ -43,14 +44,22 @@ struct view {
     uint64_t closed, figures[FIGURES];
 };
 
+/* The gateway that runs a mirror reports errors in its lease, which it cannot renew on a full disk. */
+static const char *error_of(const struct map_mirror *end, const json_t *lease, bool stale)
+{
+    if (json_object_get(end->document, "remote") == NULL && json_object_get(end->document, "subject") == NULL)
+        return "adding the mirror has not finished; add it again";
+    return stale ? "no gateway has recorded this mirror's status for 15 s; check this cluster for a full disk"
+                 : member_text(lease, "error");
+}
+
 static struct view view_of(const struct local_store *store, const struct sluice_answer *records,
                            const struct map_mirror *end)
 {
+    const struct sluice_object *lease = NULL;
     struct view self = {.state = status__record(records, end->id, "state", NULL),
-                        .lease = status__record(records, end->id, "lease", NULL)};
-    bool pending =
-        json_object_get(end->document, "remote") == NULL && json_object_get(end->document, "subject") == NULL;
-    self.error = pending ? "adding the mirror has not finished; add it again" : member_text(self.lease, "error");
+                        .lease = status__record(records, end->id, "lease", &lease)};
+    self.error = error_of(end, self.lease, lease != NULL && lease->time_ns + STALE_NS < records->at_ns);
     self.closed = state__closed(self.state);
     uint64_t now = sluice_now_ns(store->client);
     uint64_t since = self.closed != 0 ? self.closed : member_number(end->document, "added_ns");

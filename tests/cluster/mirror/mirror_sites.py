@@ -13,9 +13,13 @@ wait_for = Empty.wait_for
 
 
 class Site(Empty):
-    def __init__(self, *options, nodes=1):
+    def __init__(self, *options, nodes=1, data=None, env=None):
         super().__init__(nodes=nodes, sluiced_options=options)
         self.url = f"http://127.0.0.1:{self.http_port}"
+        if data:
+            (self.directory / "node1").symlink_to(data)
+        for process in (*self.nodes.values(), self.gateway):
+            process.env = env
 
     def ask(self, method, path, body=None, **headers):
         if isinstance(body, dict):
