@@ -5,6 +5,7 @@ Under emulation a put may time out at any moment, so failed puts are counted and
 
 import base64
 import contextlib
+import json
 import threading
 import time
 
@@ -146,4 +147,18 @@ def test_helm_stops_a_node_only_after_it_was_removed(kube, store):
     wait_for(lambda: store.membership(4) == "gone", 400, "node 4 to leave", interval=2)
     kube.release(*shrink)
     kube.kubectl("wait", "--for=delete", "pod/sluice-core-3", "--timeout=120s")
+    store.verify()
+
+
+def test_nodes_get_the_host_and_zone_of_their_kubernetes_node(kube, store):
+    def labels():
+        status, body = store.call("GET", "/v1/cluster")
+        return status == 200 and [node.get("labels") for node in json.loads(body)["nodes"] if node["id"] <= 3]
+
+    host, = kube.names("nodes")
+    wait_for(lambda: labels() == [{"host": host}] * 3, 120, "the host labels", interval=2)
+    kube.kubectl("label", "node", host, "topology.kubernetes.io/zone=eu-1a")
+    kube.release("upgrade", *SMALL, "--set", "core.topology.readNodes=true", "--force-conflicts")
+    rolled_out(kube)
+    wait_for(lambda: labels() == [{"host": host, "zone": "eu-1a"}] * 3, 120, "the zone labels", interval=2)
     store.verify()
