@@ -8,6 +8,7 @@
 #include "core/base/clock.h"
 #include "fuse/draft.h"
 #include "fuse/file.h"
+#include "fuse/pages.h"
 
 #define USER           "user."
 #define OWN            "user.sluice."
@@ -193,10 +194,11 @@ static void on_getattr(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info
     error = error == ESTALE && inode->entry.kind != S_IFDIR ? 0 : error;
     const struct stat attributes = inode_stat(inode);
     const double timeout = inode_timeout(inode);
+    const bool deferred = error == 0 && pages_defer_reply(request, inode, PAGES_REPLY_ATTRIBUTES);
     call_end(&call);
     if (error != 0)
         fuse_reply_err(request, error);
-    else
+    else if (!deferred)
         fuse_reply_attr(request, &attributes, timeout);
 }
 
@@ -232,11 +234,14 @@ static void on_setattr(fuse_req_t request, fuse_ino_t ino, struct stat *values, 
     error = error != 0 ? error : set_attributes(inode, &change, info);
     const struct stat attributes = inode_stat(inode);
     const double timeout = inode_timeout(inode);
+    /* The kernel holds back writeback during a truncation, so dropping a dirty page would wait forever. */
+    const bool deferred =
+        error == 0 && (fields & FUSE_SET_ATTR_SIZE) == 0 && pages_defer_reply(request, inode, PAGES_REPLY_ATTRIBUTES);
     inode_release(inode);
     call_end(&call);
     if (error != 0)
         fuse_reply_err(request, error);
-    else
+    else if (!deferred)
         fuse_reply_attr(request, &attributes, timeout);
 }
 

@@ -12,6 +12,7 @@
 #include "core/base/text.h"
 #include "fuse/draft.h"
 #include "fuse/file.h"
+#include "fuse/pages.h"
 
 #define TIMEOUT_MS  30000u
 #define THREADS_MAX 64
@@ -223,7 +224,8 @@ static void on_signal(int number)
     (void)number;
     signaled = 1;
     fs.remote.stopping = true;
-    fuse_session_exit(fs.session);
+    if (pages_allow_exit())
+        fuse_session_exit(fs.session);
 }
 
 static bool open_session(const struct options *self, const char *folder)
@@ -265,6 +267,11 @@ static int serve(const struct cli_common *common)
     sigset_t all, former;
     sigfillset(&all);
     pthread_sigmask(SIG_BLOCK, &all, &former); /* only the thread that runs the loop can end it */
+    if (!pages_start()) {
+        cli_complain(common, "no thread could be started");
+        fuse_session_unmount(fs.session);
+        return CLI_ERROR;
+    }
     const bool watches = fs.root->entry.view == VIEW_LIVE && pthread_create(&watcher, NULL, watch_run, NULL) == 0;
     const bool renews = pthread_create(&renewer, NULL, reservations_run, NULL) == 0;
     cache_start();
@@ -283,6 +290,7 @@ static int serve(const struct cli_common *common)
     if (result < 0)
         cli_complain(common, "the connection to the kernel failed: %s", strerror(-result));
     fs.remote.stopping = true;
+    pages_stop();
     cache_stop();
     if (watches)
         pthread_join(watcher, NULL);

@@ -131,7 +131,7 @@ static void committed(struct inode *inode, struct remote_object *written)
         return;
     }
     if (appended && (inode->source != NULL || written->version != inode->entry.object.version + 1)) {
-        inode->overwritten = true;
+        inode->generation++;
         inode_adopt(inode, written); /* the versions in between may have changed the attributes too */
     } else {
         inode->size = written->size;

@@ -256,7 +256,7 @@ int draft_rebase(struct inode *inode, struct remote_object *latest)
     if (error != 0)
         return error;
     inode->size = inode->size - appended_at + latest->size;
-    inode->overwritten = true;
+    inode->generation++;
     self->from = latest->size;
     if (latest->version != 0 && !self->relabeled) {
         struct remote_object facts = remote_object_dup(latest);

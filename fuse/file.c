@@ -9,6 +9,7 @@
 #include "core/base/crc.h"
 #include "fuse/descriptors.h"
 #include "fuse/draft.h"
+#include "fuse/pages.h"
 
 #define WRITABLE_NS (10 * NS_PER_S)
 #define RETRIES_MAX 512
@@ -101,8 +102,7 @@ static void add_handle(fuse_req_t request, struct inode *inode, struct fuse_file
     inode->writers += handle->writable;
     inode->open_writers += handle->writable;
     info->fh = (uintptr_t)handle;
-    info->keep_cache = !inode->overwritten;
-    inode->overwritten = false;
+    info->keep_cache = !pages_are_stale(inode);
     info->noflush = !handle->writable;
 }
 
@@ -264,8 +264,9 @@ static void on_write(fuse_req_t request, fuse_ino_t ino, const char *data, size_
     struct inode *inode = call_begin(&call, ino);
     inode_hold(inode);
     const bool appends = (info->flags & O_APPEND) != 0 && !info->writepage;
-    inode->overwritten = inode->overwritten || (appends && (uint64_t)offset != inode->size);
+    const bool displaced = appends && (uint64_t)offset != inode->size;
     int error = draft_write(inode, data, size, (uint64_t)offset, appends);
+    inode->generation += displaced || pages_are_stale(inode); /* pages.c may be storing an older byte */
     if (error == 0 && appends && !handle->closed) {
         inode->draft->appended = (inode->draft->appender == handle ? inode->draft->appended : 0) + size;
         inode->draft->appender = handle;

@@ -33,8 +33,8 @@ struct entry {
     struct remote_object object; /* whose key is `key`, if there is one */
 };
 
-/* A file's inode holds one line of content, so the kernel's page cache of it never goes stale: a version from
- * another client gets a new inode, unless it extends this one. */
+/* A file's inode holds one line of content: a version from another client gets a new inode, unless it extends this
+ * one. */
 struct inode {
     struct entry entry;
     struct inode *parent; /* NULL once the inode has lost its name */
@@ -46,14 +46,16 @@ struct inode {
     struct timespec ctime;
     uint64_t size;
     struct moment checked;
-    bool held;     /* by inode_hold */
-    bool unlinked; /* through this mount, so it commits nothing more */
+    uint64_t rebased; /* the sequence number at which it took its version */
+    bool held;        /* by inode_hold */
+    bool unlinked;    /* through this mount, so it commits nothing more */
     /* Files. */
     bool abandoned; /* it counts as unlinked, but no program has removed it */
     char *source;   /* the key of entry.object, if a rename has left that behind */
     struct draft *draft;
-    bool overwritten; /* appended bytes are not where the kernel put them, so the next open drops the page cache */
-    bool growing;     /* it has followed another client's version, so the kernel does not cache its attributes */
+    uint64_t generation;        /* counts the changes of content that the kernel has not made itself */
+    uint64_t cached_generation; /* the kernel has no pages from before this one */
+    bool growing; /* it has followed another client's version, so the kernel does not cache its attributes */
     unsigned handles;
     unsigned writers;      /* handles that can write */
     unsigned open_writers; /* those of them whose last close has not come; the release follows it later */

@@ -5,6 +5,7 @@
 
 #include "core/base/text.h"
 #include "fuse/draft.h"
+#include "fuse/pages.h"
 
 #define UNKNOWN_INO UINT32_MAX /* libfuse's convention; 0 would hide the entry */
 #define DOTS        2
@@ -194,7 +195,7 @@ static size_t fill(fuse_req_t request, struct open_folder *self, struct inode *f
         const struct inode *known = entry != NULL ? inode_child(folder, name) : position == 0 ? folder : folder->parent;
         struct fuse_entry_param param = {.attr = {.st_ino = known != NULL ? known->ino : UNKNOWN_INO,
                                                   .st_mode = entry != NULL ? entry->kind : S_IFDIR}};
-        if (child != NULL)
+        if (child != NULL && !pages_are_stale(child))
             param = inode_entry(child);
         used += fuse_add_direntry_plus(request, buffer + used, size - used, name, &param, (off_t)position + 1);
     }

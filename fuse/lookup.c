@@ -6,6 +6,7 @@
 #include "core/base/text.h"
 #include "fuse/draft.h"
 #include "fuse/file.h"
+#include "fuse/pages.h"
 
 #define TAIL_BYTES (256u << 10)
 
@@ -160,6 +161,7 @@ static int follow(struct inode *inode, const struct remote_object *latest, struc
         inode->checked = checked;
         inode_invalidate(inode);
         inode->growing = true;
+        inode->generation++;
     }
     free(tails);
     inode_release(inode);
@@ -170,6 +172,10 @@ static int follow(struct inode *inode, const struct remote_object *latest, struc
 static bool reconcile(struct inode *inode, struct entry *entry, struct moment checked)
 {
     if (inode->entry.view == VIEW_LIVE && (inode_is_local(inode) || inode->checked.sequence > checked.sequence))
+        return true;
+    /* A request that began earlier can reach the store later, and so bring a newer version first. */
+    if (inode->entry.view == VIEW_LIVE && inode->rebased > checked.sequence && entry->kind == inode->entry.kind &&
+        entry->object.version != 0 && entry->object.time_ns < inode->entry.object.time_ns)
         return true;
     const bool same = remote_object_same(&inode->entry.object, &entry->object);
     if (inode->entry.kind != S_IFDIR &&
@@ -251,12 +257,14 @@ static void on_lookup(fuse_req_t request, fuse_ino_t parent, const char *name)
     struct call call;
     struct inode *child;
     int error = lookup_child(call_begin(&call, parent), name, &child);
-    if (error == 0)
+    const bool deferred = error == 0 && pages_defer_reply(request, child, PAGES_REPLY_ENTRY);
+    if (error == 0 && !deferred)
         entry = inode_entry(child);
     if (error != 0 || child->entry.kind != S_IFREG) /* no open of this key follows */
         (void)file_end_retry(fuse_req_ctx(request)->pid, error == 0 ? child->entry.key : NULL);
     call_end(&call);
-    reply_entry(request, error, &entry);
+    if (!deferred)
+        reply_entry(request, error, &entry);
 }
 
 static void on_forget(fuse_req_t request, fuse_ino_t ino, uint64_t lookups)

@@ -236,6 +236,7 @@ void inode_rebase(struct inode *inode, struct remote_object *object)
     remote_object_take(&inode->entry.object, object);
     free(inode->source);
     inode->source = NULL;
+    inode->rebased = moment_now().sequence;
 }
 
 void inode_adopt(struct inode *inode, struct remote_object *object)

@@ -80,8 +80,9 @@ class Connection:
                 self.proxy.watches += self.watch and self.action == PASS
             self.proxy.sent += 0 if self.watch else len(data)
         if self.action == HOLD:
+            released = self.proxy.released  # a test may replace it for later requests
             self.proxy.holding.set()
-            self.proxy.released.wait()
+            released.wait()
         return True
 
     def response(self, data: bytes) -> bool:
