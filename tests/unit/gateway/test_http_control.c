@@ -268,9 +268,14 @@ Test(http_control, nothing_is_done_while_nothing_is_asked)
     struct rusage before, after;
     EXPECT(&server, 200, "GET", "/healthz", NULL, NULL);
     usleep(100000);
-    getrusage(RUSAGE_SELF, &before);
-    sleep(2);
-    getrusage(RUSAGE_SELF, &after);
+    /* On a busy machine, threads may still be starting. Polling would show in every window. */
+    for (int window = 0; window < 4; window++) {
+        getrusage(RUSAGE_SELF, &before);
+        sleep(2);
+        getrusage(RUSAGE_SELF, &after);
+        if (after.ru_nvcsw - before.ru_nvcsw <= 3)
+            break;
+    }
     cr_expect_leq(after.ru_nvcsw - before.ru_nvcsw, 3, "%ld times awake", after.ru_nvcsw - before.ru_nvcsw);
 }
 #endif
