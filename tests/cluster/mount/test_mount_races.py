@@ -121,10 +121,9 @@ def test_an_open_shows_a_commit_while_the_mount_follows_an_earlier_one(store, pr
 
 
 def test_an_overtaken_lookup_does_not_bring_back_an_older_version(store, proxy, proxied):
-    def stat_of_a_later_version():
-        while (found := (proxied / "log").stat()).st_size == 1:
-            time.sleep(0.01)
-        return found
+    def lookup_was_held():
+        with pinned(proxied / "log"):  # unlike stat, this cannot learn of a version in another way
+            return proxy.holding.is_set()
 
     store.put("log", b"1")
     with opened(proxied / "log", "r") as file, pinned(proxied / "log") as path, concurrent.futures.ThreadPoolExecutor() as threads:
@@ -135,13 +134,15 @@ def test_an_overtaken_lookup_does_not_bring_back_an_older_version(store, proxy, 
         # A lookup asks for the object, and then for keys below it.
         proxy.rule = lambda _, target: HOLD if "limit=1" in target else PASS
         store.put("log", b"12")
-        later = threads.submit(stat_of_a_later_version)
+        later = threads.submit(wait_for, lookup_was_held, "no lookup reaches the store")
         assert proxy.holding.wait(30)
         store.put("log", b"123")
         release_earlier.set()
         earlier.result()
         proxy.released.set()
-        assert (later.result().st_ino, later.result().st_size) == (os.fstat(file.fileno()).st_ino, 3)
+        later.result()
+        found = (proxied / "log").stat()
+        assert (found.st_ino, found.st_size) == (os.fstat(file.fileno()).st_ino, 3)
 
 
 def test_an_open_shows_a_commit_although_the_file_grows_during_every_request(store, proxy, proxied):
