@@ -142,6 +142,9 @@ class Store:
             answer = self.http.call("POST", "/v1/batch", json.dumps({"operations": operations}), Content_Type="application/json")
             assert answer.status == 200, answer.body
 
+    def append(self, name: str, value: bytes) -> None:
+        self.change("PATCH", "objects", name, value, Content_Type="application/vnd.sluice.append")
+
     def delete(self, name: str) -> Any:
         return self.change("DELETE", "objects", name)
 

@@ -15,7 +15,7 @@ WHOLE = b"".join(LINES)
 
 def append(store, lines):
     for line in lines:
-        store.change("PATCH", "objects", "log", line, Content_Type="application/vnd.sluice.append")
+        store.append("log", line)
 
 
 def tail(file, _):
@@ -74,7 +74,7 @@ def test_the_first_read_after_an_open_has_every_earlier_commit(store, top):
     store.put("log")
     with repeating(top / "log", tail, stat, reopen):
         for line in LINES:
-            append(store, [line])
+            store.append("log", line)
             file = os.open(top / "log", os.O_RDONLY)  # Python's open would call fstat
             data = os.read(file, len(WHOLE))
             os.close(file)

@@ -55,7 +55,7 @@ class Worker:
         with opened(self.top / "grows", "r"):
             for step in self.steps():
                 record = f"{self.name} {step}\n".encode()
-                self.store.change("PATCH", "objects", "grows", record, Content_Type="application/vnd.sluice.append")
+                self.store.append("grows", record)
                 value = (self.top / "grows").read_bytes()
                 assert record in value, "an open does not show an earlier commit"
                 assert self.store.get("grows").startswith(value)
