@@ -4,30 +4,32 @@
 /* A release that is one ahead in everything, for tests: it speaks, and writes once all do, the next of each. */
 const struct release sluice_release = {
     .level_min = 1,
-    .level = 5,
+    .level = 6,
     .peer_min = 2,
-    .peer = 5,
+    .peer = 6,
     .fabric_min = 1,
     .fabric = 2,
     .formats = {{.level = 1, .node = 1, .log = 1, .store = 1},
                 {.level = 3, .node = 2, .log = 2, .store = 3},
                 {.level = 4, .node = 3, .log = 3, .store = 4},
-                {.level = 5, .node = 4, .log = 4, .store = 5}},
-    .format_count = 4,
+                {.level = 5, .node = 4, .log = 3, .store = 5},
+                {.level = 6, .node = 5, .log = 4, .store = 6}},
+    .format_count = 5,
 };
 #else
 const struct release sluice_release = {
     .level_min = 1,
-    .level = 4,
+    .level = 5,
     .peer_min = 2,
-    .peer = 4,
+    .peer = 5,
     .fabric_min = 1,
     .fabric = 1,
     /* 2: content types may be followed by trace contexts. The store's 3: long values lie in pieces. Its 4:
        deduplication records and value files. The log's 3: large entries lie in slices. */
     .formats = {{.level = 1, .node = 1, .log = 1, .store = 1},
                 {.level = 3, .node = 2, .log = 2, .store = 3},
-                {.level = 4, .node = 3, .log = 3, .store = 4}},
-    .format_count = 3,
+                {.level = 4, .node = 3, .log = 3, .store = 4},
+                {.level = 5, .node = 4, .log = 3, .store = 5}},
+    .format_count = 4,
 };
 #endif

@@ -4,6 +4,7 @@ import os
 import pathlib
 import subprocess
 import sys
+import types
 
 import pytest
 
@@ -11,19 +12,38 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "cluster"))
 
 import skips
 from harness import BUILD, ROOT, Skip
+from mixed import RELEASES
 
 
 def pytest_configure(config):
     config.addinivalue_line("markers", "deep: slow; runs in `make test-deep` instead of `make test`")
 
 
-@pytest.fixture(scope="session")
-def released():
-    """The build folder of the released commit, with its sluiced, sluice, sluice-gateway and lambdas."""
-    folder = pathlib.Path(os.environ.get("SLUICE_RELEASED", BUILD / "released" / "build")).resolve()
+def released_build(commit):
+    """The build folder of a released commit, with its sluiced, sluice, sluice-gateway and lambdas."""
+    folder = pathlib.Path(os.environ.get("SLUICE_RELEASED", BUILD / "released"), commit, "build").resolve()
     if not (folder / "sluiced").exists():
         pytest.skip(f"the released commit is not built in {folder} (scripts/released)" if (ROOT / ".git").exists() else "this tree has no git history")
     return folder
+
+
+@pytest.fixture(scope="session")
+def released():
+    """The build folder of the release at cluster level 3."""
+    return released_build("a977242")
+
+
+@pytest.fixture(scope="session")
+def released_4():
+    """The build folder of the release at cluster level 4."""
+    return released_build("67483e2b")
+
+
+@pytest.fixture(params=RELEASES)
+def release(request):
+    """Runs the test once for each release."""
+    level, node_format = RELEASES[request.param]
+    return types.SimpleNamespace(build=released_build(request.param), level=level, node_format=node_format)
 
 
 @pytest.fixture

@@ -16,7 +16,7 @@ from mixed import LEVEL, NODE_FORMAT, Mixed
 OLD, NEXT = BUILD / "sluiced", BUILD / "next" / "sluiced"
 OLD_LEVEL, NEXT_LEVEL = LEVEL, LEVEL + 1
 OLD_FORMAT, NEXT_FORMAT = NODE_FORMAT, NODE_FORMAT + 1
-OLD_PROTOCOL, NEXT_PROTOCOL = 4, 5
+OLD_PROTOCOL, NEXT_PROTOCOL = 5, 6
 
 
 def rolled_out(cluster, writers, nodes):
@@ -57,7 +57,7 @@ def test_a_release_is_rolled_out_from_the_leader_of_the_map_on_and_no_request_fa
         identity = cluster.data(node) / "node.json"
         text = identity.read_text()
         identity.write_text(json.dumps({name: value for name, value in json.loads(text).items() if name != "crc32c"} | {"format": OLD_FORMAT}))
-        cluster.refused(node, "the store has format 5, this release reads 4; use the release that wrote it")
+        cluster.refused(node, "the store has format 6, this release reads 5; use the release that wrote it")
         identity.write_text(text)
         cluster.replace(node, NEXT, NEXT_LEVEL)
         writers.verify(cluster.http())

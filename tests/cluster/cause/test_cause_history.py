@@ -7,7 +7,7 @@ from cause_kit import cause, check, wait_version, witness
 from delivery_kit import pool
 from harness import BUILD, Cluster, Empty
 from lambda_kit import PATIENCE_S, sluice
-from mixed import Mixed
+from mixed import LEVEL, Mixed
 from reads_kit import put
 
 pytestmark = pytest.mark.deep
@@ -65,7 +65,7 @@ def test_writes_of_the_released_version_are_explained_after_the_upgrade(released
         refusal = client.call("GET", "/v1/cause/out/1")
         assert refusal.status == 400 and "level 4" in refusal.json["detail"]
         cluster.run(1, BUILD / "sluiced")
-        cluster.wait_level(4)
+        cluster.wait_level(LEVEL)
         found = cause(client, "out/1")
         assert (found["lambda"], found["event"]["key"], found["origin"], found["hops"]) == ("relay", "in/1", None, None)
         assert found["cut"] == {"kind": "event", "at_ns": found["event"]["time_ns"], "also": [], "more": False}

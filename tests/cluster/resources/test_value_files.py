@@ -7,6 +7,7 @@ import signal
 
 import pytest
 from harness import Cluster
+from mixed import LEVEL
 
 FRAME = 200_000
 
@@ -28,7 +29,7 @@ def frame(number):
 
 
 def create_pool(cluster, settings='{"shards": 1}'):
-    cluster.wait_for(lambda: all("works at level 4" in node.log.read_text() for node in cluster.nodes.values()), 30, "the level stays")
+    cluster.wait_for(lambda: all(f"works at level {LEVEL}" in node.log.read_text() for node in cluster.nodes.values()), 30, "the level stays")
     assert cluster.http().call("PUT", "/v1/pools/camera", settings, Content_Type="application/json").status == 200
 
 

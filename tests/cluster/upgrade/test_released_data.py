@@ -1,10 +1,10 @@
-"""Data directories and backups that the released commit wrote open completely in this code."""
+"""Data directories and backups that each released commit wrote open completely in this code."""
 
 import signal
 
 import pytest
 from harness import BUILD, Empty, Process
-from mixed import LEVEL, NODE_FORMAT, RELEASED_LEVEL, Mixed
+from mixed import LEVEL, NODE_FORMAT, Mixed
 from released_data import assert_greets, dump, ok, populate, sluice
 
 
@@ -13,11 +13,11 @@ from released_data import assert_greets, dump, ok, populate, sluice
     pytest.param(1, signal.SIGTERM, marks=pytest.mark.deep),
     pytest.param(3, signal.SIGKILL, marks=pytest.mark.deep),
 ], ids=["one-killed", "one-stopped", "three-killed"])
-def test_data_directories_open_with_all_their_state(released, nodes, stop):
-    with Mixed(released, released, nodes=nodes) as cluster:
-        cluster.wait_level(RELEASED_LEVEL)
+def test_data_directories_open_with_all_their_state(release, nodes, stop):
+    with Mixed(release.build, release.build, nodes=nodes) as cluster:
+        cluster.wait_level(release.level)
         populate(cluster)
-        sluice(released, cluster, "lambda", "put", released / "lambdas/hello.so")
+        sluice(release.build, cluster, "lambda", "put", release.build / "lambdas/hello.so")
         assert_greets(cluster, "before")
         hold = ok(cluster.http().call("PUT", "/v1/holds/audit", b"{}", Content_Type="application/json")).json
         expected = dump(cluster)
@@ -43,15 +43,15 @@ def test_data_directories_open_with_all_their_state(released, nodes, stop):
 
 @pytest.mark.deep
 @pytest.mark.parametrize("nodes", [1, 3])
-def test_the_directory_of_sluice_up_opens(released, nodes):
+def test_the_directory_of_sluice_up_opens(release, nodes):
     def up(build):
         cluster.gateway = Process("up", [build / "sluice", "up", "--nodes", nodes, "--data", cluster.directory / "data",
                                          "--http", f"127.0.0.1:{cluster.http_port}", "--grpc", f"127.0.0.1:{cluster.grpc_port}"], cluster.directory / "up.log")
 
     cluster = Mixed(nodes=0)
-    up(released)
+    up(release.build)
     with cluster:
-        cluster.wait_level(RELEASED_LEVEL)
+        cluster.wait_level(release.level)
         populate(cluster)
         expected = dump(cluster)
         cluster.stop()
@@ -62,16 +62,16 @@ def test_the_directory_of_sluice_up_opens(released, nodes):
 
 
 @pytest.mark.parametrize("released_cli", [False, pytest.param(True, marks=pytest.mark.deep)], ids=["new-cli", "released-cli"])
-def test_a_backup_and_its_increment_are_restored(released, tmp_path, released_cli):
-    with Mixed(released, released, nodes=1) as source:
-        source.wait_level(RELEASED_LEVEL)
+def test_a_backup_and_its_increment_are_restored(release, tmp_path, released_cli):
+    with Mixed(release.build, release.build, nodes=1) as source:
+        source.wait_level(release.level)
         populate(source)
-        sluice(released, source, "backup", "--history", tmp_path)
+        sluice(release.build, source, "backup", "--history", tmp_path)
         ok(source.http().put("notes", b"only in the increment"))
         ok(source.http().call("DELETE", "/v1/objects/again"))
-        sluice(released, source, "backup", "--since", tmp_path, tmp_path)
+        sluice(release.build, source, "backup", "--since", tmp_path, tmp_path)
         expected = dump(source)
-    cli = released if released_cli else BUILD
+    cli = release.build if released_cli else BUILD
     with Empty(nodes=1) as target:
         sluice(cli, target, "backup", "--verify", tmp_path)
         sluice(cli, target, "restore", tmp_path)
@@ -79,11 +79,11 @@ def test_a_backup_and_its_increment_are_restored(released, tmp_path, released_cl
 
 
 @pytest.mark.deep
-def test_a_chain_of_backups_continues_across_the_upgrade(released, tmp_path):
-    with Mixed(released, BUILD, nodes=1) as source:
-        source.wait_level(RELEASED_LEVEL)
+def test_a_chain_of_backups_continues_across_the_upgrade(release, tmp_path):
+    with Mixed(release.build, BUILD, nodes=1) as source:
+        source.wait_level(release.level)
         populate(source)
-        sluice(released, source, "backup", "--history", tmp_path)
+        sluice(release.build, source, "backup", "--history", tmp_path)
         source.replace(1, BUILD / "sluiced", LEVEL)
         source.wait_level(LEVEL)
         ok(source.http().put("notes", b"after the upgrade"))

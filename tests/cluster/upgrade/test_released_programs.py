@@ -1,4 +1,4 @@
-"""The lambda binaries, CLI and gateway of the released commit work with new nodes."""
+"""The lambda binaries, CLI and gateway of each released commit work with new nodes."""
 
 import json
 
@@ -34,25 +34,25 @@ def upload(store):
 
 @pytest.mark.parametrize("isolation", ISOLATIONS)
 @pytest.mark.parametrize("path", ["lambdas/hello.so", "lambdas/hello_cpp.so", "../lambdas/hello_python/hello.py"], ids=["c", "cpp", "python"])
-def test_lambdas_handle_events(released, store, upload, path, isolation):
-    name = upload(released / path, isolation)
+def test_lambdas_handle_events(release, store, upload, path, isolation):
+    name = upload(release.build / path, isolation)
     assert_greets(store, name)
     ok(store.http().call("DELETE", f"/v1/objects/hello/{name}"))
     store.wait_for(lambda: store.http().get(f"greetings/{name}").status == 404, 30, "the greeting is not removed")
 
 
 @pytest.mark.parametrize("isolation", ISOLATIONS)
-def test_lambda_binaries_read_objects_and_their_configuration(released, store, upload, isolation):
-    upload(released / "lambdas/peak.so", isolation)
-    upload(released / "lambdas/relay.so", isolation, "--config", json.dumps({"from": "peak/", "to": "relayed/", "say": "peak "}))
+def test_lambda_binaries_read_objects_and_their_configuration(release, store, upload, isolation):
+    upload(release.build / "lambdas/peak.so", isolation)
+    upload(release.build / "lambdas/relay.so", isolation, "--config", json.dumps({"from": "peak/", "to": "relayed/", "say": "peak "}))
     for reading, peak in ((b"38.5 60", b"38.5 60"), (b"39.5 80", b"39.5 80"), (b"39 70", b"39.5 80"), (b"39.75 84", b"39.75 84")):
         ok(store.http().put(f"farm/north/{isolation}", reading, Content_Type="application/vnd.farm.reading"))
         wait_value(store, f"relayed/north/{isolation}", b"peak " + peak)
     assert [store.http().get(f"peak/north/{isolation}", f"?version={version}").body for version in (1, 2, 3)] == [b"38.5 60", b"39.5 80", b"39.75 84"]
 
 
-def test_a_lambda_binary_applies_patches(released, store, upload):
-    name = upload(released / "lambdas/count.so", "inprocess")
+def test_a_lambda_binary_applies_patches(release, store, upload):
+    name = upload(release.build / "lambdas/count.so", "inprocess")
     sluice(BUILD, store, "pool", "put", "visits", "--policy", json.dumps({"deltas": {"lambda": name}}))
     sluice(BUILD, store, "put", "visits/trough", data=b"4")
     sluice(BUILD, store, "patch", "visits/trough", "--delta", data=b"+3")
@@ -60,14 +60,14 @@ def test_a_lambda_binary_applies_patches(released, store, upload):
 
 
 @pytest.mark.parametrize("released_gateway", [True, False], ids=["released-gateway", "new-gateway"])
-def test_the_cli_works(released, released_gateway):
+def test_the_cli_works(release, released_gateway):
     def cli(*arguments, **options):
-        return sluice(released, cluster, *arguments, **options)
+        return sluice(release.build, cluster, *arguments, **options)
 
     def documents(*arguments, **options):
         return [json.loads(line) for line in cli(*arguments, "--json", **options).splitlines()]
 
-    with Mixed(BUILD, released if released_gateway else BUILD) as cluster:
+    with Mixed(BUILD, release.build if released_gateway else BUILD) as cluster:
         cluster.wait_level(LEVEL)
         cli("pool", "put", "barn", "--shards", 2)
         assert documents("pool", "get", "barn")[0]["shards"] == 2
@@ -89,7 +89,7 @@ def test_the_cli_works(released, released_gateway):
 
         cli("hold", "put", "audit")
         assert b"audit" in cli("hold", "ls")
-        cli("lambda", "put", released / "lambdas/hello.so")
+        cli("lambda", "put", release.build / "lambdas/hello.so")
         assert b"hello" in cli("lambda", "ls")
         assert_greets(cluster, "cow")
         assert [node["id"] for node in documents("cluster")[0]["nodes"]] == [1, 2, 3]

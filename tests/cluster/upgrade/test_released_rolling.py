@@ -1,10 +1,10 @@
-"""A rolling upgrade from the released commit, under load."""
+"""A rolling upgrade from each released commit, under load."""
 
 import signal
 
 import pytest
 from harness import BUILD, Writers
-from mixed import LEVEL, NODE_FORMAT, RELEASED_LEVEL, RELEASED_NODE_FORMAT, Mixed
+from mixed import LEVEL, NODE_FORMAT, Mixed
 from released_data import assert_greets, dump, populate, sluice
 
 
@@ -12,22 +12,22 @@ from released_data import assert_greets, dump, populate, sluice
     (True, "shm", True),
     pytest.param(False, "tcp", False, marks=pytest.mark.deep),
 ], ids=["nodes-first", "gateway-first"])
-def test_no_request_fails_and_nodes_can_roll_back_until_the_level_rises(released, map_leader_first, fabric, released_gateway):
-    with Mixed(released, released if released_gateway else BUILD, fabric=fabric) as cluster:
-        cluster.wait_level(RELEASED_LEVEL)
+def test_no_request_fails_and_nodes_can_roll_back_until_the_level_rises(release, map_leader_first, fabric, released_gateway):
+    with Mixed(release.build, release.build if released_gateway else BUILD, fabric=fabric) as cluster:
+        cluster.wait_level(release.level)
         populate(cluster)
-        sluice(released, cluster, "lambda", "put", released / "lambdas/hello.so")
+        sluice(release.build, cluster, "lambda", "put", release.build / "lambdas/hello.so")
         expected = dump(cluster)
         first, second, last = cluster.order(map_leader_first)
-        upgrade, roll_back = (BUILD / "sluiced", LEVEL), (released / "sluiced", RELEASED_LEVEL)
+        upgrade, roll_back = (BUILD / "sluiced", LEVEL), (release.build / "sluiced", release.level)
         # The new code is the majority before the rollback, so the released code reads back what new leaders wrote.
         steps = [(first, upgrade), (second, upgrade), (second, roll_back), (first, roll_back), (first, upgrade), (second, upgrade), (last, upgrade)]
         with Writers(cluster, count=2) as writers:
-            for number, (node, release) in enumerate(steps):
-                assert cluster.status()["level"] == RELEASED_LEVEL
-                assert {cluster.format_of(each) for each in cluster.nodes} == {RELEASED_NODE_FORMAT}
+            for number, (node, step) in enumerate(steps):
+                assert cluster.status()["level"] == release.level
+                assert {cluster.format_of(each) for each in cluster.nodes} == {release.node_format}
                 assert dump(cluster) == expected
-                cluster.replace(node, *release)
+                cluster.replace(node, *step)
                 wanted = writers.total + 20
                 cluster.wait_for(lambda wanted=wanted: writers.total > wanted, 30, f"no writes after step {number}")
                 assert_greets(cluster, f"step{number}")
@@ -40,7 +40,7 @@ def test_no_request_fails_and_nodes_can_roll_back_until_the_level_rises(released
         # Once the level has risen, the released node refuses the directory and leaves it unchanged.
         cluster.nodes[first].kill(signal.SIGTERM)
         before = cluster.digest(first)
-        cluster.refused(first, f"node.json has format {NODE_FORMAT}, this program reads formats up to {RELEASED_NODE_FORMAT}", released / "sluiced")
+        cluster.refused(first, f"node.json has format {NODE_FORMAT}, this program reads formats up to {release.node_format}", release.build / "sluiced")
         assert cluster.digest(first) == before
         cluster.replace(first, *upgrade)
         assert_greets(cluster, "upgraded")
