@@ -101,6 +101,8 @@ _Static_assert(sizeof(struct wire_header) == 64, "frozen layout");
     512u /* request: records may carry trace contexts. Nodes of before level WIRE_TRACES_LEVEL have none to give */
 #define WIRE_FLAG_LIMITS 4096u  /* lambda check: with limits; from MAP_LEVEL_OPTIONS on */
 #define WIRE_FLAG_LABELS 65536u /* request: records may carry labels */
+/* List, history and range with values: a lost value gives a WIRE_RECORD_LOST instead of CORRUPT. */
+#define WIRE_FLAG_LOST (1u << 24)
 
 /* Both are texts that end with a zero byte. */
 struct wire_signed {
@@ -391,6 +393,8 @@ _Static_assert(sizeof(struct wire_query) == 88, "frozen layout");
 #define WIRE_RECORD_LATE      8u /* its object time was older than the pool's lateness: it is not on the object clock */
 #define WIRE_RECORD_RESTORED  32u /* a restore brought it: its time is not that of its entry in the log */
 #define WIRE_RECORD_HIDDEN    64u /* the cut or the label filter hides it; the client continues behind it */
+/* The value is corrupt, and no replica could repair it. The record carries only the metadata. */
+#define WIRE_RECORD_LOST 0x8000u
 
 /* One version of one object, on its way to a client. Followed by key, content type, value, each record padded to 8
  * bytes. */

@@ -3,6 +3,7 @@
 #define VERSIONS_ENTRY_H
 
 #include <assert.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -55,6 +56,7 @@ struct entry {
     uint64_t opened;
     uint32_t group;
     uint16_t kind;
+    bool lost; /* a placeholder for a corrupt entry: see corruption/placeholder.h */
     uint32_t body_crc;
     struct buf *body;
 };

@@ -33,6 +33,8 @@ struct store;
     (VERSION_TOMBSTONE | VERSION_DELTA | VERSION_LATE | VERSION_OBJECT_TIME | VERSION_RESTORED | VERSION_AHEAD)
 
 #define VERSION_PART 256u /* what was read is a part of the value: see versions_read_as */
+/* Never stored. The value is corrupt and no replica could repair it: `value` is NULL, and the rest is right. */
+#define VERSION_LOST 0x8000u
 
 static inline uint32_t version_ahead_class(uint32_t flags)
 {
