@@ -144,6 +144,10 @@ static bool admits(const struct node *self, struct node__member *member, const s
         complain(member, "is refused", "it runs an older release, and the cluster was recovered without it");
         return false;
     }
+    /* Two dials have crossed. If both nodes kept the later link, each would close the one that the other has kept. */
+    if (member->link != NULL && member->heard_ns == 0 && member->id < self->options.id &&
+        fabric_link_peer(member->link)->incarnation == peer->incarnation)
+        return false;
     if (member->link == NULL || member->heard_ns == 0 || self->round_ns > member->heard_ns + ALIVE_NS)
         return true;
     if (fabric_link_peer(member->link)->incarnation != peer->incarnation)
@@ -163,6 +167,9 @@ static void peer_up(struct node *self, struct fabric_link *link)
     }
     if (member->link != NULL)
         fabric_link_close(member->link); /* the newer one is of the living process */
+    if (member->dialing != NULL)
+        fabric_link_close(member->dialing); /* it would pin memory only to displace this link */
+    member->dialing = NULL;
     member->link = link;
     member->heard_ns = 0;
     member->reach_heard = member->reach_told = false;

@@ -287,8 +287,9 @@ struct fabric_link {
     struct fabric__grant *grants;
 
     enum fabric_down reason;
-    uint64_t timer_at; /* 0: none */
-    uint64_t deadline; /* of the handshake */
+    uint64_t timer_at;   /* 0: none */
+    uint64_t deadline;   /* of the handshake */
+    uint32_t extensions; /* further connect timeouts that the handshake was given */
     char text[FABRIC__TEXT_BYTES];
     char name[FABRIC__NAME_BYTES]; /* for people: the address, or who came */
     union {

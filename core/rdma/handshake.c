@@ -222,7 +222,7 @@ void fabric__handshake_expired(struct fabric_link *link)
 {
     fabric__fail(link, FABRIC_DOWN_CLOSED, "%s within %u ms",
                  link->state == LINK__OPENING ? "could not be reached" : "the handshake did not end",
-                 link->fabric->options.connect_timeout_ms);
+                 link->fabric->options.connect_timeout_ms * (1 + link->extensions));
 }
 
 void fabric__describe(const uint8_t *data, size_t size, char *out, size_t out_size)

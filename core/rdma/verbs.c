@@ -15,6 +15,8 @@
 #define LINGER_NS (250 * NS_PER_MS) /* a fabric that is destroyed waits so long for what its links had placed */
 #define BEAT_NS   (5 * NS_PER_S)
 
+#define HANDSHAKE_EXTENSIONS_MAX 29u
+
 /* --- handshake --- */
 
 static void hello_add(const struct fabric_link *link, struct fabric__hello *hello)
@@ -198,6 +200,20 @@ static void service_up(struct fabric_link *link, unsigned flags)
     verbs__go_on(queue);
 }
 
+/* Each side pins two rings during a handshake, and a node that returns has a dozen handshakes at once. On a slow host
+ * they would all expire together, and every retry would repeat the same work. So a handshake continues once its queue
+ * pair is connected. An empty write, which needs no key, fails the queue pair if the peer has gone. */
+static void handshake_overdue(struct fabric_link *link)
+{
+    if (!verbs__usable(link->verbs.queue) || link->extensions == HANDSHAKE_EXTENSIONS_MAX) {
+        fabric__handshake_expired(link);
+        return;
+    }
+    link->extensions++;
+    fabric__set_timer(link, clock_monotonic_ns() + link->fabric->options.connect_timeout_ms * NS_PER_MS);
+    verbs__beat(link->verbs.queue);
+}
+
 static void verbs_service(struct fabric_link *link)
 {
     unsigned flags = link->flags;
@@ -225,7 +241,7 @@ static void verbs_service(struct fabric_link *link)
     if (link->state == LINK__UP)
         service_up(link, flags);
     else if (link->state < LINK__ANSWERED && (flags & LINK__TIMER))
-        fabric__handshake_expired(link);
+        handshake_overdue(link);
 }
 
 /* --- the end --- */

@@ -102,6 +102,53 @@ static void works_again(struct bed *self, const char *address)
     POLL_UNTIL(&self->left, &self->right, self->right.messages == messages + 1);
 }
 
+/* --- slow handshakes --- */
+
+/* The queue pairs are connected and the left side has pinned its ring. The right side has not read the hello. */
+static struct fabric_link *begin_handshake(struct bed *self)
+{
+    struct fabric_options node = peer_options(FABRIC_ROLE_NODE);
+    struct fabric_link *link;
+    *self = (struct bed){0};
+    peer_create(&self->left, &node);
+    peer_create(&self->right, &node);
+    cr_assert_eq(fabric_connect(self->left.fabric, peer_listen(&self->right, "verbs"), NULL, &link), SLUICE_OK);
+    POLL_UNTIL(&self->right, &self->left, link->state == LINK__HELLO);
+    self->left.fabric->options.connect_timeout_ms = 5;
+    fabric__set_timer(link, clock_monotonic_ns());
+    return link;
+}
+
+Test(verbs, a_slow_handshake_ends_without_pinning_its_memory_again)
+{
+    struct bed bed;
+    const struct fabric_link *link = begin_handshake(&bed);
+    POLL_UNTIL(&bed.left, NULL, bed.left.downs > 0 || link->extensions >= 3);
+    cr_assert_eq(bed.left.downs, 0, "%s", bed.left.text);
+    POLL_UNTIL(&bed.left, &bed.right, bed.left.ups == 1 && bed.right.ups == 1);
+    cr_assert_eq(card_figures().registrations, 6, "a page and two rings on each side");
+    bed_close(&bed);
+}
+
+Test(verbs, a_slow_handshake_notices_that_its_peer_has_gone)
+{
+    struct bed bed;
+    begin_handshake(&bed);
+    card_fail_request(1, IBV_WC_RETRY_EXC_ERR);
+    POLL_UNTIL(&bed.left, NULL, bed.left.downs == 1);
+    cr_assert_not_null(strstr(bed.left.text, "the peer does not answer"), "%s", bed.left.text);
+    bed_close(&bed);
+}
+
+Test(verbs, a_handshake_that_never_ends_expires_after_thirty_timeouts)
+{
+    struct bed bed;
+    begin_handshake(&bed);
+    POLL_UNTIL(&bed.left, NULL, bed.left.downs == 1);
+    cr_assert_str_eq(bed.left.text, "the handshake did not end within 150 ms");
+    bed_close(&bed);
+}
+
 /* --- requests that fail --- */
 
 static void fails_in_mid_batch(uint32_t size)
