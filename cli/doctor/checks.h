@@ -14,6 +14,7 @@
 pid_t doctor_check_data(struct findings *out, const char *path, uint32_t free_percent_min, uint32_t timeout_ms);
 /* `node` is the process whose limits count; 0: this one. */
 void doctor_check_host(struct findings *out, const struct node_options *options, pid_t node);
+void doctor_check_devices(struct findings *out, const struct node_options *options, pid_t node);
 
 /* A node refuses writes when less than `floor` is free. Is that near? */
 static inline bool doctor_disk_nearly_full(uint64_t free, uint64_t floor, uint64_t total)

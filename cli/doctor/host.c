@@ -172,6 +172,7 @@ void doctor_check_host(struct findings *out, const struct node_options *options,
     check_time_service(out);
     check_shared_memory(out);
     check_sandbox(out, options);
+    doctor_check_devices(out, options, node);
     check_rdma(out, options, node);
     check_fuse(out);
 }

@@ -1,5 +1,6 @@
 #include "cli/doctor/process.h"
 
+#include <grp.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,8 +9,9 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
+#include "core/base/cgroup.h"
+
 #define LINE_BYTES  (PATH_MAX + 256)
-#define CGROUP_ROOT "/sys/fs/cgroup"
 #define PERIODS_MIN 100 /* fewer say nothing: a program that starts is often throttled */
 #define PROC_BYTES  64
 
@@ -86,51 +88,20 @@ uint64_t process_file_limit(pid_t pid)
     return parse_number(soft + strcspn(soft, " "), UINT64_MAX);
 }
 
-/* A cgroup's folder, which can step to its parent. */
-struct cgroup {
-    char path[LINE_BYTES];
-    size_t root_size;
-};
-
-/* A controller of version 1 has a hierarchy of its own, which comes before that of version 2. */
-static bool cgroup_find(struct cgroup *self, pid_t pid, const char *controller)
+bool process_take_user(pid_t pid)
 {
-    char path[PROC_BYTES], line[PATH_MAX], wanted[32], names[128];
-    proc_path(pid, "cgroup", path);
-    FILE *file = fopen(path, "re");
-    bool found = false;
-    if (file == NULL)
+    char path[PROC_BYTES], user[LINE_BYTES], group[LINE_BYTES], line[LINE_BYTES], *rest = NULL;
+    gid_t groups[LINE_BYTES / 2];
+    size_t count = 0;
+    proc_path(pid, "status", path);
+    if (!read_line(path, "Uid:", user) || !read_line(path, "Gid:", group) || !read_line(path, "Groups:", line))
         return false;
-    (void)snprintf(wanted, sizeof(wanted), ",%s,", controller);
-    /* "4:cpu,cpuacct:/system.slice", or "0::/system.slice" */
-    while (!found && fgets(line, sizeof(line), file) != NULL) {
-        const char *first = strchr(line, ':'), *second = first != NULL ? strchr(first + 1, ':') : NULL;
-        if (second == NULL)
-            continue;
-        line[strcspn(line, "\n")] = '\0';
-        const bool unified = second == first + 1;
-        (void)snprintf(names, sizeof(names), ",%.*s,", (int)(second - first - 1), first + 1);
-        found = unified || strstr(names, wanted) != NULL;
-        (void)snprintf(self->path, sizeof(self->path), CGROUP_ROOT "/%s%s", unified ? "." : controller, second + 1);
-        self->root_size = strlen(CGROUP_ROOT "/") + (unified ? 1 : strlen(controller));
-    }
-    (void)fclose(file);
-    return found;
-}
-
-static bool cgroup_up(struct cgroup *self)
-{
-    char *slash = strrchr(self->path + self->root_size, '/');
-    if (slash != NULL)
-        *slash = '\0';
-    return slash != NULL;
-}
-
-static uint64_t cgroup_number(const struct cgroup *self, const char *file, const char *start, uint64_t otherwise)
-{
-    char path[LINE_BYTES + 32], line[LINE_BYTES];
-    (void)snprintf(path, sizeof(path), "%s/%s", self->path, file);
-    return read_line(path, start, line) ? parse_number(line, otherwise) : otherwise;
+    if (parse_number(user, 0) == geteuid())
+        return true;
+    for (const char *each = strtok_r(line, " \t\n", &rest); each != NULL; each = strtok_r(NULL, " \t\n", &rest))
+        groups[count++] = (gid_t)parse_number(each, 0);
+    return setgroups(count, groups) == 0 && setgid((gid_t)parse_number(group, 0)) == 0 &&
+           setuid((uid_t)parse_number(user, 0)) == 0;
 }
 
 uint64_t process_memory_limit(pid_t pid)

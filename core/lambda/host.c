@@ -342,15 +342,15 @@ bool lambda__limits_resolve(const struct lambda_host *host, const struct lambda_
 {
     const struct lambda_limits usual = {.load_timeout_ms = (uint32_t)(host->options.check_ns / NS_PER_MS),
                                         .deadline_ms = (uint32_t)(host->options.deadline_ns / NS_PER_MS),
-                                        .memory_mib = 1024,
-                                        .threads = 256,
+                                        .memory_mib = SANDBOX_MEMORY_MIB,
+                                        .threads = SANDBOX_THREADS,
                                         .processes = UINT32_MAX,
-                                        .scratch_mib = 64};
+                                        .scratch_mib = SANDBOX_SCRATCH_MIB};
     if (!lambda_limits_resolve(wanted, &usual, &host->options.caps, out, error, LAMBDA__ERROR_BYTES))
         return false;
     /* An OpenCL runtime compiles kernels, and starts a linker for that. */
-    if ((out->devices & LAMBDA_DEVICE_OPENCL) != 0 && out->subprocesses < 4)
-        out->subprocesses = 4;
+    if ((out->devices & LAMBDA_DEVICE_OPENCL) != 0 && out->subprocesses < SANDBOX_OPENCL_SUBPROCESSES)
+        out->subprocesses = SANDBOX_OPENCL_SUBPROCESSES;
     if ((wanted->scratch_mib == 0 && wanted->devices == 0) || sandbox_warning() == NULL)
         return true;
     snprintf(error, LAMBDA__ERROR_BYTES, "%s needs Landlock, which this node's kernel does not have",

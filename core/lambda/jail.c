@@ -149,6 +149,12 @@ static bool needs_user_of_node(const struct lambda_limits *limits, const char *c
 /* --- Entering -------------------------------------------------------------------------------------------------------
  */
 
+/* The sandbox of this process. */
+static struct {
+    bool entered, lost_folder;
+    struct lambda_limits limits;
+} jail;
+
 void jail_enter(const struct lambda_limits *limits, int file, const char *const *folders)
 {
     /* Without Landlock nothing could confine writes, and its own user is the only barrier to reads. */
@@ -165,9 +171,24 @@ void jail_enter(const struct lambda_limits *limits, int file, const char *const 
         .signals = limits->subprocesses > 0 && (own_user || landlock >= SANDBOX_LANDLOCK_SIGNALS),
         .network = limits->network != 0,
         .devices = limits->devices != 0,
+        .cuda = (limits->devices & LAMBDA_DEVICE_CUDA) != 0,
     };
     if ((landlock > 0 && !sandbox__files_enforce(rules)) || !sandbox__calls_enforce(&allowed))
         _exit(2);
+    jail.entered = true;
+    jail.limits = *limits;
+    for (; own_user && landlock == 0 && folders != NULL && *folders != NULL; folders++)
+        jail.lost_folder = jail.lost_folder || !reachable(*folders);
+}
+
+void jail_explain(char *error, size_t size)
+{
+    const char *advice = jail.entered ? sandbox__advice(&jail.limits, error) : NULL;
+    if (jail.lost_folder)
+        advice = "The sandbox cannot read its bundle, because the node runs as root on a kernel without Landlock. Run "
+                 "the node as an unprivileged user, or use a kernel with Landlock.";
+    if (advice != NULL)
+        sandbox__advice_insert(advice, error, size);
 }
 
 /* A compiler reads whatever a source tells it to, and shows it in its errors: without Landlock it is not started. */

@@ -3,6 +3,7 @@
 #define LAMBDA_JAIL_INTERNAL_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 #include <sys/resource.h>
 
@@ -21,6 +22,8 @@ void jail_enter(const struct lambda_limits *limits, int file, const char *const 
 /* The same for a compiler, which may also start what is installed, and write files in the folder where it stands, and
  * reads nothing else. False: the kernel can't lock it in. */
 bool jail_enter_compiler(void);
+/* If the sandbox of this process may have caused a lambda's error, adds a line that says what to change. */
+void jail_explain(char *error, size_t size);
 /* How the new user opens `file`: it may not enter the folder where that lies. */
 const char *jail_path(int file, char words[32]);
 

@@ -130,6 +130,7 @@ static bool await_turn(struct lambda__process *self, uint64_t until_ns, struct l
         hear(self, slot);
         if (said) {
             copy_once(out, &channel->request, sizeof(*out));
+            self->failed = out->operation == CHANNEL_FAILED;
             if (out->size <= CHANNEL_TAKEN_BYTES)
                 return true;
             process__condemn(self, words);
@@ -406,10 +407,15 @@ struct lambda__process *lambda__process_take(struct lambda *lambda, const atomic
             (void)usleep(1000);
             continue;
         }
-        if (!dead(process))
+        if (dead(process)) {
+            bury(process, words);
+            lambda__print(lambda->slot, "a process of it was %s while it had nothing to do", words);
+        } else if (sandbox_outdated(process->sandbox, process->failed)) {
+            lambda__print(lambda->slot, "restarting a sandbox, because the host has replaced a file that it may read");
+            part(process);
+        } else {
             break;
-        bury(process, words);
-        lambda__print(lambda->slot, "a process of it was %s while it had nothing to do", words);
+        }
         atomic_fetch_sub(&lambda->process_count, 1);
         process_free(process);
     }

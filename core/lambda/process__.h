@@ -15,6 +15,7 @@ struct lambda__process {
     uint64_t load_until_ns;
     bool has_devices;
     bool late;     /* killed at a deadline */
+    bool failed;   /* its last run */
     bool halted;   /* with SIGSTOP: it has had nothing to do for a while */
     bool follows;  /* runs on the processor of whoever gives it the turn */
     int processor; /* negative: anywhere */

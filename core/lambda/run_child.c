@@ -431,6 +431,8 @@ static void run(void)
     uint64_t size = result == 0 ? lambda__effects_lay(&context->outbox, channel_taken(self.channel)) : 0;
     lambda__arena_free(&context->outbox.arena);
     lambda__arena_free(&context->arena);
+    if (result != 0)
+        jail_explain(context->error, sizeof(context->error));
     if (result == 0)
         (void)say(CHANNEL_DONE, count, 0, NULL, size);
     else
@@ -457,6 +459,7 @@ int child__run(int argc, char **argv)
         return 2; /* it died before it could take this process along */
     wait_turn();
     if (!good || !load(file, error)) {
+        jail_explain(error, sizeof(error));
         (void)say(CHANNEL_REFUSED, 0, 0, error, strlen(error));
         _exit(0);
     }

@@ -46,6 +46,21 @@ const char *preflight_sandbox_warning(void)
     return sandbox_warning();
 }
 
+bool preflight_check_device(const struct node_options *options, const char *device, bool sandboxed, char *error,
+                            size_t error_size)
+{
+    const struct lambda_host_options host = {.directory = access("/tmp", W_OK) == 0 ? "/tmp" : options->data_path,
+                                             .scratch_directory = options->lambda_scratch_path,
+                                             .environment = options->lambda_environment,
+                                             .caps = options->lambda_caps};
+    return sandbox_probe(&host, device, sandboxed ? LAMBDA_SANDBOXED : LAMBDA_TRUSTED, error, error_size);
+}
+
+const char *preflight_device_files(const char *device)
+{
+    return sandbox_device_files(sandbox_device_kind(device));
+}
+
 static bool any_verbs(const char *const *addresses, size_t count)
 {
     for (size_t i = 0; i < count; i++) {

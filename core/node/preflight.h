@@ -12,6 +12,11 @@ uint64_t preflight_memory_bytes(const struct node_options *options);
 bool preflight_has_seccomp(void);
 /* What else the kernel lacks for a complete sandbox; NULL: nothing. */
 const char *preflight_sandbox_warning(void);
+/* Initializes a device such as "cuda:0" in a child process. The caller must have only one thread. */
+bool preflight_check_device(const struct node_options *options, const char *device, bool sandboxed, char *error,
+                            size_t error_size);
+/* A shell pattern of the files in /dev that its driver may use. */
+const char *preflight_device_files(const char *device);
 
 bool preflight_uses_verbs(const struct node_options *options);
 /* Is there an RDMA device, and may this process lock enough memory? Otherwise `error` says what to do. */

@@ -6,11 +6,6 @@
 
 #define CPU_BUDGET_BYTES (UINT64_C(2) << 30)
 
-static uint32_t kind_of(const char *name)
-{
-    return strncmp(name, "cuda:", 5) == 0 ? LAMBDA_DEVICE_CUDA : LAMBDA_DEVICE_OPENCL;
-}
-
 void resource__devices_init(struct resource__cache *cache, struct lambda_host_options *options)
 {
     uint64_t budget = options->resource_bytes != 0 ? options->resource_bytes : CPU_BUDGET_BYTES;
@@ -18,7 +13,7 @@ void resource__devices_init(struct resource__cache *cache, struct lambda_host_op
     cache->device_count = 1;
     for (size_t i = 0; i < options->devices.count; i++) {
         cache->devices[cache->device_count++].device = options->devices.items[i];
-        options->caps.devices |= kind_of(options->devices.items[i].name);
+        options->caps.devices |= sandbox_device_kind(options->devices.items[i].name);
     }
 }
 
@@ -41,7 +36,7 @@ int resource__device_choose(struct resource__request *request)
                 continue;
             request->device = i;
             if (i == RESOURCE__CPU || !context->lambda->isolated ||
-                (context->lambda->limits.devices & kind_of(name)) != 0)
+                (context->lambda->limits.devices & sandbox_device_kind(name)) != 0)
                 return 0;
             ungranted = name;
         }

@@ -1,11 +1,15 @@
 /* The files that a child process can use, as Landlock rules. */
+#include <dirent.h>
 #include <fcntl.h>
 #include <glob.h>
 #include <linux/landlock.h>
+#include <stdio.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "core/base/crc.h"
 #include "core/lambda/sandbox/sandbox__.h"
 
 /* Newer than Debian 12's kernel headers. */
@@ -23,18 +27,19 @@
 /* Each list has shell patterns. */
 static const char software[] = "{/usr,/lib,/lib64,/bin,/etc/ld.so.cache}";
 /* Libraries test whether these exist, and then fail if they cannot read them. */
+static const char settings[] = "/etc/{localtime,timezone,locale.alias,fonts,mime.types,os-release,debian_version,"
+                               "matplotlibrc,OpenCL,python3*,ssl/openssl.cnf,nv_tegra_release}";
 static const char *const system_facts[] = {
-    "/etc/{localtime,timezone,locale.alias,fonts,mime.types,os-release,debian_version,matplotlibrc,OpenCL,python3*}",
-    "/etc/ssl/openssl.cnf",
+    settings,
     "/proc/{self,cpuinfo,meminfo,stat,loadavg}",
     "/sys/devices/system/{cpu,node}",
     "/sys/kernel/mm/transparent_hugepage",
-    "/sys/fs/cgroup/{cpu.max,memory.max,cpu/cpu.cfs_quota_us,cpu/cpu.cfs_period_us,memory/memory.limit_in_bytes}",
     "/dev/{random,urandom}",
 };
 static const char network_facts[] =
     "/etc/{resolv.conf,hosts,host.conf,nsswitch.conf,gai.conf,services,protocols,ssl/certs}";
-static const char device_facts[] = "{/sys/{bus,class,dev,devices,module},/proc/{devices,modules,driver},/opt/rocm*}";
+static const char device_facts[] = "{/sys/{bus,class,dev,devices,module,firmware/devicetree},"
+                                   "/proc/{devices,modules,driver,sys/vm/mmap_min_addr},/opt/rocm*}";
 
 struct rules {
     int fd;
@@ -74,7 +79,9 @@ static void allow_path(const struct rules *self, const char *path, uint64_t acce
     if (fd < 0)
         return;
     allow_fd(self, fd, access);
-    close(fd);
+    /* Under memory pressure the kernel drops unused entries of /proc, and they come back with new inodes. */
+    if (strncmp(path, "/proc/", strlen("/proc/")) != 0)
+        close(fd);
 }
 
 static void allow_matches(const struct rules *self, const char *pattern, uint64_t access)
@@ -86,15 +93,70 @@ static void allow_matches(const struct rules *self, const char *pattern, uint64_
     globfree(&found);
 }
 
+/* Libraries size their caches and thread pools by the limits of their cgroup and of those above it. */
+static void allow_cgroups(const struct rules *self, const char *controller)
+{
+    struct cgroup cgroup;
+    const size_t size = strlen(controller);
+    for (bool more = cgroup_find(&cgroup, 0, controller); more; more = cgroup_up(&cgroup)) {
+        DIR *folder = opendir(cgroup.path);
+        if (folder == NULL)
+            continue;
+        for (const struct dirent *entry = readdir(folder); entry != NULL; entry = readdir(folder)) {
+            char path[sizeof(cgroup.path) + sizeof(entry->d_name)];
+            (void)snprintf(path, sizeof(path), "%s/%s", cgroup.path, entry->d_name);
+            if (entry->d_type == DT_REG && strncmp(entry->d_name, controller, size) == 0 && entry->d_name[size] == '.')
+                allow_path(self, path, READ);
+        }
+        closedir(folder);
+    }
+}
+
+/* All of CUDA's but the first are for Jetsons. */
+const char *sandbox_device_files(uint32_t kind)
+{
+    return kind == LAMBDA_DEVICE_CUDA ? "/dev/{nvidia*,nvmap,nvhost-*,nvgpu/*/*,host1x-fence,dri/renderD*}"
+                                      : "/dev/{nvidia*,dri/renderD*,kfd}";
+}
+
 static void allow_devices(const struct rules *self, uint32_t devices)
 {
     allow_matches(self, device_facts, READ);
-    allow_matches(self, "/dev/nvidia*", READ_WRITE);
     allow_path(self, "/proc/self/task", READ_WRITE); /* the CUDA driver names its threads there */
-    if ((devices & LAMBDA_DEVICE_OPENCL) != 0) {
-        allow_path(self, "/dev/dri", LANDLOCK_ACCESS_FS_READ_DIR);
-        allow_matches(self, "/dev/{dri/renderD*,kfd}", READ_WRITE);
+    allow_matches(self, "/dev/{dri,nvgpu}", LANDLOCK_ACCESS_FS_READ_DIR);
+    for (uint32_t kind = 1; kind <= devices; kind <<= 1)
+        if ((devices & kind) != 0)
+            allow_matches(self, sandbox_device_files(kind), READ_WRITE);
+}
+
+/* A rule keeps its inode, so a file that replaces it cannot get the same number. */
+static uint64_t stamp(const char *pattern)
+{
+    glob_t found = {0};
+    uint64_t sum = 0;
+    (void)glob(pattern, GLOB_BRACE | GLOB_NOSORT | GLOB_NOMAGIC, NULL, &found);
+    for (size_t i = 0; i < found.gl_pathc; i++) {
+        struct stat file = {0};
+        (void)stat(found.gl_pathv[i], &file);
+        const uint64_t identity[] = {file.st_dev, file.st_ino};
+        sum += crc32c(identity, sizeof(identity));
     }
+    globfree(&found);
+    return sum;
+}
+
+uint64_t sandbox__resolver_stamp(const struct lambda_limits *limits)
+{
+    return limits->network != 0 ? stamp(network_facts) : 0;
+}
+
+uint64_t sandbox__system_stamp(const struct lambda_limits *limits)
+{
+    uint64_t sum = stamp(software) + stamp(settings);
+    for (uint32_t kind = 1; kind <= limits->devices; kind <<= 1)
+        if ((limits->devices & kind) != 0)
+            sum += stamp(sandbox_device_files(kind));
+    return sum;
 }
 
 int sandbox__files_of_lambda(const struct lambda_limits *limits, int file, const char *const *folders,
@@ -108,6 +170,9 @@ int sandbox__files_of_lambda(const struct lambda_limits *limits, int file, const
     allow_matches(&self, software, READ | execute);
     for (size_t i = 0; i < sizeof(system_facts) / sizeof(system_facts[0]); i++)
         allow_matches(&self, system_facts[i], READ);
+    allow_cgroups(&self, "memory");
+    allow_cgroups(&self, "cpu");
+    allow_cgroups(&self, "cpuset");
     for (; folders != NULL && *folders != NULL; folders++)
         allow_path(&self, *folders, READ | execute);
     allow_matches(&self, "/dev/{null,zero}", READ_WRITE);

@@ -50,8 +50,7 @@ static const char ordinary_calls[] =
 static const char writing_calls[] = "creat unlink unlinkat rmdir rename renameat renameat2 link linkat symlink "
                                     "symlinkat ftruncate fsync fdatasync flock";
 /* Libraries fall back to another call if these seem to be missing. The filter cannot read the arguments of some. */
-static const char missing_calls[] = "clone3 openat2 sendfile splice copy_file_range memfd_create io_uring_setup "
-                                    "pidfd_open";
+static const char missing_calls[] = "clone3 openat2 sendfile splice copy_file_range io_uring_setup pidfd_open";
 static const char unsupported_calls[] = "fallocate getxattr lgetxattr fgetxattr listxattr llistxattr flistxattr";
 
 struct filter {
@@ -165,7 +164,24 @@ static void add_sockets(struct filter *self, const struct sandbox__calls *allowe
     }
 }
 
-/* Without setsid and setpgid, every descendant stays in the process group that the node stops and kills. */
+/* The driver looks for the socket of NVIDIA's multi-process service, and listens on an abstract one of its own. Neither
+ * gets a connection: accept stays refused. */
+static void add_cuda(struct filter *self, const struct sandbox__calls *allowed)
+{
+    const struct scmp_arg_cmp local[] = {equal(0, AF_UNIX), masked(1, SOCKET_TYPE, SOCK_SEQPACKET)};
+    add(self, allowed->cuda ? SCMP_ACT_ALLOW : SCMP_ACT_ERRNO(ENOSYS), "memfd_create", 0, NULL);
+    if (allowed->cuda && !allowed->network) {
+        add(self, SCMP_ACT_ALLOW, "socket", 2, local);
+        add(self, SCMP_ACT_ERRNO(ENOENT), "connect", 0, NULL);
+        allow(self, "bind listen");
+    } else if (allowed->cuda && sandbox__driver_socket_emulate()) {
+        add(self, SCMP_ACT_TRAP, "socket", 2, local);
+        add(self, PRETEND, "bind listen", 0, NULL);
+    }
+}
+
+/* Every descendant stays in the process group that the node stops and kills. Libraries ask for a new group to shield a
+ * child from the terminal's signals, and a sandbox has no terminal. */
 static void add_processes(struct filter *self, const struct sandbox__calls *allowed)
 {
     allow_if(self, "prctl", equal(0, PR_SET_NAME));
@@ -173,6 +189,7 @@ static void add_processes(struct filter *self, const struct sandbox__calls *allo
     allow_if(self, "prlimit64", equal(0, 0));
     if (allowed->subprocesses) {
         allow(self, "fork vfork execve execveat");
+        add(self, PRETEND, "setpgid setsid", 0, NULL);
         allow_if(self, "clone", masked(0, NAMESPACES | CLONE_PARENT, 0));
     } else {
         allow_if(self, "clone", masked(0, NAMESPACES | CLONE_THREAD, CLONE_THREAD));
@@ -195,6 +212,7 @@ bool sandbox__calls_enforce(const struct sandbox__calls *allowed)
     add_files(&self, allowed);
     add_descriptors(&self, allowed);
     add_sockets(&self, allowed);
+    add_cuda(&self, allowed);
     add_processes(&self, allowed);
     bool enforced = !self.failed && seccomp_load(self.context) == 0;
     seccomp_release(self.context);

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "core/base/clock.h"
@@ -28,6 +29,8 @@ static struct {
     pthread_mutex_t lock; /* held while sampling, so that no process ID is reused meanwhile */
     struct sandbox *first;
     bool started, warned;
+    bool in_container;
+    struct cgroup container;
     sem_t wake;
 } monitor = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
@@ -100,6 +103,7 @@ static uint64_t sample(struct sandbox *self)
     }
     if (limits->subprocesses > 0)
         add_subprocesses(self, &usage);
+    self->bytes = usage.bytes;
     uint64_t scratch = scratch_bytes_if_due(self);
     if (usage.bytes > SANDBOX_MIB(limits->memory_mib))
         (void)snprintf(self->exceeded, size, "its memory limit of %u MiB (memory_mib)", limits->memory_mib);
@@ -117,6 +121,38 @@ static uint64_t sample(struct sandbox *self)
     return self->exceeded[0] != '\0' ? 0 : (SANDBOX_MIB(limits->memory_mib) - usage.bytes) / BYTES_PER_US;
 }
 
+static bool has_exited(const struct sandbox *self)
+{
+    siginfo_t ended = {0};
+    return waitid(P_PID, (id_t)self->pid, &ended, WEXITED | WNOHANG | WNOWAIT) != 0 || ended.si_pid != 0;
+}
+
+/* Kills the largest sandbox, even a suspended one, if the container is nearly full. Returns as `sample` does. */
+static uint64_t sample_container(void)
+{
+    struct sandbox *largest = NULL;
+    uint64_t living = 0, dying = 0;
+    for (struct sandbox *each = monitor.first; each != NULL; each = each->next) {
+        if (has_exited(each))
+            continue;
+        *(each->exceeded[0] == '\0' ? &living : &dying) += each->bytes;
+        if (each->exceeded[0] == '\0' && (largest == NULL || each->bytes > largest->bytes))
+            largest = each;
+    }
+    const struct sandbox__memory memory = sandbox__container_memory(&monitor.container);
+    const uint64_t used = memory.used > living + dying ? memory.used - dying : living;
+    if (used <= memory.allowed)
+        return (memory.allowed - used) / BYTES_PER_US;
+    if (largest == NULL)
+        return SAMPLE_US_MAX;
+    (void)snprintf(
+        largest->exceeded, sizeof(largest->exceeded),
+        "the %llu MiB that the node and all its sandboxes may use, of the container's memory limit of %llu MiB",
+        (unsigned long long)(memory.allowed >> 20), (unsigned long long)(memory.limit >> 20));
+    (void)kill(-largest->pid, SIGKILL);
+    return 0;
+}
+
 static void *run(void *arg)
 {
     (void)prctl(PR_SET_NAME, "sandbox-monitor");
@@ -131,6 +167,10 @@ static void *run(void *arg)
                 continue;
             running = true;
             uint64_t next_us = sample(each);
+            pause_us = next_us < pause_us ? next_us : pause_us;
+        }
+        if (running && monitor.in_container) {
+            uint64_t next_us = sample_container();
             pause_us = next_us < pause_us ? next_us : pause_us;
         }
         pthread_mutex_unlock(&monitor.lock);
@@ -162,6 +202,7 @@ void sandbox_watch(struct sandbox *self, pid_t pid)
     pthread_mutex_lock(&monitor.lock);
     if (!monitor.started)
         start();
+    monitor.in_container = sandbox__container_find(&monitor.container);
     self->pid = pid;
     self->next = monitor.first;
     monitor.first = self;

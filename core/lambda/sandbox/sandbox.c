@@ -23,6 +23,8 @@ struct sandbox *sandbox_create(const struct lambda_host_options *host, const str
         return NULL;
     self->limits = *limits;
     self->confined = confined;
+    self->resolver_stamp = sandbox__resolver_stamp(limits);
+    self->system_stamp = sandbox__system_stamp(limits);
     bool has_scratch = confined && sandbox__landlock_version() > 0;
     if (has_scratch)
         self->scratch = sandbox__scratch_create(host, error, error_size);
@@ -52,6 +54,13 @@ const struct lambda_limits *sandbox_limits(const struct sandbox *self)
 char *const *sandbox_environment(const struct sandbox *self)
 {
     return self->environment;
+}
+
+bool sandbox_outdated(const struct sandbox *self, bool thorough)
+{
+    const bool has_rules = self->scratch != NULL;
+    return has_rules && (self->resolver_stamp != sandbox__resolver_stamp(&self->limits) ||
+                         (thorough && self->system_stamp != sandbox__system_stamp(&self->limits)));
 }
 
 void sandbox_exempt(struct sandbox *self, int64_t bytes)

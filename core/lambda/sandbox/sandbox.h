@@ -10,6 +10,12 @@
 
 #include "core/lambda/lambda.h"
 
+/* The limits of a manifest that sets none. */
+#define SANDBOX_MEMORY_MIB          1024u
+#define SANDBOX_THREADS             256u
+#define SANDBOX_SCRATCH_MIB         64u
+#define SANDBOX_OPENCL_SUBPROCESSES 4u
+
 struct sandbox;
 
 /* For a process that loads the lambda in `file`. If it is LAMBDA_TRUSTED, it gets the node's environment and no scratch
@@ -21,6 +27,9 @@ void sandbox_destroy(struct sandbox *self);
 const struct lambda_limits *sandbox_limits(const struct sandbox *self);
 /* For execve. */
 char *const *sandbox_environment(const struct sandbox *self);
+/* Has the host replaced or added a system file that the process should be able to open? Only a new sandbox can. Unless
+ * `thorough`, it checks just the files for name resolution, and costs nothing without `network`. */
+bool sandbox_outdated(const struct sandbox *self, bool thorough);
 
 /* From now on, the process group that `pid` leads is killed if it exceeds a limit. */
 void sandbox_watch(struct sandbox *self, pid_t pid);
@@ -35,5 +44,14 @@ void sandbox_exempt(struct sandbox *self, int64_t bytes);
 const char *sandbox_warning(void);
 /* Removes the scratch folders that an earlier process of this node left behind. */
 void sandbox_clean_up(const struct lambda_host_options *host);
+
+/* The enum lambda_device of a name such as "cuda:0". */
+uint32_t sandbox_device_kind(const char *name);
+/* A shell pattern of the device files that a sandbox with this kind of device can open. */
+const char *sandbox_device_files(uint32_t kind);
+/* Initializes the device in a child process, which is sandboxed unless it is LAMBDA_TRUSTED. The caller must have only
+ * one thread. False with a message in `error`. */
+bool sandbox_probe(const struct lambda_host_options *host, const char *device, enum lambda_trust trust, char *error,
+                   size_t size);
 
 #endif

@@ -4,6 +4,7 @@
 
 #include <stdatomic.h>
 
+#include "core/base/cgroup.h"
 #include "core/lambda/sandbox/sandbox.h"
 
 #define SANDBOX_MIB(count) ((uint64_t)(count) << 20)
@@ -13,13 +14,15 @@ struct sandbox {
     bool confined;
     char *scratch;      /* its path; NULL: there is none */
     char **environment; /* ends with NULL */
+    uint64_t resolver_stamp, system_stamp;
     atomic_bool paused;
     _Atomic int64_t exempt_bytes;
     /* Under the monitor's lock. */
     struct sandbox *next;
     pid_t pid; /* 0: not watched */
     uint64_t scratch_due_ns;
-    char exceeded[96];
+    uint64_t bytes; /* of its largest process, at the last sample */
+    char exceeded[160];
 };
 
 /* --- environment.c --- */
@@ -52,6 +55,9 @@ int sandbox__landlock_version(void);
 int sandbox__files_of_lambda(const struct lambda_limits *limits, int file, const char *const *folders,
                              const char *scratch);
 int sandbox__files_of_compiler(void);
+/* A rule holds for an inode, not for a name. These change if a name has come to mean another inode. */
+uint64_t sandbox__resolver_stamp(const struct lambda_limits *limits);
+uint64_t sandbox__system_stamp(const struct lambda_limits *limits);
 /* Closes `rules`. */
 bool sandbox__files_enforce(int rules);
 
@@ -64,8 +70,34 @@ struct sandbox__calls {
     bool signals;      /* to other processes; the kernel must already protect those outside */
     bool network;
     bool devices; /* any ioctl */
+    bool cuda;    /* what NVIDIA's driver does besides */
 };
 /* Every other system call returns an error from now on. */
 bool sandbox__calls_enforce(const struct sandbox__calls *allowed);
+
+/* --- driver_socket.c, drivers.c --- */
+
+/* Installs the handler for a trapped call of socket. False: this architecture has none. */
+bool sandbox__driver_socket_emulate(void);
+/* Initializes a device in this process. False with a line of text written to the descriptor `report`. */
+bool sandbox__driver_start(const char *device, int report);
+
+/* --- container.c --- */
+
+struct sandbox__memory {
+    uint64_t limit;
+    uint64_t allowed; /* the limit less a reserve */
+    uint64_t used;    /* without what the kernel can reclaim; 0 if that is unknown */
+};
+/* The node's cgroup of version 2, or the one above it, that has the lowest memory limit. False: none has a limit. */
+bool sandbox__container_find(struct cgroup *out);
+struct sandbox__memory sandbox__container_memory(const struct cgroup *cgroup);
+
+/* --- advice.c --- */
+
+/* NULL if the error does not look like a refusal by the sandbox. */
+const char *sandbox__advice(const struct lambda_limits *limits, const char *error);
+/* Makes the advice the second line of the error, whose buffer must be larger than the advice. */
+void sandbox__advice_insert(const char *advice, char *error, size_t size);
 
 #endif

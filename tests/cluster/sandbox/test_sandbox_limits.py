@@ -198,11 +198,10 @@ def test_subprocesses_share_the_sandbox(cluster, tmp_path):
     assert probe("subprocess.check_output(['sort'], input='b\\na\\n', text=True)") == "a\nb\n"
     (tmp_path / "secret").write_text("kept")
     assert probe(f"subprocess.run(['cat', {str(tmp_path / 'secret')!r}]).returncode") == 1
-    assert probe("subprocess.run(['true'], start_new_session=True)") == "EPERM"
     with subprocess.Popen(["sleep", "60"]) as outsider:
         assert probe(f"os.kill({outsider.pid}, 0)") == "EPERM"
         outsider.kill()
-    child = pathlib.Path("/proc", str(probe("subprocess.Popen(['sleep', '60']).pid")), "stat")
+    child = pathlib.Path("/proc", str(probe("subprocess.Popen(['sleep', '60'], start_new_session=True).pid")), "stat")
     cluster.wait_for(lambda: child.read_text().split()[2] == "T", PATIENCE_S, "the subprocess is not suspended")
     probe.fails("[subprocess.Popen(['sleep', '60']) for _ in range(2)]; time.sleep(20)", "its limit of 2 subprocesses")
     cluster.wait_for(lambda: not child.exists() or child.read_text().split()[2] == "Z", PATIENCE_S, "the subprocess lives on")
