@@ -1,22 +1,18 @@
-"""Shared setup of the pytest tests: the cluster harness on the import path, markers, and common fixtures."""
+"""Shared setup of the pytest tests: the import path and common fixtures."""
 
 import os
 import pathlib
 import subprocess
-import sys
 import types
+from site import addsitedir
 
 import pytest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "cluster"))
+addsitedir(str(pathlib.Path(__file__).resolve().parent / "lib"))
 
 import skips
 from harness import BUILD, ROOT, Skip
 from mixed import RELEASES
-
-
-def pytest_configure(config):
-    config.addinivalue_line("markers", "deep: slow; runs in `make test-deep` instead of `make test`")
 
 
 def released_build(commit):

@@ -16,12 +16,13 @@ import pathlib
 import statistics
 import sys
 import time
+from site import addsitedir
 
-CLUSTER = pathlib.Path(__file__).resolve().parents[1] / "cluster"
-sys.path[:0] = [str(CLUSTER), str(CLUSTER / "streams")]
+addsitedir(str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 from harness import Busy, Cluster
-from stream_kit import HAND_ON, MIB, children_of, figures, install, lambda_status, make_pool
+from lambda_upload import install_lambda
+from stream_kit import HAND_ON, MIB, children_of, figures, lambda_status, make_pool
 
 STAGES = ("first", "second", "third")
 RATE_MIN = 0.98
@@ -74,8 +75,8 @@ def main() -> int:
     with Cluster(nodes=arguments.nodes) as cluster:
         make_pool(cluster, "cam", kind="volatile", shards=1, retention={"count": arguments.count})
         for number, name in enumerate(STAGES[:2]):
-            install(cluster, name, HAND_ON.format(source=f"cam/{number}/", target=f"cam/{number + 1}/frame"))
-        install(cluster, STAGES[2], LAST)
+            install_lambda(cluster, name, HAND_ON.format(source=f"cam/{number}/", target=f"cam/{number + 1}/frame"), isolation="process")
+        install_lambda(cluster, STAGES[2], LAST, isolation="process")
         memory: list[int] = []
         volatile: list[int] = []
 

@@ -13,8 +13,9 @@ import statistics
 import subprocess
 import sys
 from collections.abc import Iterator
+from site import addsitedir
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+addsitedir(str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from harness import BUILD, Cluster, Http, Process, free_ports
 
 VALUE_BYTES = 1024

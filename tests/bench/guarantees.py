@@ -14,11 +14,11 @@ import os
 import pathlib
 import statistics
 import subprocess
-import sys
 import time
 from collections.abc import Callable, Iterator
+from site import addsitedir
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+addsitedir(str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from harness import BUILD, ROOT, Cluster  # noqa: E402
 
 LAYOUTS = ((1, "shm"), (3, "shm"), (3, "tcp"))

@@ -9,11 +9,11 @@ import hashlib
 import os
 import pathlib
 import subprocess
-import sys
 import tempfile
 import time
+from site import addsitedir
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+addsitedir(str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 from harness import Cluster  # noqa: E402
 

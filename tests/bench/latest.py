@@ -16,8 +16,9 @@ import sys
 import threading
 import time
 from collections.abc import Iterable
+from site import addsitedir
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+addsitedir(str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 from harness import BUILD, Cluster
 

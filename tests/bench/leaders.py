@@ -11,12 +11,13 @@ import os
 import pathlib
 import sys
 import time
+from site import addsitedir
 
-CLUSTER = pathlib.Path(__file__).resolve().parents[1] / "cluster"
-sys.path[:0] = [str(CLUSTER), str(CLUSTER / "streams")]
+addsitedir(str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 from harness import Cluster, Writers
-from stream_kit import PATIENCE_S, ballots, figures, install, lambda_status, leaders_stay, make_pool
+from lambda_upload import install_lambda
+from stream_kit import PATIENCE_S, ballots, figures, lambda_status, leaders_stay, make_pool
 
 KEYS = 24
 BUSY_MIN = 0.9
@@ -50,7 +51,7 @@ def main() -> int:
     workers = min(64, len(os.sched_getaffinity(0)))
     with Cluster(fabric=arguments.fabric, sluiced_options=("--lambda-workers", workers, *arguments.options)) as cluster:
         make_pool(cluster, "jobs", kind="volatile", shards=6, retention={"count": 2})
-        install(cluster, "burn", BURN)
+        install_lambda(cluster, "burn", BURN, isolation="process")
         # A new cluster transfers leadership to spread it over the nodes.
         cluster.wait_for(lambda: leaders_stay(cluster, 3), PATIENCE_S, "leaders change without load")
         client, first, submitted, longest_timeout = cluster.http(), ballots(cluster), 0, 0

@@ -11,8 +11,9 @@ import json
 import pathlib
 import subprocess
 import sys
+from site import addsitedir
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+addsitedir(str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 from harness import BUILD, Cluster
 

@@ -17,11 +17,11 @@ import pathlib
 import re
 import socket
 import statistics
-import sys
 import tempfile
 import time
+from site import addsitedir
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster/sites"))
+addsitedir(str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 from sites_kit import BUILD, CENTRE, CENTRE_URL, PATIENCE_S, Network, Site, in_parallel
 

@@ -20,12 +20,14 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
+from site import addsitedir
 from typing import Any
 
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("cluster", "cluster/mount")]
+addsitedir(str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 from harness import Cluster, Process, free_ports
-from mount_kit import MIB, Mount, Server, Store, wait_for, wait_for_level, why_not_mountable
+from mount_kit import MIB, Mount, Server, Store, wait_for_level, why_not_mountable
+from waiting import wait_for
 
 CURL_TARGET = 0.7
 LINEAR_TARGET = 1.5  # the time per entry in the largest folder, relative to the smallest
@@ -128,7 +130,7 @@ class Rclone:
         self.version = subprocess.check_output([*self.command, "version"], text=True).splitlines()[0]
         self.paced = "--webdav-pacer-min-sleep" not in subprocess.check_output([*self.command, "help", "flags"], text=True)
         self.server = Process("webdav", [*self.command, "serve", "webdav", "--addr", f"127.0.0.1:{self.port}", self.served], folder / "log").start()
-        wait_for(lambda: socket.create_connection(("127.0.0.1", self.port)).close() is None, "rclone does not serve")  # type: ignore[func-returns-value]
+        wait_for(lambda: socket.create_connection(("127.0.0.1", self.port)).close() is None, 30, "rclone does not serve")  # type: ignore[func-returns-value]
 
     def close(self) -> None:
         self.server.kill()
@@ -147,7 +149,7 @@ class Rclone:
             create_files(top / name, count)
             for number in range(count):
                 path = self.served / name / f"{number:06}"
-                wait_for(functools.partial(is_complete, path), f"rclone does not upload {path}", 600)
+                wait_for(functools.partial(is_complete, path), 600, f"rclone does not upload {path}")
             return time.monotonic() - began
 
 

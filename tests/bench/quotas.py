@@ -21,8 +21,9 @@ import statistics
 import subprocess
 import sys
 import time
+from site import addsitedir
 
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("cluster", "cluster/quotas")]
+addsitedir(str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 from harness import BUILD, Cluster
 from quota_kit import put, set_quota

@@ -4,10 +4,10 @@
 import argparse
 import json
 import pathlib
-import sys
 import time
+from site import addsitedir
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+addsitedir(str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from harness import BUILD, Cluster, Process, free_ports
 
 # The nodes compete for a few cores, and must not take that for failures.

@@ -5,12 +5,12 @@ import argparse
 import pathlib
 import statistics
 import subprocess
-import sys
 import tempfile
 import time
+from site import addsitedir
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(ROOT / "python"), str(ROOT / "tests" / "cluster")]
+addsitedir(str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 import numpy
 import sluice

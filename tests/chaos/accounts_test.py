@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The accounts of a campaign bite: a history without fault passes, and each lie that is told on purpose is named by the check whose business it is."""
 
 import base64
@@ -6,21 +5,21 @@ import copy
 import http.server
 import io
 import json
-import pathlib
 import subprocess
-import sys
 import tempfile
 import threading
 import urllib.parse
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from accounting import READS, Outages, versions_of, wrong_versions  # noqa: E402
-from harness import BUILD, run_tests  # noqa: E402
-from watcher import Watcher  # noqa: E402
+import pytest
+from accounting import READS, Outages, versions_of, wrong_versions
+from harness import BUILD
+from watcher import Watcher
 
 LOAD, LINEAR = BUILD / "tests/chaos/load", BUILD / "tests/linear"
 KEYS = ("chaos/0/k0", "chaos/0/k1", "chaos/0/k2")
 SECOND = 1_000_000_000
+
+pytestmark = pytest.mark.deep
 
 
 def true_history():
@@ -271,7 +270,3 @@ def test_an_outage_is_all_the_time_in_which_somebody_waited_refusals_included():
 def test_a_shard_that_never_comes_back_has_an_outage():
     history = [write(0, 0.1), *(write(each, each + 1, "failed-not-applied") for each in range(1, 8))]
     assert Outages(history).longest(1, 0, 2 * SECOND) >= 7.0
-
-
-if __name__ == "__main__":
-    run_tests(dict(globals()))

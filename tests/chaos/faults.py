@@ -5,7 +5,7 @@ import shutil
 import signal
 import time
 
-from lab import Cluster  # also puts tests/cluster on the path
+from lab import Cluster  # also puts tests/lib on the path
 from fake_clock import YEAR, FakeClock
 
 

@@ -12,11 +12,13 @@ import signal
 import subprocess
 import sys
 import time
+from site import addsitedir
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tests" / "cluster"))
+addsitedir(str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from harness import BUILD, Cluster, Http, Process  # noqa: E402
-import skips  # noqa: E402 - on the path since harness was imported
+import skips  # noqa: E402
+from sluice_cli import run_cli
 
 LOAD, WEATHER = BUILD / "tests/chaos/load", BUILD / "tests/chaos/weather"
 INSIDE = "SLUICE_LAB"
@@ -211,7 +213,7 @@ class Lab:
         self.program = program
 
     def sluice(self, *arguments):
-        done = subprocess.run([BUILD / "sluice", "cluster", *map(str, arguments), "--json", "--url", f"http://{self.gate_places[1].address}:8080"], capture_output=True, text=True, timeout=60, check=False)
+        done = run_cli("cluster", *arguments, "--json", url=f"http://{self.gate_places[1].address}:8080", timeout=60, status=None)
         if done.returncode != 0:
             raise RuntimeError(f"sluice cluster {' '.join(map(str, arguments))}: {done.stderr.strip()}")
 

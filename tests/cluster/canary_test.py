@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Canaries in real clusters: each key is handled by the version that has it, exactly once and in order, while shares change and leaders die."""
 
 import json
@@ -6,8 +5,10 @@ import signal
 import subprocess
 import time
 
-from harness import BUILD, Cluster, run_tests
-from lambda_test import LOOP_S, Farm, put, status, upload
+import pytest
+from farm import LOOP_S, Farm, put, status
+from harness import BUILD, Cluster
+from lambda_upload import upload_lambda
 
 GREET = b"""
 from sluice_lambda import config, on_prefix
@@ -50,7 +51,7 @@ def wait_level(cluster):
 
 def try_canary(cluster, word, share, **config):
     wait_level(cluster)
-    answer = upload(cluster, "greet", GREET, {"word": word, **config}, more={"canary": share})
+    answer = upload_lambda(cluster, "greet", GREET, config={"word": word, **config}, canary=share)
     assert answer.status == 201, f"{answer.status} {answer.body}"
     cluster.wait_for(lambda: status(cluster, "greet")["canary"]["state"] == "active", LOOP_S, "the canary is not active")
     return int(answer.json["version"])
@@ -115,7 +116,7 @@ def kill_leader(cluster, key="hello/w0k1"):
 def share_rises(placement):
     with Cluster(nodes=3) as cluster:
         wait_level(cluster)
-        assert upload(cluster, "greet", GREET, {"word": "v1"}, more={"placement": placement}).status == 201
+        assert upload_lambda(cluster, "greet", GREET, config={"word": "v1"}, placement=placement).status == 201
         cluster.wait_for(lambda: status(cluster, "greet")["state"] == "active", LOOP_S, "it is not active")
         with Stretches(cluster) as farm:
             farm.settled(0, seconds=0.5)
@@ -135,10 +136,12 @@ def share_rises(placement):
         assert "canary" not in seen and seen["version"] == 2 and seen["config"] == {"word": "v2"}, seen
 
 
+@pytest.mark.deep
 def test_the_share_rises_to_all_keys_while_leaders_are_killed():
     share_rises("leader")
 
 
+@pytest.mark.deep
 def test_the_share_rises_in_the_same_way_where_events_are_spread_over_the_replicas():
     share_rises("spread")
 
@@ -146,7 +149,7 @@ def test_the_share_rises_in_the_same_way_where_events_are_spread_over_the_replic
 def test_what_a_bad_canary_had_is_handled_when_it_is_dropped():
     with Cluster(nodes=1) as cluster:
         client = cluster.http()
-        assert upload(cluster, "greet", GREET, {"word": "v1"}).status == 201
+        assert upload_lambda(cluster, "greet", GREET, config={"word": "v1"}).status == 201
         try_canary(cluster, "v2", 0.5, fails=True)
         key = next(f"k{i}" for i in range(100) if place(f"hello/k{i}") < 0.5)
         other = next(f"k{i}" for i in range(100) if place(f"hello/k{i}") >= 0.5)
@@ -163,16 +166,16 @@ def test_what_a_bad_canary_had_is_handled_when_it_is_dropped():
 def test_while_it_is_on_trial_nothing_else_comes_and_it_outlives_a_restart():
     with Cluster(nodes=1) as cluster:
         wait_level(cluster)
-        first = upload(cluster, "greet", GREET, {"word": "v1"}, more={"canary": 0.5})
+        first = upload_lambda(cluster, "greet", GREET, config={"word": "v1"}, canary=0.5)
         assert first.status == 409 and "no version of greet is in service" in first.json["detail"], first.body
-        assert upload(cluster, "greet", GREET, {"word": "v1"}).status == 201
+        assert upload_lambda(cluster, "greet", GREET, config={"word": "v1"}).status == 201
         version = try_canary(cluster, "v2", 0.05)
-        for refused in (upload(cluster, "greet", GREET, {"word": "v3"}), lambda_call(cluster, "POST", "rollback"), lambda_call(cluster, "PUT", "config", {"word": "v3"})):
+        for refused in (upload_lambda(cluster, "greet", GREET, config={"word": "v3"}), lambda_call(cluster, "POST", "rollback"), lambda_call(cluster, "PUT", "config", {"word": "v3"})):
             assert refused.status == 409 and f"version {version} of greet is on trial" in refused.json["detail"], refused.body
         graph = {"vertices": [{"name": "in", "prefix": "hello/", "lambda": "greet", "config": {"word": "v0"}}]}
         placed = cluster.http().call("PUT", "/v1/graphs/farm", json.dumps(graph).encode(), Content_Type="application/json")
         assert placed.status == 200, placed.body  # its stages are made of the version in service, and have no canary
-        stage = upload(cluster, "farm.in", GREET, {"word": "v3"}, more={"canary": 0.5})
+        stage = upload_lambda(cluster, "farm.in", GREET, config={"word": "v3"}, canary=0.5)
         assert stage.status == 409 and "stage of a graph" in stage.json["detail"], stage.body
         assert cluster.http().call("DELETE", "/v1/graphs/farm").status == 200
         for action, state in (("disable", "disabled"), ("enable", "active")):
@@ -191,12 +194,13 @@ def test_while_it_is_on_trial_nothing_else_comes_and_it_outlives_a_restart():
         assert back.status == 200 and status(cluster, "greet")["config"] == {"word": "v1"}, back.body
 
 
+@pytest.mark.deep
 def test_retention_does_not_take_the_file_of_the_version_in_service():
     with Cluster(nodes=1, sluiced_options=("--history-ms-min", 500)) as cluster:
         client = cluster.http()
         policy = client.call("PUT", "/v1/pools/%2F", json.dumps({"retention": {"count": 1}}).encode(), Content_Type="application/json")
         assert policy.status == 200, policy.body
-        assert upload(cluster, "greet", GREET, {"word": "v1"}).status == 201
+        assert upload_lambda(cluster, "greet", GREET, config={"word": "v1"}).status == 201
         try_canary(cluster, "v2", 0.5)
         number = iter(range(10**6))
 
@@ -219,7 +223,3 @@ def test_retention_does_not_take_the_file_of_the_version_in_service():
         assert lambda_call(cluster, "DELETE", "canary").status == 200
         changed = lambda_call(cluster, "PUT", "config", {"word": "v3"})
         assert changed.status == 200 and status(cluster, "greet")["config"] == {"word": "v3"}, changed.body
-
-
-if __name__ == "__main__":
-    run_tests(globals())

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Delta codecs of users: patches in a format of their own, while nodes die, codecs misbehave, and are gone."""
 
 import contextlib
@@ -8,9 +7,10 @@ import signal
 import threading
 import time
 
-from harness import Busy, Cluster, run_tests
-from lambda_test import LOOP_S, upload
-from order_test import everywhere
+import pytest
+from farm import LOOP_S, everywhere
+from harness import Busy, Cluster
+from lambda_upload import upload_lambda
 
 DELTA = "application/vnd.sluice.delta"
 
@@ -45,7 +45,7 @@ def patch(client, key, body, **headers):
 def install(cluster, **policy):
     cluster.wait_for(lambda: cluster.status()["level"] >= 3, LOOP_S, "the nodes do not agree on a level that knows codecs")
     client = cluster.http()
-    answer = upload(cluster, "tally", TALLY)
+    answer = upload_lambda(cluster, "tally", TALLY)
     assert answer.status == 201, f"{answer.status} {answer.body}"
     everywhere(cluster, "tally")
     answer = client.call("PUT", "/v1/pools/count", json.dumps({"deltas": {"lambda": "tally"}, **policy}), Content_Type="application/json")
@@ -84,6 +84,7 @@ class Adders(Busy):
                 self.added[number % 2] += 1
 
 
+@pytest.mark.deep
 def test_each_patch_counts_once_while_leaders_die_and_the_history_outlives_the_codec():
     with Cluster() as cluster:
         client = install(cluster)
@@ -116,6 +117,7 @@ def test_each_patch_counts_once_while_leaders_die_and_the_history_outlives_the_c
         assert answer.status == 409 and b"no such lambda" in answer.body, answer.body
 
 
+@pytest.mark.deep
 def test_a_codec_that_hangs_or_dies_holds_up_its_own_patches_alone():
     with Cluster(sluiced_options=("--lambda-deadline-ms", "5000")) as cluster:
         client = install(cluster, shards=1)
@@ -158,10 +160,11 @@ def test_those_first_in_a_row_do_not_wait_for_the_last():
         assert sorted(took)[10] < 0.75 * max(took), sorted(took)
 
 
+@pytest.mark.deep
 def test_a_codec_that_hangs_for_many_keys_holds_up_no_other_one():
     with Cluster(1, sluiced_options=("--lambda-deadline-ms", "2000")) as cluster:
         client = install(cluster, shards=1)
-        assert upload(cluster, "other", TALLY).status == 201
+        assert upload_lambda(cluster, "other", TALLY).status == 201
         everywhere(cluster, "other")
         answer = client.call("PUT", "/v1/pools/fine", json.dumps({"shards": 1, "deltas": {"lambda": "other"}}), Content_Type="application/json")
         assert answer.status in (200, 201), answer.body
@@ -227,7 +230,3 @@ def test_a_version_of_a_memory_that_was_lost_is_no_version_to_go_on_from():
         answer = client.get("lost/a", "?since=2.1")
         assert answer.headers["Sluice-Since"] == "2.1" and answer.body == b"of the second life "
         assert client.get("lost/a", "?since=1.1").status == 400
-
-
-if __name__ == "__main__":
-    run_tests(globals())

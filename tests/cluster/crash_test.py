@@ -1,11 +1,12 @@
-#!/usr/bin/env python3
 """Lambdas that crash in the node's own process: one node starts again, the others keep out of it, and the version is not run until somebody says so."""
 
 import subprocess
 import time
 
-from harness import BUILD, Cluster, free_ports, run_tests
-from lambda_test import LOOP_S, Farm, hostile, install, put, status, upload
+import pytest
+from farm import LOOP_S, Farm, hostile, install, put, status
+from harness import BUILD, Cluster, free_ports
+from lambda_upload import upload_lambda
 
 
 def count(cluster, words):
@@ -39,6 +40,7 @@ def disabled(cluster, words):
     assert words in seen["crashed"] and "isolation" in seen["error"], seen
 
 
+@pytest.mark.deep
 def test_one_node_pays_for_a_crash_and_what_else_there_is_goes_on():
     with Cluster(nodes=3) as cluster:
         client = cluster.http()
@@ -48,7 +50,7 @@ def test_one_node_pays_for_a_crash_and_what_else_there_is_goes_on():
         install(cluster)
         with Farm(cluster) as farm:
             for number, (kind, words) in enumerate({"null": "SIGSEGV", "abort": "SIGABRT", "exit": "exit", "deep": "SIGSEGV"}.items(), 1):
-                answer = upload(cluster, "hostile", hostile(), more={"isolation": "inprocess"})
+                answer = upload_lambda(cluster, "hostile", hostile(), isolation="inprocess")
                 assert answer.status == 201, answer.body
                 put(client, f"in/{kind}", kind.encode(), kind)
                 disabled(cluster, f"{words} in the callback for in/{kind} version 1")
@@ -65,7 +67,7 @@ def test_what_crashed_runs_again_when_it_is_told_to():
     with Cluster(nodes=1) as cluster:
         client = cluster.http()
         level(cluster)
-        assert upload(cluster, "hostile", hostile(), more={"isolation": "inprocess"}).status == 201
+        assert upload_lambda(cluster, "hostile", hostile(), isolation="inprocess").status == 201
         put(client, "in/a", b"null", "a")
         disabled(cluster, "SIGSEGV")
         put(client, "in/b", b"good", "b")
@@ -75,7 +77,7 @@ def test_what_crashed_runs_again_when_it_is_told_to():
         cluster.wait_for(lambda: crashes(cluster) == 2, LOOP_S, "it was not run again")
         disabled(cluster, "SIGSEGV")
 
-        assert upload(cluster, "hostile", hostile(), more={"isolation": "process"}).status == 201
+        assert upload_lambda(cluster, "hostile", hostile(), isolation="process").status == 201
         cluster.wait_for(lambda: client.get("out/done").status == 200, LOOP_S, "the event behind is not handled")
         cluster.wait_for(lambda: [event["key"] for event in status(cluster, "hostile")["parked_events"]] == ["in/a"], LOOP_S, "the event is not parked")
         assert crashes(cluster) == 2 and "crashed" not in status(cluster, "hostile")
@@ -86,7 +88,7 @@ def test_a_process_that_ends_twice_over_the_same_event_is_not_ended_again():
     with Cluster(nodes=1) as cluster:
         node = cluster.nodes[1]
         level(cluster)
-        assert upload(cluster, "hostile", hostile(), more={"isolation": "inprocess"}).status == 201
+        assert upload_lambda(cluster, "hostile", hostile(), isolation="inprocess").status == 201
         put(cluster.http(), "in/a", b"quit", "a")
         for _ in range(2):
             assert node.child.wait(LOOP_S) == 3
@@ -100,8 +102,8 @@ def test_a_canary_that_crashes_is_dropped():
     with Cluster(nodes=1) as cluster:
         client = cluster.http()
         level(cluster)
-        assert upload(cluster, "hostile", hostile(), more={"isolation": "process"}).status == 201
-        answer = upload(cluster, "hostile", hostile(), more={"isolation": "inprocess", "canary": 0.9999})
+        assert upload_lambda(cluster, "hostile", hostile(), isolation="process").status == 201
+        answer = upload_lambda(cluster, "hostile", hostile(), isolation="inprocess", canary=0.9999)
         assert answer.status == 201, answer.body
         put(client, "in/a", b"abort", "a")
         cluster.wait_for(lambda: "canary" not in status(cluster, "hostile"), LOOP_S, "the canary is still there")
@@ -122,7 +124,7 @@ def test_a_store_of_one_process_comes_back_by_itself():
             unused.wait_ready()
             level(unused)
             put(unused.http(), "farm/cow", b"moo", "cow")
-            assert upload(unused, "hostile", hostile()).status == 201
+            assert upload_lambda(unused, "hostile", hostile()).status == 201
             unused.http().put("in/a", b"null")
             disabled(unused, "SIGSEGV")
             assert up.poll() is None and unused.http().get("farm/cow").body == b"moo"
@@ -130,7 +132,3 @@ def test_a_store_of_one_process_comes_back_by_itself():
             up.terminate()
             up.wait(30)
             print(log.read_text(errors="replace")[-2000:])
-
-
-if __name__ == "__main__":
-    run_tests(dict(globals()))

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """What is wrong on the outside costs its sender an error and nobody else anything: ports, disks, directories, files."""
 
 import contextlib
@@ -11,7 +10,9 @@ import subprocess
 import tempfile
 import time
 
-from harness import BUILD, Cluster, Http, Process, Skip, free_ports, run_tests
+import pytest
+from harness import BUILD, Cluster, Process, free_ports
+from lambda_upload import upload_lambda
 
 
 def garbage():
@@ -136,6 +137,7 @@ def lose_the_log(directory):
         segment.unlink()
 
 
+@pytest.mark.deep
 def test_a_replica_whose_disk_lied_starts_without_a_vote_says_so_and_nothing_is_missing():
     for harm, words in [(harm_a_batch, "the log is damaged"), (lose_the_store, "set aside"), (lose_the_log, "the log is damaged")]:
         with Cluster() as cluster:
@@ -197,6 +199,7 @@ def start_with_harmed(cluster, victims, begin=0.4, end=0.8, count=600):
     return http, values
 
 
+@pytest.mark.deep
 def test_what_a_damaged_store_cannot_find_others_answer_until_it_was_filled_anew():
     for writes in (False, True):
         with Cluster() as cluster:
@@ -218,6 +221,7 @@ def test_what_a_damaged_store_cannot_find_others_answer_until_it_was_filled_anew
             assert 'sluice_node_damaged{node="1"} 0' in answer, answer[-2000:]
 
 
+@pytest.mark.deep
 def test_while_others_are_damaged_too_no_store_is_given_up():
     with Cluster() as cluster:
         http, values = start_with_harmed(cluster, [1, 2, 3], 0.4, 0.5)
@@ -229,6 +233,7 @@ def test_while_others_are_damaged_too_no_store_is_given_up():
         assert all(disk_of(cluster, node)["state"] == "damaged" for node in cluster.nodes)
 
 
+@pytest.mark.deep
 def test_a_disk_that_damages_its_store_again_is_left_to_a_person():
     with Cluster() as cluster:
         (cluster.directory / "node3" / "store.damaged-before").mkdir()
@@ -243,7 +248,7 @@ def test_a_disk_that_damages_its_store_again_is_left_to_a_person():
 def small_disk(mount):
     """A file system of its own below `mount`, on a loop device."""
     if os.geteuid() != 0:
-        raise Skip("root is needed to mount a loop device")
+        pytest.skip("root is needed to mount a loop device")
     with tempfile.TemporaryDirectory() as directory:
         image = f"{directory}/disk"
         os.makedirs(mount, exist_ok=True)
@@ -278,6 +283,7 @@ def test_a_full_disk_makes_the_node_read_only_and_room_makes_it_write_again():
             assert cluster.nodes[1].running()
 
 
+@pytest.mark.deep
 def test_where_others_have_room_they_lead_instead_of_a_node_whose_disk_is_full():
     with tempfile.TemporaryDirectory() as directory, small_disk(f"{directory}/node1"), small_disk(f"{directory}/node2"):
         with Cluster(nodes=3, directory=directory, sluiced_options=("--segment-bytes", "16777216")) as cluster:
@@ -307,12 +313,6 @@ def test_bad_lambdas_are_refused_with_the_loaders_words_and_the_store_goes_on():
     with Cluster(nodes=1) as cluster, tempfile.TemporaryDirectory() as directory:
         http = cluster.http(60)
 
-        def upload(name, data):
-            mark = "xxBOUNDARYxx"
-            body = (f'--{mark}\r\nContent-Disposition: form-data; name="file"; filename="{name}.so"\r\nContent-Type: application/octet-stream\r\n\r\n'.encode() + data +
-                    f'\r\n--{mark}\r\nContent-Disposition: form-data; name="manifest"\r\n\r\n{{"name":"{name}"}}\r\n--{mark}--\r\n'.encode())
-            return http.call("POST", "/v1/lambdas", body, Content_Type=f"multipart/form-data; boundary={mark}")
-
         def compiled(name, source, *flags):
             path = pathlib.Path(directory, name)
             path.with_suffix(".c").write_text(source)
@@ -326,13 +326,9 @@ def test_bad_lambdas_are_refused_with_the_loaders_words_and_the_store_goes_on():
         crashing = compiled("crashing", '#include "api/sluice_lambda.h"\nint sluice_lambda_initialize(const struct sluice_host *h, const char *c, void **s) { (void)h; (void)c; (void)s; *(volatile int *)8 = 1; return 0; }\n')
         for name, data, words in [("text", b"#!/bin/sh\necho hello\n", ""), ("arm", bytes(other_machine), "AArch64"), ("refusing", refusing, "the moon is wrong"),
                                   ("crashing", crashing, "SIGSEGV"), ("cut", good[:200], "")]:
-            answer = upload(name, data)
+            answer = upload_lambda(cluster, name, data)
             assert answer.status == 422, (name, answer.status, answer.body)
             assert answer.code == "unprocessable" and words.lower() in answer.body.decode().lower(), (name, answer.body)
-        answer = upload("good", good)
+        answer = upload_lambda(cluster, "good", good)
         assert answer.status == 201, answer.body
         assert cluster.nodes[1].running() and http.put("farm/cow", b"moo").status == 201
-
-
-if __name__ == "__main__":
-    run_tests(globals())

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """fabric-perf as an operator uses it: both sides, all ways to run it, what it prints, how it ends."""
 
 import contextlib
@@ -8,10 +7,9 @@ import re
 import signal
 import socket
 import subprocess
-import threading
-import time
 
-from harness import BUILD, free_ports, run_tests
+from harness import BUILD, free_ports
+from relay import Relay
 
 PROGRAM = BUILD / "fabric-perf"
 FIT, FAILED, UNFIT, USAGE = 0, 1, 2, 64
@@ -34,34 +32,6 @@ def serving(address):
         child.send_signal(signal.SIGTERM)
         rest = child.communicate(timeout=10)[1]
         assert child.returncode == 0, (child.returncode, rest)
-
-
-class Network:
-    """A TCP relay that is as slow as it is told to be."""
-
-    def __init__(self, port, delay=0.0, bytes_per_second=None):
-        self.target, self.delay, self.rate = port, delay, bytes_per_second
-        self.listener = socket.create_server(("127.0.0.1", 0))
-        self.address = f"tcp:127.0.0.1:{self.listener.getsockname()[1]}"
-        threading.Thread(target=self.accept, daemon=True).start()
-
-    def accept(self):
-        with contextlib.suppress(OSError):
-            while True:
-                near, _ = self.listener.accept()
-                far = socket.create_connection(("127.0.0.1", self.target))
-                for each in (near, far):
-                    each.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                for source, sink in ((near, far), (far, near)):
-                    threading.Thread(target=self.relay, args=(source, sink), daemon=True).start()
-
-    def relay(self, source, sink):
-        with contextlib.suppress(OSError):
-            while data := source.recv(1 << 16):
-                time.sleep(self.delay + (len(data) / self.rate if self.rate else 0))
-                sink.sendall(data)
-        with contextlib.suppress(OSError):
-            sink.shutdown(socket.SHUT_WR)
 
 
 def port_of(address):
@@ -124,13 +94,13 @@ def test_tables_are_for_people_and_tests_can_be_chosen():
 
 def test_a_network_that_is_too_slow_is_called_unfit_with_the_reason():
     with serving("tcp:127.0.0.1:0") as (address, _):
-        far = Network(port_of(address), delay=0.03)
-        result = perf("--json", "-n", "0.5", "-z", "64", "-t", "latency", far.address)
+        far = Relay(address, delay=0.03)
+        result = perf("--json", "-n", "0.5", "-z", "64", "-t", "latency", f"tcp:{far.address}")
         document = json.loads(result.stdout)
         assert result.returncode == UNFIT and document["verdict"] == "unfit" and "leases" in document["reasons"][0], result
         assert 30000 < document["latency"][0]["one_way_us"]["p50"] < 60000, document
-        thin = Network(port_of(address), bytes_per_second=3e6)
-        result = perf("-n", "0.5", "-z", "16K", "-t", "bandwidth", thin.address)
+        thin = Relay(address, bytes_per_second=3e6)
+        result = perf("-n", "0.5", "-z", "16K", "-t", "bandwidth", f"tcp:{thin.address}")
         assert result.returncode == UNFIT and "never catch up" in result.stdout and "NOT fit" in result.stdout, result
 
 
@@ -167,7 +137,3 @@ def test_garbage_costs_its_sender_the_link_and_others_nothing():
             while stranger.recv(4096):
                 pass
         assert perf("-n", "0.05", "-t", "latency", "-z", "64", address).returncode in (FIT, UNFIT)
-
-
-if __name__ == "__main__":
-    run_tests(globals())

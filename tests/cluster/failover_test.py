@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Three core processes are killed, stopped and started again under load; every acknowledged write is accounted for."""
 
 import re
@@ -6,7 +5,8 @@ import signal
 import threading
 import time
 
-from harness import Cluster, Writers, run_tests
+import pytest
+from harness import Cluster, Writers
 
 
 def kill_each_under_load(fabric):
@@ -35,14 +35,19 @@ def wait_caught_up(cluster, node, seconds=20):
     cluster.wait_for(caught_up, seconds, f"node {node} has not caught up")
 
 
+@pytest.mark.deep
+@pytest.mark.alone
 def test_killing_any_one_node_over_shm_loses_no_acknowledged_write_and_writes_go_on_within_two_seconds():
     kill_each_under_load("shm")
 
 
+@pytest.mark.deep
+@pytest.mark.alone
 def test_killing_any_one_node_over_tcp_loses_no_acknowledged_write_and_writes_go_on_within_two_seconds():
     kill_each_under_load("tcp")
 
 
+@pytest.mark.alone
 def test_a_stopped_leader_is_replaced_and_does_no_harm_when_it_wakes():
     with Cluster() as cluster, Writers(cluster) as writers:
         time.sleep(0.5)
@@ -58,6 +63,7 @@ def test_a_stopped_leader_is_replaced_and_does_no_harm_when_it_wakes():
         writers.verify(cluster.http())
 
 
+@pytest.mark.alone
 def test_with_two_of_three_dead_writes_get_503_and_stable_reads_go_on():
     with Cluster() as cluster:
         http = cluster.http()
@@ -98,6 +104,8 @@ def test_with_two_of_three_dead_writes_get_503_and_stable_reads_go_on():
         assert http.get("farm/cow").body == b"moo"
 
 
+@pytest.mark.deep
+@pytest.mark.alone
 def test_all_nodes_killed_at_once_come_back_with_everything():
     with Cluster() as cluster:
         with Writers(cluster) as writers:
@@ -111,6 +119,7 @@ def test_all_nodes_killed_at_once_come_back_with_everything():
         writers.verify(cluster.http())
 
 
+@pytest.mark.alone
 def test_a_retry_with_the_same_key_applies_once_across_a_leader_change():
     with Cluster() as cluster:
         http = cluster.http()
@@ -129,6 +138,7 @@ def test_a_retry_with_the_same_key_applies_once_across_a_leader_change():
         assert other.status == 422 and other.code == "idempotency_mismatch", other.body
 
 
+@pytest.mark.alone
 def test_a_volatile_pool_survives_one_node_and_begins_a_new_epoch_without_a_quorum():
     with Cluster() as cluster:
         http = cluster.http()
@@ -156,8 +166,3 @@ def test_a_volatile_pool_survives_one_node_and_begins_a_new_epoch_without_a_quor
         assert cluster.http().get("fast/1").status == 404
         tag = cluster.http().get("fast/new").headers["ETag"]
         assert re.fullmatch(r'"([2-9]|[1-9][0-9]+)\.1"', tag), f"the ETag {tag} does not carry a later epoch"
-
-
-
-if __name__ == "__main__":
-    run_tests(globals())

@@ -1,11 +1,8 @@
-#!/usr/bin/env python3
 """A film of moving sensors, taken while leaders are killed: each cut shows what was, exactly; reading the latest values one after another shows what never was.
 
-frames_test.py [NAME…]             runs the tests whose names hold one of these
-frames_test.py --picture FILE.png  shows both films, one above the other (python3-matplotlib)"""
+`PYTHONPATH=tests/lib python3 tests/cluster/frames_test.py FILE.png` shows both films, one above the other (python3-matplotlib)"""
 
 import base64
-import contextlib
 import http.client
 import json
 import multiprocessing
@@ -15,7 +12,8 @@ import sys
 import time
 
 import film
-from harness import BUILD, Busy, Cluster, Http, Process, free_ports, run_tests
+import pytest
+from harness import BUILD, Busy, Cluster, Http, Process, free_ports
 
 
 class Frame:
@@ -185,6 +183,7 @@ def check_edges(truth, http_client, count):
             check_cut(truth, snapshot(http_client, at))
 
 
+@pytest.mark.deep
 def test_every_cut_of_a_film_is_what_was_while_leaders_are_killed_and_latest_reads_tear():
     with Cluster() as cluster, Film(cluster) as recording:
         with Readers(recording.ports) as readers:
@@ -255,7 +254,4 @@ def picture(path, columns=6):
 
 
 if __name__ == "__main__":
-    if sys.argv[1:2] == ["--picture"] and len(sys.argv) == 3:
-        picture(sys.argv[2])
-    else:
-        run_tests(globals())
+    picture(sys.argv[1])

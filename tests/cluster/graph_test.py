@@ -1,15 +1,14 @@
-#!/usr/bin/env python3
 """Pipelines of lambdas in real clusters: three stages of two uploads, applied at once, replaced and configured under load, removed."""
 
 import json
 import re
 import signal
-import subprocess
 import time
 
-from harness import BUILD, Cluster, run_tests
-from lambda_test import LOOP_S, Farm, module, put, status, upload
-from trigger_test import Stream
+import pytest
+from farm import LOOP_S, Farm, Stream, module, put, status
+from harness import Cluster
+from lambda_upload import upload_lambda
 
 JSON = {"Content_Type": "application/json"}
 
@@ -26,7 +25,7 @@ def pipeline(first="1", second="2", **more):
 def keep(cluster, *names):
     """Uploads that run where graphs say so alone."""
     for name in names:
-        answer = upload(cluster, name, module(name), more={"enabled": False})
+        answer = upload_lambda(cluster, name, module(name), enabled=False)
         assert answer.status == 201 and answer.json["state"] == "disabled", answer.body
 
 
@@ -34,13 +33,6 @@ def apply(cluster, document, name="line", expected=200):
     answer = cluster.http().call("PUT", f"/v1/graphs/{name}", json.dumps(document).encode(), **JSON)
     assert answer.status == expected, f"{answer.status} {answer.body}"
     return answer.json
-
-
-def run(cluster, *arguments):
-    """What the command line says."""
-    done = subprocess.run([BUILD / "sluice", *arguments], env={"SLUICE_URL": f"http://127.0.0.1:{cluster.http_port}"}, capture_output=True, text=True, timeout=60, check=False)
-    assert done.returncode == 0, f"{arguments}: {done.stderr}"
-    return done.stdout
 
 
 def stages(cluster, name="line"):
@@ -78,11 +70,11 @@ def test_a_lambda_that_is_removed_by_force_leaves_a_hole_that_an_upload_and_the_
         wait_active(cluster)
         refused = client.call("DELETE", "/v1/lambdas/hello")
         assert refused.status == 409 and "line.greet" in refused.json["detail"] and "force" in refused.json["detail"], refused.body
-        assert run(cluster, "lambda", "rm", "hello", "--force") == "hello: removed\n"
+        assert cluster.cli("lambda", "rm", "hello", "--force").stdout == "hello: removed\n"
         graph = client.call("GET", "/v1/graphs/line").json
         seen = stages(cluster)
         assert graph["state"] == "missing" and [seen[vertex]["state"] for vertex in ("first", "second", "greet")] == ["active", "active", "missing"], graph
-        assert "sluice lambda put FILE --name hello --for-graphs" in run(cluster, "graph", "show", "line", "--seconds", "0")
+        assert "sluice lambda put FILE --name hello --for-graphs" in cluster.cli("graph", "show", "line", "--seconds", "0").stdout
         client.put("in/you", b"world")
         cluster.wait_for(lambda: client.get("hello/you").body == b"21world", LOOP_S, "the other stages do not go on")
         keep(cluster, "hello")
@@ -132,13 +124,14 @@ def slow(event, context):
 """
 
 
+@pytest.mark.deep
 def test_each_edge_has_its_own_rate_and_latency_and_the_lag_of_who_reads_at_its_end():
     relay = {"vertices": [{"name": f"from{i}", "prefix": f"in/{i}/", "lambda": "relay", "config": {"from": f"in/{i}/", "to": f"mid/{i}/"}} for i in (1, 2)] +
                          [{"name": "slow", "prefix": "mid/", "lambda": "slow"}, {"name": "seen", "prefix": "mid/2/"}],
              "edges": [{"from": "from1", "to": "slow"}, {"from": "from2", "to": "slow"}, {"from": "from2", "to": "seen"}]}
     with Cluster(nodes=3) as cluster:
         client = cluster.http()
-        assert upload(cluster, "relay", module("relay"), more={"enabled": False}).status == upload(cluster, "slow", SLOW, more={"enabled": False}).status == 201
+        assert upload_lambda(cluster, "relay", module("relay"), enabled=False).status == upload_lambda(cluster, "slow", SLOW, enabled=False).status == 201
         apply(cluster, relay)
         wait_active(cluster)
 
@@ -153,10 +146,10 @@ def test_each_edge_has_its_own_rate_and_latency_and_the_lag_of_who_reads_at_its_
         seen = flows()
         assert 0 < seen["from1", "slow"]["p50_ns"] <= seen["from1", "slow"]["p99_ns"] < 1e10 and seen["from2", "seen"]["lag_ns"] is None, seen
         assert [sum(each["buckets"]) for each in seen.values()] == [8, 1, 1] and all(each["buckets"][-1] for each in seen.values()), seen
-        text = run(cluster, "graph", "show", "line")
+        text = cluster.cli("graph", "show", "line").stdout
         assert re.search(r"^EDGE +OBJECTS/S +P50 +P99 +LAG$", text, re.M) and re.search(r"^from1 -> slow +0\.0 +[\d.]+ [mu]?s +[\d.]+ [mu]?s +[\d.]+ m?s$", text, re.M), text
         assert re.search(r"^from2 -> seen .* -$", text, re.M), text
-        dot = run(cluster, "graph", "show", "line", "--dot", "--seconds", "0")
+        dot = cluster.cli("graph", "show", "line", "--dot", "--seconds", "0").stdout
         assert re.search(r'"from1" -> "slow" \[label="-/s\\np50 [\d.]+ [mu]?s, p99 [\d.]+ [mu]?s\\nlag [\d.]+ [mu]?s"\];', dot), dot
         assert re.search(r'"seen" \[style=dashed, label="seen\\nmid/2/\\nfrom the first put: p50 [^"]+"\];', dot), dot
         cluster.wait_for(lambda: flows()["from1", "slow"]["lag_ns"] == 0, LOOP_S, "all is done, and it lags")
@@ -185,7 +178,7 @@ def test_a_trace_goes_through_all_stages_each_of_which_is_a_step_of_its_own():
     with Cluster(nodes=3) as cluster:
         client = cluster.http()
         for name, file, isolation in (("relay", module("relay"), "process"), ("tell", TELL, "inprocess"), ("hello", module("hello"), "inprocess")):
-            answer = upload(cluster, name, file, more={"enabled": False, "isolation": isolation})
+            answer = upload_lambda(cluster, name, file, enabled=False, isolation=isolation)
             assert answer.status == 201, answer.body
         apply(cluster, traced())
         wait_active(cluster)
@@ -273,6 +266,7 @@ class Line(Farm):
         return total, said
 
 
+@pytest.mark.deep
 def test_a_graph_that_is_replaced_under_load_misses_no_event():
     with Cluster(nodes=3) as cluster:
         keep(cluster, "relay", "hello")
@@ -320,9 +314,10 @@ def two_ways(last):
             "edges": [{"from": "first", "to": "second"}]}
 
 
+@pytest.mark.deep
 def test_what_a_stage_comes_to_watch_is_not_missed_while_it_is_loaded():
     with Cluster(nodes=1) as cluster:
-        assert upload(cluster, "gather", GATHER, more={"enabled": False}).status == 201
+        assert upload_lambda(cluster, "gather", GATHER, enabled=False).status == 201
         apply(cluster, two_ways(0))
         wait_active(cluster)
         with Farm(cluster) as farm:
@@ -337,9 +332,9 @@ def test_a_lambda_gets_another_configuration_under_load():
     with Cluster(nodes=1) as cluster:
         client = cluster.http()
         for name, config in (("one", {"from": "in/", "to": "mid/", "say": "a"}), ("two", {"from": "mid/", "to": "hello/", "say": "b"})):
-            answer = upload(cluster, name, module("relay"), config)
+            answer = upload_lambda(cluster, name, module("relay"), config=config)
             assert answer.status == 201, answer.body
-        assert upload(cluster, "hello", module("hello")).status == 201
+        assert upload_lambda(cluster, "hello", module("hello")).status == 201
         with Line(cluster) as line:
             time.sleep(0.7)
             answer = client.call("PUT", "/v1/lambdas/one/config", b'{"from":"in/","to":"mid/","say":"c"}', **JSON)
@@ -352,7 +347,3 @@ def test_a_lambda_gets_another_configuration_under_load():
         seen = status(cluster, "one")
         assert (seen["version"], seen["config"]["say"], seen["state"]) == (2, "c", "active"), seen
         print(f"      {total} events, each handled once", flush=True)
-
-
-if __name__ == "__main__":
-    run_tests(globals())

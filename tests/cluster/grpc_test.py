@@ -1,8 +1,6 @@
-#!/usr/bin/python3
 """The gRPC services of a running cluster, by generated stubs and by a client that knows nothing but what reflection tells."""
 
 import contextlib
-import importlib
 import json
 import os
 import pathlib
@@ -10,15 +8,15 @@ import re
 import signal
 import socket
 import subprocess
-import sys
-import tempfile
 import threading
 import time
 
 import grpc
+import pytest
 from google.protobuf import descriptor_pb2, descriptor_pool, json_format
+from grpc_stubs import CODE, Client, fails, health_pb, pb, reflect1_pb, reflect1_rpc, reflect_pb, reflect_rpc, rpc
 
-from harness import BUILD, ROOT, Cluster, Empty, Process, free_ports, run_tests
+from harness import BUILD, Cluster, Empty, Process, free_ports
 
 try:
     from google.protobuf.message_factory import GetMessageClass
@@ -28,57 +26,16 @@ except ImportError:
     def GetMessageClass(descriptor):
         return MessageFactory().GetPrototype(descriptor)
 
-STUBS = tempfile.TemporaryDirectory()
-
-
-def generate():
-    """The stubs of api/proto, as a user would make them."""
-    protos = sorted(str(path.relative_to(ROOT)) for path in (ROOT / "api/proto").glob("*.proto"))
-    subprocess.run(["protoc", f"-I{ROOT}", f"--python_out={STUBS.name}", f"--grpc_out={STUBS.name}", "--plugin=protoc-gen-grpc=/usr/bin/grpc_python_plugin",
-                    *protos], check=True, cwd=ROOT)
-    sys.path.insert(0, STUBS.name)
-    return [importlib.import_module(f"api.proto.{name}") for name in ("sluice_pb2", "sluice_pb2_grpc", "health_pb2", "health_pb2_grpc", "reflection_pb2",
-                                                                     "reflection_pb2_grpc", "reflection_v1_pb2", "reflection_v1_pb2_grpc")]
-
-
-pb, rpc, health_pb, health_rpc, reflect_pb, reflect_rpc, reflect1_pb, reflect1_rpc = generate()
-CODE = grpc.StatusCode
-LARGE = [("grpc.max_receive_message_length", 80 << 20), ("grpc.max_send_message_length", 80 << 20)]
-
-
-class Client:
-    def __init__(self, address, options=()):
-        self.channel = grpc.insecure_channel(address, options=[*LARGE, ("grpc.use_local_subchannel_pool", 1), *options])
-        self.store = rpc.StoreStub(self.channel)
-        self.holds = rpc.HoldsStub(self.channel)
-        self.lambdas = rpc.LambdasStub(self.channel)
-        self.cluster = rpc.ClusterStub(self.channel)
-        self.health = health_rpc.HealthStub(self.channel)
-
-    def put(self, key, data, **more):
-        return self.store.Put(pb.PutRequest(key=key, data=data, **more), timeout=20)
-
-    def get(self, key, **more):
-        return self.store.Get(pb.GetRequest(key=key, **more), timeout=20)
-
-
-@contextlib.contextmanager
-def fails(code, words=None):
-    """The gRPC code and sluice's own; yields a dictionary that then holds trailers and details."""
-    about = {}
-    try:
-        yield about
-    except grpc.RpcError as error:
-        about.update(error.trailing_metadata() or (), details=error.details())
-        expected, own = code if isinstance(code, tuple) else (code, None)
-        assert error.code() == expected, f"expected {expected}, came {error.code()}: {error.details()}"
-        assert own is None or about.get("sluice-code") == own, f"expected {own}, came {about}"
-        assert words is None or words in error.details(), f"expected {words!r} in {error.details()!r}"
-        return
-    raise AssertionError(f"expected {code}, but the call succeeded")
-
-
 CLUSTER = None
+
+
+@pytest.fixture(scope="module", autouse=True)
+def stop_cluster():
+    global CLUSTER
+    yield
+    if CLUSTER is not None:
+        CLUSTER.__exit__(None, None, None)
+        CLUSTER = None
 
 
 def client():
@@ -894,6 +851,8 @@ class Stalled:
         return sum(self.sent.values())
 
 
+@pytest.mark.deep
+@pytest.mark.alone
 def test_messages_that_stop_half_way_hold_no_more_memory_than_is_allowed():
     with another_gateway("--memory", "128M") as (process, port):
         other = Client(f"127.0.0.1:{port}")
@@ -949,6 +908,8 @@ def test_a_watch_moves_on_to_another_gateway_when_its_own_stops():
     again.stop()
 
 
+@pytest.mark.deep
+@pytest.mark.alone
 def test_a_gateway_that_stops_ends_every_call_that_is_under_way_and_leaves_cleanly():
     never = threading.Event()
 
@@ -977,6 +938,8 @@ def test_a_gateway_that_stops_ends_every_call_that_is_under_way_and_leaves_clean
         never.set()
 
 
+@pytest.mark.deep
+@pytest.mark.alone
 def test_an_idle_gateway_with_open_connections_uses_no_cpu():
     with another_gateway() as (process, port):
         idle = [Client(f"127.0.0.1:{port}") for _ in range(10)]
@@ -1014,12 +977,3 @@ def test_the_gateway_of_all_these_tests_ends_cleanly():
 def client_address():
     client()
     return os.environ.get("SLUICE_GRPC") or f"127.0.0.1:{CLUSTER.grpc_port}"
-
-
-if __name__ == "__main__":
-    try:
-        run_tests(dict(globals()))
-    finally:
-        if CLUSTER is not None:
-            CLUSTER.__exit__(None, None, None)
-        STUBS.cleanup()

@@ -9,12 +9,15 @@ import argparse
 import contextlib
 import http.client
 import json
+import pathlib
 import random
 import signal
 import statistics
 import sys
 import time
+from site import addsitedir
 
+addsitedir(str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from harness import Cluster, Writers
 
 

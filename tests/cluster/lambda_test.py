@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Lambdas in real clusters: uploads good and bad, effects exactly once while processes are killed, upgrades under load, removal."""
 
 import hashlib
@@ -10,105 +9,10 @@ import subprocess
 import time
 import uuid
 
-from harness import BUILD, Busy, Cluster, run_tests
-
-LOOP_S = 30
-
-
-def upload(cluster, name, file, config=None, file_name="lambda.so", more=None):
-    """POST /v1/lambdas as curl -F does it."""
-    mark = uuid.uuid4().hex
-    manifest = json.dumps({"name": name, **({"config": config} if config is not None else {}), **(more or {})})
-    parts = [(f'name="file"; filename="{file_name}"', "application/octet-stream", file),
-             ('name="manifest"', "application/json", manifest.encode())]
-    body = b"".join(f"--{mark}\r\nContent-Disposition: form-data; {head}\r\nContent-Type: {kind}\r\n\r\n".encode() + data + b"\r\n"
-                    for head, kind, data in parts) + f"--{mark}--\r\n".encode()
-    return cluster.http().call("POST", "/v1/lambdas", body, Content_Type=f"multipart/form-data; boundary={mark}")
-
-
-def module(name):
-    return (BUILD / "lambdas" / f"{name}.so").read_bytes()
-
-
-def install(cluster, name="hello", config=None, isolation=None):
-    answer = upload(cluster, name, module(name), config, more={"isolation": isolation} if isolation else None)
-    assert answer.status == 201, f"{answer.status} {answer.body}"
-    version = int(answer.json["version"])
-    cluster.wait_for(lambda: status(cluster, name)["state"] == "active", LOOP_S, f"{name} is not active")
-    return version
-
-
-def status(cluster, name="hello"):
-    return cluster.http().call("GET", f"/v1/lambdas/{name}").json
-
-
-def put(client, key, value, sequence):
-    """Until it is acknowledged; applied once."""
-    ends = time.monotonic() + LOOP_S
-    while time.monotonic() < ends:
-        try:
-            answer = client.put(key, value, Idempotency_Key=sequence, Sluice_Timeout="10s")
-            if answer.status in (200, 201):
-                return int(answer.json["version"])
-            last = answer.body
-        except (OSError, http.client.HTTPException) as error:
-            last = error
-        time.sleep(0.02)
-    raise AssertionError(f"{key} takes no write: {last}")
-
-
-class Farm(Busy):
-    """Puts rising numbers under a few keys below hello/, each once, while the body of a with statement runs."""
-
-    def __init__(self, cluster, writers=2, keys=4, pause=0.004):
-        super().__init__(self.run, range(writers))
-        self.cluster, self.keys, self.pause = cluster, keys, pause
-        self.error, self.latest = None, {}
-
-    def run(self, writer):
-        client, number = self.cluster.http(), 0
-        try:
-            while not self.stopping.is_set():
-                number += 1
-                key = f"w{writer}k{number % self.keys}"
-                self.latest[key] = put(client, f"hello/{key}", str(number).encode(), f"{writer}-{number}")
-                time.sleep(self.pause)
-        except Exception as error:  # noqa: BLE001 - reported by the test
-            self.error = error
-
-    def __exit__(self, kind, *_):
-        super().__exit__()
-        if kind is None and self.error:
-            raise self.error
-
-    def wait_beyond(self, puts):
-        self.cluster.wait_for(lambda: self.error or sum(self.latest.copy().values()) > puts, LOOP_S, f"{puts} puts do not commit")
-
-    def verify(self):
-        """Each version of hello/K made exactly one version of greetings/K, in order."""
-        client = self.cluster.http()
-        for key, latest in self.latest.items():
-            def greeted(key=key, latest=latest):
-                return int(client.get(f"greetings/{key}").headers["Sluice-Version"]) >= latest
-            try:
-                self.cluster.wait_for(greeted, LOOP_S, f"greetings/{key} does not reach version {latest}")
-            except AssertionError as error:
-                at = client.get(f"greetings/{key}").headers["Sluice-Version"]
-                raise AssertionError(f"{error}, it is at {at}; {json.dumps(status(self.cluster))}") from None
-        time.sleep(0.5)  # a repetition that should not be would come now
-        wrong, total = [], 0
-        for key, latest in self.latest.items():
-            last = int(client.get(f"greetings/{key}").headers["Sluice-Version"])
-            if last != latest:
-                wrong.append(f"greetings/{key} has {last} versions instead of {latest}")
-            for version in range(1, latest + 1):
-                said = client.get(f"greetings/{key}", f"?version={version}").body.decode()
-                put_ = client.get(f"hello/{key}", f"?version={version}").body.decode()
-                total += 1
-                if said != f"Hello, {put_}!\n":
-                    wrong.append(f"greetings/{key} version {version} is {said!r}, for {put_!r}")
-        assert not wrong, f"{len(wrong)} of {total} effects are wrong, the first: {wrong[:3]}"
-        return total
+import pytest
+from farm import LOOP_S, Farm, hostile, install, module, put, status
+from harness import BUILD, Cluster
+from lambda_upload import upload_lambda
 
 
 def test_an_upload_runs_at_once_and_is_gone_when_it_is_deleted():
@@ -140,7 +44,7 @@ def test_a_bad_upload_is_refused_in_words_and_the_version_before_goes_on():
             (good[:len(good) // 2], None, "cut off"),
             (module("motion"), {"threshold": 7}, "\"threshold\" is a number from 0 to 1"),
         ]:
-            answer = upload(cluster, "hello", file, config)
+            answer = upload_lambda(cluster, "hello", file, config=config)
             assert answer.status == 422, f"{words}: {answer.status} {answer.body}"
             assert words in answer.json["detail"], f"{words}: {answer.json}"
         seen = status(cluster)
@@ -163,12 +67,13 @@ def greet(event, context):
 """
 
 
+@pytest.mark.deep
 def test_python_is_uploaded_as_text_and_runs_on_every_node():
     with Cluster(nodes=3) as cluster:
         client = cluster.http()
-        bad = upload(cluster, "greet", GREET + b"x = (\n" + b"# " + b"long" * 500)
+        bad = upload_lambda(cluster, "greet", GREET + b"x = (\n" + b"# " + b"long" * 500)
         assert bad.status == 422 and "SyntaxError: '(' was never closed" in bad.json["detail"], bad.body
-        assert upload(cluster, "greet", GREET).status == 201
+        assert upload_lambda(cluster, "greet", GREET).status == 201
         cluster.wait_for(lambda: status(cluster, "greet")["state"] == "active", LOOP_S, "it is not active")
         with Farm(cluster) as farm:  # keys of all shards, led by different nodes
             farm.wait_beyond(50)
@@ -177,10 +82,10 @@ def test_python_is_uploaded_as_text_and_runs_on_every_node():
         cluster.wait_for(lambda: status(cluster, "greet").get("parked_events"), LOOP_S, "it is not parked")
         error = status(cluster, "greet")["parked_events"][0]["error"]
         assert error.startswith("ValueError: no greeting for hello/mouse\nTraceback") and "lambda.py" in error, error
-        assert upload(cluster, "greet", GREET, {"word": "Moo"}).status == 201
+        assert upload_lambda(cluster, "greet", GREET, config={"word": "Moo"}).status == 201
         cluster.wait_for(lambda: put(client, "hello/cow", b"you", uuid.uuid4().hex) and client.get("greetings/cow").body == b"Moo, you!\n",
                          LOOP_S, "the new configuration is not in service")
-        apart = upload(cluster, "greet", b"import numpy\n" + GREET, {"word": "Baa"}, more={"isolation": "process"})
+        apart = upload_lambda(cluster, "greet", b"import numpy\n" + GREET, config={"word": "Baa"}, isolation="process")
         assert apart.status == 201, apart.body
         cluster.wait_for(lambda: put(client, "hello/sheep", b"you", uuid.uuid4().hex) and client.get("greetings/sheep").body == b"Baa, you!\n",
                          LOOP_S, "it does not run in a process of its own")
@@ -190,21 +95,21 @@ def test_c_is_uploaded_as_text_and_compiled_by_every_node():
     with open("lambdas/hello/hello.c", "rb") as file:
         source = file.read()
     with Cluster(nodes=3, sluiced_options=("--allow-compiler", "yes")) as cluster:
-        bad = upload(cluster, "hello", source.replace(b"char key[1100]", b"char kay[1100]"), file_name="hello.c")
+        bad = upload_lambda(cluster, "hello", source.replace(b"char key[1100]", b"char kay[1100]"), "c")
         line = source[:source.index(b"snprintf(key")].count(b"\n") + 1
         assert bad.status == 422 and f"lambda.c:{line}:" in bad.json["detail"] and "'key' undeclared" in bad.json["detail"], bad.body
-        spying = upload(cluster, "hello", source + b'#include "/etc/shadow"\n', file_name="hello.c")
+        spying = upload_lambda(cluster, "hello", source + b'#include "/etc/shadow"\n', "c")
         assert spying.status == 422 and "Permission denied" in spying.json["detail"], spying.body
-        good = upload(cluster, "hello", source, file_name="hello.c")
+        good = upload_lambda(cluster, "hello", source, "c")
         assert good.status == 201 and good.json["sha256"] == hashlib.sha256(source).hexdigest(), good.body
         cluster.wait_for(lambda: status(cluster)["state"] == "active", LOOP_S, "it is not active")
         with Farm(cluster) as farm:  # keys of all shards, led by different nodes
             farm.wait_beyond(50)
         assert farm.verify() > 50
-        assert upload(cluster, "hello", source, more={"isolation": "process"}).status == 201
+        assert upload_lambda(cluster, "hello", source, isolation="process").status == 201
         cluster.wait_for(lambda: status(cluster)["version"] == 2 and status(cluster)["state"] == "active", LOOP_S, "it does not run in a process of its own")
     with Cluster(nodes=1) as cluster:
-        refused = upload(cluster, "hello", source, file_name="hello.c")
+        refused = upload_lambda(cluster, "hello", source, "c")
         assert refused.status == 422 and "allow-compiler" in refused.json["detail"], refused.body
 
 
@@ -214,10 +119,10 @@ def test_the_version_before_comes_back_with_its_configuration():
         def says(word):
             cluster.wait_for(lambda: put(client, "hello/cow", b"you", uuid.uuid4().hex) and client.get("greetings/cow").body == word + b", you!\n",
                              LOOP_S, f"it does not say {word}")
-        assert upload(cluster, "greet", GREET, {"word": "Moo"}).status == 201
+        assert upload_lambda(cluster, "greet", GREET, config={"word": "Moo"}).status == 201
         none = client.call("POST", "/v1/lambdas/greet/rollback")
         assert none.status == 409 and "no version before" in none.json["detail"], none.body
-        assert upload(cluster, "greet", GREET.replace(b"!", b"?"), {"word": "Baa"}).status == 201
+        assert upload_lambda(cluster, "greet", GREET.replace(b"!", b"?"), config={"word": "Baa"}).status == 201
         cluster.wait_for(lambda: put(client, "hello/sheep", b"you", uuid.uuid4().hex) and client.get("greetings/sheep").body == b"Baa, you?\n",
                          LOOP_S, "it is not upgraded")
         back = client.call("POST", "/v1/lambdas/greet/rollback")
@@ -229,11 +134,12 @@ def test_the_version_before_comes_back_with_its_configuration():
                          LOOP_S, "the one that was left is not back")
 
 
+@pytest.mark.deep
 def test_a_parked_event_outlives_its_leader_and_is_replayed_once():
     with Cluster(nodes=3) as cluster:
         client = cluster.http()
         file = GREET.replace(b'context.put("greetings/"', b'context.put("sums/" + event.key[6:], context.get("other").value)\n    context.put("greetings/"')
-        assert upload(cluster, "greet", file).status == 201
+        assert upload_lambda(cluster, "greet", file).status == 201
         put(client, "other", b"then", "then")
         versions = {key: put(client, f"hello/{key}", b"crash", key) for key in ("cow", "goat", "hen")}
         put(client, "other", b"now", "now")
@@ -249,7 +155,7 @@ def test_a_parked_event_outlives_its_leader_and_is_replayed_once():
         again = client.call("POST", "/v1/lambdas/greet/replay?key=hello/cow")
         assert again.status == 200 and again.json["events"] == 1, again.body
         cluster.wait_for(lambda: parked().get("hello/cow", before["hello/cow"])["at_ns"] != before["hello/cow"]["at_ns"], LOOP_S, "what fails again is not parked again")
-        assert upload(cluster, "greet", file.replace(b'== b"crash"', b'== b"never"')).status == 201
+        assert upload_lambda(cluster, "greet", file.replace(b'== b"crash"', b'== b"never"')).status == 201
         skipped = client.call("POST", f"/v1/lambdas/greet/skip?key=hello/hen&version={versions['hen']}")
         assert skipped.status == 200 and skipped.json["events"] == 1, skipped.body
         all_ = client.call("POST", "/v1/lambdas/greet/replay")
@@ -268,6 +174,7 @@ def test_a_parked_event_outlives_its_leader_and_is_replayed_once():
         assert client.get("greetings/hen").status == 404
 
 
+@pytest.mark.deep
 def test_while_there_is_a_key_nothing_runs_that_it_did_not_sign():
     with Cluster(nodes=3) as cluster:
         client, folder = cluster.http(), cluster.directory
@@ -286,7 +193,7 @@ def test_while_there_is_a_key_nothing_runs_that_it_did_not_sign():
 
         sluice, greet = (BUILD / "sluice").resolve(), folder / "greet.py"
         greet.write_bytes(GREET)
-        assert upload(cluster, "greet", GREET, {"word": "Boo"}).status == 201
+        assert upload_lambda(cluster, "greet", GREET, config={"word": "Boo"}).status == 201
         works("openssl", "genpkey", "-algorithm", "ed25519", "-out", "release.key")
         works("openssl", "pkey", "-in", "release.key", "-pubout", "-out", "release.pub")
         early = run(sluice, "lambda", "key", "add", "release", "release.pub")
@@ -297,7 +204,7 @@ def test_while_there_is_a_key_nothing_runs_that_it_did_not_sign():
         works(sluice, "lambda", "key", "add", "release", "release.pub")
 
         for more, words in (({}, "not signed"), ({"signature": "A" * 86 + "=="}, "by none of this cluster's keys")):
-            refused = upload(cluster, "greet", GREET, more=more)
+            refused = upload_lambda(cluster, "greet", GREET, **more)
             assert refused.status == 422 and words in refused.json["detail"], refused.body
         stolen = run(sluice, "lambda", "put", greet, "--sign", "release.pub")
         assert stolen.returncode == 1 and "private key" in stolen.stderr, stolen
@@ -314,7 +221,7 @@ def test_while_there_is_a_key_nothing_runs_that_it_did_not_sign():
         cluster.wait_for(lambda: [node["state"] for node in status(cluster, "greet")["nodes"]] == ["active"] * 3, LOOP_S, "not every node loads it again")
         says(b"Moo")
         works(sluice, "lambda", "key", "rm", "release")
-        assert upload(cluster, "greet", GREET, {"word": "Boo"}).status == 201
+        assert upload_lambda(cluster, "greet", GREET, config={"word": "Boo"}).status == 201
 
 
 def test_a_key_counts_as_soon_as_it_is_added_and_until_it_is_removed():
@@ -329,7 +236,7 @@ def test_a_key_counts_as_soon_as_it_is_added_and_until_it_is_removed():
             for method, body in (("PUT", json.dumps({"public_key": public.decode()}).encode()), ("DELETE", None)) * 10:
                 changed = cluster.http().call(method, "/v1/lambda-keys/release", body)
                 assert changed.status < 300, changed.body
-                refused = upload(cluster, "junk", module("hello")[:100])
+                refused = upload_lambda(cluster, "junk", module("hello")[:100])
                 assert refused.status == 422 and ("not signed" in refused.json["detail"]) == (method == "PUT"), (method, refused.body)
 
 
@@ -355,14 +262,17 @@ def kill_leaders(cluster):
         time.sleep(2)
 
 
+@pytest.mark.deep
 def test_effects_happen_exactly_once_while_leaders_are_killed_over_shm():
     exactly_once_while(kill_leaders)
 
 
+@pytest.mark.deep
 def test_effects_happen_exactly_once_from_a_process_of_its_own_too():
     exactly_once_while(kill_leaders, isolation="process")
 
 
+@pytest.mark.deep
 def test_effects_happen_exactly_once_while_leaders_are_killed_over_tcp():
     exactly_once_while(kill_leaders, fabric="tcp")
 
@@ -380,6 +290,7 @@ def kill_in_turn(cluster):
             print(f"      {i + 1} nodes killed", flush=True)
 
 
+@pytest.mark.deep
 def test_the_ledger_balances_though_a_node_dies_every_two_seconds():
     exactly_once_while(kill_in_turn)
 
@@ -394,6 +305,7 @@ def halt_leader(cluster):
     time.sleep(2)
 
 
+@pytest.mark.deep
 def test_effects_happen_exactly_once_when_a_leader_was_halted_and_wakes():
     exactly_once_while(halt_leader)
 
@@ -430,10 +342,10 @@ def copy(event, context):
 def test_what_an_upgrade_watches_no_more_is_still_handled_up_to_then():
     with Cluster(nodes=1) as cluster:
         client = cluster.http()
-        assert upload(cluster, "copy", SLOW).status == 201
+        assert upload_lambda(cluster, "copy", SLOW).status == 201
         for number in range(8):
             put(client, f"old/{number}", b"x", f"old {number}")
-        assert upload(cluster, "copy", OTHER).status == 201
+        assert upload_lambda(cluster, "copy", OTHER).status == 201
         cluster.wait_for(lambda: status(cluster, "copy")["state"] == "active", LOOP_S, "the upgrade is not active")
         put(client, "old/late", b"x", "old late")
         put(client, "new/0", b"x", "new 0")
@@ -452,6 +364,7 @@ def restart_all(cluster):
     time.sleep(1)
 
 
+@pytest.mark.deep
 def test_effects_happen_exactly_once_when_all_nodes_are_killed_at_once():
     exactly_once_while(restart_all)
 
@@ -469,6 +382,7 @@ def test_a_lambda_that_is_disabled_catches_up_when_it_is_enabled():
         print(f"      {farm.verify()} events, each greeted once", flush=True)
 
 
+@pytest.mark.deep
 def test_a_lambda_that_retention_has_passed_says_so_and_goes_on_with_what_is_left():
     with Cluster(nodes=1, sluiced_options=("--history-ms-min", 500, "--volatile-bytes", 32 << 20)) as cluster:
         client = cluster.http()
@@ -503,10 +417,7 @@ def test_what_it_prints_is_followed():
         stream.close()
 
 
-def hostile():
-    return (BUILD / "tests/unit/lambda/fixtures/hostile.so").read_bytes()
-
-
+@pytest.mark.deep
 def test_a_lambda_in_a_process_of_its_own_harms_itself_alone():
     kinds = {"segv": "killed by signal 11", "abort": "killed by signal 6", "exit": "exit code 3", "loop": "killed at its deadline", "fork": "fork gives EPERM",
              "threads": "killed at its deadline", "hog": "no memory after", "socket": "socket gives EPERM", "kill": "kill gives EPERM", "log": "killed at its deadline"}
@@ -516,7 +427,7 @@ def test_a_lambda_in_a_process_of_its_own_harms_itself_alone():
     with Cluster(nodes=1, sluiced_options=("--lambda-deadline-ms", 1500)) as cluster:
         client = cluster.http()
         install(cluster)
-        answer = upload(cluster, "hostile", hostile(), more={"isolation": "process"})
+        answer = upload_lambda(cluster, "hostile", hostile(), isolation="process")
         assert answer.status == 201 and answer.json["state"] == "active", answer.body
         pid = cluster.nodes[1].child.pid
         with Farm(cluster) as farm:
@@ -539,9 +450,9 @@ def test_a_lambda_in_a_process_of_its_own_harms_itself_alone():
 def test_where_nodes_run_no_lambdas_in_their_process_they_run_in_their_own():
     with Cluster(nodes=1, sluiced_options=("--allow-inprocess", "no")) as cluster:
         client = cluster.http()
-        refused = upload(cluster, "hello", module("hello"), more={"isolation": "inprocess"})
+        refused = upload_lambda(cluster, "hello", module("hello"), isolation="inprocess")
         assert refused.status == 422 and "processes of their own alone" in refused.json["detail"], refused.body
-        refused = upload(cluster, "hostile", hostile(), {"socket": 1})
+        refused = upload_lambda(cluster, "hostile", hostile(), config={"socket": 1})
         assert refused.status == 422 and "socket gives EPERM" in refused.json["detail"], refused.body
         install(cluster)
         assert status(cluster)["isolation"] == "process"
@@ -553,14 +464,10 @@ def test_where_nodes_run_no_lambdas_in_their_process_they_run_in_their_own():
 
 def test_who_asks_how_lambdas_fare_does_not_wait_for_a_dead_node():
     with Cluster(nodes=3, fabric="tcp") as cluster:
-        assert upload(cluster, "hello", module("hello")).status == 201
+        assert upload_lambda(cluster, "hello", module("hello")).status == 201
         cluster.nodes[3].kill(signal.SIGKILL)
         cluster.wait_for(lambda: cluster.status()["nodes"][2]["state"] != "up", LOOP_S, "nobody notices")
         began = time.monotonic()
         seen = [node["node"] for node in status(cluster)["nodes"]]
         took = time.monotonic() - began
         assert seen == [1, 2] and took < 0.8, f"nodes {seen} answered after {took:.2f} s"
-
-
-if __name__ == "__main__":
-    run_tests(globals())

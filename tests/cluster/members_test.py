@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Nodes come, go and are replaced, and all of them are restarted, under load: every acknowledged write is accounted for."""
 
 import json
@@ -8,7 +7,8 @@ import signal
 import subprocess
 import time
 
-from harness import BUILD, Cluster, Process, Writers, run_tests
+import pytest
+from harness import BUILD, Cluster, Process, Writers
 
 
 class Growing(Cluster):
@@ -23,12 +23,6 @@ class Growing(Cluster):
         how = [*founders, "--advertise", self.addresses[node]] if like_the_founders else ["--join", seed]
         self.nodes[node] = Process(f"node{node}", [BUILD / "sluiced", "--id", node, "--data", self.directory / f"node{node}", "--listen", self.addresses[node], *how],
                                    self.directory / f"node{node}.log").start()
-
-    def sluice(self, *arguments):
-        done = subprocess.run([BUILD / "sluice", "cluster", *map(str, arguments), "--json", "--url", f"http://127.0.0.1:{self.http_port}"],
-                              capture_output=True, timeout=60, check=False)
-        assert done.returncode == 0, f"sluice cluster {arguments}: {done.stderr.decode()}"
-        return json.loads(done.stdout)
 
     def membership(self, state=None):
         nodes = (state or self.status())["nodes"]
@@ -47,15 +41,7 @@ class Growing(Cluster):
         return all(self.membership(state)[node] == "up" for node in nodes)
 
     def wait_until(self, condition, what, seconds=40):
-        """Says where the shards stand when it does not come about."""
-        try:
-            self.wait_for(condition, seconds, what)
-        except AssertionError:
-            state = self.status()
-            print(json.dumps([(node["id"], node["membership"]) for node in state["nodes"]]))
-            for shard in [*state["shards"], state["map_group"]]:
-                print(json.dumps({key: shard.get(key) for key in ("id", "leader", "moving", "replicas")}), flush=True)
-            raise
+        self.wait_for(condition, seconds, what, show=self.status)
 
     def wait_settled(self, nodes):
         self.wait_until(lambda: self.settled(nodes), f"shards are not settled on nodes {nodes}")
@@ -112,18 +98,18 @@ def test_nodes_come_go_and_are_replaced_under_load_and_no_acknowledged_write_is_
             assert max(held.values()) - min(held.values()) <= 1 and len(held) == 5, held
 
             def shrink():
-                answer = cluster.sluice("remove", 2)
+                answer = json.loads(cluster.cli("cluster", "remove", 2, "--json").stdout)
                 assert answer["node"] == 2 and answer["state"] == "draining", answer
                 cluster.wait_until(lambda: cluster.membership()[2] == "gone", "node 2 does not go")
                 cluster.wait_settled([1, 3, 4, 5])
-                answer = cluster.sluice("remove", 2)
+                answer = json.loads(cluster.cli("cluster", "remove", 2, "--json").stdout)
                 assert answer["node"] == 2 and answer["state"] == "gone", f"asking again is no mistake: {answer}"
                 cluster.nodes[2].kill(signal.SIGTERM)
             pausing(cluster, writers, "one node removed", shrink)
 
             def replace():
                 cluster.nodes[3].kill()
-                answer = cluster.sluice("replace", 3, "--with", 6)
+                answer = json.loads(cluster.cli("cluster", "replace", 3, "--with", 6, "--json").stdout)
                 assert answer["node"] == 6 and answer["replaces"] == 3, answer
                 cluster.join(6)
                 cluster.wait_until(lambda: cluster.membership()[3] == "gone", "node 3 does not go")
@@ -139,7 +125,7 @@ def test_nodes_come_go_and_are_replaced_under_load_and_no_acknowledged_write_is_
             pausing(cluster, writers, "a node that was removed taken in again, empty", come_back)
 
             def found_no_more():
-                cluster.sluice("remove", 1)
+                cluster.cli("cluster", "remove", 1, "--json")
                 cluster.wait_until(lambda: cluster.membership()[1] == "gone", "node 1 does not go")
                 cluster.wait_settled([2, 4, 5, 6])
                 cluster.nodes[1].kill(signal.SIGTERM)
@@ -154,6 +140,7 @@ def test_nodes_come_go_and_are_replaced_under_load_and_no_acknowledged_write_is_
         print(f"      {writers.total} writes, all there; errors on the way: {writers.errors}")
 
 
+@pytest.mark.deep
 def test_all_nodes_are_restarted_under_load_and_no_request_fails():
     with Growing(nodes=3) as cluster:
         with Writers(cluster) as writers:
@@ -184,7 +171,7 @@ def test_the_lead_is_moved_on_request():
             target = next(replica["node"] for replica in shard["replicas"] if replica["node"] != shard["leader"])
 
             def moved():
-                answer = cluster.sluice("transfer", "--shard", shard["id"], "--to", target)
+                answer = json.loads(cluster.cli("cluster", "transfer", "--shard", shard["id"], "--to", target, "--json").stdout)
                 return not answer["shards"]  # it leads already
             pausing(cluster, writers, f"shard {shard['id']} led by node {target}", lambda: cluster.wait_for(moved, 20, "the lead does not move"))
         writers.verify(cluster.http())
@@ -208,7 +195,3 @@ def test_a_node_of_another_cluster_is_refused_on_both_sides_with_words():
         again = subprocess.run([BUILD / "sluiced", "--id", "2", "--data", cluster.directory / "again", "--listen", cluster.addresses[2] + "-again", "--join", cluster.addresses[1]],
                                capture_output=True, timeout=60, check=False)
         assert again.returncode == 1 and b"is a member already" in again.stderr and b"replace" in again.stderr, again.stderr
-
-
-if __name__ == "__main__":
-    run_tests(dict(globals()))

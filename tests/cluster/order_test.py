@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Which events of a lambda wait for each other: those of a key, of a shard, or none."""
 
 import base64
@@ -7,8 +6,10 @@ import signal
 import threading
 import time
 
-from harness import Busy, Cluster, run_tests
-from lambda_test import LOOP_S, module, put, status, upload
+import pytest
+from farm import LOOP_S, everywhere, module, put, status
+from harness import Busy, Cluster
+from lambda_upload import upload_lambda
 
 # One object a shard: its versions tell in which order events were handled. Some fail at first.
 JOURNAL = b"""
@@ -34,13 +35,9 @@ def span(event, context):
 """
 
 
-def everywhere(cluster, name):
-    cluster.wait_for(lambda: [node["state"] for node in status(cluster, name)["nodes"]] == ["active"] * len(cluster.nodes), LOOP_S, f"{name} is not active everywhere")
-
-
 def install(cluster, name, file, order, **more):
     cluster.wait_for(lambda: cluster.status()["level"] >= 3, LOOP_S, "the nodes do not agree on a level that knows orders")
-    answer = upload(cluster, name, file, more={"order": order, **more})
+    answer = upload_lambda(cluster, name, file, order=order, **more)
     assert answer.status == 201, f"{answer.status} {answer.body}"
     everywhere(cluster, name)
     assert status(cluster, name)["order"] == order
@@ -97,6 +94,7 @@ def everything_once(cluster, writers):
     return found
 
 
+@pytest.mark.deep
 def test_by_shard_events_are_handled_in_the_order_of_revisions_while_leaders_die_and_runs_fail():
     with Cluster(nodes=3) as cluster:
         install(cluster, "journal", JOURNAL, "shard")
@@ -113,6 +111,7 @@ def test_by_shard_events_are_handled_in_the_order_of_revisions_while_leaders_die
         print(f"      {len(writers.revisions)} events in order on {len(found)} shards", flush=True)
 
 
+@pytest.mark.deep
 def test_upgrades_change_the_order_and_miss_and_repeat_nothing():
     with Cluster(nodes=3) as cluster:
         install(cluster, "journal", JOURNAL, "free", placement="spread")
@@ -148,24 +147,20 @@ def test_without_an_order_events_of_a_key_run_at_the_same_time():
 def test_the_order_goes_with_the_version():
     with Cluster(nodes=1) as cluster:
         client = cluster.http()
-        refused = upload(cluster, "hello", module("hello"), more={"order": "alphabet"})
+        refused = upload_lambda(cluster, "hello", module("hello"), order="alphabet")
         assert refused.status == 422 and '"key", "shard" and "free"' in refused.json["detail"], refused.body
-        assert upload(cluster, "hello", module("hello"), more={"order": 1}).status == 400
+        assert upload_lambda(cluster, "hello", module("hello"), order=1).status == 400
 
         install(cluster, "hello", module("hello"), "shard")
         assert client.call("PUT", "/v1/lambdas/hello/config", json.dumps({}).encode(), Content_Type="application/json").status == 200
         assert status(cluster)["order"] == "shard"
-        other = upload(cluster, "hello", module("hello"), more={"canary": 0.5, "order": "free"})
+        other = upload_lambda(cluster, "hello", module("hello"), canary=0.5, order="free")
         assert other.status == 409 and '"shard"' in other.json["detail"], other.body
-        assert upload(cluster, "hello", module("hello"), more={"canary": 0.5}).status == 201
+        assert upload_lambda(cluster, "hello", module("hello"), canary=0.5).status == 201
         assert client.call("POST", "/v1/lambdas/hello/promote").status == 200
         assert status(cluster)["order"] == "shard"
 
-        assert upload(cluster, "hello", module("hello")).status == 201
+        assert upload_lambda(cluster, "hello", module("hello")).status == 201
         assert status(cluster)["order"] == "key"
         assert client.call("POST", "/v1/lambdas/hello/rollback").status == 200
         assert status(cluster)["order"] == "shard"
-
-
-if __name__ == "__main__":
-    run_tests(dict(globals()))

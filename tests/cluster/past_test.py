@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Every way to ask for the past, held to a list of what was acknowledged: patches, deletes, sensors' times, retention and holds all at once, with
 caches too small for anything, while nodes are killed; then after all were, and in the cluster that its backups are brought back into.
 
@@ -14,8 +13,8 @@ import random
 import tempfile
 import time
 
-from backup_test import sluice
-from harness import Busy, Cluster, Empty, run_tests
+import pytest
+from harness import Busy, Cluster, Empty
 
 SECONDS = float(os.environ.get("SLUICE_PAST_SECONDS", 6))
 SEED = int(os.environ.get("SLUICE_SEED", random.randrange(1 << 32)))
@@ -200,12 +199,13 @@ class Witnesses(Busy):
                 same(now.json["objects"], witness.cut(witness.times[-1], "platform"))
 
 
+@pytest.mark.deep
 def test_the_past_is_what_was_acknowledged_or_gone_and_never_anything_else():
     draw = random.Random(SEED)
     with tempfile.TemporaryDirectory() as folder:
         with Cluster(fabric=draw.choice(("shm", "tcp")), sluiced_options=OPTIONS) as cluster:
             for pool, policy in POOLS.items():
-                sluice(cluster, "pool", "put", pool, "--policy", json.dumps(policy))
+                cluster.cli("pool", "put", pool, "--policy", json.dumps(policy))
             with Witnesses(cluster) as witnesses:
                 ends = time.monotonic() + SECONDS
                 while time.monotonic() < ends and not witnesses.errors:
@@ -225,18 +225,14 @@ def test_the_past_is_what_was_acknowledged_or_gone_and_never_anything_else():
             for node in cluster.nodes.values():
                 node.start()
             witnesses.question(cluster, witnesses.holds, "after all were killed")
-            sluice(cluster, "backup", "--history", folder)
+            cluster.cli("backup", "--history", folder)
         with Empty(nodes=1, sluiced_options=OPTIONS) as target:
             for pool, policy in POOLS.items():
-                sluice(target, "pool", "put", pool, "--policy", json.dumps({**policy, "shards": draw.choice((1, 3, 16))}))
-            sluice(target, "restore", folder)
+                target.cli("pool", "put", pool, "--policy", json.dumps({**policy, "shards": draw.choice((1, 3, 16))}))
+            target.cli("restore", folder)
             for witness in witnesses.all:
                 witness.restored = True
             witnesses.question(target, [], "after the restore")
     counts = sum((witness.counts for witness in witnesses.all), collections.Counter())
     print(f"seed {SEED}: {sum(len(witness.times) for witness in witnesses.all)} versions, {len(witnesses.holds)} holds, {dict(counts)}")
     assert counts["answered"] and counts["gone"]
-
-
-if __name__ == "__main__":
-    run_tests(globals())

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Where lambdas run: on every replica of a shard, whoever leads it; or on one of them each event, the leader or not."""
 
 import json
@@ -6,9 +5,10 @@ import signal
 import time
 import uuid
 
-from harness import Cluster, run_tests
-from lambda_test import LOOP_S, Farm, module, put, status, upload
-from trigger_test import Stream
+import pytest
+from farm import LOOP_S, Farm, Stream, module, put, status
+from harness import Cluster
+from lambda_upload import upload_lambda
 
 TRACE = "4bf92f3577b34da6a3ce929d0e0e4736"
 
@@ -27,7 +27,7 @@ def look(event, context):
 
 def place(cluster, name, file, placement, **more):
     cluster.wait_for(lambda: cluster.status()["level"] >= 3, LOOP_S, "the nodes do not agree on a level that knows placements")
-    answer = upload(cluster, name, file, more={"placement": placement, **more})
+    answer = upload_lambda(cluster, name, file, placement=placement, **more)
     assert answer.status == 201, f"{answer.status} {answer.body}"
     cluster.wait_for(lambda: [node["state"] for node in status(cluster, name)["nodes"]] == ["active"] * len(cluster.nodes), LOOP_S, f"{name} is not active everywhere")
     assert status(cluster, name)["placement"] == placement
@@ -86,6 +86,7 @@ def test_every_replica_calls_a_lambda_that_is_placed_on_all():
     every_replica_looks("inprocess")
 
 
+@pytest.mark.deep
 def test_every_replica_calls_it_in_a_process_of_its_own_too():
     every_replica_looks("process")
 
@@ -124,19 +125,18 @@ def halt_each_in_turn(cluster):
         time.sleep(1)
 
 
+@pytest.mark.deep
 def test_events_are_spread_over_the_replicas_while_each_is_killed():
     spread_while(kill_each_in_turn)
 
 
+@pytest.mark.deep
+@pytest.mark.deep
 def test_events_are_spread_over_the_replicas_while_each_is_halted_for_a_while():
     spread_while(halt_each_in_turn, isolation="process")
 
 
 def test_a_placement_that_is_none_is_refused():
     with Cluster(nodes=1) as cluster:
-        refused = upload(cluster, "look", LOOK, more={"placement": "moon"})
+        refused = upload_lambda(cluster, "look", LOOK, placement="moon")
         assert refused.status == 422 and '"leader", "all" and "spread"' in refused.json["detail"], refused.body
-
-
-if __name__ == "__main__":
-    run_tests(dict(globals()))

@@ -1,11 +1,11 @@
-#!/usr/bin/env python3
 """Retention with real processes: much more is written than the limits allow; writes go on, the space is given back, what went is 410, and what is held stays."""
 
 import json
 import os
 import time
 
-from harness import Cluster, run_tests
+import pytest
+from harness import Cluster
 
 VALUE = 32 << 10
 KEYS = 4
@@ -36,6 +36,7 @@ def make_pool(http, name, policy):
     return answer.json
 
 
+@pytest.mark.deep
 def test_history_beyond_the_limit_goes_and_what_is_held_stays():
     with Cluster(nodes=1, sluiced_options=("--history-ms-min", 500, "--segment-bytes", 4 << 20)) as cluster:
         http = cluster.http()
@@ -128,6 +129,7 @@ def test_a_key_with_a_backdated_delete_is_read_by_event_time_until_retention_rem
         assert http.get("gates/north", f"?clock=object&at={written}").status == 410
 
 
+@pytest.mark.deep
 def test_a_volatile_pool_keeps_a_window_and_never_fills_up():
     limit = 64 << 20  # of all pools
     with Cluster(nodes=1, sluiced_options=("--history-ms-min", 2000, "--volatile-bytes", limit)) as cluster:
@@ -147,7 +149,3 @@ def test_a_volatile_pool_keeps_a_window_and_never_fills_up():
         assert http.get("fast/7", "?version=1").status == 410
         assert http.get("fast/7", f"?at={first['time_ns']}").status in (404, 410)
         assert http.get("fast/a").body == b"first"
-
-
-if __name__ == "__main__":
-    run_tests(dict(globals()))

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Three nodes and a gateway with TLS between them: they work as without, and who has no certificate stays outside."""
 
 import contextlib
@@ -11,16 +10,8 @@ import socket
 import subprocess
 import tempfile
 
-from harness import BUILD, ROOT, Cluster, Process, free_ports, run_tests
-
-
-def certificates(directory, *names, client=False, days=2):
-    subprocess.run([ROOT / "scripts/certificates", *(["--client"] if client else []), directory, *names], check=True, env={**os.environ, "DAYS": str(days)})
-
-
-def files(directory, name, prefix="SLUICE_TLS_"):
-    """The environment of a process with the certificate NAME."""
-    return {f"{prefix}CA": f"{directory}/ca.pem", f"{prefix}CERT": f"{directory}/{name}.pem", f"{prefix}KEY": f"{directory}/{name}.key"}
+from certificates import certificates, files
+from harness import BUILD, Cluster, Process, free_ports
 
 
 @contextlib.contextmanager
@@ -159,7 +150,3 @@ def test_fabric_perf_measures_over_tls_and_refuses_who_has_none():
         finally:
             server.terminate()
             server.communicate(timeout=10)
-
-
-if __name__ == "__main__":
-    run_tests(globals())

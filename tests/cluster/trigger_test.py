@@ -1,14 +1,13 @@
-#!/usr/bin/env python3
 """Trigger pools in a real cluster of three nodes: events reach streams and lambdas with a time, leave nothing behind, and cost a slow reader nothing but events."""
 
 import http.client
 import json
 import signal
-import threading
 import time
 
-from harness import Cluster, run_tests
-from lambda_test import LOOP_S, status, upload
+from farm import LOOP_S, Stream, status
+from harness import Cluster
+from lambda_upload import upload_lambda
 
 RUNG = b'''
 from sluice_lambda import on_prefix
@@ -25,39 +24,6 @@ def rung(event, context):
     context.put("rung/" + name, f"{event.version} {bytes(light.value).decode()}")
     context.trigger("chime/" + name, event.value)
 '''
-
-
-class Stream:
-    """Events of a watch as they come: (name, id or None, the JSON)."""
-
-    def __init__(self, cluster, query):
-        self.connection = http.client.HTTPConnection("127.0.0.1", cluster.http_port, timeout=60)
-        self.connection.request("GET", f"/v1/watch?{query}")
-        self.answer = self.connection.getresponse()
-        assert self.answer.status == 200, self.answer.read()
-        self.events, self.came = [], threading.Condition()
-        threading.Thread(target=self.run, daemon=True).start()
-
-    def run(self):
-        event = {}
-        try:
-            for line in self.answer:
-                name, _, value = line.decode().rstrip("\n").partition(": ")
-                if name:
-                    event[name] = value
-                    continue
-                if event.get("event") == "put":
-                    with self.came:
-                        self.events.append((event.get("id"), json.loads(event["data"])))
-                        self.came.notify_all()
-                event = {}
-        except (OSError, ValueError, http.client.HTTPException):
-            return  # the test is over
-
-    def wait(self, count):
-        with self.came:
-            assert self.came.wait_for(lambda: len(self.events) >= count, LOOP_S), f"{len(self.events)} of {count} events came: {self.events}"
-            return list(self.events)
 
 
 def pool(cluster, prefix, kind="trigger", shards=1):
@@ -81,7 +47,7 @@ def test_an_event_reaches_streams_and_lambdas_and_reads_are_as_of_its_time():
         pool(cluster, "bell")
         pool(cluster, "chime")
         client.put("state/light", b"off")
-        answer = upload(cluster, "rung", RUNG, file_name="rung.py")
+        answer = upload_lambda(cluster, "rung", RUNG, "py")
         assert answer.status == 201, answer.body
         cluster.wait_for(lambda: status(cluster, "rung")["state"] == "active", LOOP_S, "the lambda is not active")
 
@@ -179,7 +145,3 @@ def test_who_does_not_read_misses_events_and_no_memory_grows():
         assert 900 < missed < 1050, f"{missed} events are said to be missed"
         idle.close()
         cluster.gateway.kill(signal.SIGTERM)
-
-
-if __name__ == "__main__":
-    run_tests(globals())

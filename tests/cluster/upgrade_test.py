@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Rolling upgrades, under load, from this release to one that is ahead in every level, protocol and format.
 
 The later release (build/next/sluiced) is this code linked with the SLUICE_RELEASE_NEXT variant of protocol/release.c.
@@ -10,7 +9,7 @@ import json
 import signal
 import subprocess
 
-from harness import BUILD, Writers, run_tests
+from harness import BUILD, Writers
 from mixed import LEVEL, NODE_FORMAT, Mixed
 
 OLD, NEXT = BUILD / "sluiced", BUILD / "next" / "sluiced"
@@ -100,7 +99,3 @@ def test_a_release_is_rolled_out_up_to_the_leader_of_the_map_and_an_older_node_i
             next(node for node in cluster.nodes if f"refused: this cluster works at level {NEXT_LEVEL}, node 4" in cluster.log(node))
             return
         raise AssertionError("nobody in the cluster says that node 4 was refused")
-
-
-if __name__ == "__main__":
-    run_tests(dict(globals()))

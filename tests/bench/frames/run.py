@@ -24,9 +24,10 @@ import subprocess
 import sys
 import tempfile
 import time
+from site import addsitedir
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parents[1] / "cluster"))
+addsitedir(str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 
 from frame import FPS, camera
 from harness import BUILD, Cluster, Http, Process, free_ports

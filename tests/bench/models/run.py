@@ -10,14 +10,15 @@ import json
 import pathlib
 import statistics
 import subprocess
-import sys
 import time
+from site import addsitedir
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE.parents[1] / "cluster"), str(HERE.parents[1] / "cluster" / "lambdas")]
+addsitedir(str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 
 from harness import BUILD, ROOT, Cluster  # noqa: E402
-from reads_kit import put, status, upload  # noqa: E402
+from lambda_upload import install_lambda
+from reads_kit import put, status
 
 TARGET_US = 50
 WAYS = "none", "resource", "get"
@@ -68,7 +69,7 @@ def measure(cluster, what, language, isolation, options, remote=False):
     keys = {way: event_key(cluster, way, remote) for way in WAYS}
     source = (BUILD / "tests/bench/touch.so") if language == "C" else HERE / "touch.py"
     for way in WAYS:
-        upload(cluster, way, source.read_bytes(), source.suffix[1:], isolation=isolation, config={"prefix": f"frames/{way}/"}, load_timeout_ms=60_000)
+        install_lambda(cluster, way, source.read_bytes(), source.suffix[1:], isolation=isolation, config={"prefix": f"frames/{way}/"}, load_timeout_ms=60_000)
     rounds = [{way: drive(cluster, way, keys[way], options.events) for way in ("none", "resource")} for _ in range(options.rounds)]
     get = drive(cluster, "get", keys["get"], 3)[0]
     if keys != {way: event_key(cluster, way, remote) for way in WAYS}:

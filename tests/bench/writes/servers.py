@@ -12,10 +12,11 @@ import sys
 import tempfile
 import time
 from collections.abc import Iterator, Mapping, Sequence
+from site import addsitedir
 from typing import Any
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-sys.path += [str(ROOT / "tests/cluster"), str(ROOT / "tests/cluster/streams")]
+addsitedir(str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 
 from harness import Cluster, free_ports
 from stream_kit import make_pool

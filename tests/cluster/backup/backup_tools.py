@@ -1,9 +1,7 @@
 """Shared by the backup tests: one-node stores, and the CLI pointed at them."""
 
 import json
-import os
 import struct
-import subprocess
 
 from harness import BUILD, Empty
 
@@ -26,9 +24,7 @@ class Store(Empty):
             process.kill()
 
     def run(self, *arguments, data=None, token=""):
-        environment = {**os.environ, "SLUICE_URL": f"http://127.0.0.1:{self.http_port}", "SLUICE_TOKEN": token}
-        command = [self.build / "sluice", *map(str, arguments)]
-        return subprocess.run(command, input=data, env=environment, capture_output=True, timeout=120, check=False)
+        return self.cli(*arguments, input=data, env={"SLUICE_TOKEN": token}, build=self.build, status=None, text=False)
 
     def works(self, *arguments, **options):
         done = self.run(*arguments, **options)

@@ -9,18 +9,15 @@ import subprocess
 import pytest
 from harness import BUILD, ROOT, Cluster, free_ports
 from mixed import Mixed
+from sluice_cli import run_cli
 
 # Everything may take long on a busy machine, except the rows themselves.
 SHORT = ("--duration", "20ms", "--timeout", "60s", "--shards", "2", "--keys", "16")
 MIB = 1 << 20
 
 
-def sluice(*arguments):
-    return subprocess.run([BUILD / "sluice", *arguments], capture_output=True, text=True, timeout=300, check=False)
-
-
 def through_gateway(cluster, *arguments):
-    return sluice(*arguments, "--timeout=60", "--url", f"http://127.0.0.1:{cluster.http_port}")
+    return run_cli(*arguments, "--timeout=60", "--url", f"http://127.0.0.1:{cluster.http_port}", status=None)
 
 
 def nodes_of(cluster):
@@ -28,7 +25,7 @@ def nodes_of(cluster):
 
 
 def rows_of(cluster, *arguments, status=0):
-    done = sluice("bench", nodes_of(cluster), "--json", *SHORT, *arguments)
+    done = run_cli("bench", nodes_of(cluster), "--json", *SHORT, *arguments, status=None)
     assert done.returncode == status, done.stdout + done.stderr
     return [json.loads(line) for line in done.stdout.splitlines()]
 
@@ -86,7 +83,7 @@ def test_every_combination_gets_a_row_and_the_nodes_have_served_what_it_counts(n
 
 
 def test_the_table_shows_an_open_loop(single):
-    done = sluice("bench", nodes_of(single), *SHORT, "--kind=volatile", "--op=get", "--size=1K", "--rate=200")
+    done = run_cli("bench", nodes_of(single), *SHORT, "--kind=volatile", "--op=get", "--size=1K", "--rate=200", status=None)
     assert done.returncode == 0, done.stderr
     assert "Nodes: 1 over shm" in done.stdout and re.search(r"OPS/S +MB/S +P50 MS +P99 MS +P99.9 MS +REFUSED +FAILED", done.stdout)
     row = re.search(r"(?m)^volatile +get +1KiB +1024 +(\d+) .* 0$", done.stdout)
@@ -133,7 +130,7 @@ def test_a_running_watch_of_all_keys_sees_nothing_and_goes_on(single, tmp_path):
 def test_the_pool_of_a_killed_benchmark_is_named_and_can_be_removed(single):
     with running(single):
         (pool,) = bench_pools(single)
-    done = sluice("bench", nodes_of(single), *SHORT, "--kind=volatile", "--op=get", "--size=1", "--in-flight=1")
+    done = run_cli("bench", nodes_of(single), *SHORT, "--kind=volatile", "--op=get", "--size=1", "--in-flight=1", status=None)
     assert done.returncode == 0 and f"sluice pool rm --force {pool}" in done.stderr
     assert through_gateway(single, "pool", "rm", "--force", pool).returncode == 0
     wait_until_clean(single)
@@ -190,20 +187,20 @@ def test_a_cluster_with_tls_needs_a_certificate(tmp_path):
     cluster.gateway.command += tls
     with cluster:
         assert rows_of(cluster, *tls, "--kind=volatile", "--op=put", "--size=1", "--in-flight=1")[0]["ops"] > 0
-        done = sluice("bench", nodes_of(cluster), "--timeout=300ms")
+        done = run_cli("bench", nodes_of(cluster), "--timeout=300ms", status=None)
         assert done.returncode == 5 and "--core-tls-ca" in done.stderr
 
 
 @pytest.mark.deep
 def test_a_cluster_of_the_released_level_is_refused(released):
     with Mixed(released, released, nodes=1) as cluster:
-        done = sluice("bench", nodes_of(cluster), "--timeout=6s")
+        done = run_cli("bench", nodes_of(cluster), "--timeout=6s", status=None)
         assert done.returncode == 1 and "needs cluster level 4" in done.stderr and done.stdout == ""
 
 
 def test_an_address_without_a_node_is_unreachable(single):
     for port in free_ports(1)[0], single.http_port:
-        done = sluice("bench", f"--nodes=tcp:127.0.0.1:{port}", "--timeout=100ms")
+        done = run_cli("bench", f"--nodes=tcp:127.0.0.1:{port}", "--timeout=100ms", status=None)
         assert done.returncode == 5 and f"tcp:127.0.0.1:{port}" in done.stderr and "not a gateway's" in done.stderr and done.stdout == ""
 
 
@@ -222,5 +219,5 @@ def test_an_address_without_a_node_is_unreachable(single):
     ("--verbs-traffic-class=256", "255"),
 ])
 def test_bad_options_are_refused_before_anything_connects(argument, message):
-    done = sluice("bench", "--nodes=shm:sluice-test-nobody", argument)
+    done = run_cli("bench", "--nodes=shm:sluice-test-nobody", argument, status=None)
     assert done.returncode == 2 and message in done.stderr

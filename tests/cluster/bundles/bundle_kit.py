@@ -3,13 +3,9 @@
 import io
 import itertools
 import json
-import pathlib
-import sys
 import zipfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lambdas"))
-
-from lambda_kit import sluice, value
+from lambda_kit import value
 
 # Evaluates what is put below the configured prefix, and writes the result below out/.
 MAIN = """
@@ -64,13 +60,11 @@ def wheel(name, version, files=None, requires=(), tag="py3-none-any"):
 
 
 def works(cluster, *arguments):
-    done = sluice(cluster, *arguments)
-    assert done.returncode == 0, done.stderr
-    return done
+    return cluster.cli(*arguments)
 
 
 def refused(cluster, *arguments):
-    done = sluice(cluster, *arguments)
+    done = cluster.cli(*arguments, status=None)
     assert done.returncode in (1, 2), (done.returncode, done.stdout, done.stderr)
     return done.stderr
 

@@ -4,7 +4,7 @@ import urllib.parse
 
 from harness import Cluster
 from lambda_kit import PATIENCE_S
-from reads_kit import upload
+from lambda_upload import install_lambda
 
 WITNESS = """
 import json, time
@@ -26,7 +26,7 @@ def run(events, context):
 
 
 def witness(cluster, name, source, targets, sees, settings=None, **manifest):
-    upload(cluster, name, WITNESS, config={"from": source, "to": targets, "sees": sees, **(settings or {})}, **manifest)
+    install_lambda(cluster, name, WITNESS, config={"from": source, "to": targets, "sees": sees, **(settings or {})}, **manifest)
 
 
 def get_json(client, path):

@@ -6,8 +6,9 @@ import pytest
 from cause_kit import WITNESS, cause, check, versions, wait_version, witness
 from delivery_kit import Feeder, kill_leader, pool, wait_status
 from harness import Cluster
-from lambda_kit import PATIENCE_S, sluice
-from reads_kit import act, fresh_name, put, result, upload
+from lambda_kit import PATIENCE_S
+from lambda_upload import install_lambda
+from reads_kit import act, fresh_name, put, result
 from transports import Grpc
 
 T0 = 1_700_000_000 * 10**9
@@ -39,7 +40,7 @@ def pipeline(cluster, name, cut, **more):
 
 @pytest.fixture(scope="module")
 def image(cluster):
-    upload(cluster, "witness", WITNESS, enabled=False, config={"from": "nothing/", "to": [], "sees": "nothing/"})
+    install_lambda(cluster, "witness", WITNESS, enabled=False, config={"from": "nothing/", "to": [], "sees": "nothing/"})
 
 
 @pytest.fixture(scope="module")
@@ -73,13 +74,13 @@ def test_grpc_answers_the_same(cluster, chain):
 
 
 def test_the_cli_prints_the_chain(cluster, chain):
-    lines = sluice(cluster, "cause", f"{chain}/d/1").stdout.splitlines()
+    lines = cluster.cli("cause", f"{chain}/d/1", status=None).stdout.splitlines()
     assert [line.split()[0] for line in lines if line[0] != " "] == [f"{chain}/{stage}/1" for stage in "dcba"]
     assert lines[1] == f"  written by lambda {chain}.c" and lines[-1] == "  written by a client"
-    steps = [json.loads(line) for line in sluice(cluster, "cause", f"{chain}/c/1", "--version", 1, "--json").stdout.splitlines()]
+    steps = [json.loads(line) for line in cluster.cli("cause", f"{chain}/c/1", "--version", 1, "--json", status=None).stdout.splitlines()]
     assert [step["written_by"] for step in steps] == ["lambda", "lambda", "client"]
-    assert sluice(cluster, "cause", f"{chain}/d/1", "--version", 2).returncode == 3
-    assert sluice(cluster, "cause").returncode == 2
+    assert cluster.cli("cause", f"{chain}/d/1", "--version", 2, status=None).returncode == 3
+    assert cluster.cli("cause", status=None).returncode == 2
 
 
 @pytest.mark.parametrize(("path", "code"), [("missing", "not_found"), ("_ready?version=99999", "not_found"), ("_ready?version=0", "invalid_argument"),
@@ -91,7 +92,7 @@ def test_bad_requests_are_refused(cluster, path, code):
 def test_deletes_patches_batched_writes_and_long_values(cluster):
     name, client = fresh_name(), cluster.http()
     pool(cluster, name)
-    upload(cluster, name, f"""
+    install_lambda(cluster, name, f"""
 from sluice_lambda import on_prefix
 @on_prefix("{name}/in/")
 def run(event, context):
@@ -115,7 +116,7 @@ def run(event, context):
 def test_a_replay_names_the_parked_event(cluster):
     name, client = fresh_name(), cluster.http()
     settings = {"from": f"{name}/in/", "to": [f"{name}/out/"], "sees": f"{name}/"}
-    upload(cluster, name, WITNESS, config={**settings, "broken": True})
+    install_lambda(cluster, name, WITNESS, config={**settings, "broken": True})
     put(client, f"{name}/in/1", b"x")
     wait_status(cluster, name, lambda now: now["parked"] == 1)
     put(client, f"{name}/later", b"x")
@@ -145,7 +146,7 @@ def test_a_batch_names_the_last_event_that_it_handled(cluster):
 def test_timers_windows_and_fan_in(cluster):
     name, client = fresh_name(), cluster.http()
     pool(cluster, f"{name}/w", lateness=200_000_000)
-    upload(cluster, name, f"""
+    install_lambda(cluster, name, f"""
 from sluice_lambda import on_prefix, on_timer, on_window
 @on_prefix("{name}/in/")
 def split(event, context):
@@ -159,7 +160,7 @@ def soon(event, context):
 def window(window, context):
     context.put("{name}/window", str(window.event.time_ns))
 """)
-    upload(cluster, f"{name}-join", f"""
+    install_lambda(cluster, f"{name}-join", f"""
 from sluice_lambda import on_all
 @on_all(["{name}/left/", "{name}/right/"], timeout=2)
 def join(inputs, context):

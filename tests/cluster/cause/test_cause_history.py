@@ -6,7 +6,7 @@ import pytest
 from cause_kit import cause, check, wait_version, witness
 from delivery_kit import pool
 from harness import BUILD, Cluster, Empty
-from lambda_kit import PATIENCE_S, sluice
+from lambda_kit import PATIENCE_S
 from mixed import LEVEL, Mixed
 from reads_kit import put
 
@@ -30,9 +30,9 @@ def test_a_restart_keeps_causes_but_not_volatile_events_and_a_restore_keeps_none
             check(client, key, 1, "copy", "none/")
         lost = cause(client, "out/lost")
         assert (lost["lambda"], lost["event"]) == ("copy", None) and "lost its memory" in lost["reason"]
-        assert sluice(cluster, "backup", tmp_path / "backup").returncode == 0
+        cluster.cli("backup", tmp_path / "backup")
     with Empty(nodes=1) as cluster:
-        done = sluice(cluster, "restore", tmp_path / "backup")
+        done = cluster.cli("restore", tmp_path / "backup", status=None)
         assert done.returncode == 0, done.stderr
         found = cause(cluster.http(), "out/long")
         assert found["written_by"] == "unknown" and "restored" in found["reason"]
@@ -58,7 +58,7 @@ def test_retention_removes_the_event_or_a_part_of_the_cut():
 def test_writes_of_the_released_version_are_explained_after_the_upgrade(released):
     with Mixed(released, nodes=1) as cluster:
         client = cluster.http()
-        done = sluice(cluster, "lambda", "put", released / "lambdas/relay.so", "--config", '{"from": "in/", "to": "out/", "say": ""}')
+        done = cluster.cli("lambda", "put", released / "lambdas/relay.so", "--config", '{"from": "in/", "to": "out/", "say": ""}', status=None)
         assert done.returncode == 0, done.stderr
         put(client, "in/1", b"x")
         wait_version(cluster, "out/1")

@@ -56,20 +56,14 @@ class Clocked(Cluster):
         state = self.status()
         return {shard["leader"] for shard in [*state["shards"], state["map_group"]]}
 
-    def cli(self, *arguments):
-        done = subprocess.run([BUILD / "sluice", *map(str, arguments), "--url", f"http://127.0.0.1:{self.http_port}"],
-                              capture_output=True, text=True, timeout=60, check=False)
-        assert done.returncode == 0, done.stderr
-        return done.stdout
-
     def check_reads_at_now(self):
         written = self.served("PUT", "/v1/objects/fresh", b"new")
         stamp = written.headers["Sluice-Time"]
         assert self.served("GET", "/v1/objects/fresh?consistency=stable", Sluice_After=stamp).body == b"new"
         assert [each["key"] for each in self.served("GET", "/v1/objects?prefix=fresh").json["objects"]] == ["fresh"]
-        assert json.loads(self.cli("snapshot", "--prefix", "fresh", "--json"))["objects"][0]["version"] == written.json["version"]
+        assert json.loads(self.cli("snapshot", "--prefix", "fresh", "--json").stdout)["objects"][0]["version"] == written.json["version"]
         self.cli("backup", self.directory / f"backup-{time.monotonic_ns()}")
-        assert self.cli("get", "fresh", "--at", "now") == "new"
+        assert self.cli("get", "fresh", "--at", "now").stdout == "new"
         with urllib.request.urlopen(f"http://127.0.0.1:{self.http_port}/v1/watch?prefix=fresh&from={stamp}", timeout=20) as stream:
             self.served("PUT", "/v1/objects/fresh", b"watched")
             assert any(line.startswith(b"data:") and b'"fresh"' in line for line in stream)
@@ -100,7 +94,7 @@ def test_a_node_with_a_wrong_clock_is_named_and_leads_nothing(nodes, offset):
         assert [node for node in cluster.nodes if cluster.clock_of(node)["state"] != "ok"] == [wrong]
         direction = "ahead of" if offset > 0 else "behind"
         assert f"s {direction} the cluster's" in cluster.nodes[wrong].log.read_text()
-        assert f"The clock of node {wrong} is 365d 0h {direction}" in cluster.cli("cluster").replace("364d 23h", "365d 0h")
+        assert f"The clock of node {wrong} is 365d 0h {direction}" in cluster.cli("cluster").stdout.replace("364d 23h", "365d 0h")
         assert f'sluice_node_clock_skewed{{node="{wrong}"}} 1' in cluster.served("GET", "/metrics").body.decode()
         assert -5 < cluster.lead() < 1
         cluster.check_reads_at_now()

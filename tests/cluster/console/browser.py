@@ -1,11 +1,10 @@
 """Debian's Chromium, driven through Selenium. It can reach only 127.0.0.1."""
 
-import contextlib
 import os
 import shutil
-import time
 
 from harness import Skip
+from waiting import wait_for
 
 ZONE = "Europe/Berlin"  # not UTC, so that a confusion of zones shows
 SECONDS = 30
@@ -65,13 +64,16 @@ class Browser:
         """Returns the first result of read() that is accepted."""
         from selenium.common.exceptions import JavascriptException, StaleElementReferenceException, TimeoutException
 
-        ends, last = time.monotonic() + SECONDS, None
-        while time.monotonic() < ends:
-            with contextlib.suppress(JavascriptException, StaleElementReferenceException, TimeoutException):  # the page changes or reloads
-                if accept(last := read()):
-                    return last
-            time.sleep(0.04)
-        raise AssertionError(f"{what} did not hold; last seen: {last!r:.1500}; page: {self.texts('body')!r:.1500}; errors: {self.errors()}")
+        seen = []
+
+        def accepted():
+            seen[:] = [read()]
+            return accept(seen[0])
+
+        wait_for(accepted, SECONDS, f"{what} did not hold", interval=0.04,
+                 ignore=(JavascriptException, StaleElementReferenceException, TimeoutException),  # the page changes or reloads
+                 show=lambda: f"last seen: {seen!r:.1500}; page: {self.texts('body')!r:.1500}; errors: {self.errors()}")
+        return seen[0]
 
     def see(self, selector, text=""):
         self.until(lambda: self.texts(selector), lambda found: any(text in each for each in found), f"{text!r} in {selector}")

@@ -10,11 +10,11 @@ import math
 import pathlib
 import sys
 import time
+from site import addsitedir
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
+addsitedir(str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 
 from browser import Browser
-from gateway.gateway_tools import cli
 from harness import Busy, Empty
 from PIL import Image, ImageDraw
 
@@ -121,7 +121,7 @@ def main(folder):
             http.call("PUT", "/v1/pools/found", json.dumps({"kind": "volatile", "shards": 2, "retention": {"count": 1000}}), Content_Type="application/json")
             for name, source in (("detect", DETECT), ("forward", FORWARD)):
                 (cluster.directory / f"{name}.py").write_text(source)
-                cli(cluster.http_port, "lambda", "put", cluster.directory / f"{name}.py", "--for-graphs")
+                cluster.cli("lambda", "put", cluster.directory / f"{name}.py", "--for-graphs")
             assert http.call("PUT", "/v1/graphs/herd", json.dumps(GRAPH), Content_Type="application/json", Sluice_Timeout="60s").status == 200
             for step in range(4 * SECONDS):
                 feed(http, pictures, step)

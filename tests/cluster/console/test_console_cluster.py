@@ -7,7 +7,7 @@ import subprocess
 import pytest
 from console_tools import call_json, put, see_tiles
 from fake_clock import FakeClock
-from gateway.gateway_tools import gateway
+from gateway_tools import gateway
 from harness import Empty
 
 

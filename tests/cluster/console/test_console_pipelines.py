@@ -5,8 +5,8 @@ import re
 
 import pytest
 from console_tools import call_json, put, see_tiles
-from gateway.gateway_tools import cli
 from harness import Busy
+from sluice_cli import run_cli
 
 STAGE = """
 import time
@@ -29,7 +29,7 @@ def run(event, context):
 def stage_file(three_nodes):
     file = three_nodes.directory / "stage.py"
     file.write_text(STAGE)
-    cli(three_nodes.http_port, "lambda", "put", file, "--for-graphs")
+    run_cli("lambda", "put", file, "--for-graphs", url=f"http://127.0.0.1:{three_nodes.http_port}")
     return file
 
 
@@ -104,7 +104,7 @@ def test_a_result_leads_to_its_event_and_to_the_store_as_the_lambda_saw_it(page,
 @pytest.mark.deep
 def test_parked_events_are_replayed_and_skipped(page, three_nodes, stage_file, tmp_path):
     http = three_nodes.http()
-    cli(three_nodes.http_port, "lambda", "put", stage_file, "--name", "picky", "--config", '{"from": "picky/", "to": "taken/"}')
+    run_cli("lambda", "put", stage_file, "--name", "picky", "--config", '{"from": "picky/", "to": "taken/"}', url=f"http://127.0.0.1:{three_nodes.http_port}")
     for name in "abc":
         put(http, f"picky/{name}&#", f"bad {name}")
     page.open(three_nodes.http_port, "pipelines?lambda=picky")

@@ -5,7 +5,7 @@ import re
 
 import pytest
 from console_tools import call_json, put, quote, see_tiles
-from gateway.gateway_tools import gateway
+from gateway_tools import gateway
 from harness import ROOT, Http
 
 SCRIPT = "window.attacked = true"

@@ -8,8 +8,9 @@ import pathlib
 import socket
 import subprocess
 import sys
+from site import addsitedir
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
+addsitedir(str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 from harness import BUILD, ROOT, Cluster, Empty
 
 # Not checked: that the schemas accept exactly what the gateway does. They cannot express cursors or rules between

@@ -2,14 +2,12 @@
 
 import asyncio
 import json
-import sys
 
 import grpc
 import pytest
-from grpc_test import pb
-from harness import ROOT, Http
+from grpc_stubs import pb
+from harness import Http
 
-sys.path.insert(0, str(ROOT / "python"))
 import sluice
 
 TAKEN = "2020-01-02T03:04:05.000000000Z"

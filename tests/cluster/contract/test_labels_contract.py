@@ -3,7 +3,7 @@
 import itertools
 
 import pytest
-from grpc_test import pb
+from grpc_stubs import pb
 from harness import Http
 
 LABELS = {"cow": "2716", "name": "Zoë, 100%", "none": ""}

@@ -2,7 +2,7 @@
 
 import pytest
 import yaml
-from grpc_test import pb
+from grpc_stubs import pb
 from harness import ROOT
 from transports import TABLE, method_of
 

@@ -8,7 +8,7 @@ import subprocess
 import urllib.parse
 
 import grpc
-from grpc_test import LARGE, pb
+from grpc_stubs import LARGE, pb
 from harness import BUILD
 
 TABLE = {

@@ -6,7 +6,7 @@ import stat
 import subprocess
 import urllib.parse
 
-from harness import BUILD
+from sluice_cli import start_cli
 
 
 class Place:
@@ -15,14 +15,12 @@ class Place:
     def __init__(self, cluster, directory, prefix):
         self.cluster, self.directory, self.prefix = cluster, directory, prefix
         self.http = cluster.http()
-        self.environment = {name: value for name, value in os.environ.items() if not name.startswith("SLUICE_")}
-        self.environment["SLUICE_URL"] = f"http://127.0.0.1:{cluster.http_port}"
+        self.environment = {}
 
     def start(self, *arguments, **options):
         words = [f"sluice://{self.prefix}{word[1:]}" if word.startswith("%") else word for word in arguments]
         options = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "umask": 0o022, **options}
-        return subprocess.Popen([BUILD.resolve() / "sluice", "cp", *words], cwd=self.directory, env=self.environment,
-                                stdin=subprocess.DEVNULL, text=True, errors="replace", **options)
+        return start_cli("cp", *words, url=self.cluster.url, cwd=self.directory, env=self.environment, text=True, errors="replace", **options)
 
     def cp(self, *arguments, status=0, **options):
         with self.start(*arguments, **options) as process:

@@ -5,11 +5,10 @@ import contextlib
 import json
 import pathlib
 import subprocess
-import sys
 from collections.abc import Iterator
 
 import pytest
-from harness import BUILD, ROOT, Answer, Cluster
+from harness import BUILD, Answer, Cluster
 from mixed import LEVEL, Mixed
 
 PATIENCE_S = 60
@@ -56,17 +55,16 @@ def put(cluster: Cluster, key: str, value: bytes, **headers: str) -> Answer:
     return cluster.http(2 * PATIENCE_S).put(f"{key}?ack=delivered", value, **{"Sluice_Timeout": f"{PATIENCE_S}s", **headers})
 
 
-def test_every_interface_gets_its_response_while_no_disk_writes(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sys, "path", [str(ROOT / "python"), *sys.path])
-    import grpc_test
+def test_every_interface_gets_its_response_while_no_disk_writes(cluster: Cluster) -> None:
+    import grpc_stubs
     import sluice
 
     key, url = f"{POOL}/interfaces", f"http://127.0.0.1:{cluster.http_port}"
-    stub = grpc_test.Client(f"127.0.0.1:{cluster.grpc_port}")
+    stub = grpc_stubs.Client(f"127.0.0.1:{cluster.grpc_port}")
     with stalled(cluster), stub.channel, sluice.Client(url, timeout=PATIENCE_S) as python:
         rest = put(cluster, key, b"rest")
         assert (rest.status, rest.json["version"], rest.json["durable"]) == (201, 1, False)
-        written = stub.put(key, b"grpc", ack=grpc_test.pb.ACK_DELIVERED)
+        written = stub.put(key, b"grpc", ack=grpc_stubs.pb.ACK_DELIVERED)
         assert (written.version, written.durable) == (2, False)
         cli = json.loads(subprocess.run([BUILD / "sluice", "put", key, "--ack", "delivered", "--json", "--url", url],
                                         input=b"cli", capture_output=True, check=True).stdout)

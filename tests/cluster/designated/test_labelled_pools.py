@@ -8,7 +8,7 @@ import subprocess
 import pytest
 from designated_kit import Designated
 from harness import BUILD, Writers
-from lambda_kit import PATIENCE_S, sluice
+from lambda_kit import PATIENCE_S
 from mixed import LEVEL, RELEASED_LEVEL
 from reads_kit import put
 
@@ -33,14 +33,14 @@ def test_malformed_labels_and_roles_are_refused(tmp_path):
 def test_a_pool_lives_on_the_nodes_that_it_selects_and_a_compute_node_holds_nothing():
     with Designated("disk=ssd", "disk=ssd,site=barn", "disk=hdd") as cluster:
         cluster.join(4, "disk=ssd,gpu=a100")
-        refused = sluice(cluster, "pool", "put", "fast", "--selector", "disk=ssd")
+        refused = cluster.cli("pool", "put", "fast", "--selector", "disk=ssd", status=None)
         assert "3 replicas, but 2 storage nodes match" in refused.stderr
-        made = sluice(cluster, "pool", "put", "fast", "--selector", "disk=ssd", "--replicas", 2, "--shards", 2)
+        made = cluster.cli("pool", "put", "fast", "--selector", "disk=ssd", "--replicas", 2, "--shards", 2, status=None)
         assert "pool fast selects the nodes with disk=ssd" in made.stdout, made.stderr
         put(cluster.http(), "fast/a", b"1")
         assert cluster.holders("fast") == {1, 2}
         assert cluster.holders() == {1, 2, 3}
-        rows = [line.split() for line in sluice(cluster, "cluster").stdout.splitlines()]
+        rows = [line.split() for line in cluster.cli("cluster", status=None).stdout.splitlines()]
         assert rows[0][-2:] == ["ROLE", "LABELS"]
         assert rows[4][-2:] == ["compute", "disk=ssd,gpu=a100"]
         assert cluster.put_pool("fast", **cluster.http().call("GET", "/v1/pools/fast").json).status == 200
@@ -53,8 +53,8 @@ def test_replicas_follow_the_labels_under_load_and_a_shortage_is_reported():
         with Writers(cluster, count=1) as writers:
             cluster.relabel(2, "disk=hdd")
             assert cluster.holders("w0") == {1, 2}
-            assert "2 of its replicas are on other nodes" in sluice(cluster, "pool", "get", "w0").stdout
-            assert "misplaced" in sluice(cluster, "cluster").stdout
+            assert "2 of its replicas are on other nodes" in cluster.cli("pool", "get", "w0", status=None).stdout
+            assert "misplaced" in cluster.cli("cluster", status=None).stdout
             cluster.relabel(3, "disk=ssd")
             cluster.wait_for(lambda: cluster.holders("w0") == {1, 3}, PATIENCE_S, "the replicas do not move")
         assert writers.total > 0
@@ -74,7 +74,7 @@ def test_dead_compute_nodes_count_toward_no_majority():
         assert cluster.put_pool("more", replicas=3, shards=1).status == 200
         cluster.wait_for(lambda: all(cluster.node(n)["clock"]["state"] == "ok" and not cluster.node(n).get("not_ready") for n in (1, 2)),
                          PATIENCE_S, "the storage nodes wait for the compute nodes")
-        assert sluice(cluster, "cluster", "remove", 4).stdout == "node 4 is gone\n"
+        assert cluster.cli("cluster", "remove", 4, status=None).stdout == "node 4 is gone\n"
 
 
 @pytest.mark.deep
@@ -106,7 +106,7 @@ def test_a_forced_recovery_keeps_the_compute_nodes():
         cluster.nodes[1].kill()
         cluster.nodes[2].kill()
         cluster.wait_for(lambda: not cluster.status()["map_leader"], PATIENCE_S, "the map keeps its leader")
-        done = sluice(cluster, "cluster", "recover", "--yes")
+        done = cluster.cli("cluster", "recover", "--yes", status=None)
         assert done.returncode == 0, done.stderr
         cluster.wait_registered(4)
         cluster.wait_for(lambda: cluster.http().get("a").body == b"1", PATIENCE_S, "the object is not readable")

@@ -8,9 +8,10 @@ import time
 import pytest
 from designated_kit import Designated
 from harness import Empty
-from lambda_kit import PATIENCE_S, sluice, value
+from lambda_kit import PATIENCE_S, value
+from lambda_upload import install_lambda
 from ledger import Events, keys, settled
-from reads_kit import put, status, upload, whole
+from reads_kit import put, status, whole
 
 # No two runs of an event write the same key. Each counts the events of its key so far.
 TALLY = """
@@ -32,7 +33,7 @@ def test_each_event_has_one_result_in_order_while_leaders_and_compute_nodes_are_
     with Designated("", "", "", fabric=fabric) as cluster:
         cluster.join(4, "gpu=a100")
         cluster.join(5, "gpu=h100")
-        upload(cluster, "tally", TALLY, isolation="process", selector="gpu", batch=batch)
+        install_lambda(cluster, "tally", TALLY, isolation="process", selector="gpu", batch=batch)
         with Events(cluster, "in", writers=2, pause=0.03) as events:
             for victims in [(4,), (1,), (5, 2), (4, 5), (3,)]:
                 time.sleep(0.7)
@@ -73,19 +74,19 @@ def test_a_restore_keeps_selectors_or_drops_them_on_request(tmp_path):
     with Designated("disk=ssd,gpu=a100") as cluster:
         assert cluster.put_pool("fast", selector="disk=ssd", replicas=1, shards=1).status == 200
         put(cluster.http(), "fast/a", b"1")
-        upload(cluster, "tally", TALLY, isolation="process", selector="gpu")
+        install_lambda(cluster, "tally", TALLY, isolation="process", selector="gpu")
         graph = {"vertices": [{"name": "far", "prefix": "in/", "lambda": "tally", "selector": "gpu=a100"}], "edges": []}
         assert cluster.http().call("PUT", "/v1/graphs/g", json.dumps(graph), Content_Type="application/json", Sluice_Timeout="30s").status == 200
-        assert sluice(cluster, "backup", tmp_path / "farm").returncode == 0
+        cluster.cli("backup", tmp_path / "farm")
     with empty_cluster("disk=ssd,gpu=a100") as target:
-        done = sluice(target, "restore", tmp_path / "farm")
+        done = target.cli("restore", tmp_path / "farm", status=None)
         assert done.returncode == 0, done.stderr
         assert selectors(target) == ["disk=ssd", "gpu", "gpu=a100"]
     with empty_cluster("") as target:
-        refused = sluice(target, "restore", tmp_path / "farm")
+        refused = target.cli("restore", tmp_path / "farm", status=None)
         assert "--no-selectors" in refused.stderr
         assert "nothing was restored" in refused.stderr
-        done = sluice(target, "restore", "--no-selectors", tmp_path / "farm")
+        done = target.cli("restore", "--no-selectors", tmp_path / "farm", status=None)
         assert done.returncode == 0, done.stderr
         assert selectors(target) == [None, None, None]
         assert value(target, "fast/a") == b"1"
@@ -104,9 +105,9 @@ def test_the_chunks_of_a_large_value_follow_the_selector_also_in_a_restore(tmp_p
         assert cluster.put_pool("fast", selector="disk=ssd", replicas=1, shards=1).status == 200
         put(cluster.http(), "fast/a", large)
         assert chunk_holders(cluster) == {2}
-        assert sluice(cluster, "backup", tmp_path / "farm").returncode == 0
+        cluster.cli("backup", tmp_path / "farm")
     with empty_cluster("disk=ssd", "disk=hdd", "disk=hdd") as target:
-        done = sluice(target, "restore", tmp_path / "farm")
+        done = target.cli("restore", tmp_path / "farm", status=None)
         assert done.returncode == 0, done.stderr
         assert value(target, "fast/a") == large
         assert chunk_holders(target) == {1}
@@ -116,7 +117,7 @@ def test_the_chunks_of_a_large_value_follow_the_selector_also_in_a_restore(tmp_p
 def test_a_restore_gives_the_root_pool_its_selector(tmp_path):
     with Designated(*["disk=ssd"] * 3) as cluster:
         assert cluster.put_pool("%2F", selector="disk=ssd").status == 200
-        assert sluice(cluster, "backup", tmp_path / "farm").returncode == 0
+        cluster.cli("backup", tmp_path / "farm")
     with empty_cluster(*["disk=ssd"] * 3) as target:
-        assert sluice(target, "restore", tmp_path / "farm").returncode == 0
+        target.cli("restore", tmp_path / "farm")
         assert target.http().call("GET", "/v1/pools/%2F").json["selector"] == "disk=ssd"

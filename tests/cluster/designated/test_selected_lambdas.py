@@ -9,8 +9,9 @@ import pytest
 from delivery_kit import wait_status
 from designated_kit import Designated
 from harness import BUILD
-from lambda_kit import PATIENCE_S, log_until, sluice, value
-from reads_kit import act, put, result, status, upload
+from lambda_kit import PATIENCE_S, log_until, value
+from lambda_upload import install_lambda
+from reads_kit import act, put, result, status
 
 HEAD = """
 import hashlib, json, os
@@ -40,11 +41,11 @@ def cluster():
 
 def put_lambda(cluster, folder, source, *options):
     (folder / "one.py").write_text(source)
-    return sluice(cluster, "lambda", "put", folder / "one.py", "--isolation", "process", "--timeout", 50, *options)
+    return cluster.cli("lambda", "put", folder / "one.py", "--isolation", "process", "--timeout", 50, *options, status=None)
 
 
 def install(cluster, name, source, **manifest):
-    upload(cluster, name, HEAD + source, **{"isolation": "process", "selector": "gpu", **manifest})
+    install_lambda(cluster, name, HEAD + source, **{"isolation": "process", "selector": "gpu", **manifest})
 
 
 def test_a_lambda_that_only_a_compute_node_can_load_is_validated_and_run_there(cluster, tmp_path):
@@ -109,7 +110,7 @@ def run(event, context):
     assert client.put("tries/parked", b"x", traceparent=trace).status == 201
     assert result(cluster, "none", "out/tries/third")[:2] == [2, 3]
     assert "not on node 2" in wait_status(cluster, "tries", lambda now: now.get("parked_events"))["parked_events"][0]["error"]
-    assert sluice(cluster, "lambda", "config", "tries", '{"mended": true}').returncode == 0
+    cluster.cli("lambda", "config", "tries", '{"mended": true}')
     act(cluster, "tries", "replay")
     assert json.loads(value(cluster, "out/tries/parked")) == [2, 1, trace]
     assert trace.split("-")[1] in client.call("GET", "/v1/history/out/tries/parked").json["versions"][0]["traceparent"]
@@ -136,7 +137,7 @@ def run(event, context):
 
 @pytest.mark.deep
 def test_a_run_that_never_returns_is_parked_after_one_try(cluster):
-    upload(cluster, "hangs", """
+    install_lambda(cluster, "hangs", """
 import time
 from sluice_lambda import on_prefix
 
@@ -216,20 +217,20 @@ def test_upgrades_rollbacks_and_canaries_move_a_lambda_between_nodes(cluster):
             put(cluster.http(), f"moves/{round_}-{number}", b"x")
         return {result(cluster, "moves", f"out/moves/{round_}-{number}")[0] for number in range(16)}
 
-    upload(cluster, "moves", echo("moves"), isolation="process")
+    install_lambda(cluster, "moves", echo("moves"), isolation="process")
     assert nodes("plain") == {1}
-    upload(cluster, "moves", echo("moves"), isolation="process", selector="gpu", canary=0.5)
+    install_lambda(cluster, "moves", echo("moves"), isolation="process", selector="gpu", canary=0.5)
     wait_status(cluster, "moves", lambda now: now["canary"]["state"] == "active")
     assert nodes("canary") == {1, 2}
-    assert sluice(cluster, "lambda", "canary", "moves", "promote").returncode == 0
+    cluster.cli("lambda", "canary", "moves", "promote")
     wait_status(cluster, "moves", lambda now: now["state"] == "active" and len(now["nodes"]) == 2)
     assert nodes("promoted") == {2}
     act(cluster, "moves", "rollback")
     wait_status(cluster, "moves", lambda now: now["state"] == "active" and len(now["nodes"]) == 2)
     assert nodes("back") == {1}
-    upload(cluster, "moves", echo("moves"), isolation="process", selector="!spot")
+    install_lambda(cluster, "moves", echo("moves"), isolation="process", selector="!spot")
     assert nodes("both") <= {1, 2}
-    upload(cluster, "moves", echo("moves"), isolation="process", canary=0.5)
+    install_lambda(cluster, "moves", echo("moves"), isolation="process", canary=0.5)
     assert status(cluster, "moves")["canary"]["selector"] == "!spot"
 
 
@@ -238,9 +239,9 @@ def test_a_bundle_and_a_graph_vertex_carry_a_selector(cluster, tmp_path):
     (tmp_path / "packed").mkdir()
     (tmp_path / "packed/main.py").write_text(echo("packed"))
     (tmp_path / "packed/sluice.json").write_text('{"selector": "site=barn", "devices": ["cuda"]}')
-    done = sluice(cluster, "lambda", "put", tmp_path / "packed")
+    done = cluster.cli("lambda", "put", tmp_path / "packed", status=None)
     assert done.returncode == 0, done.stderr
-    upload(cluster, "image", echo("staged"), isolation="process", enabled=False)
+    install_lambda(cluster, "image", echo("staged"), isolation="process", enabled=False)
     graph = {"vertices": [{"name": "far", "prefix": "staged/", "lambda": "image", "selector": "gpu"}, {"name": "out", "prefix": "out/"}],
              "edges": [{"from": "far", "to": "out"}]}
     applied = cluster.http().call("PUT", "/v1/graphs/g", json.dumps(graph), Content_Type="application/json", Sluice_Timeout="30s")
@@ -252,7 +253,7 @@ def test_a_bundle_and_a_graph_vertex_carry_a_selector(cluster, tmp_path):
 
 @pytest.mark.deep
 def test_a_delta_codec_allows_no_selector(cluster):
-    done = sluice(cluster, "lambda", "put", BUILD / "lambdas/heat.so", "--selector", "gpu")
+    done = cluster.cli("lambda", "put", BUILD / "lambdas/heat.so", "--selector", "gpu", status=None)
     assert "a delta codec runs on the replicas of its pool" in done.stderr
 
 
@@ -260,7 +261,7 @@ def test_a_delta_codec_allows_no_selector(cluster):
 def test_events_wait_while_no_selected_node_runs_and_the_status_says_why(tmp_path):
     with Designated("") as cluster:
         cluster.join(2, "gpu=a100")
-        upload(cluster, "waits", echo("in"), isolation="process", selector="gpu")
+        install_lambda(cluster, "waits", echo("in"), isolation="process", selector="gpu")
         cluster.nodes[2].kill()
         put(cluster.http(), "in/dead", b"x")
         now = wait_status(cluster, "waits", lambda now: now["state"] == "waiting" and now["stalled"] == 1)
@@ -282,11 +283,11 @@ def test_events_wait_while_no_selected_node_runs_and_the_status_says_why(tmp_pat
 def test_a_waiting_event_that_the_next_version_does_not_watch_is_parked():
     with Designated("") as cluster:
         cluster.join(2, "gpu=a100")
-        upload(cluster, "turns", echo("old"), isolation="process", selector="gpu")
+        install_lambda(cluster, "turns", echo("old"), isolation="process", selector="gpu")
         cluster.nodes[2].kill()
         put(cluster.http(), "old/a", b"x")
         wait_status(cluster, "turns", lambda now: now["queued"] == 1)
-        upload(cluster, "turns", echo("new"), isolation="process")
+        install_lambda(cluster, "turns", echo("new"), isolation="process")
         assert "does not watch the key" in wait_status(cluster, "turns", lambda now: now.get("parked_events"))["parked_events"][0]["error"]
         put(cluster.http(), "new/a", b"x")
         assert json.loads(value(cluster, "out/new/a")) == [1]

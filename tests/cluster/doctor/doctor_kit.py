@@ -5,20 +5,17 @@ import os
 import re
 import subprocess
 
-from harness import BUILD, Cluster
+from harness import BUILD
+from sluice_cli import environment, run_cli
+from waiting import wait_for
 
 WAIT_S = 40
-
-
-def environment(**variables):
-    return {**{name: value for name, value in os.environ.items() if not name.startswith("SLUICE_")}, **variables}
 
 
 class Report:
     def __init__(self, *arguments, before=(), **variables):
         """`before` is a command that runs the doctor, such as prlimit."""
-        done = subprocess.run([*map(str, before), BUILD / "sluice", "doctor", "--json", *map(str, arguments)], capture_output=True, timeout=60,
-                              check=False, env=environment(**variables))
+        done = run_cli("doctor", "--json", *arguments, before=before, env=variables, status=None, text=False)
         self.code, self.findings = done.returncode, [json.loads(line) for line in done.stdout.splitlines()]
         assert self.findings, done.stderr
         for finding in self.findings:
@@ -42,22 +39,15 @@ def host(*arguments, **more):
     return Report("--only", "host", *arguments, **more)
 
 
-def url_of(cluster):
-    return f"http://127.0.0.1:{cluster.http_port}"
-
-
 def until(cluster, condition, *arguments, **variables):
     """The first report on the cluster that satisfies the condition."""
     reports = []
 
     def satisfied():
-        reports.append(Report("--only", "cluster", "--url", url_of(cluster), *arguments, **variables))
+        reports.append(Report("--only", "cluster", "--url", cluster.url, *arguments, **variables))
         return condition(reports[-1])
 
-    try:
-        Cluster.wait_for(satisfied, WAIT_S, "the doctor does not report it")
-    except AssertionError as error:
-        raise AssertionError(f"{error}:\n{reports[-1:]}") from error
+    wait_for(satisfied, WAIT_S, "the doctor does not report it", show=lambda: reports[-1:])
     return reports[-1]
 
 

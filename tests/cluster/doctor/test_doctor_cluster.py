@@ -7,18 +7,13 @@ import subprocess
 import threading
 
 import pytest
-from doctor_kit import Report, environment, follow, healthy, until, url_of
+from doctor_kit import Report, follow, healthy, until
 from fake_clock import FakeClock
 from harness import BUILD, ROOT, Cluster, Writers, free_ports
-from lambda_test import upload
+from lambda_upload import upload_lambda
 from mixed import Mixed
 
 FAILING = b'from sluice_lambda import on_glob\n@on_glob("in/*")\ndef run(event, context):\n    raise ValueError("bad input")\n'
-
-
-def sluice(cluster, *arguments, **variables):
-    return subprocess.run([BUILD / "sluice", *arguments, "--url", url_of(cluster)], capture_output=True, text=True, timeout=60, check=False,
-                          env=environment(**variables))
 
 
 def test_it_follows_an_outage_from_one_dead_node_to_a_dead_gateway():
@@ -35,20 +30,20 @@ def test_it_follows_an_outage_from_one_dead_node_to_a_dead_gateway():
         assert report.says("lambdas", "skipped")
 
         cluster.gateway.kill()
-        text = sluice(cluster, "doctor", "--only", "cluster")
+        text = cluster.cli("doctor", "--only", "cluster", status=None)
         assert text.returncode == 5 and "FAILURE  gateway" in text.stdout and "-> Start the gateway" in text.stdout
         assert text.stdout.endswith("\n1 failure, 0 warnings, 0 skipped\n") and max(map(len, text.stdout.splitlines())) <= 120
 
 
 def test_its_commands_clear_a_parked_event_and_a_full_quota():
     with Cluster(nodes=1) as cluster:
-        url, prefix = url_of(cluster), "it's $(here)"
-        assert upload(cluster, "strict", FAILING, file_name="strict.py").status == 201
+        url, prefix = cluster.url, "it's $(here)"
+        assert upload_lambda(cluster, "strict", FAILING, "py").status == 201
         cluster.http().put("in/a", b"1")
-        assert sluice(cluster, "quota", "put", prefix, "--objects", "1", "--rate", "500").returncode == 0
-        assert sluice(cluster, "put", f"{prefix}/a", __file__).returncode == 0
+        cluster.cli("quota", "put", prefix, "--objects", "1", "--rate", "500")
+        cluster.cli("put", f"{prefix}/a", __file__)
         report = until(cluster, lambda report: report.says("lambdas", "warning", "1 parked event") and report.says("quotas", "warning", "1 of its 1 objects"))
-        assert report.code == 0 and sluice(cluster, "doctor", "--only", "cluster", "--strict").returncode == 1
+        assert report.code == 0 and cluster.cli("doctor", "--only", "cluster", "--strict", status=None).returncode == 1
         parked = report.says("lambdas", "warning", "ValueError: bad input")
         assert "in/a" in follow(parked, "sluice lambda parked", SLUICE_URL=url)
         follow(parked, "sluice lambda skip", SLUICE_URL=url)
@@ -57,7 +52,7 @@ def test_its_commands_clear_a_parked_event_and_a_full_quota():
         quota = cluster.http().call("GET", "/v1/quotas").json["quotas"][0]
         assert (quota["prefix"], quota["objects"], quota["rate"]) == (prefix, 2, 500)
 
-        assert sluice(cluster, "lambda", "disable", "strict").returncode == 0
+        cluster.cli("lambda", "disable", "strict")
         follow(until(cluster, lambda report: report.says("lambdas", "note")).says("lambdas", "note"), "sluice lambda enable", SLUICE_URL=url)
         healthy(cluster)
 
@@ -115,7 +110,7 @@ def test_it_finds_a_wrong_clock_and_a_shard_that_died_with_its_only_node():
     with cluster:
         clock.set(3600)
         until(cluster, lambda report: report.says("clocks", "failure", "node 2 is 3600.0 s ahead"))
-        assert sluice(cluster, "pool", "put", "single", "--replicas", "1", "--shards", "1").returncode == 0
+        cluster.cli("pool", "put", "single", "--replicas", "1", "--shards", "1")
         shard = next(each for each in cluster.status()["shards"] if each["pool"] == "single")
         node = shard["replicas"][0]["node"]
         cluster.nodes[node].kill()
@@ -130,7 +125,7 @@ def test_it_finds_a_disk_that_fills_and_full_volatile_memory(tmp_path):
     try:
         with Cluster(nodes=1, directory=tmp_path, sluiced_options=("--segment-bytes", "1M", "--free-percent", 80, "--volatile-bytes", "4M")) as cluster:
             healthy(cluster)
-            assert sluice(cluster, "pool", "put", "hot", "--kind", "volatile", "--shards", "1").returncode == 0
+            cluster.cli("pool", "put", "hot", "--kind", "volatile", "--shards", "1")
             client = cluster.http()
             for number in range(128):
                 client.put(f"hot/{number}", bytes(32 << 10), Sluice_Timeout="1s")

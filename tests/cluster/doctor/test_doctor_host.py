@@ -7,8 +7,9 @@ import signal
 import subprocess
 
 import pytest
-from doctor_kit import environment, follow, host
+from doctor_kit import follow, host
 from harness import BUILD, Cluster
+from sluice_cli import environment
 
 NOBODY = 65534
 

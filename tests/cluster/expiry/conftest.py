@@ -1,29 +1,17 @@
 import json
-import os
-import subprocess
-import sys
 
 import pytest
-from harness import BUILD, ROOT, Empty
-
-sys.path.insert(0, str(ROOT / "python"))
+from harness import Empty
 
 
 class Store(Empty):
     def __init__(self, nodes=1, history_ms=200, options=()):
         super().__init__(nodes=nodes, sluiced_options=("--history-ms-min", history_ms, *options))
-        self.url = f"http://127.0.0.1:{self.http_port}"
 
     def __enter__(self):
         super().__enter__()
         self.wait_for(lambda: self.status()["level"] >= 4, 20, "the cluster level does not rise")
         return self
-
-    def sluice(self, *arguments, status=0):
-        done = subprocess.run([BUILD / "sluice", *map(str, arguments)], capture_output=True, text=True, timeout=120,
-                              env=os.environ | {"SLUICE_URL": self.url}, check=False)
-        assert done.returncode == status, (arguments, done.stdout, done.stderr)
-        return done
 
     def keys(self, prefix):
         """None while retention overtakes the listing, or a shard has no leader."""

@@ -21,7 +21,7 @@ def put(http, key, body):
 
 @pytest.mark.parametrize("kind", ["persistent", "volatile"])
 def test_a_pool_of_one_megabyte_keeps_its_newest_frames(store, kind):
-    shown = store.sluice("pool", "put", kind, "--kind", kind, "--shards", 1, "--max-bytes", "1MB").stdout
+    shown = store.cli("pool", "put", kind, "--kind", kind, "--shards", 1, "--max-bytes", "1MB").stdout
     assert "deletes its oldest objects beyond" in shown
     http, keys = store.http(), [f"{kind}/{number:03}" for number in range(40)]
     for key in keys:
@@ -35,8 +35,8 @@ def test_a_watch_sees_the_ttl_pass_and_a_hold_keeps_the_value(new_store):
     with new_store() as store, sluice.Client(store.url) as client:
         client.put_pool("brief", shards=2)
         written = client.put("brief/a", b"one")
-        store.sluice("hold", "put", "kept")
-        held = json.loads(store.sluice("hold", "ls", "--json").stdout)["at_ns"]
+        store.cli("hold", "put", "kept")
+        held = json.loads(store.cli("hold", "ls", "--json").stdout)["at_ns"]
         with client.watch(prefix="brief/") as events:
             pool = client.put_pool("brief", retention={"ttl": timedelta(milliseconds=300)})
             event = next(iter(events))
@@ -46,7 +46,7 @@ def test_a_watch_sees_the_ttl_pass_and_a_hold_keeps_the_value(new_store):
         store.wait_for(lambda: store.http().call("GET", f"/v1/objects?prefix=brief/&at={event.time_ns - 1}").status == 410,
                        20, "retention does not pass the delete")
         assert store.http().get("brief/a", f"?at={held}").body == b"one"
-        store.sluice("hold", "rm", "kept")
+        store.cli("hold", "rm", "kept")
         store.wait_for(lambda: store.http().get("brief/a").code == "not_found", 20, "the tombstone stays")
 
 
@@ -61,14 +61,13 @@ def test_a_limit_that_may_be_a_mistake_is_refused(store, retention, words):
 
 
 def test_options_join_the_policy_and_omitting_them_lifts_the_limits(store):
-    assert "unit" in store.sluice("pool", "put", "options", "--ttl", 60, status=2).stderr
+    assert "unit" in store.cli("pool", "put", "options", "--ttl", 60, status=2).stderr
     assert store.put_pool("bell", kind="trigger", retention={"ttl": "1s"}).status == 400
-    shown = store.sluice("pool", "put", "options", "--ttl", "36h", "--shards", 1, "--history-age", "1m", "--policy",
-                         '{"retention": {"count": 2, "ttl": "1s"}}').stdout
+    shown = store.cli("pool", "put", "options", "--ttl", "36h", "--shards", 1, "--history-age", "1m", "--policy", '{"retention": {"count": 2, "ttl": "1s"}}').stdout
     assert "deletes objects after 36h" in shown
-    assert json.loads(store.sluice("pool", "get", "options", "--json").stdout)["retention"] == {
+    assert json.loads(store.cli("pool", "get", "options", "--json").stdout)["retention"] == {
         "count": "2", "age": "60000000000", "ttl": "129600000000000"}
-    assert "deletes" not in store.sluice("pool", "put", "options").stdout
+    assert "deletes" not in store.cli("pool", "put", "options").stdout
 
 
 @pytest.mark.deep
@@ -92,7 +91,7 @@ def test_the_root_pool_expires_objects_but_not_lambdas(new_store):
 
 @pytest.mark.deep
 def test_large_objects_count_with_their_real_size(store):
-    store.sluice("pool", "put", "films", "--shards", 1, "--max-bytes", "100MB")
+    store.cli("pool", "put", "films", "--shards", 1, "--max-bytes", "100MB")
     http = store.http()
     for name in "ab":
         put(http, f"films/{name}", bytes(68_000_000))
@@ -105,7 +104,7 @@ def test_a_node_that_was_down_brings_no_expired_frame_back(new_store):
         return next(each for each in store.status()["shards"] if each["pool"] == "camera")
 
     with new_store(nodes=3) as store:
-        store.sluice("pool", "put", "camera", "--shards", 1, "--max-bytes", 50 * 1128)
+        store.cli("pool", "put", "camera", "--shards", 1, "--max-bytes", 50 * 1128)
         http, keys = store.http(), [f"camera/{number:05}" for number in range(1600)]
         for key in keys[:50]:
             put(http, key, bytes(1000))
@@ -114,7 +113,7 @@ def test_a_node_that_was_down_brings_no_expired_frame_back(new_store):
         for key in keys[50:]:
             put(http, key, bytes(1000))
         store.wait_for(lambda: http.get(keys[-51]).code == "not_found", 30, "the tombstones stay")
-        store.sluice("pool", "put", "camera")  # or the limit would delete a revived frame again
+        store.cli("pool", "put", "camera")  # or the limit would delete a revived frame again
         store.nodes[away].start()
         store.wait_for(lambda: shard()["leader"] == away, 60, "the node does not lead again")
         assert "is installed" in (store.directory / f"node{away}.log").read_text()
@@ -131,11 +130,11 @@ def test_restored_objects_expire_and_a_stream_leaves_the_disk(new_store, tmp_pat
             return float("inf")
 
     with new_store(history_ms=20_000) as source:
-        source.sluice("pool", "put", "camera", "--shards", 1, "--max-bytes", "1MB")
+        source.cli("pool", "put", "camera", "--shards", 1, "--max-bytes", "1MB")
         put(source.http(), "camera/old", bytes(500_000))
-        source.sluice("backup", tmp_path)
+        source.cli("backup", tmp_path)
     with new_store() as target:
-        target.sluice("restore", tmp_path)
+        target.cli("restore", tmp_path)
         assert target.keys("camera/") == ["camera/old"]
         http, frame = target.http(), random.Random(1).randbytes(500_000)
         for number in range(400):

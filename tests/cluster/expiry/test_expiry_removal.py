@@ -7,7 +7,7 @@ import urllib.parse
 import grpc
 import pytest
 import sluice
-from grpc_test import pb
+from grpc_stubs import pb
 from harness import Cluster
 
 SECRET = b"the combination is 2716"
@@ -30,12 +30,12 @@ def test_a_prefix_is_deleted_across_pools_and_nothing_beside_it(store):
         for key in [*keys, "day", "days/1"]:
             client.put(key, b"x")
         assert client.delete_prefix("day/", dry_run=True) == len(keys)
-    assert store.sluice("rm", "--prefix", "day/", "--dry-run").stdout.splitlines() == keys
-    done = store.sluice("rm", "--prefix", "day/")
+    assert store.cli("rm", "--prefix", "day/", "--dry-run").stdout.splitlines() == keys
+    done = store.cli("rm", "--prefix", "day/")
     assert (done.stdout.splitlines(), done.stderr) == (keys, "deleted 75 objects\n")
     assert store.keys("day") == ["day", "days/1"]
     assert store.http().get("day/1", "?version=1").body == b"x"
-    assert store.sluice("rm", "--prefix", "day/").stdout == ""
+    assert store.cli("rm", "--prefix", "day/").stdout == ""
 
 
 def test_steps_are_bounded_and_continue_on_either_transport(store):
@@ -58,7 +58,7 @@ def test_a_prefix_that_is_empty_or_internal_deletes_nothing(store):
     assert error.value.code() == grpc.StatusCode.INVALID_ARGUMENT
     for arguments in (["--prefix", ""], ["--prefix", "/"], ["--prefix", "keep/", "keep/me"], ["--dry-run", "keep/me"],
                       ["--prefix", "keep/", "--if-match", 1]):
-        store.sluice("rm", *arguments, status=2)
+        store.cli("rm", *arguments, status=2)
     assert store.keys("keep/") == ["keep/me"]
 
 
@@ -88,14 +88,14 @@ def test_no_read_returns_a_purged_value(store):
 
 def test_a_hold_refuses_a_purge_until_it_is_removed(store):
     store.http().put("held/a", SECRET)
-    store.sluice("hold", "put", "audit")
-    assert "hold" in store.sluice("purge", "held/a", status=1).stderr
+    store.cli("hold", "put", "audit")
+    assert "hold" in store.cli("purge", "held/a", status=1).stderr
     assert store.http().get("held/a").body == SECRET
-    store.sluice("hold", "rm", "audit")
+    store.cli("hold", "rm", "audit")
     with sluice.Client(store.url) as client:
         client.purge("held/a")
     assert store.http().get("held/a", "?version=1").status == 410
-    store.sluice("purge", "held/none", status=3)
+    store.cli("purge", "held/none", status=3)
 
 
 @pytest.mark.deep
@@ -103,7 +103,7 @@ def test_a_purge_survives_a_crash_and_no_new_backup_has_the_value(new_store, tmp
     def backup(name, *options, status=0):
         folder = tmp_path / name
         folder.mkdir(exist_ok=True)
-        store.sluice("backup", *options, folder, status=status)
+        store.cli("backup", *options, folder, status=status)
         return b"".join(path.read_bytes() for path in folder.glob("*.sluice"))
 
     with new_store() as store:
@@ -112,7 +112,7 @@ def test_a_purge_survives_a_crash_and_no_new_backup_has_the_value(new_store, tmp
         http.put("secret", SECRET)
         then = http.put("other", b"second").json["time_ns"]
         assert SECRET in backup("before")
-        store.sluice("purge", "secret")
+        store.cli("purge", "secret")
         store.nodes[1].kill(signal.SIGKILL)
         store.nodes[1].start()
         store.wait_for(lambda: store.http().get("secret", "?version=1").status == 410, 30, "the purge is forgotten")
@@ -123,9 +123,9 @@ def test_a_purge_survives_a_crash_and_no_new_backup_has_the_value(new_store, tmp
         backup("before", "--since", tmp_path / "before", status=3)
         http.put("secret", b"again")
         backup("history", "--since", tmp_path / "history")
-        store.sluice("backup", "--verify", tmp_path / "history")
+        store.cli("backup", "--verify", tmp_path / "history")
     with new_store() as target:
-        target.sluice("restore", tmp_path / "history")
+        target.cli("restore", tmp_path / "history")
         assert target.http().get("other", "?version=1").body == b"first of another key"
         assert target.http().get("secret").body == b"again"
         assert target.http().get("secret", "?version=1").status == 410

@@ -1,13 +1,11 @@
 """The package on the import path, and one store for all tests. Each test keeps to a folder of its own."""
 
 import os
-import sys
 import uuid
 
 import pytest
-from harness import BUILD, ROOT
+from harness import BUILD
 
-sys.path[:0] = [str(ROOT / "python"), str(ROOT / "tests/cluster/python")]
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 
 import fsspec

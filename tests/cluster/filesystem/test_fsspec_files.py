@@ -269,7 +269,7 @@ def test_a_file_whose_write_failed_is_never_committed(fs, store, top):
 
 @pytest.mark.deep
 def test_open_files_outlive_a_leader_and_their_connections():
-    with Cluster(nodes=3) as cluster, Relay(f"http://127.0.0.1:{cluster.http_port}") as relay:
+    with Cluster(nodes=3) as cluster, Relay(cluster.url) as relay:
         fs, value = fsspec.filesystem("sluice", url=relay.url, timeout=60), random.Random(1).randbytes(MIB)
         fs.pipe("log", value)
         with fs.open("log", block_size=1000) as reader, fs.open("log", "ab") as writer:

@@ -12,7 +12,7 @@ def shared_store():
 
 @pytest.fixture(scope="session")
 def stubs():
-    """The gRPC test module, which has generated the stubs."""
-    import grpc_test
+    """The generated gRPC stubs."""
+    import grpc_stubs
 
-    return grpc_test
+    return grpc_stubs

@@ -3,10 +3,8 @@
 import contextlib
 import http.client
 import json
-import os
 import re
 import socket
-import subprocess
 
 from harness import BUILD, Cluster, Http, Process, free_ports
 
@@ -39,17 +37,6 @@ def read_to_end(connection):
 
 def metric(client, name):
     return int(re.search(rf"^{re.escape(name)} (\d+)$", client.call("GET", "/metrics").body.decode(), re.MULTILINE)[1])
-
-
-def cli_command(port, *arguments):
-    return {"args": [BUILD / "sluice", *map(str, arguments)], "text": True,
-            "env": {**os.environ, "SLUICE_URL": f"http://127.0.0.1:{port}"}}
-
-
-def cli(port, *arguments, check=True):
-    done = subprocess.run(**cli_command(port, *arguments), capture_output=True, timeout=60, check=False)
-    assert not check or done.returncode == 0, done.stderr
-    return done
 
 
 class Watch:

@@ -2,7 +2,7 @@
 
 import grpc
 import pytest
-from grpc_test import pb, rpc
+from grpc_stubs import pb, rpc
 from harness import Empty
 
 SOURCE = b"""from sluice_lambda import on_prefix

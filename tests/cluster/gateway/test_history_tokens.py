@@ -6,8 +6,9 @@ import shutil
 import subprocess
 
 import pytest
-from gateway_tools import Watch, cli, cli_command, gateway
+from gateway_tools import Watch, gateway
 from harness import Empty, Http
+from sluice_cli import run_cli, start_cli
 
 
 def write_and_keep_tokens(http, prefix):
@@ -54,7 +55,7 @@ def assert_tag_is_stale(cluster, stubs, key, old, cause):
 @pytest.mark.parametrize("pool, made_again", [("remade", True), ("removed", False)])
 def test_tokens_of_a_removed_pool_are_refused(shared_store, stubs, pool, made_again):
     http, port = shared_store.http(), shared_store.http_port
-    cli(port, "pool", "put", pool, "--shards", 2)
+    run_cli("pool", "put", pool, "--shards", 2, url=f"http://127.0.0.1:{port}")
     watches = [Watch(port, query) for query in (f"prefix={pool}/", f"key={pool}/b", "prefix=", f"glob={pool}/*")]
     bystanders = [Watch(port, f"prefix={pool}-not/"), Watch(port, f"key={pool[:-1]}")]
     rpc_watch = stubs.Client(f"127.0.0.1:{shared_store.grpc_port}")
@@ -64,7 +65,7 @@ def test_tokens_of_a_removed_pool_are_refused(shared_store, stubs, pool, made_ag
     other, other_pages = write_and_keep_tokens(http, f"{pool}-not")
     assert old.headers["ETag"] == '"2"'
 
-    cli(port, "pool", "rm", pool, "--force")
+    run_cli("pool", "rm", pool, "--force", url=f"http://127.0.0.1:{port}")
     cause = f'the pool "{pool}" was removed'
     for watch in watches:
         while (event := watch.next())[0] == "put":
@@ -73,7 +74,7 @@ def test_tokens_of_a_removed_pool_are_refused(shared_store, stubs, pool, made_ag
     with stubs.fails(stubs.CODE.OUT_OF_RANGE, cause):
         list(rpc_events)
     if made_again:
-        cli(port, "pool", "put", pool, "--shards", 2)
+        run_cli("pool", "put", pool, "--shards", 2, url=f"http://127.0.0.1:{port}")
     http.put(f"{pool}/a", b"newer")
     http.put(f"{pool}/a", b"new" * 1000)
     assert cause in Watch(port, f"prefix={pool}/", watches[0].cursor).problem["detail"]
@@ -98,15 +99,15 @@ def test_tokens_from_before_a_restore_are_refused(stubs, tmp_path):
     with Empty(nodes=1) as cluster:
         http, port = cluster.http(), cluster.http_port
         http.put("farm/saved", b"saved")
-        cli(port, "backup", tmp_path / "backups")
+        run_cli("backup", tmp_path / "backups", url=f"http://127.0.0.1:{port}")
         watch = Watch(port, "prefix=farm/")
         old, pages = write_and_keep_tokens(http, "farm")
         watch.next()
-        with subprocess.Popen(**cli_command(port, "watch", "farm/", "--from", watch.cursor), stdout=subprocess.PIPE, stderr=subprocess.PIPE) as running:
+        with start_cli("watch", "farm/", "--from", watch.cursor, url=f"http://127.0.0.1:{port}", text=True, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as running:
             try:
                 assert "farm/a" in running.stdout.readline()
                 replace_store(cluster)
-                cli(port, "restore", tmp_path / "backups")
+                run_cli("restore", tmp_path / "backups", url=f"http://127.0.0.1:{port}")
                 assert running.wait(20) != 0 and "another history" in running.stderr.read()
             finally:
                 running.kill()
@@ -129,7 +130,7 @@ def test_tokens_from_before_a_restore_are_refused(stubs, tmp_path):
 
 def test_tokens_of_the_released_gateway_hold_until_the_history_changes(shared_store, released):
     http, port = shared_store.http(), shared_store.http_port
-    cli(port, "pool", "put", "released")
+    run_cli("pool", "put", "released", url=f"http://127.0.0.1:{port}")
     with gateway(shared_store, build=released) as old:
         watch = Watch(old.port, "prefix=released/")
         written, pages = write_and_keep_tokens(Http(old.port), "released")
@@ -137,16 +138,16 @@ def test_tokens_of_the_released_gateway_hold_until_the_history_changes(shared_st
     assert_pages(http, pages, 200)
     assert http.get("released/a", If_None_Match=written.headers["ETag"]).status == 304
     assert Watch(port, "prefix=released/", watch.cursor).next()[1]["key"] == "released/a"
-    cli(port, "pool", "rm", "released", "--force")
+    run_cli("pool", "rm", "released", "--force", url=f"http://127.0.0.1:{port}")
     assert_pages(http, pages, 410, "removed")
     assert Watch(port, "prefix=released/", watch.cursor).status == 410
 
 
 def test_an_idempotency_key_does_not_outlive_its_pool(shared_store):
     http, port = shared_store.http(), shared_store.http_port
-    cli(port, "pool", "put", "once")
+    run_cli("pool", "put", "once", url=f"http://127.0.0.1:{port}")
     http.put("once/a", b"x", Idempotency_Key="k")
-    cli(port, "pool", "rm", "once", "--force")
+    run_cli("pool", "rm", "once", "--force", url=f"http://127.0.0.1:{port}")
     again = http.put("once/a", b"x", Idempotency_Key="k")
     assert again.status == 201 and "Idempotency-Replayed" not in again.headers
     replayed = http.put("once/a", b"x", Idempotency_Key="k")

@@ -11,8 +11,9 @@ import threading
 import time
 
 import pytest
-from gateway_tools import cli, connect, gateway, read_to_end
+from gateway_tools import connect, gateway, read_to_end
 from harness import Http
+from sluice_cli import run_cli
 
 HIDDEN = b"PUT /v1/objects/hidden HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nx"
 SIZE = len(HIDDEN)
@@ -103,5 +104,5 @@ def test_the_timeout_of_the_cli_does_not_count_the_upload(shared_store, tmp_path
     (tmp_path / "photo").write_bytes(value)
     with socket.create_server(("127.0.0.1", 0)) as listener:
         threading.Thread(target=relay, daemon=True).start()
-        cli(listener.getsockname()[1], "put", "slow", tmp_path / "photo", "--timeout", "2")
+        run_cli("put", "slow", tmp_path / "photo", "--timeout", "2", url=f"http://127.0.0.1:{listener.getsockname()[1]}")
     assert Http(shared_store.http_port).get("slow").body == value

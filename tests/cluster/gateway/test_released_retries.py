@@ -3,7 +3,7 @@
 import grpc
 import pytest
 from gateway_tools import gateway
-from grpc_test import pb, rpc
+from grpc_stubs import pb, rpc
 from harness import Cluster
 
 

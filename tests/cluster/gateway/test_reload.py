@@ -13,8 +13,7 @@ import subprocess
 import pytest
 from gateway_tools import gateway
 from harness import BUILD, ROOT, Cluster, Http, free_ports
-
-wait_for = Cluster.wait_for
+from waiting import wait_for
 
 
 def make_certificates(directory, *names):

@@ -3,13 +3,10 @@
 import os
 import random
 import subprocess
-import sys
 import urllib.parse
 
 import pytest
-from harness import BUILD, ROOT
-
-sys.path.insert(0, str(ROOT / "python"))
+from harness import BUILD
 
 import sluice
 

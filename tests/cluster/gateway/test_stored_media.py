@@ -6,8 +6,9 @@ import gzip
 import json
 
 import pytest
-from gateway_tools import Watch, cli, gateway
+from gateway_tools import Watch, gateway
 from harness import Empty
+from sluice_cli import run_cli
 
 PACKED = gzip.compress(b'{"celsius":38.5}')
 GZIP = {"Content_Type": "application/json", "Content_Encoding": "gzip"}
@@ -55,8 +56,8 @@ def test_a_batch_and_the_cli_can_state_an_encoding(shared_store, tmp_path):
     assert http.call("POST", "/v1/batch", json.dumps({"operations": [put]})).status == 200
     assert http.get("stated/a").headers["Content-Encoding"] == "gzip, br"
     (tmp_path / "b").write_bytes(PACKED)
-    cli(port, "put", "stated/b", tmp_path / "b", "-t", "text/csv; charset=utf-8", "--content-encoding", "gzip")
-    assert media(json.loads(cli(port, "get", "stated/b", "--json").stdout)) == ("text/csv; charset=utf-8", "gzip")
+    run_cli("put", "stated/b", tmp_path / "b", "-t", "text/csv; charset=utf-8", "--content-encoding", "gzip", url=f"http://127.0.0.1:{port}")
+    assert media(json.loads(run_cli("get", "stated/b", "--json", url=f"http://127.0.0.1:{port}").stdout)) == ("text/csv; charset=utf-8", "gzip")
 
 
 def test_an_encoding_that_cannot_be_kept_is_refused(shared_store):
@@ -95,20 +96,20 @@ def test_every_stored_object_is_sandboxed(shared_store, kind):
 
 def test_a_volatile_put_is_not_durable(shared_store, stubs, tmp_path):
     http, port = shared_store.http(), shared_store.http_port
-    cli(port, "pool", "put", "memory", "--kind", "volatile")
+    run_cli("pool", "put", "memory", "--kind", "volatile", url=f"http://127.0.0.1:{port}")
     assert http.call("PUT", "/v1/objects/memory/a?ack=persisted", b"x").json["durable"] is False
     assert "durable" not in http.call("PUT", "/v1/objects/disk?ack=persisted", b"x").json
     client = stubs.Client(f"127.0.0.1:{shared_store.grpc_port}")
     assert [client.put(key, b"x", ack=stubs.pb.ACK_PERSISTED).durable for key in ("memory/a", "disk")] == [False, True]
     (tmp_path / "a").write_text("x")
-    assert "in memory only" in cli(port, "put", "memory/a", tmp_path / "a", "--ack", "persisted").stderr
+    assert "in memory only" in run_cli("put", "memory/a", tmp_path / "a", "--ack", "persisted", url=f"http://127.0.0.1:{port}").stderr
 
 
 def test_a_backup_keeps_the_encoding(tmp_path):
     with Empty(nodes=1) as source, Empty(nodes=1) as target:
         source.http().put("a", PACKED, **GZIP)
-        cli(source.http_port, "backup", tmp_path / "backups")
-        cli(target.http_port, "restore", tmp_path / "backups")
+        run_cli("backup", tmp_path / "backups", url=source.url)
+        run_cli("restore", tmp_path / "backups", url=target.url)
         restored = target.http().get("a")
         assert (restored.headers["Content-Type"], restored.headers["Content-Encoding"], restored.body) == ("application/json", "gzip", PACKED)
 

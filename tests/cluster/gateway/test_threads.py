@@ -15,10 +15,10 @@ import grpc
 import pytest
 from gateway_tools import Watch, connect, gateway, metric, read_to_end
 from harness import BUILD, Cluster, Empty, Http
+from waiting import wait_for
 
 THREADS = 3
 RECORDS_BLOCK = 2
-wait_for = Cluster.wait_for
 
 
 def one_client_per_thread(port):

@@ -2,13 +2,12 @@
 
 import contextlib
 import json
-import os
-import subprocess
 import uuid
 
 import grpc
-from gateway_tools import Watch, cli_command, gateway
+from gateway_tools import Watch, gateway
 from harness import Cluster, Http
+from sluice_cli import run_cli
 
 ROOT = "root-token-0123456789"
 
@@ -72,11 +71,7 @@ class Caller:
         return Watch(self.server.port, query, headers={"Authorization": f"Bearer {self.token}"})
 
     def cli(self, *arguments, code=0):
-        command = cli_command(self.server.port, *arguments)
-        command["env"] = {**os.environ, **command["env"], "SLUICE_TOKEN": self.token}
-        done = subprocess.run(**command, capture_output=True, timeout=60, check=False)
-        assert done.returncode == code, done.stderr
-        return done
+        return run_cli(*arguments, url=f"http://127.0.0.1:{self.server.port}", env={"SLUICE_TOKEN": self.token}, status=code)
 
     def wait_for_status(self, status, path="/metrics", never=()):
         def reached():

@@ -1,9 +1,5 @@
-import sys
-
 import pytest
-from harness import ROOT, Cluster, Empty
-
-sys.path.insert(0, str(ROOT / "python"))
+from harness import Cluster, Empty
 
 
 @pytest.fixture(scope="module")
@@ -16,7 +12,7 @@ def cluster():
 
 @pytest.fixture(scope="module")
 def stubs():
-    """The gRPC test module, which has generated the stubs."""
-    import grpc_test
+    """The generated gRPC stubs."""
+    import grpc_stubs
 
-    return grpc_test
+    return grpc_stubs

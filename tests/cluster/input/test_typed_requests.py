@@ -2,8 +2,6 @@
 
 import datetime
 import json
-import os
-import subprocess
 import urllib.parse
 
 import pytest
@@ -16,19 +14,12 @@ MS = 10**6
 BOM = b"\xef\xbb\xbf"
 
 
-def cli(cluster, *arguments, status=0):
-    done = subprocess.run([BUILD / "sluice", *map(str, arguments)], input="x", capture_output=True, text=True, timeout=60,
-                          check=False, env={**os.environ, "SLUICE_URL": f"http://127.0.0.1:{cluster.http_port}"})
-    assert done.returncode == status, done.stderr
-    return done
-
-
 def send(cluster, method, path, document):
     return cluster.http().call(method, path, json.dumps(document).encode())
 
 
 def put_pool(cluster, name, unit):
-    cli(cluster, "pool", "put", name, "--shards", 1, "--event-time-unit", unit)
+    cluster.cli("pool", "put", name, "--shards", 1, "--event-time-unit", unit)
     wait_for_unit(cluster, name, unit)
 
 
@@ -73,8 +64,8 @@ def test_grpc_refuses_a_commit_time_in_seconds_everywhere(cluster, stubs):
 
 def test_the_cli_refuses_a_commit_time_in_seconds_before_it_acts(cluster, tmp_path):
     for command in ("backup", tmp_path / "b", "--at"), ("restore", tmp_path / "b", "--at"), ("history", "a", "--from"), ("get", "a", "--at"):
-        assert "looks like seconds" in cli(cluster, *command, SECONDS, status=2).stderr
-    assert "time zone is missing" in cli(cluster, "ls", "--at", "2026-11-23 02:40", status=2).stderr
+        assert "looks like seconds" in cluster.cli(*command, SECONDS, input="x", status=2).stderr
+    assert "time zone is missing" in cluster.cli("ls", "--at", "2026-11-23 02:40", status=2).stderr
     assert not list(tmp_path.iterdir())
 
 
@@ -91,7 +82,7 @@ def test_every_spelling_of_a_commit_time_reads_the_same_version(cluster):
     for query in *queries, f"{local:%FT%T.%f}+01:00", f"{local:%FT%T.%f}%2001:00":
         assert http.get("spelled/a", f"?at={query}").body == b"old", query
     assert send(cluster, "POST", "/v1/snapshot", {"keys": ["spelled/a"], "at": microseconds / 1e6}).json["at_ns"] == str(microseconds * 1000)
-    assert cli(cluster, "get", "spelled/a", "--at", texts[0]).stdout == "old"
+    assert cluster.cli("get", "spelled/a", "--at", texts[0]).stdout == "old"
     with sluice.Client(f"127.0.0.1:{cluster.http_port}") as store:
         assert [store.get("spelled/a", at=at).value for at in (*texts, local.timestamp())] == [b"old"] * (len(texts) + 1)
 
@@ -101,7 +92,7 @@ def test_small_numbers_and_early_dates_still_mean_the_beginning(cluster):
     http.put("early/a", b"x")
     for start in "0", "1", "1000000000", "1970-01-02T00:00:00Z":
         assert len(http.call("GET", f"/v1/history/early/a?from={start}").json["versions"]) == 1
-        assert '"version":1' in cli(cluster, "history", "early/a", "--from", start, "--json").stdout
+        assert '"version":1' in cluster.cli("history", "early/a", "--from", start, "--json").stdout
     assert len(http.call("GET", "/v1/history?prefix=early/&from=1").json["versions"]) == 1
 
 
@@ -124,8 +115,8 @@ def test_an_event_time_in_milliseconds_is_stored_with_a_warning(cluster, stubs):
     assert cause in batch.warning and len(batch.results) == 1
     assert client.put("warned/a", b"x", object_time_ns=MILLISECONDS * MS).warning == ""
 
-    assert cause in cli(cluster, "put", "warned/a", "--object-time", MILLISECONDS).stderr
-    assert "warning" not in cli(cluster, "put", "warned/a", "--object-time", "90s").stderr
+    assert cause in cluster.cli("put", "warned/a", "--object-time", MILLISECONDS, input="x").stderr
+    assert "warning" not in cluster.cli("put", "warned/a", "--object-time", "90s", input="x").stderr
     with sluice.Client(f"127.0.0.1:{cluster.http_port}") as store, pytest.warns(sluice.InputWarning, match=cause) as caught:
         store.put("warned/a", b"x", event_time=MILLISECONDS)
     assert caught[0].filename == __file__
@@ -140,8 +131,8 @@ def test_the_unit_of_a_pool_applies_to_writes_and_reads_on_every_interface(clust
     written = http.put(key, b"x", Sluice_Object_Time=str(number)).json
     assert written["object_time_ns"] == str(exact) and "warning" not in written
     assert client.put(key, b"x", object_time_ns=number).object_time_ns == exact
-    assert json.loads(cli(cluster, "put", key, "--object-time", number, "--json").stdout)["object_time_ns"] == str(exact)
-    assert json.loads(cli(cluster, "put", key, "--object-time", f"{exact}ns", "--json").stdout)["object_time_ns"] == str(exact)
+    assert json.loads(cluster.cli("put", key, "--object-time", number, "--json", input="x").stdout)["object_time_ns"] == str(exact)
+    assert json.loads(cluster.cli("put", key, "--object-time", f"{exact}ns", "--json", input="x").stdout)["object_time_ns"] == str(exact)
 
     for at, count in (number, 1), (number - 1, 0):
         assert (http.get(key, f"?clock=object&at={at}").status == 200) == count
@@ -185,7 +176,7 @@ def test_a_token_learns_nothing_about_the_unit_of_a_foreign_pool(cluster, tmp_pa
 
 def test_a_unit_stays_until_it_is_removed(cluster):
     put_pool(cluster, "kept", "ms")
-    cli(cluster, "pool", "put", "kept", "--lateness", 2)
+    cluster.cli("pool", "put", "kept", "--lateness", 2)
     Cluster.wait_for(lambda: cluster.http().call("GET", "/v1/pools/kept").json["lateness"] != "0", 20, "the lateness is set")
     assert cluster.http().call("GET", "/v1/pools/kept").json["event_time_unit"] == "ms"
     put_pool(cluster, "kept", "")
@@ -198,15 +189,15 @@ def test_a_replay_and_a_restore_keep_small_event_times_and_the_unit(tmp_path):
             Cluster.wait_for(lambda each=each: each.status()["level"] >= 4, 20, "the cluster level does not rise")
         put_pool(source, "clips", "ms")
         source.http().put("clips/a/frame", b"x", Sluice_Object_Time="5000")
-        cli(source, "replay", "clips/a/", "--prefix-to", "clips/b/", "--speed", "max")
-        cli(source, "backup", tmp_path / "backup")
-        cli(target, "restore", tmp_path / "backup")
+        source.cli("replay", "clips/a/", "--prefix-to", "clips/b/", "--speed", "max")
+        source.cli("backup", tmp_path / "backup")
+        target.cli("restore", tmp_path / "backup")
         wait_for_unit(target, "clips", "ms")
         assert [each["object_time_ns"] for each in target.http().call("GET", "/v1/objects?prefix=clips/").json["objects"]] == [str(5000 * MS)] * 2
 
 
 def test_a_retention_size_may_have_a_unit(cluster):
-    cli(cluster, "pool", "put", "sized", "--shards", 1, "--policy", '{"retention": {"bytes": "1.5G"}}')
+    cluster.cli("pool", "put", "sized", "--shards", 1, "--policy", '{"retention": {"bytes": "1.5G"}}')
     assert cluster.http().call("GET", "/v1/pools/sized").json["retention"]["bytes"] == str(3 << 29)
 
 
@@ -225,15 +216,15 @@ def test_json_bodies_may_start_with_a_byte_order_mark(cluster, stubs):
 
 def test_replay_does_not_take_prefix_for_the_place_to_write(cluster):
     cluster.http().put("replayed/a", b"x")
-    assert "--prefix-to" in cli(cluster, "replay", "--prefix", "copied/", "--speed", "max", status=2).stderr
-    assert cli(cluster, "ls", "copied/").stdout == ""
-    cli(cluster, "replay", "replayed/", "--prefix-to", "copied/", "--speed", "max")
-    assert cli(cluster, "ls", "copied/").stdout == "copied/a\n"
+    assert "--prefix-to" in cluster.cli("replay", "--prefix", "copied/", "--speed", "max", status=2).stderr
+    assert cluster.cli("ls", "copied/").stdout == ""
+    cluster.cli("replay", "replayed/", "--prefix-to", "copied/", "--speed", "max")
+    assert cluster.cli("ls", "copied/").stdout == "copied/a\n"
 
 
 def test_an_age_may_be_in_milliseconds_and_a_refusal_starts_with_its_cause(cluster):
     cluster.http().put("aged/a", b"x")
-    assert '"version":1' in cli(cluster, "history", "aged/a", "--from", "-3600000ms", "--json").stdout
-    assert cli(cluster, "history", "aged/a", "--to", "-3600000ms", "--json").stdout == ""
-    refusal = cli(cluster, "get", "aged/a", "--at", "2026-11-23 02:40", status=2).stderr
+    assert '"version":1' in cluster.cli("history", "aged/a", "--from", "-3600000ms", "--json").stdout
+    assert cluster.cli("history", "aged/a", "--to", "-3600000ms", "--json").stdout == ""
+    refusal = cluster.cli("get", "aged/a", "--at", "2026-11-23 02:40", status=2).stderr
     assert refusal.startswith('sluice get: "2026-11-23 02:40": the time zone is missing')

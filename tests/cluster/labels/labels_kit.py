@@ -1,14 +1,7 @@
 """Shared by the tests of labels."""
 
 import json
-import os
-import subprocess
-import sys
 import urllib.parse
-
-from harness import BUILD, ROOT
-
-sys.path.insert(0, str(ROOT / "python"))
 
 import sluice
 
@@ -35,15 +28,8 @@ def client_of(cluster):
     return sluice.Client(f"127.0.0.1:{cluster.http_port}", timeout=30)
 
 
-def cli(cluster, *arguments, data=b"", status=0, build=BUILD):
-    done = subprocess.run([build / "sluice", *map(str, arguments)], input=data, capture_output=True, timeout=120, check=False,
-                          env={**os.environ, "SLUICE_URL": f"http://127.0.0.1:{cluster.http_port}"})
-    assert done.returncode == status, done.stderr
-    return (done.stderr if status else done.stdout).decode()
-
-
 def documents(cluster, *arguments, **options):
-    return [json.loads(line) for line in cli(cluster, *arguments, "--json", **options).splitlines()]
+    return [json.loads(line) for line in cluster.cli(*arguments, "--json", **options).stdout.splitlines()]
 
 
 def pages(http, path, member, **headers):

@@ -6,7 +6,7 @@ import signal
 
 import pytest
 from harness import BUILD, Empty
-from labels_kit import FULL, TRACE, cli, client_of, documents, header, ok, refused
+from labels_kit import FULL, TRACE, client_of, documents, header, ok, refused
 from mixed import LEVEL, RELEASED_LEVEL, Mixed
 
 LARGE = 65 << 20
@@ -44,10 +44,10 @@ def test_labels_survive_restarts_and_a_restore(tmp_path, large):
             cluster.nodes[1].start()
             cluster.wait_ready()
             assert contents(cluster) == before
-        cli(cluster, "backup", tmp_path / "backup", "--history")
+        cluster.cli("backup", tmp_path / "backup", "--history")
     with Empty(nodes=1) as cluster:
         cluster.wait_for(lambda: cluster.status()["level"] == LEVEL, 30, "the cluster level does not rise")
-        cli(cluster, "restore", tmp_path / "backup")
+        cluster.cli("restore", tmp_path / "backup")
         assert contents(cluster) == before
         assert ok(cluster.http().call("GET", "/v1/history/herd/full")).json["versions"][0]["traceparent"] == TRACE
         if large:
@@ -119,7 +119,7 @@ def test_the_released_gateway_reads_labeled_versions_without_their_labels(releas
         cluster.wait_level(LEVEL)
         fill(cluster)
         before = contents(cluster)
-        cli(cluster, "backup", tmp_path / "backup")
+        cluster.cli("backup", tmp_path / "backup")
         cluster.gateway.kill(signal.SIGTERM)
         cluster.gateway.command[0] = str(released / "sluice-gateway")
         cluster.gateway.start()
@@ -130,8 +130,8 @@ def test_the_released_gateway_reads_labeled_versions_without_their_labels(releas
         assert ok(cluster.http().get("herd/full")).headers["Content-Type"] == "application/octet-stream"
         [event] = documents(cluster, "watch", "herd/full", "--from", found[0]["time_ns"], "-n", 1, build=released)
         assert event["content_type"] == "application/octet-stream"
-        assert "without its labels" in cli(cluster, "put", "herd/new", "--label", "a=1", status=1)
-        assert "later format" in cli(cluster, "backup", "--verify", tmp_path / "backup", build=released, status=1)
+        assert "without its labels" in cluster.cli("put", "herd/new", "--label", "a=1", status=1).stderr
+        assert "later format" in cluster.cli("backup", "--verify", tmp_path / "backup", build=released, status=1).stderr
 
 
 @pytest.mark.deep

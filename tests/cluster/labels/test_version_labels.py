@@ -6,7 +6,7 @@ import random
 import urllib.parse
 
 import pytest
-from labels_kit import APPEND, FULL, TRACE, cli, client_of, documents, header, ok, pages, refused, sluice
+from labels_kit import APPEND, FULL, TRACE, client_of, documents, header, ok, pages, refused, sluice
 
 
 def test_every_read_returns_the_labels(store, http, prefix):
@@ -156,16 +156,16 @@ def test_events_of_a_trigger_pool_carry_labels(store, prefix):
 
 
 def test_the_cli_writes_filters_shows_and_replays_labels(store, prefix):
-    [first] = documents(store, "put", f"{prefix}/a", "--label", "name=Zoë, 100%", "--label", "cow=2716", data=b"x")
-    cli(store, "put", f"{prefix}/b", data=b"x")
-    cli(store, "patch", f"{prefix}/b", "--append", "--label", "cow=a&b+c")
+    [first] = documents(store, "put", f"{prefix}/a", "--label", "name=Zoë, 100%", "--label", "cow=2716", input=b"x")
+    store.cli("put", f"{prefix}/b", input=b"x")
+    store.cli("patch", f"{prefix}/b", "--append", "--label", "cow=a&b+c")
     assert documents(store, "get", f"{prefix}/a")[0]["labels"] == first["labels"] == {"cow": "2716", "name": "Zoë, 100%"}
-    assert cli(store, "ls", prefix, "--label", "cow=a&b+c") == f"{prefix}/b\n"
-    assert cli(store, "ls", prefix, "--label", "cow", "--label", "name=Zoë, 100%", "--show-labels") == f"{prefix}/a  cow=2716, name=Zoë, 100%\n"
-    assert [line.split()[-1] for line in cli(store, "history", f"{prefix}/b", "--label", "cow", "--show-labels").splitlines()] == ["LABELS", "cow=a&b+c"]
-    assert cli(store, "watch", f"{prefix}/b", "--from", first["time_ns"], "--label", "cow", "-n", 1).endswith("  labels cow=a&b+c\n")
-    assert "control characters" in cli(store, "put", prefix, "--label", "a=\x1b[2J", status=2)
-    cli(store, "replay", f"{prefix}/", "--from", first["time_ns"], "--speed", "max", "--prefix-to", f"copy{prefix}/")
+    assert store.cli("ls", prefix, "--label", "cow=a&b+c").stdout == f"{prefix}/b\n"
+    assert store.cli("ls", prefix, "--label", "cow", "--label", "name=Zoë, 100%", "--show-labels").stdout == f"{prefix}/a  cow=2716, name=Zoë, 100%\n"
+    assert [line.split()[-1] for line in store.cli("history", f"{prefix}/b", "--label", "cow", "--show-labels").stdout.splitlines()] == ["LABELS", "cow=a&b+c"]
+    assert store.cli("watch", f"{prefix}/b", "--from", first["time_ns"], "--label", "cow", "-n", 1).stdout.endswith("  labels cow=a&b+c\n")
+    assert "control characters" in store.cli("put", prefix, "--label", "a=\x1b[2J", status=2).stderr
+    store.cli("replay", f"{prefix}/", "--from", first["time_ns"], "--speed", "max", "--prefix-to", f"copy{prefix}/")
     assert [each["labels"] for each in documents(store, "ls", f"copy{prefix}/")] == [first["labels"], {"cow": "a&b+c"}]
 
 

@@ -7,15 +7,13 @@ import threading
 import time
 import urllib.parse
 
-from lambda_kit import PATIENCE_S, sluice
+from lambda_kit import PATIENCE_S
 
 
 def upload(cluster, folder, file, source, *options):
     path = folder / file
     path.write_text(source)
-    done = sluice(cluster, "lambda", "put", path, *options)
-    assert done.returncode == 0, done.stderr
-    return done
+    return cluster.cli("lambda", "put", path, *options)
 
 
 def status(cluster, name):

@@ -1,17 +1,9 @@
 """What the tests of lambdas share: the CLI against a cluster, and a lambda's log."""
 
 import http.client
-import os
-import subprocess
 
-from harness import BUILD
 
 PATIENCE_S = 30
-
-
-def sluice(cluster, *arguments):
-    environment = {**os.environ, "SLUICE_URL": f"http://127.0.0.1:{cluster.http_port}"}
-    return subprocess.run([BUILD / "sluice", *map(str, arguments)], env=environment, capture_output=True, text=True, timeout=60, check=False)
 
 
 def value(cluster, key):

@@ -10,11 +10,11 @@ import urllib.parse
 import uuid
 
 from harness import Busy
-from lambda_kit import PATIENCE_S, sluice
+from lambda_kit import PATIENCE_S
 
 
 def install(cluster, file, *options):
-    done = sluice(cluster, "lambda", "put", file, "--timeout", 50, *options)
+    done = cluster.cli("lambda", "put", file, "--timeout", 50, *options, status=None)
     assert done.returncode == 0, done.stderr
 
 

@@ -19,17 +19,6 @@ def fresh_name():
     return f"r{next(numbers)}"
 
 
-def upload(cluster, name, source, suffix="py", **manifest):
-    data = source if isinstance(source, bytes) else source.encode()
-    mark = uuid.uuid4().hex
-    body = (f'--{mark}\r\nContent-Disposition: form-data; name="manifest"\r\n\r\n{json.dumps(manifest)}\r\n'
-            f'--{mark}\r\nContent-Disposition: form-data; name="file"; filename="{name}.{suffix}"\r\n\r\n').encode() + data + f"\r\n--{mark}--\r\n".encode()
-    answer = cluster.http().call("POST", "/v1/lambdas", body, Content_Type=f"multipart/form-data; boundary={mark}", Sluice_Timeout="30s")
-    assert answer.status in (200, 201), answer.body
-    if manifest.get("enabled", True):
-        cluster.wait_for(lambda: status(cluster, name)["state"] == "active", PATIENCE_S, f"{name} is not active")
-
-
 def status(cluster, name):
     return cluster.http().call("GET", f"/v1/lambdas/{name}").json
 

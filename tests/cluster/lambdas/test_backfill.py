@@ -3,7 +3,7 @@
 import pytest
 from delivery_kit import Feeder, kill_leader, names, objects, pool, put, status, upload, wait_idle, wait_status
 from harness import Cluster
-from lambda_kit import PATIENCE_S, sluice
+from lambda_kit import PATIENCE_S
 
 SOURCE = """
 import time, uuid
@@ -46,7 +46,7 @@ def test_history_runs_at_its_own_cuts_also_under_a_name_that_was_used(cluster, t
     assert "backfill finished, 0 events parked" in done.stdout
     assert results(cluster, "used", "second") == history[1:]
 
-    assert sluice(cluster, "lambda", "rm", "used").returncode == 0
+    cluster.cli("lambda", "rm", "used")
     install(cluster, tmp_path, "used", "third", "--from", "-1h")
     assert results(cluster, "used", "third") == history
 

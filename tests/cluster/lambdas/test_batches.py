@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from delivery_kit import Feeder, kill_leader, names, objects, pool, put, status, upload, wait_idle, wait_status
 from harness import Cluster
-from lambda_kit import PATIENCE_S, sluice, value
+from lambda_kit import PATIENCE_S, value
 
 ROOT = Path(__file__).resolve().parents[3]
 # Each joins the values of a batch, and adds what it reads of the last event's key.
@@ -103,7 +103,7 @@ def test_a_batch_runs_when_it_is_full_or_its_time_is_up(cluster, tmp_path, langu
     pool(cluster, language)
 
     def install(*options):
-        done = sluice(cluster, "lambda", "put", file, "--name", language, *options)
+        done = cluster.cli("lambda", "put", file, "--name", language, *options, status=None)
         assert done.returncode == 0, done.stderr
         wait_status(cluster, language, lambda now: now["state"] == "active")
 

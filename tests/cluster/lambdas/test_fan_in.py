@@ -5,8 +5,9 @@ import time
 
 import pytest
 from harness import Cluster
-from lambda_kit import PATIENCE_S, sluice, value
-from reads_kit import act, put, status, upload
+from lambda_kit import PATIENCE_S, value
+from lambda_upload import install_lambda
+from reads_kit import act, put, status
 from timed_kit import MS, VARIANTS, each_node_killed, expect, install, pages
 
 JOIN = """
@@ -49,7 +50,7 @@ def reference(cluster, frames):
 def test_each_origin_runs_once_while_nodes_are_killed(tmp_path, language, manifest):
     with Cluster() as cluster:
         for side in ("left", "right"):
-            upload(cluster, side, STAGE, config={"side": side})
+            install_lambda(cluster, side, STAGE, config={"side": side})
         install(cluster, tmp_path, language, JOIN, "fan-in", **manifest)
         client, frames = cluster.http(), []
         with each_node_killed(cluster) as over:
@@ -64,7 +65,7 @@ def test_each_origin_runs_once_while_nodes_are_killed(tmp_path, language, manife
 def test_a_backlog_causes_no_timeout_and_a_straggler_no_second_run(tmp_path):
     with Cluster(nodes=1) as cluster:
         for side in ("left", "right"):
-            upload(cluster, side, STAGE, config={"side": side})
+            install_lambda(cluster, side, STAGE, config={"side": side})
         install(cluster, tmp_path, "py", JOIN, "fan-in", cut="origin")
         act(cluster, "timed", "disable")
         client = cluster.http()
@@ -99,7 +100,7 @@ def join(inputs, context):
     with Cluster(nodes=1) as cluster:
         for command in (["lambda", "put", tmp_path / "stage.py", "--for-graphs"], ["lambda", "put", tmp_path / "join.py", "--for-graphs"],
                         ["graph", "apply", tmp_path / "line.json"]):
-            done = sluice(cluster, *command)
+            done = cluster.cli(*command, status=None)
             assert done.returncode == 0, done.stderr
         for frame in (0, 1):  # one times out, and one is complete
             put(cluster.http(), "line/raw/cam", str(frame).encode(), 10**18 + frame)

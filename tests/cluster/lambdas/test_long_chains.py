@@ -6,7 +6,7 @@ import time
 import pytest
 from delivery_kit import kill_leader, put, status, upload, wait_idle, wait_status
 from harness import Cluster
-from lambda_kit import PATIENCE_S, sluice
+from lambda_kit import PATIENCE_S
 
 COUNTDOWN = """
 from sluice_lambda import config, on_prefix
@@ -58,7 +58,7 @@ def test_a_runaway_loop_is_reported_and_throttled_while_other_keys_go_on(cluster
     put(cluster, "loop/b", b"50")
     cluster.wait_for(lambda: version(cluster, "loop/b") == 51 and version(cluster, "loop/a") > before + 3, PATIENCE_S, "it stops")
     assert version(cluster, "loop/a") - before <= 10 * (time.monotonic() - started) + 2
-    assert sluice(cluster, "lambda", "rm", "loop").returncode == 0
+    cluster.cli("lambda", "rm", "loop")
 
 
 @pytest.mark.deep
@@ -69,7 +69,7 @@ def test_a_loop_that_branches_is_reported_but_a_wide_stage_is_not(cluster, tmp_p
     upload(cluster, tmp_path, "twice.py", BRANCHING, "--config", json.dumps({"watch": "twice/", "widths": [2] * 14}))
     put(cluster, "twice/a", b"")
     assert "several keys that it watches" in wait_status(cluster, "twice", lambda now: now["last_error"])["last_error"]
-    assert sluice(cluster, "lambda", "rm", "twice").returncode == 0
+    cluster.cli("lambda", "rm", "twice")
 
 
 def test_a_marked_cycle_counts_neither_for_its_stages_nor_for_other_lambdas(cluster, tmp_path):

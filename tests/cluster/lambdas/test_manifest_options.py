@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 from harness import BUILD, Empty
-from lambda_kit import sluice, value
+from lambda_kit import value
 from mixed import RELEASED_LEVEL, Mixed
 
 SOURCE = """
@@ -35,9 +35,7 @@ def source(tmp_path):
 
 
 def works(cluster, *arguments):
-    done = sluice(cluster, *arguments)
-    assert done.returncode == 0, done.stderr
-    return done.stdout
+    return cluster.cli(*arguments).stdout
 
 
 def status(cluster, name):
@@ -156,7 +154,7 @@ def test_options_wait_for_the_cluster_level(released, source):
         mixed.gateway.start()
         mixed.wait_ready()
         for flags in ("--cut", "origin"), ("--order", "latest"), ("--from", "1"), ("--deterministic",), ("--write", "out/"):
-            assert "needs cluster level 4" in sluice(mixed, "lambda", "put", source, *flags).stderr
+            assert "needs cluster level 4" in mixed.cli("lambda", "put", source, *flags, status=None).stderr
         assert "needs cluster level 4" in send(mixed, "PUT", "/v1/graphs/g", graph("copy")).json["detail"]
         for node in mixed.nodes:
             mixed.run(node, BUILD / "sluiced")

@@ -7,8 +7,9 @@ import pytest
 from delivery_kit import wait_idle
 from harness import Cluster
 from lambda_kit import PATIENCE_S, value
+from lambda_upload import install_lambda
 from ledger import make_pool
-from reads_kit import put, status, upload
+from reads_kit import put, status
 
 EVALUATE = """
 import time
@@ -55,7 +56,7 @@ def run(inputs, context):
 @pytest.fixture(scope="module")
 def cluster():
     with Cluster(nodes=1) as running:
-        upload(running, "evaluate", EVALUATE)
+        install_lambda(running, "evaluate", EVALUATE)
         yield running
 
 
@@ -85,7 +86,7 @@ def test_a_wrong_argument_is_refused_with_its_cause(cluster, expression, answer)
 
 def test_a_window_counts_late_versions(cluster):
     make_pool(cluster, "in", lateness=str(60 * 10**9))
-    upload(cluster, "window", WINDOW)
+    install_lambda(cluster, "window", WINDOW)
     now = time.time_ns()
     for event_time in now, now - 1, now // 10**9, now - 61 * 10**9, None:
         put(cluster.http(), "in/a", b"1", event_time)
@@ -93,8 +94,8 @@ def test_a_window_counts_late_versions(cluster):
 
 
 def test_a_fan_in_counts_the_writes_that_it_ignores(cluster):
-    upload(cluster, "branch", BRANCH)
-    upload(cluster, "join", JOIN)
+    install_lambda(cluster, "branch", BRANCH)
+    install_lambda(cluster, "join", JOIN)
     put(cluster.http(), "frame", b"1")
     assert value(cluster, "joined") == b"right/a"
     cluster.wait_for(lambda: status(cluster, "join")["counters"], PATIENCE_S, "nothing is counted")

@@ -7,7 +7,8 @@ import time
 import pytest
 from harness import Cluster
 from lambda_kit import PATIENCE_S
-from reads_kit import ISOLATIONS, act, fresh_name, kills, put, result, status, upload
+from lambda_upload import install_lambda
+from reads_kit import ISOLATIONS, act, fresh_name, kills, put, result, status
 
 T0 = 1_700_000_000 * 10**9
 FRAME_NS = 33_000_000
@@ -60,7 +61,7 @@ def stage_config(name, source, target):
 @pytest.mark.parametrize("isolation", ISOLATIONS)
 def test_all_stages_see_the_origins_setting_and_event_time(cluster, isolation):
     name, client = fresh_name(), cluster.http()
-    upload(cluster, name, STAGE, isolation=isolation, enabled=False, config=stage_config(name, "a", "b"))
+    install_lambda(cluster, name, STAGE, isolation=isolation, enabled=False, config=stage_config(name, "a", "b"))
     graph = {"cut": "origin",
              "vertices": [*({"name": source, "prefix": f"{name}/{source}/", "lambda": name, "config": stage_config(name, source, target)}
                             for source, target in ("ab", "bc", "cd")), {"name": "d", "prefix": f"{name}/d/"}],
@@ -85,15 +86,15 @@ def test_all_stages_see_the_origins_setting_and_event_time(cluster, isolation):
 def test_a_replay_keeps_the_origin(cluster):
     name, client = fresh_name(), cluster.http()
     first, second = f"{name}-1", f"{name}-2"
-    upload(cluster, first, STAGE, config=stage_config(name, "a", "b"))  # without the option, it passes on no event time
-    upload(cluster, second, STAGE, cut="origin", config={**stage_config(name, "b", "c"), "broken": True})
+    install_lambda(cluster, first, STAGE, config=stage_config(name, "a", "b"))  # without the option, it passes on no event time
+    install_lambda(cluster, second, STAGE, cut="origin", config={**stage_config(name, "b", "c"), "broken": True})
     act(cluster, first, "disable")
     put(client, f"{name}/setting", "old")
     put(client, f"{name}/a/x", "[]", T0)
     put(client, f"{name}/setting", "new")
     act(cluster, first, "enable")
     cluster.wait_for(lambda: status(cluster, second)["parked_events"], PATIENCE_S, "the event is not parked")
-    upload(cluster, second, STAGE, cut="origin", config=stage_config(name, "b", "c"))
+    install_lambda(cluster, second, STAGE, cut="origin", config=stage_config(name, "b", "c"))
     act(cluster, second, "replay")
     cluster.wait_for(lambda: client.get(f"{name}/c/x").status == 200, PATIENCE_S, "the event is not replayed")
     seen = json.loads(client.get(f"{name}/c/x").body)
@@ -106,7 +107,7 @@ def test_a_replay_keeps_the_origin(cluster):
 @pytest.mark.deep
 def test_a_join_equals_a_single_process_on_input_out_of_order(cluster, isolation):
     name, client, dice = fresh_name(), cluster.http(), random.Random(isolation)
-    upload(cluster, name, JOIN, isolation=isolation, config={"name": name})
+    install_lambda(cluster, name, JOIN, isolation=isolation, config={"name": name})
     frames = [(side, number, T0 + number * FRAME_NS + dice.randrange(-7_000_000, 7_000_000)) for number in range(80) for side in "ab"
               if dice.random() < 0.9]
     frames.sort(key=lambda frame: frame[2] + {"a": 300_000_000, "b": 100_000_000}[frame[0]] + dice.randrange(400_000_000))

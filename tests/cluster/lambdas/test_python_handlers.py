@@ -6,6 +6,7 @@ import textwrap
 import pytest
 from harness import Cluster
 from lambda_kit import PATIENCE_S, log_until, value
+from lambda_upload import upload_lambda
 
 HEAD = "import sys\nfrom sluice_lambda import deltas, on_prefix\n"
 numbers = itertools.count()
@@ -25,9 +26,7 @@ class Lambda:
 
     def upload(self, source):
         text = f"{HEAD}IN, OUT = '{self.name}/in/', '{self.name}/out/'\n{textwrap.dedent(source)}"
-        body = (f'--mark\r\nContent-Disposition: form-data; name="manifest"\r\n\r\n{{"isolation":"{self.isolation}"}}\r\n'
-                f'--mark\r\nContent-Disposition: form-data; name="file"; filename="{self.name}.py"\r\n\r\n{text}\r\n--mark--\r\n')
-        return self.cluster.http().call("POST", "/v1/lambdas", body.encode(), Content_Type="multipart/form-data; boundary=mark", Sluice_Timeout="30s")
+        return upload_lambda(self.cluster, self.name, text, isolation=self.isolation)
 
     def start(self, source, *keys):
         answer = self.upload(source)

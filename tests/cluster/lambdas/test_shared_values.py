@@ -7,7 +7,8 @@ import subprocess
 import pytest
 from harness import BUILD, ROOT, Cluster
 from lambda_kit import PATIENCE_S
-from reads_kit import ISOLATIONS, fresh_name, put, result, status, upload
+from lambda_upload import install_lambda
+from reads_kit import ISOLATIONS, fresh_name, put, result, status
 
 SIZE = 700_001
 
@@ -40,7 +41,7 @@ def cluster():
 
 def start(cluster, source, isolation, **manifest):
     name = fresh_name()
-    upload(cluster, name, PRELUDE + source, isolation=isolation, config={"name": name}, **manifest)
+    install_lambda(cluster, name, PRELUDE + source, isolation=isolation, config={"name": name}, **manifest)
     return name
 
 
@@ -183,7 +184,7 @@ def test_buffers_and_pins_in_cpp(isolation, tmp_path):
     file = tmp_path / "frames.so"
     subprocess.run(["c++", "-std=c++17", "-shared", "-fPIC", f"-I{ROOT}", "-o", file, ROOT / "tests/cluster/lambdas/frames.cc"], check=True)
     with Cluster(nodes=1) as cluster:
-        upload(cluster, "frames", file.read_bytes(), "so", isolation=isolation)
+        install_lambda(cluster, "frames", file.read_bytes(), "so", isolation=isolation)
         for size in 0, 5, SIZE:
             put(cluster.http(), f"cc/widen/{size}", frame(1, size))
             assert value(cluster, f"wide/cc/widen/{size}") == b"".join(bytes([byte, 0]) for byte in frame(1, size))
@@ -227,7 +228,7 @@ def test_the_motion_example_compares_raw_frames(cluster):
         rows = [bytes(left) + b"\xff" * 64 + bytes(704 - left) if 100 <= y < 228 else bytes(768) for y in range(576)]
         return b"P5\n768 576\n255\n" + b"".join(rows)
 
-    upload(cluster, "motion", (BUILD / "lambdas/motion.so").read_bytes(), "so", isolation="process")
+    install_lambda(cluster, "motion", (BUILD / "lambdas/motion.so").read_bytes(), "so", isolation="process")
     damaged = [b"P5", b"P5 -1 -1 255\n", b"P5 1 1 65535\n12", picture(0)[:-1]]
     for body in *damaged, picture(96), picture(320):
         put(cluster.http(), "farm/gate/camera", body)

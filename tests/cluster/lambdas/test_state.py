@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 from harness import ROOT, Cluster
-from lambda_kit import PATIENCE_S, sluice, value
+from lambda_kit import PATIENCE_S, value
 from ledger import Events, install, keys, kill_in_turn, make_pool, settled, status
 
 # Each counts per key and per barn, and publishes both counts.
@@ -179,10 +179,10 @@ def test_state_survives_an_upgrade_but_not_a_removal(do):
     do("state.put('kept', 'yes')")
     install(do.cluster, *do.again)
     assert do("state.get('kept')") == "b'yes'"
-    assert sluice(do.cluster, "lambda", "rm", "script").returncode == 0
+    do.cluster.cli("lambda", "rm", "script")
     install(do.cluster, *do.again)
     assert do("state.get('kept')") == "None"
-    assert "cannot be removed" in sluice(do.cluster, "pool", "rm", "--force", "_sluice/state").stderr
+    assert "cannot be removed" in do.cluster.cli("pool", "rm", "--force", "_sluice/state", status=None).stderr
 
 
 def test_patches_conditions_and_event_times(do):

@@ -7,8 +7,9 @@ import subprocess
 
 import pytest
 from harness import ROOT, Cluster
-from lambda_kit import PATIENCE_S, sluice
-from reads_kit import ISOLATIONS, act, fresh_name, kills, put, result, status, upload
+from lambda_kit import PATIENCE_S
+from lambda_upload import install_lambda
+from reads_kit import ISOLATIONS, act, fresh_name, kills, put, result, status
 
 T0 = 1_700_000_000 * 10**9
 MEGABYTE = 1 << 20
@@ -60,7 +61,7 @@ def cluster():
 
 def probe(cluster, **manifest):
     name = fresh_name()
-    upload(cluster, name, PROBE, config={"name": name}, **manifest)
+    install_lambda(cluster, name, PROBE, config={"name": name}, **manifest)
     return name
 
 
@@ -140,7 +141,7 @@ def questions_about(prefix, keys, times, dice):
 def test_all_reads_agree_with_a_model(cluster, isolation, cut, placement):
     dice = random.Random(f"{isolation} {cut}")
     name, client = probe(cluster, isolation=isolation, cut=cut, placement=placement), cluster.http()
-    upload(cluster, f"{name}w", WRITER, config={"name": name})
+    install_lambda(cluster, f"{name}w", WRITER, config={"name": name})
     prefix = f"{name}/data/"
     keys = [f"{prefix}{i}" for i in range(8)]
     from_outside = set()
@@ -234,8 +235,8 @@ def test_reads_of_many_pages_at_the_origins_cut(cluster):
     name, client = probe(cluster, cut="origin"), cluster.http()
     pool = {"kind": "volatile", "shards": 2, "retention": {"count": 100_000}}
     assert client.call("PUT", f"/v1/pools/{name}-data", json.dumps(pool), Content_Type="application/json").status == 200
-    upload(cluster, f"{name}w", WRITER, config={"name": name})
-    upload(cluster, f"{name}f", f"""
+    install_lambda(cluster, f"{name}w", WRITER, config={"name": name})
+    install_lambda(cluster, f"{name}f", f"""
 from sluice_lambda import on_key
 @on_key("{name}/fill")
 def fill(event, context):
@@ -268,7 +269,7 @@ def test_an_incomplete_list_of_parked_events_says_so(cluster):
     for number in range(1001):
         put(client, f"{name}/ask/{number}", "not JSON")
     cluster.wait_for(lambda: status(cluster, name)["parked_more"], PATIENCE_S, "the status does not say that more events are parked")
-    shown = sluice(cluster, "lambda", "parked", name, "--json")
+    shown = cluster.cli("lambda", "parked", name, "--json", status=None)
     assert len(shown.stdout.splitlines()) == 1000 and "more events are parked" in shown.stderr
     act(cluster, name, "skip")
     assert "parked_more" not in status(cluster, name)
@@ -286,7 +287,7 @@ def compiled(tmp_path_factory):
 @pytest.mark.parametrize("isolation", ISOLATIONS)
 def test_c_and_cxx_have_the_same_queries(cluster, compiled, isolation):
     name, client = fresh_name(), cluster.http()
-    upload(cluster, name, compiled, "so", isolation=isolation)
+    install_lambda(cluster, name, compiled, "so", isolation=isolation)
     for second in (30, 10, 20):
         put(client, f"{name}/data/a", str(second), T0 + second)
     put(client, f"{name}/data/b", "5", T0 + 5)

@@ -6,9 +6,10 @@ import time
 
 import pytest
 from harness import BUILD, Cluster
-from lambda_kit import PATIENCE_S, sluice, value
+from lambda_kit import PATIENCE_S, value
+from lambda_upload import install_lambda
 from mixed import RELEASED_LEVEL, Mixed
-from reads_kit import act, fresh_name, put, status, upload
+from reads_kit import act, fresh_name, put, status
 from timed_kit import MS, REPORT, VARIANTS, each_node_killed, expect, install, parked, reports, state_keys
 
 WATCHDOG = """
@@ -66,7 +67,7 @@ def cluster():
 
 @pytest.mark.deep
 def test_a_backlog_neither_raises_nor_hides_a_silence_and_removal_deletes_the_state(cluster):
-    upload(cluster, "timed", REPORT + WATCHDOG + """
+    install_lambda(cluster, "timed", REPORT + WATCHDOG + """
 @on_prefix("in/")
 def remember(event, context):
     __import__("time").sleep(0.01)
@@ -82,7 +83,7 @@ def remember(event, context):
                      PATIENCE_S, "timers are left")
     assert reports(cluster, "silent") == sorted(silences(times))
     assert status(cluster, "timed")["timers"] == ["timer silent"]
-    assert sluice(cluster, "lambda", "rm", "timed").returncode == 0
+    cluster.cli("lambda", "rm", "timed")
     cluster.wait_for(lambda: state_keys(cluster) == [], PATIENCE_S, "the state stays")
 
 
@@ -104,19 +105,19 @@ def heard(event, context):
 def first(event, context):
     context.put("{name}/fired", str(event.time_ns))
 """
-    upload(cluster, name, source.replace("READY", "False"))
+    install_lambda(cluster, name, source.replace("READY", "False"))
     for key in ("set", "cancel"):
         put(cluster.http(), f"{name}/in/{key}", b"")
     cluster.wait_for(lambda: len(status(cluster, name).get("parked_events", [])) == 2, PATIENCE_S, "they are not parked")
-    upload(cluster, name, source.replace("READY", "True"))
+    install_lambda(cluster, name, source.replace("READY", "True"))
     late = int(put(cluster.http(), f"{name}/in/late", b"")["time_ns"])
     cluster.wait_for(lambda: state_keys(cluster, name), PATIENCE_S, "the timer is not set")
-    assert sluice(cluster, "lambda", "replay", name).returncode == 0
+    cluster.cli("lambda", "replay", name)
     assert int(value(cluster, f"{name}/fired")) == late + 6000 * MS
 
     put(cluster.http(), f"{name}/in/late", b"")
     cluster.wait_for(lambda: state_keys(cluster, name), PATIENCE_S, "the timer is not set")
-    upload(cluster, name, source.replace("READY", "True").replace('"first"', '"second"'))
+    install_lambda(cluster, name, source.replace("READY", "True").replace('"first"', '"second"'))
     cluster.wait_for(lambda: status(cluster, name)["counters"].get("dropped_timers") == 1, PATIENCE_S, "no timer is dropped")
 
 
@@ -143,14 +144,14 @@ def again(event, context):
 def test_a_parked_timer_is_replayed_at_its_time_and_can_set_itself_again(cluster, isolation):
     name = fresh_name()
     source = RETRIES.replace("NAME", name)
-    upload(cluster, name, source.replace("READY", "False"), isolation=isolation)
+    install_lambda(cluster, name, source.replace("READY", "False"), isolation=isolation)
     began = int(put(cluster.http(), f"{name}/in/a", b"then")["time_ns"])
     note = parked(cluster, name)
     assert note["timer"] == "timer again" and "AssertionError" in note["error"]
     assert state_keys(cluster, name) == []
-    upload(cluster, name, source.replace("READY", "True").replace("context.set_timer(\"again\", at", "dict(at"), isolation=isolation)
+    install_lambda(cluster, name, source.replace("READY", "True").replace("context.set_timer(\"again\", at", "dict(at"), isolation=isolation)
     put(cluster.http(), f"{name}/in/a", b"later")
-    assert sluice(cluster, "lambda", "replay", name).returncode == 0
+    cluster.cli("lambda", "replay", name)
     assert value(cluster, f"{name}/done").decode() == f"{began + 10**8} 0 None b'then'"
 
 
@@ -173,12 +174,12 @@ def test_a_parked_timer_is_replayed_at_its_time_and_can_set_itself_again(cluster
 )
 def test_a_bad_registration_is_refused_with_its_cause(cluster, tmp_path, decorator, options, words):
     (tmp_path / "bad.py").write_text(f"from sluice_lambda import *\n@{decorator}\ndef handle(event, context): pass\n")
-    done = sluice(cluster, "lambda", "put", tmp_path / "bad.py", *options)
+    done = cluster.cli("lambda", "put", tmp_path / "bad.py", *options, status=None)
     assert done.returncode != 0 and words in done.stderr, done.stderr
 
 
 def test_a_timer_needs_a_handler(cluster):
-    upload(cluster, "lost", """
+    install_lambda(cluster, "lost", """
 from sluice_lambda import on_key
 
 @on_key("lost/in")
@@ -205,8 +206,8 @@ def test_timers_wait_for_the_cluster_level(released, tmp_path):
             mixed.run(node, BUILD / "sluiced")
             mixed.wait_ready()
         mixed.nodes[last].kill()  # it would refuse the upload too, because it has no `every`
-        assert "need cluster level 4" in sluice(mixed, "lambda", "put", tmp_path / "ticks.py").stderr
+        assert "need cluster level 4" in mixed.cli("lambda", "put", tmp_path / "ticks.py", status=None).stderr
         mixed.run(last, BUILD / "sluiced")
         mixed.wait_level(RELEASED_LEVEL + 1)
-        assert sluice(mixed, "lambda", "put", tmp_path / "ticks.py").returncode == 0
+        mixed.cli("lambda", "put", tmp_path / "ticks.py")
         mixed.wait_for(lambda: reports(mixed, "tick"), PATIENCE_S, "there is no tick")

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 from harness import BUILD, Cluster
-from lambda_kit import sluice, value
+from lambda_kit import value
 
 
 @pytest.fixture(scope="module")
@@ -63,17 +63,17 @@ def test_a_lambda_from_an_object_is_pinned_to_that_version(cluster, isolation):
     first, second = source(isolation, "first"), source(isolation, "second")
     client.put(key, first)
     client.put(key, second)
-    done = sluice(cluster, "lambda", "put", "--object", key, "--version", 1, "--isolation", isolation, "--json")
+    done = cluster.cli("lambda", "put", "--object", key, "--version", 1, "--isolation", isolation, "--json", status=None)
     assert done.returncode == 0, done.stderr
     answer = json.loads(done.stdout)
     assert (answer["name"], answer["object"], answer["sha256"]) == (isolation, {"key": key, "version": 1}, hashlib.sha256(first).hexdigest())
     assert says(cluster, f"{isolation}/a") == b"first"
 
-    done = sluice(cluster, "lambda", "put", "--object", key, "--sha256", hashlib.sha256(second).hexdigest().upper(), "--isolation", isolation)
+    done = cluster.cli("lambda", "put", "--object", key, "--sha256", hashlib.sha256(second).hexdigest().upper(), "--isolation", isolation, status=None)
     assert f"from version 2 of the object, SHA-256 {hashlib.sha256(second).hexdigest()}" in done.stdout, done.stderr
     client.put(key, source(isolation, "third"))
     client.call("DELETE", f"/v1/objects/{key}")
-    assert sluice(cluster, "lambda", "config", isolation, '{"reload":1}').returncode == 0
+    cluster.cli("lambda", "config", isolation, '{"reload":1}')
     assert says(cluster, f"{isolation}/b") == b"second"
 
 
@@ -113,7 +113,7 @@ def test_a_wrong_object_is_refused_with_its_cause(cluster, named, status, cause)
 
 @pytest.mark.parametrize("arguments", [[], ["a.so", "--object", "k"], ["a.so", "--version", "1"], ["--object", "k", "--sign", "key"], ["--object", "k", "--sha256", "f"]])
 def test_options_that_contradict_each_other_are_usage_errors(cluster, arguments):
-    assert sluice(cluster, "lambda", "put", *arguments).returncode == 2
+    assert cluster.cli("lambda", "put", *arguments, status=None).returncode == 2
 
 
 def test_an_object_is_signed_by_its_hash(tmp_path):
@@ -121,8 +121,8 @@ def test_an_object_is_signed_by_its_hash(tmp_path):
     subprocess.run(["openssl", "genpkey", "-algorithm", "ed25519", "-out", private], check=True)
     subprocess.run(["openssl", "pkey", "-in", private, "-pubout", "-out", public], check=True)
     with Cluster(nodes=1) as cluster:
-        cluster.wait_for(lambda: sluice(cluster, "lambda", "key", "add", "release", public).returncode == 0, 30, "the key is refused")
+        cluster.wait_for(lambda: cluster.cli("lambda", "key", "add", "release", public, status=None).returncode == 0, 30, "the key is refused")
         cluster.http().put("hello.so", code)
-        assert "sign" in sluice(cluster, "lambda", "put", "--object", "hello.so").stderr
-        assert sluice(cluster, "lambda", "put", "--object", "hello.so", "--sign", private, "--sha256", hashlib.sha256(code).hexdigest()).returncode == 0
-        assert sluice(cluster, "lambda", "put", BUILD / "lambdas/hello.so", "--sign", private).returncode == 0
+        assert "sign" in cluster.cli("lambda", "put", "--object", "hello.so", status=None).stderr
+        cluster.cli("lambda", "put", "--object", "hello.so", "--sign", private, "--sha256", hashlib.sha256(code).hexdigest())
+        cluster.cli("lambda", "put", BUILD / "lambdas/hello.so", "--sign", private)

@@ -6,7 +6,6 @@ import time
 
 import pytest
 from harness import Cluster
-from lambda_kit import sluice
 from ledger import make_pool
 from reads_kit import put
 from timed_kit import MS, VARIANTS, each_node_killed, expect, install, pages, parked
@@ -60,11 +59,11 @@ def test_a_window_needs_a_lateness_follows_a_raised_one_and_ignores_deletions(tm
         client = cluster.http()
         readings = [("in/a", int(put(client, "in/a", b"1")["time_ns"]), 1)]
         assert "its pool has no lateness" in parked(cluster, "timed")["error"]
-        assert sluice(cluster, "pool", "put", "in", "--lateness", "1").returncode == 0
-        assert sluice(cluster, "lambda", "replay", "timed").returncode == 0
+        cluster.cli("pool", "put", "in", "--lateness", "1")
+        cluster.cli("lambda", "replay", "timed")
         put(client, "in/b", b"2", now := time.time_ns() + 500 * MS)
         client.call("DELETE", "/v1/objects/in/b")
-        assert sluice(cluster, "pool", "put", "in", "--lateness", "3").returncode == 0
+        cluster.cli("pool", "put", "in", "--lateness", "3")
         time.sleep(max(0, 1.6 - (time.time_ns() - now) / 1e9))
         put(client, "in/b", b"3", now)
         # On a busy machine they can be late after all.

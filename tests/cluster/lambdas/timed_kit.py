@@ -10,7 +10,8 @@ import urllib.parse
 import pytest
 from harness import ROOT
 from lambda_kit import PATIENCE_S
-from reads_kit import kills, status, upload
+from lambda_upload import install_lambda
+from reads_kit import kills, status
 
 MS = 10**6
 REPORT = """
@@ -33,11 +34,11 @@ VARIANTS = pytest.mark.parametrize(
 def install(cluster, folder, language, python, mode, **manifest):
     """Uploads the lambda `timed`: the Python source, or the part of timed.c or timed.cc that `mode` selects."""
     if language == "py":
-        return upload(cluster, "timed", REPORT + python, **manifest)
+        return install_lambda(cluster, "timed", REPORT + python, **manifest)
     compiler = ["cc"] if language == "c" else ["c++", "-std=c++17", "-fno-gnu-unique"]
     source = pathlib.Path(__file__).with_name(f"timed.{language}")
     subprocess.run([*compiler, "-shared", "-fPIC", "-I", ROOT, "-o", folder / "timed.so", source], check=True)
-    return upload(cluster, "timed", (folder / "timed.so").read_bytes(), "so", config={"mode": mode}, **manifest)
+    return install_lambda(cluster, "timed", (folder / "timed.so").read_bytes(), "so", config={"mode": mode}, **manifest)
 
 
 @contextlib.contextmanager

@@ -1,15 +1,10 @@
 """What the tests of large objects share."""
 
-import os
-import pathlib
 import random
 import signal
-import subprocess
-import sys
 
-from harness import BUILD, ROOT, Http, Process, free_ports
+from harness import BUILD, Http, Process, free_ports
 
-sys.path[:0] = [str(ROOT / "python"), *(str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("designated", "lambdas", "models", "python"))]
 
 MIB = 1 << 20
 CHUNK = 4 * MIB
@@ -67,12 +62,8 @@ class Gateway(Process):
         self.kill()
 
 
-def cli(url, *arguments, **options):
-    return subprocess.run([BUILD / "sluice", *map(str, arguments)], env={**os.environ, "SLUICE_URL": url}, capture_output=True, timeout=120, check=False, **options)
-
-
 def run(cluster, *arguments, **options):
-    done = cli(f"http://127.0.0.1:{cluster.http_port}", *arguments, **options)
+    done = cluster.cli(*arguments, status=None, text=False, **options)
     assert done.returncode == 0, done.stderr
     return done.stdout
 

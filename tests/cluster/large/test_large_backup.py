@@ -5,8 +5,9 @@ import struct
 
 import pytest
 from harness import Cluster, Empty
-from large_kit import MIB, cli, content, hurry, run, same, stored, uploads
+from large_kit import MIB, content, hurry, run, same, stored, uploads
 from relay import Relay
+from sluice_cli import run_cli
 
 pytestmark = pytest.mark.deep
 FIRST, SECOND = content(1), content(2, 72 * MIB)
@@ -35,9 +36,9 @@ def source(tmp_path_factory):
         assert http.call("PUT", "/v1/pools/m", json.dumps({"shards": 1})).status == 200
         for key, value in ("a", b"before"), ("m/model", FIRST), ("z", b"after"):
             assert http.put(key, value, Content_Type="model/onnx").status == 201
-        with Relay(f"http://127.0.0.1:{cluster.http_port}") as relay:
+        with Relay(cluster.url) as relay:
             relay.allowances = [20 * MIB, 20 * MIB]
-            done = cli(relay.url, "backup", folder)
+            done = run_cli("backup", folder, url=relay.url, status=None, text=False)
             assert done.returncode == 0, done.stderr
             assert not relay.allowances
             assert relay.received < len(FIRST) + 30 * MIB

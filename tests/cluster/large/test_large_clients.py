@@ -11,11 +11,12 @@ import sys
 
 import pytest
 from harness import BUILD, ROOT, Cluster
-from large_kit import CHUNK, MIB, SIZE, Gateway, append, begin, cli, commit, content, run, same, stored
+from large_kit import CHUNK, MIB, SIZE, Gateway, append, begin, commit, content, run, same, stored
 from mixed import Mixed
 from relay import Relay
 
 import sluice
+from sluice_cli import run_cli
 
 pytestmark = pytest.mark.deep
 VALUE = content(1)
@@ -24,7 +25,6 @@ VALUE = content(1)
 @pytest.fixture(scope="module")
 def cluster():
     with Cluster(nodes=1) as started:
-        started.url = f"http://127.0.0.1:{started.http_port}"
         assert started.http().put("ready/made", VALUE).status == 201
         yield started
 
@@ -37,7 +37,7 @@ def path(tmp_path_factory):
 
 
 def test_the_cli_shows_progress_only_on_a_terminal(cluster, path, tmp_path):
-    quiet = cli(cluster.url, "put", "cli/piped", "--timeout", 30, input=VALUE)
+    quiet = cluster.cli("put", "cli/piped", "--timeout", 30, status=None, text=False, input=VALUE)
     assert (quiet.returncode, quiet.stderr) == (0, b"")
     for arguments, verb in (["put", "cli/file", path], b"uploaded"), (["get", "cli/piped", "-o", tmp_path / "out"], b"downloaded"):
         ours, theirs = pty.openpty()
@@ -50,15 +50,15 @@ def test_the_cli_shows_progress_only_on_a_terminal(cluster, path, tmp_path):
         os.close(ours)
         assert (command.returncode, verb + b" 68.0 MiB of 68.0 MiB (100%)" in shown) == (0, True), shown
     assert same(((tmp_path / "out").read_bytes(), run(cluster, "get", "cli/file")), (VALUE, VALUE))
-    assert cli(cluster.url, "put", "cli/file", path, "--if-none-match").returncode == 4
+    assert cluster.cli("put", "cli/file", path, "--if-none-match", status=None, text=False).returncode == 4
 
 
 def test_the_cli_continues_after_broken_connections(cluster, path):
     with Relay(cluster.url) as relay:
         relay.allowances = [400, 300]  # within the responses to parts
-        assert cli(relay.url, "put", "cli/broken", path, "--timeout", 30).returncode == 0
+        run_cli("put", "cli/broken", path, "--timeout", 30, url=relay.url, text=False)
         relay.allowances = [10 * MIB, 30 * MIB]
-        assert same(cli(relay.url, "get", "cli/broken", "--range", "5-").stdout, VALUE[5:])
+        assert same(run_cli("get", "cli/broken", "--range", "5-", url=relay.url, status=None, text=False).stdout, VALUE[5:])
         assert not relay.allowances
 
 
@@ -157,7 +157,7 @@ def test_the_released_gateway_never_shows_an_empty_value(cluster, released):
     with Gateway(cluster, programs=released) as old:
         assert old.http().get("ready/made").status == 413
         assert [old.http().call("PUT", "/v1/objects/copied?copy=ready/made").status, old.http().get("copied").status] == [400, 404]
-        assert cli(old.url, "backup", "--no-lambdas", "--timeout", 1, "-").returncode != 0
+        assert run_cli("backup", "--no-lambdas", "--timeout", 1, "-", url=old.url, status=None, text=False).returncode != 0
 
 
 def test_a_replay_between_releases_works_and_never_writes_an_empty_value(cluster, released):
@@ -166,12 +166,12 @@ def test_a_replay_between_releases_works_and_never_writes_an_empty_value(cluster
     assert (done.returncode, b"64 MiB" in done.stderr, cluster.http().get("replayed/made").status) == (1, True, 404)
     cluster.http().put("few/bytes", b"moo")
     with Gateway(cluster, programs=released) as old:
-        assert cli(old.url, "replay", "few/", *arguments).returncode == 0
+        run_cli("replay", "few/", *arguments, url=old.url, text=False)
     assert cluster.http().get("replayed/bytes").body == b"moo"
 
 
 def test_a_cluster_below_level_4_refuses_them(released, path):
     with Mixed(nodes_from=released, nodes=1) as old:
         assert "cluster level 4" in old.http().call("PUT", "/v1/objects/k?copy=_ready").json["detail"]
-        done = cli(f"http://127.0.0.1:{old.http_port}", "put", "k", path)
+        done = run_cli("put", "k", path, url=f"http://127.0.0.1:{old.http_port}", status=None, text=False)
         assert (done.returncode, b"need cluster level 4" in done.stderr) == (1, True)

@@ -7,8 +7,9 @@ import large_kit
 import pytest
 from designated_kit import Designated
 from harness import Cluster
+from lambda_upload import install_lambda
 from reads_kit import act
-from resources_kit import ISOLATIONS, PATIENCE_S, PRELUDE, Lambda, compile_probe, put, upload
+from resources_kit import ISOLATIONS, PATIENCE_S, PRELUDE, Lambda, compile_probe, put
 
 pytestmark = pytest.mark.deep
 
@@ -139,7 +140,7 @@ def test_memory_mib_limits_a_run_and_a_replay_gets_the_value(cluster):
     put(probe.client, f"{probe.name}/other", content(SECOND))
     put(probe.client, f"{probe.name}/in/1", value)
     assert "64 MiB in total (memory_mib)" in parked(probe)
-    upload(cluster, probe.name, PRELUDE + EVENTS, config={"name": probe.name}, memory_mib=100, load_timeout_ms=60_000, deadline_ms=60_000)
+    install_lambda(cluster, probe.name, PRELUDE + EVENTS, config={"name": probe.name}, memory_mib=100, load_timeout_ms=60_000, deadline_ms=60_000)
     act(cluster, probe.name, "replay")
     cluster.wait_for(lambda: probe.client.get(f"{probe.name}/out/1").status == 200, PATIENCE_S, "the event is not replayed")
     found = probe.result(1)

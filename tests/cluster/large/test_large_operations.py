@@ -66,7 +66,7 @@ def test_a_signal_leaves_no_partial_file(tmp_path, command):
     with Cluster(nodes=1) as cluster:
         assert cluster.http().put("big", VALUE).status == 201
         for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:
-            with Relay(f"http://127.0.0.1:{cluster.http_port}") as relay:
+            with Relay(cluster.url) as relay:
                 relay.response = lambda data, relay=relay: stalled(relay, data)
                 with subprocess.Popen(["env", "--default-signal", BUILD / "sluice", *arguments, "--url", relay.url, "--timeout", "60"]) as transfer:
                     try:

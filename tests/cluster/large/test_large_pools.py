@@ -3,22 +3,19 @@
 import concurrent.futures
 import contextlib
 import http.client
-import pathlib
 import signal
 import socket
-import sys
 import time
 
 import pytest
 from harness import Cluster
-from large_kit import Gateway, cli, content, hurry, run, same, stored
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "mount"))
+from large_kit import Gateway, content, hurry, run, same, stored
 
 from designated_kit import Designated
 from mount_proxy import HOLD, PASS, Proxy
 
 import sluice
+from sluice_cli import run_cli
 
 pytestmark = pytest.mark.deep
 VALUE = content(1)
@@ -61,9 +58,9 @@ def test_clients_wait_beyond_their_timeout_only_for_the_copy_of_a_large_object()
         proxy.rule = rule
         client = sluice.Client(url, timeout=3)
         large = [threads.submit(client.copy, "large", "by-key"), threads.submit(client.copy, client.head("large"), "by-object"),
-                 threads.submit(lambda: cli(url, "cp", "sluice://large", "sluice://by-cp", "--timeout", 3).check_returncode())]
+                 threads.submit(lambda: run_cli("cp", "sluice://large", "sluice://by-cp", "--timeout", 3, url=url))]
         cluster.wait_for(lambda: len(held) >= 3, 30, "the copies do not start")
-        small = threads.submit(cli, url, "cp", "sluice://small", "sluice://lost", "--timeout", 3)
+        small = threads.submit(run_cli, "cp", "sluice://small", "sluice://lost", "--timeout", 3, url=url, status=None)
         with pytest.raises(sluice.OutcomeUnknown):
             client.copy("small", "lost")
         assert small.result().returncode != 0
@@ -86,7 +83,7 @@ def test_the_copy_of_a_large_object_ends_when_the_gateway_stops_responding() -> 
             return HOLD
 
         proxy.rule = rule
-        assert cli(f"http://127.0.0.1:{proxy.port}", "cp", "sluice://large", "sluice://copy", "--timeout", 1).returncode != 0
+        assert run_cli("cp", "sluice://large", "sluice://copy", "--timeout", 1, url=f"http://127.0.0.1:{proxy.port}", status=None, text=False).returncode != 0
         assert held == ["PUT", "HEAD"]
 
 

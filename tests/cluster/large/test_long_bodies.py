@@ -5,7 +5,8 @@ import json
 
 import pytest
 from harness import Cluster, Empty
-from large_kit import CHUNK, MIB, Gateway, append, begin, cli, content, run, same
+from large_kit import CHUNK, MIB, Gateway, append, begin, content, run, same
+from sluice_cli import run_cli
 
 pytestmark = pytest.mark.deep
 
@@ -49,7 +50,7 @@ def test_a_backup_restores_a_value_of_64_mib_that_shares_its_block(tmp_path):
 def test_an_upload_that_is_too_large_is_told_the_limit_of_the_value(cluster):
     with Gateway(cluster, "--value-limit", "5M") as low:
         wanted = f"the value is larger than this gateway's limit of {5 * MIB} bytes"
-        assert wanted in cli(low.url, "put", "huge", input=bytes(64 * MIB + 1)).stderr.decode()
+        assert wanted in run_cli("put", "huge", url=low.url, status=None, text=False, input=bytes(64 * MIB + 1)).stderr.decode()
         upload = begin(low.http(), "huge")
         assert append(low.http(), "huge", upload, 0, bytes(CHUNK)).status == 200
         assert append(low.http(), "huge", upload, CHUNK, None, Content_Length=str(MIB + 1)).json["detail"] == wanted

@@ -9,8 +9,9 @@ import signal
 import subprocess
 
 import pytest
+from farm import status
 from harness import BUILD, ROOT, Cluster, free_ports
-from lambda_test import status, upload
+from lambda_upload import upload_lambda
 
 HERE = pathlib.Path(__file__).parent
 
@@ -41,7 +42,7 @@ def test_a_lambda_that_prints_any_bytes_and_crashes_leaves_only_json(tmp_path):
     cluster.gateway.env = {"SLUICE_GATEWAY_LOG_FORMAT": "json", "SLUICE_GATEWAY_LOG_LEVEL": "debug", "GRPC_VERBOSITY": "debug"}
     log = cluster.nodes[1].log
     with cluster:
-        assert upload(cluster, "noisy", library.read_bytes(), more={"isolation": "inprocess"}).status == 201
+        assert upload_lambda(cluster, "noisy", library.read_bytes(), isolation="inprocess").status == 201
         long = "€" * 3000
         cluster.http().put("noisy/a", b'"}\\\x00\x1b\xff\xc2\x85\xe2\x80\xa8\n' + long.encode() + b"\n")
         for stream in "stdout", "stderr":

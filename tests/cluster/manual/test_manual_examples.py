@@ -8,13 +8,10 @@ import os
 import re
 import signal
 import subprocess
-import sys
 
 import pytest
 from harness import BUILD, Cluster, free_ports
 from pages import ROOT, blocks, read, source_files
-
-sys.path.insert(0, str(ROOT / "tests/cluster/mount"))
 
 from mount_kit import why_not_mountable
 

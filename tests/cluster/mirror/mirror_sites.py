@@ -2,20 +2,18 @@
 
 import contextlib
 import json
-import socket
-import threading
 import urllib.parse
 
 from harness import Empty
+from relay import Relay
+from waiting import wait_for
 
 SOURCE_TIME = "sluice/source-time"
-wait_for = Empty.wait_for
 
 
 class Site(Empty):
     def __init__(self, *options, nodes=1, data=None, env=None):
         super().__init__(nodes=nodes, sluiced_options=options)
-        self.url = f"http://127.0.0.1:{self.http_port}"
         if data:
             (self.directory / "node1").symlink_to(data)
         for process in (*self.nodes.values(), self.gateway):
@@ -65,49 +63,13 @@ class Site(Empty):
         return {each["key"][len(prefix):]: each.get("data") for each in self.ok("POST", "snapshot", request)["objects"]}
 
 
-class Link:
-    """A TCP relay to a site's gateway. Once it has passed `allowance` bytes, it drops every connection."""
-
-    def __init__(self, site):
-        self.port, self.allowance, self.passed = site.http_port, float("inf"), 0
-        self.listener = socket.create_server(("127.0.0.1", 0))
-        self.url = f"http://127.0.0.1:{self.listener.getsockname()[1]}"
-        threading.Thread(target=self.accept, daemon=True).start()
-
-    def accept(self):
-        with contextlib.suppress(OSError):
-            while True:
-                threading.Thread(target=self.connect, args=self.listener.accept()[:1], daemon=True).start()
-
-    def connect(self, near):
-        with contextlib.suppress(OSError), near, socket.create_connection(("127.0.0.1", self.port)) as far:
-            back = threading.Thread(target=self.relay, args=(far, near), daemon=True)
-            back.start()
-            self.relay(near, far)
-            back.join()
-
-    def relay(self, source, sink):
-        with contextlib.suppress(OSError):
-            sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            while (data := source.recv(1 << 18)) and self.passed < self.allowance:
-                self.passed += len(data)
-                sink.sendall(data)
-        for end in (source, sink):
-            with contextlib.suppress(OSError):
-                end.shutdown(socket.SHUT_RDWR)
-
-    def close(self):
-        self.listener.shutdown(socket.SHUT_RDWR)
-        self.listener.close()
-
-
 class Mirror:
     """Copies NAME/ of the source into copy/NAME/ of the target. `direction` is "to" or "from"."""
 
     def __init__(self, name, source, target, direction):
         self.name, self.source, self.target, self.direction = name, source, target, direction
         self.owner, self.other = (source, target) if direction == "to" else (target, source)
-        self.prefix, self.into, self.link = f"{name}/", f"copy/{name}/", Link(self.other)
+        self.prefix, self.into, self.link = f"{name}/", f"copy/{name}/", Relay(self.other.http_port)
 
     def __enter__(self):
         return self

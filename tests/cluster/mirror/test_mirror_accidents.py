@@ -8,7 +8,8 @@ import subprocess
 import pytest
 from fake_clock import FakeClock
 from harness import BUILD
-from mirror_sites import Mirror, Site, wait_for
+from mirror_sites import Mirror, Site
+from waiting import wait_for
 
 pytestmark = [pytest.mark.deep, pytest.mark.parametrize("direction", ["to", "from"])]
 SMALL = ("--segment-bytes", "4M", "--history-ms-min", "200")

@@ -5,7 +5,8 @@ import random
 import time
 
 import pytest
-from mirror_sites import SOURCE_TIME, Mirror, wait_for
+from mirror_sites import SOURCE_TIME, Mirror
+from waiting import wait_for
 
 
 def test_versions_arrive_with_all_their_metadata(mirror):

@@ -2,7 +2,8 @@
 
 import random
 
-from mirror_sites import Mirror, wait_for
+from mirror_sites import Mirror
+from waiting import wait_for
 
 
 def test_each_source_time_reads_as_it_did_at_the_source(push):

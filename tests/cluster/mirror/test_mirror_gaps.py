@@ -6,7 +6,8 @@ import subprocess
 
 import pytest
 from harness import BUILD
-from mirror_sites import Mirror, Site, wait_for
+from mirror_sites import Mirror, Site
+from waiting import wait_for
 
 
 def wait_until_removed(site, key):

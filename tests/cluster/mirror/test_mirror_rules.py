@@ -5,7 +5,8 @@ import subprocess
 
 import pytest
 from harness import BUILD, free_ports
-from mirror_sites import Mirror, Site, wait_for
+from mirror_sites import Mirror, Site
+from waiting import wait_for
 
 
 def test_a_prefix_has_one_writer_until_the_mirror_is_removed(mirror):

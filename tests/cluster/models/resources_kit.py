@@ -3,17 +3,15 @@
 import json
 import pathlib
 import subprocess
-import sys
 import time
 
 from harness import BUILD, ROOT
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lambdas"))
+from lambda_kit import PATIENCE_S, log_until, value
+from lambda_upload import install_lambda
+from reads_kit import ISOLATIONS, fresh_name, put, result, status
 
-from lambda_kit import PATIENCE_S, log_until, sluice, value
-from reads_kit import ISOLATIONS, fresh_name, put, result, status, upload
-
-__all__ = ["ISOLATIONS", "PATIENCE_S", "Lambda", "devices", "fresh_name", "log_until", "put", "settles", "sluice", "status", "upload", "value"]
+__all__ = ["ISOLATIONS", "PATIENCE_S", "Lambda", "devices", "fresh_name", "log_until", "put", "settles", "status", "value"]
 
 # An event below NAME/in/ is a JSON list of keys, where null means the resource's own. The result lists, for each, what
 # the loader returned, or the exception. The first word of a model's bytes can tell the loader to misbehave.
@@ -64,9 +62,9 @@ class Lambda:
         manifest = {"load_timeout_ms": 60_000, "deadline_ms": 60_000, **manifest}
         config = {"name": self.name, "options": options or {}}
         if isinstance(source, pathlib.Path):
-            upload(cluster, self.name, source.read_bytes(), "so", isolation=isolation, config={"name": self.name}, **manifest)
+            install_lambda(cluster, self.name, source.read_bytes(), "so", isolation=isolation, config={"name": self.name}, **manifest)
         else:
-            upload(cluster, self.name, PRELUDE + source, isolation=isolation, config=config, **manifest)
+            install_lambda(cluster, self.name, PRELUDE + source, isolation=isolation, config=config, **manifest)
 
     def put_model(self, text, size=0, key="model"):
         put(self.client, f"{self.name}/{key}", text.encode().ljust(size, b"\0"))

@@ -7,7 +7,8 @@ import subprocess
 import numpy
 import pytest
 from harness import BUILD, ROOT, Cluster
-from resources_kit import PATIENCE_S, devices, put, settles, status, upload, value
+from lambda_upload import install_lambda
+from resources_kit import PATIENCE_S, devices, put, settles, status, value
 
 pytestmark = pytest.mark.deep
 ROWS, COLUMNS = 300, 200
@@ -31,7 +32,7 @@ def test_opencl_kernels_run_on_weights_that_are_transferred_once_per_version(iso
     sandbox = {"devices": ["opencl"], "processes": 1} if isolation == "process" else {}
     with Cluster(nodes=1, sluiced_options=["--device", f"opencl:0={ROWS * COLUMNS * 4}"]) as cluster:
         client = cluster.http()
-        upload(cluster, "dense", build("dense_opencl.so"), "so", isolation=isolation, load_timeout_ms=100_000, deadline_ms=30_000, **sandbox)
+        install_lambda(cluster, "dense", build("dense_opencl.so"), "so", isolation=isolation, load_timeout_ms=100_000, deadline_ms=30_000, **sandbox)
         for version in 1, 2:
             # Small integers make the sums exact in any order.
             weights, vectors = (chance.integers(-9, 9, (rows, COLUMNS)).astype(numpy.float32) for rows in (ROWS, 20))
@@ -54,7 +55,7 @@ def test_the_cuda_example_compiles_and_either_runs_or_reports_the_missing_gpu():
     if shutil.which("nvcc") is None:
         pytest.skip("nvcc is not installed")
     with Cluster(nodes=1, sluiced_options=["--device", "cuda:0=1000000"]) as cluster:
-        upload(cluster, "dense", build("dense_cuda.so"), "so", isolation="process", devices=["cuda"], load_timeout_ms=60_000)
+        install_lambda(cluster, "dense", build("dense_cuda.so"), "so", isolation="process", devices=["cuda"], load_timeout_ms=60_000)
         put(cluster.http(), "models/dense", numpy.arange(6, dtype=numpy.float32).tobytes())
         put(cluster.http(), "vectors/x", numpy.ones(3, numpy.float32).tobytes())
         if pathlib.Path("/dev/nvidia0").exists():

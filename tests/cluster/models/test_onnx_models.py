@@ -7,8 +7,9 @@ import sys
 import numpy
 import pytest
 from harness import BUILD, ROOT, Cluster
+from lambda_upload import install_lambda
 from onnx_kit import message
-from resources_kit import PATIENCE_S, log_until, put, settles, sluice, status, upload, value
+from resources_kit import PATIENCE_S, log_until, put, settles, status, value
 
 pytestmark = pytest.mark.deep
 ONNXRUNTIME = "onnxruntime==1.22.1"
@@ -63,9 +64,9 @@ def start(cluster, environment, isolation, *options):
     if isolation == "inprocess":
         (packages,) = environment.glob("lib/python*/site-packages")
         source = f"import sys; sys.path.insert(0, {str(packages)!r})\n" + EXAMPLE.read_text()
-        upload(cluster, "score", source, isolation=isolation, load_timeout_ms=60_000, deadline_ms=60_000)
+        install_lambda(cluster, "score", source, isolation=isolation, load_timeout_ms=60_000, deadline_ms=60_000)
     else:
-        done = sluice(cluster, "lambda", "put", EXAMPLE, "--environment", environment.name, "--load-timeout-ms", 60_000, "--deadline-ms", 60_000, "--processes", 1, *options)
+        done = cluster.cli("lambda", "put", EXAMPLE, "--environment", environment.name, "--load-timeout-ms", 60_000, "--deadline-ms", 60_000, "--processes", 1, *options, status=None)
         assert done.returncode == 0, done.stderr
 
 

@@ -7,7 +7,7 @@ import time
 
 import pytest
 from harness import BUILD, Cluster
-from resources_kit import HANDLER, ISOLATIONS, PATIENCE_S, RESOURCE, Lambda, devices, log_until, settles, sluice
+from resources_kit import HANDLER, ISOLATIONS, PATIENCE_S, RESOURCE, Lambda, devices, log_until, settles
 
 BUDGET = 1 << 20
 THIRD = 340_000
@@ -129,7 +129,7 @@ def on(event, context):
     assert [on(asks, device) for device in ("opencl, cuda,cpu", "cuda:0", "cuda:1", "cuda:1")] == ["cuda:0", "cuda:0", "cuda:1", "cuda:1"]
     settles(lambda: {name: each["used_bytes"] for name, each in devices(cluster).items()}, {"cpu": 0, "cuda:0": 600, "cuda:1": 1200})
     assert 'sluice_node_device_used_bytes{node="1",device="cuda:1"} 1200\n' in asks.client.call("GET", "/metrics").body.decode()
-    assert "cuda:1" in sluice(cluster, "cluster").stdout
+    assert "cuda:1" in cluster.cli("cluster", status=None).stdout
     assert 'this node has no device "cud"' in on(asks, "cud")
     assert on(plain, "cuda,cpu") == "cpu"
     assert 'add "cuda" to its "devices"' in on(plain, "cuda")

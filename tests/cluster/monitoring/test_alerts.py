@@ -164,7 +164,7 @@ def test_each_fault_fires_its_alerts_and_a_healthy_cluster_none(tmp_path):
     (tmp_path / "parse.py").write_text(LAMBDA)
     prometheus = Prometheus(site, tmp_path)
     with small_disks(site, tmp_path), site, running(prometheus):
-        uploaded = site.sluice("lambda", "put", tmp_path / "parse.py")
+        uploaded = site.cli("lambda", "put", tmp_path / "parse.py", status=None)
         assert uploaded.returncode == 0, uploaded.stderr
         with feed(site, b"1"):
             scraped = "query?query=count(count_over_time(up[1m])>=3)"

@@ -57,7 +57,7 @@ def test_every_panel_has_data_and_the_first_row_shows_an_outage(tmp_path):
 
     with site, running(prometheus), grpc.insecure_channel(f"127.0.0.1:{site.grpc_port}", [("grpc.enable_http_proxy", 0)]) as channel:
         for command in ("lambda", "put", tmp_path / "copy.py", "--for-graphs"), ("graph", "apply", tmp_path / "flow.json"):
-            done = site.sluice(*command)
+            done = site.cli(*command, status=None)
             assert done.returncode == 0, done.stderr
         channel.unary_unary("/sluice.v1.Cluster/Status")(b"", timeout=30)
         with feed(site, b"1"):

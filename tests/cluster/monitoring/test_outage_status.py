@@ -24,7 +24,7 @@ def test_status_and_metrics_follow_an_outage_to_the_last_node():
         metrics = site.gateway_metrics()
         assert metrics.by("sluice_node_up", "node") == {"1": 1, "2": 0, "3": 0}
         assert metrics("sluice_shards", state="no_quorum") == shards + 1
-        shown = site.sluice("cluster").stdout
+        shown = site.cli("cluster", status=None).stdout
         assert f"the cluster map has no quorum\n{shards} of {shards} shards have no quorum\n" in shown
         assert f"node 2 does not respond: can't connect to {site.addresses[2]}" in shown
 

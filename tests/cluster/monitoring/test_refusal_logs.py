@@ -7,9 +7,9 @@ import time
 
 import pytest
 from accidents import running
+from certificates import certificates, files
 from harness import BUILD, Process
 from monitoring_kit import Monitored
-from tls_test import certificates, files
 
 RETRIES_S = 2  # a gateway retries twice a second, and a node about once
 

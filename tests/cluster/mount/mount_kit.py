@@ -12,15 +12,14 @@ import shutil
 import signal
 import stat
 import subprocess
-import sys
 import tempfile
 import urllib.parse
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 from harness import BUILD, Answer, Cluster, Http
+from waiting import wait_for
 
-sys.path += [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("gateway", "quotas")]
 
 KIB, MIB = 1 << 10, 1 << 20
 RENAME_NOREPLACE, RENAME_EXCHANGE = 1, 2
@@ -70,7 +69,7 @@ class Server:
             self.guard = subprocess.Popen(["bash", "-c", GUARD, "guard", str(seconds), str(self.process.pid), self.path],
                                           stdin=subprocess.PIPE, stderr=output, start_new_session=True)
         try:
-            wait_for(lambda: is_mounted(self.path) or self.process.poll() is not None, "nothing is mounted")
+            wait_for(lambda: is_mounted(self.path) or self.process.poll() is not None, 30, "nothing is mounted")
             assert self.process.poll() is None, self.log()
         except BaseException:
             self.close()
@@ -180,12 +179,8 @@ class Store:
         return {name: self.get(name) for name in self.names()}
 
 
-def wait_for(condition: Callable[[], Any], what: str, seconds: int = 30) -> None:
-    Cluster.wait_for(condition, seconds, what)
-
-
 def wait_for_level(cluster: Cluster) -> None:
-    wait_for(lambda: cluster.status()["level"] >= 4, "the cluster level does not rise")
+    wait_for(lambda: cluster.status()["level"] >= 4, 30, "the cluster level does not rise")
 
 
 @contextlib.contextmanager

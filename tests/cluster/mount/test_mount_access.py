@@ -6,9 +6,10 @@ import subprocess
 
 import pytest
 from harness import Cluster
-from mount_kit import MIB, append, fails, listing, mapped, opened, wait_for, wait_for_level
+from mount_kit import MIB, append, fails, listing, mapped, opened, wait_for_level
 from quota_kit import set_quota
 from token_tools import secured
+from waiting import wait_for
 
 
 @pytest.fixture(scope="module")
@@ -27,7 +28,7 @@ def test_a_token_that_may_only_read_changes_nothing(store, mount, guarded):
                    lambda: file.rename(top / "new"), lambda: file.parent.rename(top / "new")):
         with fails(errno.EACCES):
             change()
-    wait_for(lambda: (listing(top), file.read_bytes(), file.stat().st_mode & 0o777) == (["folder"], b"1", 0o644), "refused changes are still shown")
+    wait_for(lambda: (listing(top), file.read_bytes(), file.stat().st_mode & 0o777) == (["folder"], b"1", 0o644), 30, "refused changes are still shown")
     assert (store.names(), store.values("folder/file")) == (["folder/file"], [b"1"])
 
 
@@ -111,7 +112,7 @@ def test_close_and_fsync_report_a_quota_and_df_shows_it(store, mount):
         found = os.statvfs(top)
         return found.f_blocks * found.f_frsize, found.f_bavail * found.f_frsize
 
-    wait_for(lambda: space() == (MIB, MIB * 3 // 4), "df does not show the quota")
+    wait_for(lambda: space() == (MIB, MIB * 3 // 4), 30, "df does not show the quota")
     file = opened(top / "new", "w")
     file.write(bytes(MIB))
     with fails(errno.EDQUOT):
@@ -122,7 +123,7 @@ def test_close_and_fsync_report_a_quota_and_df_shows_it(store, mount):
         append(top / "file", bytes(MIB))
     assert f"the quota of {store.prefix} allows {MIB} bytes" in mounted.log()
     assert (store.names(), len(store.history("file"))) == (["file"], 1)
-    wait_for(lambda: (listing(top), len((top / "file").read_bytes())) == (["file"], MIB // 4 - 128), "refused changes are still shown")
+    wait_for(lambda: (listing(top), len((top / "file").read_bytes())) == (["file"], MIB // 4 - 128), 30, "refused changes are still shown")
 
 
 @pytest.mark.deep
@@ -133,7 +134,7 @@ def test_a_commit_that_a_quota_refused_can_be_repeated(store, top):
         with fails(errno.EDQUOT):
             os.fsync(file.fileno())
         set_quota(store.http, store.prefix, bytes=MIB)
-        wait_for(lambda: os.fsync(file.fileno()) is None, "the commit is still refused")
+        wait_for(lambda: os.fsync(file.fileno()) is None, 30, "the commit is still refused")
     assert store.values("file") == [b"x" * 2000]
 
 
@@ -162,7 +163,7 @@ def test_mapped_writes_that_cannot_be_committed_are_saved_and_logged(store, moun
     mounted = mount()
     with mapped(mounted.path / "file") as memory:
         memory[:2] = b"bb"
-    wait_for(lambda: [value for name, value in mounted.saved().items() if name in mounted.log()] == [b"bb" + b"a" * 4998], "the bytes are not saved")
+    wait_for(lambda: [value for name, value in mounted.saved().items() if name in mounted.log()] == [b"bb" + b"a" * 4998], 30, "the bytes are not saved")
     assert store.values("file") == [b"a" * 5000]
 
 

@@ -5,9 +5,11 @@ import random
 import subprocess
 
 import pytest
-from gateway_tools import Watch, cli
+from gateway_tools import Watch
 from harness import Busy
-from mount_kit import MIB, listing, opened, shell, wait_for
+from mount_kit import MIB, listing, opened, shell
+from sluice_cli import run_cli
+from waiting import wait_for
 
 SCRIPTS = {
     "echo one >file": [b"one\n"],
@@ -103,7 +105,7 @@ def test_a_background_job_that_outlives_its_shell_commits(store, top, scratch):
     shell(f"exec 2>/dev/null >file; echo shell; (cat {scratch}/go &)", top)
     assert store.history("file") == []
     (scratch / "go").write_bytes(b"job\n")
-    wait_for(lambda: store.history("file"), "nothing is committed")
+    wait_for(lambda: store.history("file"), 30, "nothing is committed")
     assert store.values("file") == [b"shell\njob\n"]
 
 
@@ -174,9 +176,9 @@ from sluice_lambda import on_prefix
 def measure(event, context):
     context.put("{store.prefix}/out/" + str(event.version), bytes(event.value))
 """)
-    cli(store.port, "lambda", "put", scratch / f"{store.prefix}.py")
+    run_cli("lambda", "put", scratch / f"{store.prefix}.py", url=f"http://127.0.0.1:{store.port}")
     shell("mkdir in; { echo one; /bin/echo two; sleep 0.1; echo three; } >in/file; echo four >>in/file", top)
-    wait_for(lambda: store.get("out/1") and store.get("out/2"), "the lambda does not run")
-    cli(store.port, "lambda", "rm", store.prefix)
+    wait_for(lambda: store.get("out/1") and store.get("out/2"), 30, "the lambda does not run")
+    run_cli("lambda", "rm", store.prefix, url=f"http://127.0.0.1:{store.port}")
     assert (store.get("out/1"), store.get("out/2")) == (b"one\ntwo\nthree\n", b"one\ntwo\nthree\nfour\n")
     assert len(store.history("in/file")) == 2

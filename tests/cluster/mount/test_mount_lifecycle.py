@@ -9,8 +9,10 @@ import subprocess
 import pytest
 from gateway_tools import gateway
 from harness import BUILD, Cluster, free_ports
-from mount_kit import MIB, environment, fails, is_mounted, listing, opened, shell, wait_for
+from mount_kit import MIB, fails, is_mounted, listing, opened, shell
 from quota_kit import set_quota
+from sluice_cli import run_cli
+from waiting import wait_for
 
 
 @pytest.fixture
@@ -20,10 +22,6 @@ def point(scratch):
     yield path
     if is_mounted(path):
         subprocess.run(["umount", "--force", "--lazy", path] if os.geteuid() == 0 else ["fusermount3", "-uz", path], check=True)
-
-
-def run_mount(port, *arguments):
-    return subprocess.run([BUILD / "sluice", "mount", *arguments], env=environment(port), capture_output=True, text=True, timeout=60, check=False)
 
 
 @pytest.mark.parametrize("end", ["fusermount3", "SIGINT", *(pytest.param(each, marks=pytest.mark.deep) for each in ("umount", "SIGTERM"))])
@@ -75,7 +73,7 @@ def test_a_mount_with_an_open_file_is_busy(store, mount):
 
 def test_background_returns_once_the_mount_is_ready(store, point, scratch):
     store.put("file", b"moo")
-    done = run_mount(store.port, point, "--prefix", store.prefix, "--background", "--log", scratch / "log", "--timeout", "20")
+    done = run_cli("mount", point, "--prefix", store.prefix, "--background", "--log", scratch / "log", "--timeout", "20", url=f"http://127.0.0.1:{store.port}", status=None)
     assert (done.returncode, done.stderr, is_mounted(point)) == (0, "", True)
     assert shell("cat store/file; echo baa >store/new; fusermount3 -u store", scratch) == "moo"
     assert (store.get("new"), is_mounted(point)) == (b"baa\n", False)
@@ -88,7 +86,7 @@ def test_the_log_option_appends_messages_to_a_file(store, mount, scratch):
     mounted = mount("--log", scratch / "log")
     with fails(errno.EDQUOT):
         (mounted.path / "file").write_bytes(b"1")
-    wait_for(lambda: "the quota of" in (scratch / "log").read_text(), "the failure is not logged")
+    wait_for(lambda: "the quota of" in (scratch / "log").read_text(), 30, "the failure is not logged")
     assert (scratch / "log").read_text().startswith("earlier\n")
     assert mounted.log() == ""
 
@@ -101,7 +99,7 @@ def test_the_log_option_appends_messages_to_a_file(store, mount, scratch):
     (["{}", "--cache"], "--cache"), (["{}", "--at", "2200-01-01T00:00Z"], "future"),
 ], ids=lambda value: " ".join(value) if isinstance(value, list) else "")
 def test_a_wrong_argument_is_named_and_nothing_is_mounted(store, point, arguments, named, background):
-    done = run_mount(store.port, *background, *(argument.format(point) for argument in arguments))
+    done = run_cli("mount", *background, *(argument.format(point) for argument in arguments), url=f"http://127.0.0.1:{store.port}", status=None)
     assert (done.returncode > 0, is_mounted(point)) == (True, False)
     assert named in done.stderr
 
@@ -109,7 +107,7 @@ def test_a_wrong_argument_is_named_and_nothing_is_mounted(store, point, argument
 @pytest.mark.deep
 def test_a_mount_does_not_start_without_a_gateway(mountable, point):
     [port] = free_ports(1)
-    done = run_mount(port, point, "--background", "--timeout", "1")
+    done = run_cli("mount", point, "--background", "--timeout", "1", url=f"http://127.0.0.1:{port}", status=None)
     assert (done.returncode > 0, is_mounted(point)) == (True, False)
     assert str(port) in done.stderr
 
@@ -119,7 +117,7 @@ def test_a_mount_does_not_start_below_cluster_level_4(mountable, released, point
     cluster = Cluster(nodes=1)
     cluster.nodes[1].command[0] = str(released / "sluiced")
     with cluster:
-        done = run_mount(cluster.http_port, point, "--background")
+        done = cluster.cli("mount", point, "--background", status=None)
     assert (done.returncode > 0, is_mounted(point)) == (True, False)
     assert "level 4" in done.stderr
 
@@ -127,7 +125,7 @@ def test_a_mount_does_not_start_below_cluster_level_4(mountable, released, point
 @pytest.mark.deep
 def test_a_released_gateway_is_named_as_the_cause(cluster, released, point):
     with gateway(cluster, build=released) as old:
-        done = run_mount(old.port, point, "--background")
+        done = run_cli("mount", point, "--background", url=f"http://127.0.0.1:{old.port}", status=None)
     assert (done.returncode, is_mounted(point)) == (1, False)
     assert "earlier release" in done.stderr
 

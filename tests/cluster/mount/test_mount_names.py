@@ -5,7 +5,8 @@ import os
 import stat
 
 import pytest
-from mount_kit import Store, append, listing, shell, wait_for
+from mount_kit import Store, append, listing, shell
+from waiting import wait_for
 
 
 def alias(segment):
@@ -117,5 +118,5 @@ def test_an_emptied_prefix_gives_way_to_another_clients_file(store, top):
     (top / "name/child").unlink()
     assert listing(top / "name") == []
     store.put("name", b"file")
-    wait_for(lambda: (top / "name").is_file(), "the folder stays")
+    wait_for(lambda: (top / "name").is_file(), 30, "the folder stays")
     assert (top / "name").read_bytes() == b"file"

@@ -9,7 +9,8 @@ import stat
 import time
 
 import pytest
-from mount_kit import MIB, append, fails, listing, mapped, opened, shell, wait_for
+from mount_kit import MIB, append, fails, listing, mapped, opened, shell
+from waiting import wait_for
 
 
 def test_files_are_objects_and_slashes_make_folders(store, top):
@@ -112,7 +113,7 @@ def test_a_memory_map_that_outlives_its_descriptor_commits_after_munmap(store, t
     store.put("file", b"a" * 10000)
     with mapped(top / "file") as memory:
         memory[:2], memory[9998:] = b"bb", b"cc"
-    wait_for(lambda: len(store.history("file")) > 1, "nothing is committed")
+    wait_for(lambda: len(store.history("file")) > 1, 30, "nothing is committed")
     assert store.values("file") == [b"a" * 10000, b"bb" + b"a" * 9996 + b"cc"]
 
 

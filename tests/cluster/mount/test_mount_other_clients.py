@@ -2,13 +2,10 @@
 
 import os
 import subprocess
-import sys
 
 import pytest
-from harness import BUILD, ROOT
+from harness import BUILD
 from random_operations import tree
-
-sys.path.insert(0, str(ROOT / "python"))
 
 from sluice.fs import SluiceFileSystem
 

@@ -9,7 +9,8 @@ import time
 
 import pytest
 from harness import Cluster
-from mount_kit import MIB, Store, append, fails, listing, opened, wait_for, wait_for_level
+from mount_kit import MIB, Store, append, fails, listing, opened, wait_for_level
+from waiting import wait_for
 
 pytestmark = pytest.mark.deep
 
@@ -51,7 +52,7 @@ def test_a_restart_is_a_pause(cluster, store, top, victim):
         store = Store(store.port, store.prefix)
         assert (store.values("new"), store.values("folder")) == ([b"written before"], [b""])
         store.put("log", b"12")
-        wait_for(lambda: os.pread(following.fileno(), 9, 0) == b"12", "the open file does not follow")
+        wait_for(lambda: os.pread(following.fileno(), 9, 0) == b"12", 30, "the open file does not follow")
 
 
 def test_a_large_upload_survives_a_restart_of_the_gateway(cluster, store, top):
@@ -70,7 +71,7 @@ def test_a_failover_is_a_pause_and_repeats_no_append(cluster, store, top):
     leader = cluster.nodes[cluster.leader_of(store.key("log"))]
     with concurrent.futures.ThreadPoolExecutor() as thread:
         appends = thread.submit(lambda: [append(top / "log", b"%d\n" % number) for number in range(200)])
-        wait_for(lambda: store.get("log"), "nothing is appended")
+        wait_for(lambda: store.get("log"), 30, "nothing is appended")
         leader.kill()
         appends.result()
     assert store.get("log") == b"".join(b"%d\n" % number for number in range(200))
@@ -93,7 +94,7 @@ def test_an_outage_is_eio_after_the_timeout_and_then_sooner(cluster, store, moun
         process.kill(signal.SIGCONT)
     else:
         process.start()
-    wait_for(lambda: (top / "file").read_bytes() == b"1", "the mount does not recover")
+    wait_for(lambda: (top / "file").read_bytes() == b"1", 30, "the mount does not recover")
     (top / "file").write_bytes(b"2")
     assert Store(store.port, store.prefix).get("file") == b"2"
 

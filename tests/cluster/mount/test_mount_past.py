@@ -6,7 +6,8 @@ import os
 import time
 
 import pytest
-from mount_kit import append, fails, listing, opened, shell, wait_for
+from mount_kit import append, fails, listing, opened, shell
+from waiting import wait_for
 
 
 def two_days(store):
@@ -14,7 +15,7 @@ def two_days(store):
     day = [store.put("farm/cow", b"calf"), store.put("sold/goat", b"meh"), store.put("gate", b"open"),
            store.put("link", b"farm/cow", Content_Type="inode/symlink")]
     cut = max(day, key=lambda version: int(version["time_ns"]))
-    wait_for(lambda: time.time_ns() > int(cut["time_ns"]), "the clock stands")  # commit timestamps can be ahead of it
+    wait_for(lambda: time.time_ns() > int(cut["time_ns"]), 30, "the clock stands")  # commit timestamps can be ahead of it
     store.put("farm/cow", b"a grown cow")
     store.put("farm/hen", b"cluck")
     store.delete("sold/goat")
@@ -68,11 +69,11 @@ def test_a_live_mount_has_every_cut(store, top):
 @pytest.mark.deep
 def test_now_and_ages_are_links_to_a_fixed_time(store, top):
     store.put("file", b"1")
-    wait_for(lambda: (top / ".sluice/at/now/file").read_bytes() == b"1", "now lacks the file")
+    wait_for(lambda: (top / ".sluice/at/now/file").read_bytes() == b"1", 30, "now lacks the file")
     fixed = (top / ".sluice/at/now").resolve()
     assert (fixed.parent, fixed.is_symlink(), fixed.name != "now") == (top / ".sluice/at", False, True)
     store.put("file", b"2")
-    wait_for(lambda: (top / ".sluice/at/now/file").read_bytes() == b"2", "now does not advance")
+    wait_for(lambda: (top / ".sluice/at/now/file").read_bytes() == b"2", 30, "now does not advance")
     assert (fixed / "file").read_bytes() == b"1"
     assert (top / ".sluice/at/-5m").is_symlink()
     assert listing(top / ".sluice/at/-5m") == []
@@ -81,7 +82,7 @@ def test_now_and_ages_are_links_to_a_fixed_time(store, top):
 @pytest.mark.deep
 def test_at_now_stays_at_the_time_of_the_mount(store, mount):
     written = store.put("file", b"1")
-    wait_for(lambda: time.time_ns() > int(written["time_ns"]), "the clock stands")
+    wait_for(lambda: time.time_ns() > int(written["time_ns"]), 30, "the clock stands")
     past = mount("--at", "now").path
     assert (past / "file").read_bytes() == b"1"
     store.put("file", b"2")
@@ -146,7 +147,7 @@ def test_what_retention_removed_is_stale_unless_a_hold_keeps_it(store, top):
     assert hold.status < 300, hold.body
     removed = [store.put("brief/file", b"removed") for _ in range(3)][1]
     store.put("brief/file", b"latest")
-    wait_for(lambda: store.call("GET", "objects", "brief/file", "?version=3").status == 410, "retention keeps the version")
+    wait_for(lambda: store.call("GET", "objects", "brief/file", "?version=3").status == 410, 30, "retention keeps the version")
     for path in "versions/brief/file/3", f"at/{removed['time']}/brief/file":
         with fails(errno.ESTALE):
             (top / ".sluice" / path).read_bytes()

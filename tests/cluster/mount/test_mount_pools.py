@@ -4,7 +4,8 @@ import errno
 import os
 
 import pytest
-from mount_kit import fails, listing, wait_for
+from mount_kit import fails, listing
+from waiting import wait_for
 
 pytestmark = pytest.mark.deep
 
@@ -17,7 +18,7 @@ def test_a_replaced_file_keeps_its_inode_number_unless_it_is_open(store, top):
     number = frame.stat().st_ino
     for value in range(10, 30):
         store.put("camera/frame", b"%d" % value)
-        wait_for(lambda version=value - 8: int(os.getxattr(frame, "user.sluice.version")) == version, "the new frame is not shown")
+        wait_for(lambda version=value - 8: int(os.getxattr(frame, "user.sluice.version")) == version, 30, "the new frame is not shown")
         assert frame.stat().st_ino == number
     with open(frame, "rb") as held:
         store.put("camera/frame", b"x")
@@ -33,7 +34,7 @@ def test_a_pool_with_a_short_history_does_not_hide_the_past_of_other_pools(store
     store.put("farm/notes", b"now")
     for _ in range(3):
         store.put("farm/camera/frame", b"3")
-    wait_for(lambda: store.call("GET", "objects", "farm/camera/frame", f"?at={time}").status == 410, "retention keeps the version")
+    wait_for(lambda: store.call("GET", "objects", "farm/camera/frame", f"?at={time}").status == 410, 30, "retention keeps the version")
     farm = top / ".sluice/at" / time / "farm"
     assert (farm / "notes").read_bytes() == b"then"
     with fails(errno.ENOENT):
@@ -48,5 +49,5 @@ def test_the_folder_of_a_pool_outlasts_its_expired_files(store, top):
     assert listing(top) == []
     (top / "brief").mkdir()
     store.put("brief/folder/frame", b"1")
-    wait_for(lambda: store.names() == ["brief"], "the file does not expire")
+    wait_for(lambda: store.names() == ["brief"], 30, "the file does not expire")
     assert (listing(top), listing(top / "brief")) == (["brief"], [])

@@ -9,8 +9,9 @@ import shutil
 import pytest
 from harness import Busy, Cluster
 from kills import caught_up
-from mount_kit import MIB, listing, shell, wait_for, wait_for_level
+from mount_kit import MIB, listing, shell, wait_for_level
 from random_operations import compare, tree
+from waiting import wait_for
 
 pytestmark = pytest.mark.deep
 
@@ -41,7 +42,7 @@ class Killer(Busy):
                     self.kills += 1
                     self.stopping.wait(0.3)
                     cluster.nodes[victim].start()
-                    wait_for(lambda victim=victim: caught_up(cluster, victim), f"node {victim} does not catch up", 55)
+                    wait_for(lambda victim=victim: caught_up(cluster, victim), 55, f"node {victim} does not catch up")
         except Exception as error:
             self.error = error
 
@@ -156,4 +157,4 @@ def test_random_operations_match_a_local_folder_during_failovers(rounds, other, 
     for folder in rounds:
         (local := scratch / f"local{folder.name}").mkdir()
         compare(100 + int(folder.name), 400, local, folder)
-        wait_for(lambda local=local, folder=folder: tree(other / folder.name) == tree(local), "the second mount shows another tree")
+        wait_for(lambda local=local, folder=folder: tree(other / folder.name) == tree(local), 30, "the second mount shows another tree")

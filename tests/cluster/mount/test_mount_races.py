@@ -9,9 +9,10 @@ import threading
 import time
 
 import pytest
-from mount_kit import append, fails, listing, mapped, opened, wait_for
+from mount_kit import append, fails, listing, mapped, opened
 from mount_proxy import FAIL_RESPONSE, HOLD, PASS
 from quota_kit import set_quota
+from waiting import wait_for
 
 pytestmark = pytest.mark.deep
 
@@ -61,7 +62,7 @@ def test_an_open_that_reaches_a_file_after_its_failed_commit_does_not_write_into
     with pinned(proxied / "log") as path:
         with losing_commits(proxy):
             append(proxied / "log", b"failed ")
-        wait_for(lambda: os.stat(path).st_nlink == 0, "the mount keeps the failed file")
+        wait_for(lambda: os.stat(path).st_nlink == 0, 30, "the mount keeps the failed file")
         with fails(errno.ESTALE):
             append(path, b"lost")
     append(proxied / "log", b"end")
@@ -134,7 +135,7 @@ def test_an_overtaken_lookup_does_not_bring_back_an_older_version(store, proxy, 
         # A lookup asks for the object, and then for keys below it.
         proxy.rule = lambda _, target: HOLD if "limit=1" in target else PASS
         store.put("log", b"12")
-        later = threads.submit(wait_for, lookup_was_held, "no lookup reaches the store")
+        later = threads.submit(wait_for, lookup_was_held, 30, "no lookup reaches the store")
         assert proxy.holding.wait(30)
         store.put("log", b"123")
         release_earlier.set()
@@ -209,4 +210,4 @@ def test_mapped_writes_are_saved_although_a_reader_has_seen_their_commit_fail(st
         memory[:2] = b"bb"
         with fails(errno.EDQUOT):
             os.fsync(reader.fileno())
-    wait_for(lambda: list(mounted.saved().values()) == [b"bb" + b"a" * 4998], "the bytes are not saved")
+    wait_for(lambda: list(mounted.saved().values()) == [b"bb" + b"a" * 4998], 30, "the bytes are not saved")

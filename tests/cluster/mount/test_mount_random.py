@@ -8,8 +8,8 @@ import contextlib
 import os
 
 import pytest
-from mount_kit import wait_for
 from random_operations import DESCRIPTORS, Chooser, Side, compare, outcome, tree
+from waiting import wait_for
 
 SEEDS = [int(seed) for seed in os.environ.get("SLUICE_MOUNT_SEEDS", "2 3 4").split()]
 
@@ -22,7 +22,7 @@ def test_random_operations_match_a_local_folder(top, other, scratch, seed, steps
     assert len(expected) > 3
     assert tree(top) == expected
     with contextlib.suppress(AssertionError):  # writes through a map are committed shortly after munmap
-        wait_for(lambda: tree(other) == expected, "", 10)
+        wait_for(lambda: tree(other) == expected, 10, "")
     assert tree(other) == expected
 
 
@@ -62,6 +62,6 @@ def test_racing_operations_in_two_mounts_end_in_one_tree(mount, seed):
 
     fresh = mount()
     with contextlib.suppress(AssertionError):
-        wait_for(lambda: files(mounts[0]) == files(mounts[1]) == files(fresh), "", 10)
+        wait_for(lambda: files(mounts[0]) == files(mounts[1]) == files(fresh), 10, "")
     assert files(mounts[0]) == files(mounts[1]) == files(fresh)
     assert [mounted.unmount() for mounted in mounts] == [0, 0]

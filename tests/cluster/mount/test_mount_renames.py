@@ -7,8 +7,9 @@ import os
 
 import pytest
 from harness import Busy
-from mount_kit import RENAME_NOREPLACE, listing, opened, rename2, wait_for
+from mount_kit import RENAME_NOREPLACE, listing, opened, rename2
 from mount_proxy import HOLD, PASS
+from waiting import wait_for
 
 
 @contextlib.contextmanager
@@ -17,7 +18,7 @@ def held_rename(proxy, number, source, target):
     proxy.at_write(number, HOLD)
     with concurrent.futures.ThreadPoolExecutor(1) as thread:
         rename = thread.submit(os.rename, source, target)
-        wait_for(lambda: rename.done() or proxy.holding.is_set(), "the rename neither ends nor writes")
+        wait_for(lambda: rename.done() or proxy.holding.is_set(), 30, "the rename neither ends nor writes")
         yield rename
 
 
@@ -141,7 +142,7 @@ def test_a_source_that_is_written_during_the_rename_stays(store, proxy, proxied,
     with concurrent.futures.ThreadPoolExecutor(1) as thread:
         rename = thread.submit(os.rename, proxied / renamed, proxied / "right/new")
         try:
-            wait_for(proxy.holding.is_set, "the rename deletes nothing")
+            wait_for(proxy.holding.is_set, 30, "the rename deletes nothing")
             store.put("left/folder/file", b"written meanwhile")
         finally:
             proxy.released.set()

@@ -9,13 +9,14 @@ import threading
 import time
 
 import pytest
-from mount_kit import KIB, MIB, append, fails, listing, opened, shell, wait_for
+from mount_kit import KIB, MIB, append, fails, listing, opened, shell
 from mount_proxy import HOLD, PASS
+from waiting import wait_for
 
 
 def withhold_watches(proxy):
     proxy.rule = lambda _, target: HOLD if target.startswith("/v1/watch") else PASS
-    proxy.break_connections()
+    proxy.break_all()
 
 
 def together(function, arguments):
@@ -51,11 +52,11 @@ def test_a_name_can_change_its_type(store, top):
         assert (top / "name").read_bytes() == b"file"
         store.delete("name")
         store.put("name/inner", b"inner")
-        wait_for((top / "name").is_dir, "the name stays a file")
+        wait_for((top / "name").is_dir, 30, "the name stays a file")
         assert (listing(top / "name"), (top / "name/inner").read_bytes()) == (["inner"], b"inner")
         store.delete("name/inner")
         store.put("name", b"target", Content_Type="inode/symlink")
-        wait_for((top / "name").is_symlink, "the name stays a folder")
+        wait_for((top / "name").is_symlink, 30, "the name stays a folder")
         assert (top / "name").read_bytes() == b"through the link"
 
 
@@ -93,18 +94,17 @@ def test_without_the_watch_the_cache_expires(store, proxy, proxied):
     store.put("grows", b"123")
     store.delete("goes")
     store.put("comes")
-    wait_for(lambda: ((proxied / "grows").stat().st_size, (proxied / "goes").exists(), (proxied / "comes").exists()) == (3, False, True),
-             "the cache does not expire", 15)
+    wait_for(lambda: ((proxied / "grows").stat().st_size, (proxied / "goes").exists(), (proxied / "comes").exists()) == (3, False, True), 15, "the cache does not expire")
 
 
 @pytest.mark.deep
 def test_the_watch_updates_attributes_before_they_expire(store, proxy, proxied):
-    wait_for(lambda: proxy.watches, "the mount does not watch")
+    wait_for(lambda: proxy.watches, 30, "the mount does not watch")
     delays = []
     for size in range(1, 10):
         store.put("file", bytes(size))
         began = time.monotonic()
-        wait_for(lambda size=size: (proxied / "file").stat().st_size == size, "the size stays")
+        wait_for(lambda size=size: (proxied / "file").stat().st_size == size, 30, "the size stays")
         delays.append(time.monotonic() - began)
     # Expiry alone would delay every round but the first by about the lifetime of the cache.
     assert sorted(delays)[3] < 0.5
@@ -117,13 +117,13 @@ def test_tail_follows_a_remote_writer(store, top, other, scratch, follow):
     with (scratch / "output").open("wb") as output, subprocess.Popen(["tail", follow, "-s", "0.02", top / "log"], stdout=output) as tail:
         try:
             for number in range(1, 6):
-                wait_for(lambda expected=expected: (scratch / "output").read_bytes() == expected, f"tail does not print line {number - 1}")
+                wait_for(lambda expected=expected: (scratch / "output").read_bytes() == expected, 30, f"tail does not print line {number - 1}")
                 expected += (line := f"line {number}\n".encode())
                 if number % 2:
                     append(other / "log", line)
                 else:
                     store.put("log", expected)
-            wait_for(lambda: (scratch / "output").read_bytes() == expected, "tail does not print the last line")
+            wait_for(lambda: (scratch / "output").read_bytes() == expected, 30, "tail does not print the last line")
         finally:
             tail.kill()
 
@@ -161,7 +161,7 @@ def test_an_open_file_is_stale_once_retention_removes_its_version(store, top):
     store.put("brief/file", bytes(32 * MIB))
     with opened(top / "brief/file", "r") as file:
         store.put("brief/file", b"new")
-        wait_for(lambda: store.call("HEAD", "objects", "brief/file", "?version=1").status == 410, "retention keeps the version")
+        wait_for(lambda: store.call("HEAD", "objects", "brief/file", "?version=1").status == 410, 30, "retention keeps the version")
         with fails(errno.ESTALE):
             os.pread(file.fileno(), 10, 24 * MIB)
 
@@ -254,7 +254,7 @@ def test_o_excl_is_exclusive_from_the_open_on(store, top, other):
     with fails(errno.EEXIST):
         opened(other / "lock", "x")
     (top / "lock").unlink()
-    wait_for(lambda: not (other / "lock").exists(), "the lock file stays")
+    wait_for(lambda: not (other / "lock").exists(), 30, "the lock file stays")
     opened(other / "lock", "x").close()
     assert store.values("lock") == [b"mine", None, b""]
 

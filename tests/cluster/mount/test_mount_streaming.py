@@ -6,7 +6,8 @@ import random
 import zlib
 
 import pytest
-from mount_kit import MIB, append, opened, wait_for
+from mount_kit import MIB, append, opened
+from waiting import wait_for
 
 pytestmark = pytest.mark.deep
 
@@ -36,7 +37,7 @@ def test_a_large_file_streams_in_bounded_memory(store, mount):
         write_blocks(file, count)
     assert [each["size"] for each in store.history("file")] == [count * MIB]
     assert writer.memory_mib("VmHWM") - before < 128
-    wait_for(lambda: not writer.saved(), "the spool folder is not emptied")
+    wait_for(lambda: not writer.saved(), 30, "the spool folder is not emptied")
 
     def read(numbers):
         with opened(reader.path / "file", "r") as file:

@@ -17,8 +17,9 @@ import signal
 import time
 
 import pytest
-from mount_kit import KIB, LIBC, MIB, Store, opened, wait_for
+from mount_kit import KIB, LIBC, MIB, Store, opened
 from mount_proxy import FAIL_RESPONSE, PASS
+from waiting import wait_for
 
 pytestmark = pytest.mark.deep
 
@@ -205,7 +206,7 @@ def test_concurrent_use_loses_and_repeats_nothing(cluster, store, mount):
     edited = {f"here/inner/{name}": value for models in results["edit_own_files"] + results["write_a_large_file"] for name, value in models.items()}
     assert [name for name in store.names() if name.startswith(("here/inner/", "there"))] == sorted(edited)
     for name, value in edited.items():
-        wait_for(lambda name=name, value=value: store.get(name) == value, f"the store has other bytes in {name}")
+        wait_for(lambda name=name, value=value: store.get(name) == value, 30, f"the store has other bytes in {name}")
     store.delete("here/inner/large")
 
     def agrees(top):
@@ -213,7 +214,7 @@ def test_concurrent_use_loses_and_repeats_nothing(cluster, store, mount):
             return files_below(top) == {name: value for name, value in store.contents().items() if value or store.latest(name)["content_type"] != "inode/directory"}
 
     for each in mounts:
-        wait_for(lambda each=each: agrees(each.path), "a mount differs from the store")
+        wait_for(lambda each=each: agrees(each.path), 30, "a mount differs from the store")
         assert (each.unmount(), each.saved()) == (0, {})
 
 

@@ -5,8 +5,9 @@ import os
 import random
 
 import pytest
-from mount_kit import KIB, MIB, append, fails, opened, wait_for
+from mount_kit import KIB, MIB, append, fails, opened
 from mount_proxy import LOSE_RESPONSE, PASS
+from waiting import wait_for
 
 HEADERS = 32 * KIB  # for all requests or responses of one change
 TAIL = 256 * KIB  # what the mount may read to tell whether a version extends a file
@@ -64,7 +65,7 @@ def test_a_large_file_is_uploaded_once_and_while_it_is_written(store, proxy, pro
     with open(proxied / "file", "wb") as file:
         file.write(value)
         file.flush()
-        wait_for(lambda: proxy.sent > 32 * MIB, "the upload does not start")
+        wait_for(lambda: proxy.sent > 32 * MIB, 30, "the upload does not start")
         assert store.history("file") == []
     assert len(value) < proxy.sent < len(value) + MIB
     assert store.values("file") == [value]
@@ -76,7 +77,7 @@ def test_a_sequential_read_fetches_ahead_and_fetches_each_byte_about_once(store,
     store.put("file", value)
     with open(proxied / "file", "rb") as file:
         start = b"".join(file.read(128 * KIB) for _ in range(64))
-        wait_for(lambda: proxy.received > len(start) + MIB, "nothing is fetched ahead")
+        wait_for(lambda: proxy.received > len(start) + MIB, 30, "nothing is fetched ahead")
         assert start + file.read() == value
     assert proxy.received < 1.5 * len(value)
 
@@ -123,8 +124,8 @@ def test_a_commit_that_failed_with_eio_but_was_applied_is_not_doubled(store, mou
         proxy.rule = lambda method, _: PASS if method in ("GET", "HEAD") else LOSE_RESPONSE
         with fails(errno.EIO):
             os.fsync(file.fileno())
-        wait_for(lambda: store.get("file") == (start or b"") + b"one ", "the commit is not applied")
+        wait_for(lambda: store.get("file") == (start or b"") + b"one ", 30, "the commit is not applied")
         proxy.rule = lambda *_: PASS
         file.write(b"two")
-        wait_for(lambda: os.fsync(file.fileno()) is None, "the commit keeps failing", 10)
+        wait_for(lambda: os.fsync(file.fileno()) is None, 10, "the commit keeps failing")
     assert store.get("file") == (start or b"") + b"one two"

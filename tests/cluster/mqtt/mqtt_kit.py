@@ -11,18 +11,15 @@ import socket
 import urllib.parse
 import uuid
 
-from harness import BUILD, Cluster, Process, free_ports
+from harness import BUILD, Process, free_ports
 from paho.mqtt import client as paho
 from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties
+from waiting import wait_for
 
 PATIENCE_S = 90
 PROTOCOLS = ["5", "3.1.1"]
 site_numbers = itertools.count()
-
-
-def wait_for(condition, what):
-    Cluster.wait_for(condition, PATIENCE_S, f"did not see {what}")
 
 
 class Server(Process):
@@ -30,7 +27,7 @@ class Server(Process):
         return self.log.read_text(errors="replace").count(text) if self.log.exists() else 0
 
     def await_log(self, text, count=1):
-        wait_for(lambda: self.said(text) >= count or not self.running(), f"'{text}' from {self.name}")
+        wait_for(lambda: self.said(text) >= count or not self.running(), what=f"did not see '{text}' from {self.name}")
         assert self.said(text) >= count, f"{self.name} exited before '{text}'"
 
     def start_until(self, *texts):
@@ -141,7 +138,7 @@ class Site(contextlib.ExitStack):
             responses.append(self.cluster.http(PATIENCE_S).call(method, path, body, Sluice_Timeout="60s", **self.headers, **headers))
             return responses[-1].status not in (429, 503, 504)
 
-        wait_for(definite, f"a response to {method} {path}")
+        wait_for(definite, what=f"did not see a response to {method} {path}")
         return responses[-1]
 
     def quote(self, key):
@@ -173,4 +170,4 @@ class Site(contextlib.ExitStack):
         """A bridge stores in order, so once this message is stored it has dealt with all earlier ones."""
         mark = uuid.uuid4().hex.encode()
         device.send(topic, mark)
-        wait_for(lambda: mark in self.values(topic), "the last message in the store")
+        wait_for(lambda: mark in self.values(topic), what="did not see the last message in the store")

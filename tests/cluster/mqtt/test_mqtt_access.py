@@ -5,7 +5,8 @@ import subprocess
 
 import pytest
 from harness import Cluster, Process, free_ports
-from mqtt_kit import PATIENCE_S, Site, wait_for
+from mqtt_kit import PATIENCE_S, Site
+from waiting import wait_for
 
 
 def certificate(folder, name, *more):
@@ -61,7 +62,7 @@ def test_a_forbidden_message_is_a_dead_letter_and_a_revoked_token_leaves_it_in_t
         assert [(each["topic"], "forbidden" in each["error"]) for each in site.dead_letters()] == [("other/a", True)]
 
         site.call("DELETE", f"/v1/tokens/{token['id']}")
-        wait_for(lambda: cluster.http().get(site.quote("in/a"), Authorization=f"Bearer {token['token']}").status == 401, "the revocation")
+        wait_for(lambda: cluster.http().get(site.quote("in/a"), Authorization=f"Bearer {token['token']}").status == 401, what="did not see the revocation")
         device.send("in/a", b"kept")
         bridge.fails_with("unauthenticated")
         site.bridge("--subscribe", "#", SLUICE_TOKEN=root).up()

@@ -5,8 +5,9 @@ import signal
 
 import pytest
 from harness import Cluster
-from mqtt_kit import PROTOCOLS, Site, wait_for
-from mqtt_relay import Relay
+from mqtt_kit import PROTOCOLS, Site
+from relay import Relay
+from waiting import wait_for
 
 
 def numbers(first, end):
@@ -28,7 +29,7 @@ def test_no_acknowledgement_precedes_the_commit(site, protocol, ending):
     relay, bridge = behind_relay(site, b"precious", "--subscribe", "in/#", "--protocol", protocol)
     device = site.device()
     device.send("in/a", b"precious")
-    wait_for(relay.reached.is_set, "the put")
+    wait_for(relay.reached.is_set, what="did not see the put")
     relay.released.set()  # every retry fails too
     bridge.kill(ending)
     assert site.values("in/a") == []
@@ -42,7 +43,7 @@ def test_a_put_whose_response_is_lost_is_stored_once(site):
     relay, _ = behind_relay(site, b'in/a"', "--subscribe", "in/#")
     device = site.device()
     device.send("in/a", b"1")
-    wait_for(relay.reached.is_set, "the response")
+    wait_for(relay.reached.is_set, what="did not see the response")
     relay.release()
     site.flush(device)
     assert site.values("in/a") == [b"1"]
@@ -52,7 +53,7 @@ def test_a_watch_that_breaks_within_an_event_loses_no_change(site):
     relay, _ = behind_relay(site, base64.b64encode(b"precious"), "--publish", site.name)
     device = site.device("#")
     site.write("a", b"precious")
-    wait_for(relay.reached.is_set, "the event")
+    wait_for(relay.reached.is_set, what="did not see the event")
     relay.release()
     site.write("a", b"next")
     assert device.take(2) == [("a", b"precious"), ("a", b"next")]
@@ -64,7 +65,7 @@ def test_the_cursor_stays_before_an_unacknowledged_change(site):
     bridge = site.bridge("--publish", site.name, "--broker", f"mqtt://{relay.address}").up()
     device = site.device("#")
     site.write("a", b"precious")
-    wait_for(relay.reached.is_set, "the message")
+    wait_for(relay.reached.is_set, what="did not see the message")
     bridge.kill()
     relay.release()
     site.write("a", b"meanwhile")
@@ -100,7 +101,7 @@ def test_a_killed_broker_delivers_what_it_saved(site, protocol):
     for value in numbers(0, 50):
         device.send("in/a", value)
     site.broker.kill(signal.SIGUSR1)
-    wait_for((site.folder / "mosquitto.db").exists, "the broker's saved queue")
+    wait_for((site.folder / "mosquitto.db").exists, what="did not see the broker's saved queue")
     site.broker.kill()
     relay.release()
     site.write("out/a", b"meanwhile")

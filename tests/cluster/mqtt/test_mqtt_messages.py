@@ -5,7 +5,8 @@ import hashlib
 import json
 
 import pytest
-from mqtt_kit import PROTOCOLS, wait_for
+from mqtt_kit import PROTOCOLS
+from waiting import wait_for
 
 S = 10**9
 T = 1795401600 * S  # 2026-11-23T02:40:00Z
@@ -121,7 +122,7 @@ def test_a_filter_that_is_left_out_is_unsubscribed(site):
 def test_a_message_over_a_quota_is_a_dead_letter_and_others_continue(site):
     site.configure("quotas", "in/small", bytes=1000)
     path = f"/v1/objects/{site.quote('in/small/fill')}"
-    wait_for(lambda: site.call("PUT", path, bytes(2000)).status == 507, "the quota in force")
+    wait_for(lambda: site.call("PUT", path, bytes(2000)).status == 507, what="did not see the quota in force")
     site.bridge("--subscribe", "in/#").up()
     device = site.device()
     device.send("in/small/fill", b"\xff" * 2000)

@@ -6,7 +6,8 @@ import subprocess
 
 import pytest
 from harness import BUILD, ROOT
-from mqtt_kit import PATIENCE_S, PROTOCOLS, Server, wait_for
+from mqtt_kit import PATIENCE_S, PROTOCOLS, Server
+from waiting import wait_for
 
 KEYS = {"Küche 1/a?b&c": "Küche 1/a?b&c", "/a//b/": "%/a/%/b/%", "./..": "%2E/%2E%2E", "5%": "5%25", "%/%2E": "%25/%252E", "/": "%/%"}
 
@@ -45,11 +46,11 @@ def test_two_bridges_on_the_same_topics_do_not_loop(site):
         site.bridge("--subscribe", "#", "--publish", site.name, name=site.name + name).up()
     device = site.device("lamp")
     device.send("lamp", b"on")
-    wait_for(lambda: site.values("lamp") == [b"on"] * 2, "a version from each bridge")
+    wait_for(lambda: site.values("lamp") == [b"on"] * 2, what="did not see a version from each bridge")
     site.write("lamp", b"!", "PATCH", Content_Type="application/vnd.sluice.append")  # it inherits the labels
     assert [payload for _, payload in device.take(3)] == [b"on", b"on!", b"on!"]
     device.send("lamp", b"off")
-    wait_for(lambda: site.values("lamp").count(b"off") == 2, "a version from each bridge")
+    wait_for(lambda: site.values("lamp").count(b"off") == 2, what="did not see a version from each bridge")
     assert site.values("lamp") == [b"on", b"on", b"on!", b"off", b"off"]
 
 
@@ -58,7 +59,7 @@ def test_without_properties_an_echo_ends_after_one_round(site):
     site.bridge("--protocol=3.1.1", "--publish", site.name).up()
     device = site.device("#")
     site.write("lamp", b"on")
-    wait_for(lambda: site.values("lamp") == [b"on"] * 2, "the echo")
+    wait_for(lambda: site.values("lamp") == [b"on"] * 2, what="did not see the echo")
     site.write("lamp", b"off")
     assert device.take(2) == [("lamp", b"on"), ("lamp", b"off")]
 

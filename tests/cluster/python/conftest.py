@@ -1,13 +1,11 @@
 """The package on the import path, and one store for all its tests. Each test keeps to a prefix of its own."""
 
 import os
-import sys
 import uuid
 
 import pytest
-from harness import BUILD, ROOT, Cluster
+from harness import BUILD, Cluster
 
-sys.path.insert(0, str(ROOT / "python"))
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 
 import sluice.testing

@@ -1,12 +1,9 @@
 """What the tests of quotas share."""
 
 import json
-import pathlib
-import sys
 
-from harness import ROOT, Cluster
+from harness import Cluster
 
-sys.path[:0] = [str(ROOT / "python"), *(str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("gateway", "large", "streams"))]
 
 OVERHEAD = 128
 VALUE = b"x" * (1000 - OVERHEAD)

@@ -3,10 +3,11 @@
 import itertools
 
 from harness import Cluster
+from lambda_upload import install_lambda
 from quota_kit import put
 
 # isort: split
-from stream_kit import install, lambda_status
+from stream_kit import lambda_status
 
 INFLATE = """
 from sluice_lambda import on_prefix
@@ -34,7 +35,7 @@ def state_shards(cluster: Cluster, name: str) -> set[int]:
 
 def stall(cluster: Cluster, events: int, size: int, state: str | None) -> None:
     """Installs `inflate`, and waits until it is stalled. `state` is an expression for the name of state that it changes."""
-    install(cluster, "inflate", INFLATE.format(size=size, state=state))
+    install_lambda(cluster, "inflate", INFLATE.format(size=size, state=state), isolation="process")
     for number in range(events):
         put(cluster.http(), f"seeds/{number}")
     cluster.wait_for(lambda: lambda_status(cluster, "inflate")["stalled"] > 0, 60, "the lambda does not stall")
@@ -44,7 +45,7 @@ def install_copier(cluster: Cluster) -> str:
     """Returns the name of a lambda whose state is in the same shard as that of `inflate`, if that has any."""
     for number in itertools.count():
         name = f"copy{number}"
-        install(cluster, name, COPY)
+        install_lambda(cluster, name, COPY, isolation="process")
         put(cluster.http(), "team/in/first")
         cluster.wait_for(lambda name=name: lambda_status(cluster, name)["effects"] > 0, 60, f"{name} does not run")
         if state_shards(cluster, "inflate") <= state_shards(cluster, name):

@@ -101,7 +101,7 @@ def test_a_forbidden_request_takes_nothing_from_the_rate(guarded):
 @pytest.mark.deep
 def test_grpc_has_the_same_operations_and_refusals(quota_store):
     import grpc
-    from grpc_test import pb, rpc
+    from grpc_stubs import pb, rpc
 
     def refusal(call):
         try:
@@ -140,7 +140,7 @@ def test_quotas_are_refused_below_level_4(released):
 @pytest.mark.parametrize("transport", ["rest", "grpc"])
 def test_a_flood_of_refusals_is_paced_and_does_not_hold_up_a_shutdown(quota_store, transport):
     import grpc
-    from grpc_test import pb, rpc
+    from grpc_stubs import pb, rpc
 
     set_quota(quota_store.http(), "eager", bytes=0)
     with gateway(quota_store) as process, grpc.insecure_channel(f"127.0.0.1:{process.grpc_port}") as channel:

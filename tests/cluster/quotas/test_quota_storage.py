@@ -9,11 +9,13 @@ from harness import Cluster, Http
 from quota_kit import OVERHEAD, VALUE, put, put_json, quota, set_quota, wait_for_usage
 
 # isort: split
-from gateway_tools import cli, gateway
+from gateway_tools import gateway
 from large_kit import CHUNK, SIZE, append, begin, content
-from stream_kit import install, lambda_status, make_pool
+from stream_kit import lambda_status, make_pool
 
 import sluice
+from lambda_upload import install_lambda
+from sluice_cli import run_cli
 
 
 def test_bytes_count_existing_data_and_history_and_the_refusal_says_so(quota_store):
@@ -110,13 +112,13 @@ def test_a_bad_quota_is_refused_with_its_cause(quota_store, prefix, limits, caus
 def test_the_cli_shows_usage_against_limits(quota_store):
     port = quota_store.http_port
     put(quota_store.http(), "shown/gr%C3%B6%C3%9Fe/a")
-    cli(port, "quota", "put", "/shown/größe/", "--bytes", "1.5k", "--objects", 7, "--rate", 100)
+    run_cli("quota", "put", "/shown/größe/", "--bytes", "1.5k", "--objects", 7, "--rate", 100, url=f"http://127.0.0.1:{port}")
     wait_for_usage(quota_store.http(), "shown/gr%C3%B6%C3%9Fe", 1000, 1)
-    assert " ".join(cli(port, "quota", "get", "shown/größe").stdout.splitlines()[1].split()) == "shown/größe 1000 B / 1.5 KiB 1 / 7 0 / - 100/s live"
-    assert "shown/größe" in [json.loads(line)["prefix"] for line in cli(port, "quota", "ls", "--json").stdout.splitlines()]
-    cli(port, "quota", "rm", "shown/größe")
-    assert cli(port, "quota", "get", "shown/größe", check=False).returncode == 3
-    assert cli(port, "quota", "put", "shown", "--bytes", "lots", check=False).returncode == 2
+    assert " ".join(run_cli("quota", "get", "shown/größe", url=f"http://127.0.0.1:{port}").stdout.splitlines()[1].split()) == "shown/größe 1000 B / 1.5 KiB 1 / 7 0 / - 100/s live"
+    assert "shown/größe" in [json.loads(line)["prefix"] for line in run_cli("quota", "ls", "--json", url=f"http://127.0.0.1:{port}").stdout.splitlines()]
+    run_cli("quota", "rm", "shown/größe", url=f"http://127.0.0.1:{port}")
+    assert run_cli("quota", "get", "shown/größe", url=f"http://127.0.0.1:{port}", status=None).returncode == 3
+    assert run_cli("quota", "put", "shown", "--bytes", "lots", url=f"http://127.0.0.1:{port}", status=None).returncode == 2
 
 
 @pytest.mark.deep
@@ -146,7 +148,7 @@ def copy(event, context):
 def test_a_lambda_waits_at_the_limit_and_loses_nothing(quota_store):
     http = quota_store.http()
     set_quota(http, "copies", objects=2)
-    install(quota_store, "copy", COPY)
+    install_lambda(quota_store, "copy", COPY, isolation="process")
     for number in range(5):
         put(http, f"source/{number}")
     quota_store.wait_for(lambda: quota(http, "copies")["refused"]["objects"] > 0, 30, "the lambda is not refused")
@@ -174,7 +176,7 @@ def test_a_lambda_at_the_limit_does_not_pile_up_its_results_in_memory(order):
         make_pool(cluster, "seeds", shards=1)
         make_pool(cluster, "inflated", shards=1, kind="volatile")
         set_quota(http, "inflated", bytes=0)
-        install(cluster, "inflate", INFLATE, order=order)
+        install_lambda(cluster, "inflate", INFLATE, isolation="process", order=order)
         for number in range(events):
             put(http, f"seeds/{number}")
         cluster.wait_for(lambda: lambda_status(cluster, "inflate")["stalled"] > 0, 60, "the lambda does not stall")
@@ -223,7 +225,7 @@ def test_a_full_prefix_can_be_deleted_and_a_purge_frees_its_bytes(quota_store):
     http = quota_store.http()
     set_quota(http, "purged", bytes=3000)
     assert [put(http, f"purged/{key}").status for key in "aabc"] == [201, 200, 201, 507]
-    cli(quota_store.http_port, "rm", "--prefix", "purged/")
+    run_cli("rm", "--prefix", "purged/", url=quota_store.url)
     wait_for_usage(http, "purged", 3000 + 2 * OVERHEAD, 0)
     assert http.call("POST", "/v1/purge/purged/a").status == 200
     wait_for_usage(http, "purged", 1000 + 2 * OVERHEAD, 0)

@@ -5,7 +5,6 @@ import contextlib
 import pathlib
 import shutil
 import signal
-import subprocess
 
 from harness import BUILD, Cluster, Http, Process, free_ports
 
@@ -140,10 +139,6 @@ class Site(Cluster):
         self.until_caught_up()
         self.halt(*(each for each in self.nodes if each != node))
         self.until_read(value, query="?consistency=stable")
-
-    def sluice(self, *arguments, typed=""):
-        command = [BUILD / "sluice", *map(str, arguments), "--url", f"http://127.0.0.1:{self.http_port}"]
-        return subprocess.run(command, input=typed, capture_output=True, text=True, timeout=2 * PATIENCE, check=False)
 
     def wait_ready(self, seconds=PATIENCE):
         super().wait_ready(seconds)

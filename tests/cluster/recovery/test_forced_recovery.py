@@ -17,7 +17,7 @@ def test_one_survivor_of_three_continues_and_the_others_come_back():
         site.pool("fast", b'{"kind":"volatile","shards":2}')
         site.fill(b"kept")
         site.fill(b"gone", "fast")
-        assert "nothing needs to be recovered" in site.sluice("cluster", "recover", "--yes").stderr
+        assert "nothing needs to be recovered" in site.cli("cluster", "recover", "--yes", status=None).stderr
         site.until_caught_up()
         site.halt(1)
         site.wipe(3)
@@ -25,14 +25,14 @@ def test_one_survivor_of_three_continues_and_the_others_come_back():
         site.until(lambda: site.status()["nodes"][2]["rebuilding"], "node 3 does not wait")
         until_down(site, 1)
 
-        refused = site.sluice("cluster", "recover", typed="no\n")
+        refused = site.cli("cluster", "recover", status=None, input="no\n")
         assert refused.returncode == 1
         assert "Nodes that are kept: 2\nNodes that are given up: 1 3\n" in refused.stdout
         assert "pool /: 0 shard(s) complete, 8 may lose their latest acknowledged writes" in refused.stdout
         assert "pool fast: 0 shard(s) complete, 0 may lose their latest acknowledged writes, 2 lose ALL" in refused.stdout
         assert site.status()["generation"] == 0
 
-        done = site.sluice("cluster", "recover", typed="recover\r\n")
+        done = site.cli("cluster", "recover", status=None, input="recover\r\n")
         assert done.returncode == 0, done.stderr
         site.until_read(b"kept")
         site.until_read(404, "fast")
@@ -60,7 +60,7 @@ def test_two_survivors_of_five_keep_every_shard_that_either_holds():
         shards = {each["key"]: each["shard"] for each in site.http().call("GET", "/v1/objects?prefix=k/").json["objects"]}
         site.halt(1, 3, 5)
         until_down(site, 1, 3, 5)
-        done = site.sluice("cluster", "recover", "--yes")
+        done = site.cli("cluster", "recover", "--yes", status=None)
         assert done.returncode == 0, done.stderr
         assert f"{8 - len(held)} lose ALL data" in done.stdout
         assert len(shards) == KEYS
@@ -81,7 +81,7 @@ def test_a_shard_whose_only_replica_was_emptied_begins_anew():
         site.resume(3)
         site.until(lambda: site.status()["nodes"][2]["rebuilding"], "node 3 does not wait")
         assert 404 not in site.read("solo")
-        done = site.sluice("cluster", "recover", "--yes")
+        done = site.cli("cluster", "recover", "--yes", status=None)
         assert done.returncode == 0, done.stderr
         assert "pool solo: 2 shard(s) complete, 0 may lose their latest acknowledged writes, 1 lose ALL" in done.stdout
         site.until(lambda: site.read("solo") == {b"solo", 404}, "the other shards are not kept")
@@ -107,8 +107,8 @@ def test_a_rolled_back_node_can_be_the_only_survivor_and_recover_again():
         site.halt(2)
         site.until(lambda: site.status()["nodes"][0]["rebuilding"], "node 1 does not wait")
         until_down(site, 2, 3)
-        assert "name the one with the latest data" in site.sluice("cluster", "recover", "--yes").stderr
-        done = site.sluice("cluster", "recover", "--keep", 1, "--yes")
+        assert "name the one with the latest data" in site.cli("cluster", "recover", "--yes", status=None).stderr
+        done = site.cli("cluster", "recover", "--keep", 1, "--yes", status=None)
         assert done.returncode == 0, done.stderr
         site.until_read(b"copied")
         site.halt(1)
@@ -120,6 +120,6 @@ def test_a_rolled_back_node_can_be_the_only_survivor_and_recover_again():
         site.until_caught_up()
         site.halt(1, 2)
         until_down(site, 1, 2)
-        done = site.sluice("cluster", "recover", "--yes")
+        done = site.cli("cluster", "recover", "--yes", status=None)
         assert done.returncode == 0, done.stderr
         site.until_read(b"copied")

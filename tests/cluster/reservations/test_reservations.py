@@ -5,15 +5,13 @@ import contextlib
 import hashlib
 import itertools
 import json
-import os
 import signal
-import subprocess
 import threading
 import time
 
 import grpc
 import pytest
-from grpc_test import pb
+from grpc_stubs import pb
 from harness import BUILD, Cluster, Empty, Http, Process, free_ports
 
 POOL = "_sluice/reservations"
@@ -48,13 +46,6 @@ def keys_of_one_slot(prefix, count):
     keys = (f"{prefix}{number}" for number in itertools.count())
     return list(itertools.islice(
         (key for key in keys if int.from_bytes(hashlib.sha256(key.encode()).digest()[:2], "little") % 1024 == 7), count))
-
-
-def cli(cluster, *arguments):
-    done = subprocess.run([BUILD / "sluice", *map(str, arguments)], capture_output=True, text=True, timeout=120,
-                          env=os.environ | {"SLUICE_URL": f"http://127.0.0.1:{cluster.http_port}"}, check=False)
-    assert done.returncode == 0, (arguments, done.stderr)
-    return done.stdout
 
 
 @contextlib.contextmanager
@@ -211,7 +202,7 @@ def test_a_restarted_node_forgets_reservations_and_disturbs_nothing_else(tmp_pat
         http = cluster.http()
         assert http.put("farm/cow", b"moo").status == 201
         early = http.call("GET", "/v1/objects?prefix=").json
-        cli(cluster, "backup", tmp_path / "full")
+        cluster.cli("backup", tmp_path / "full")
         assert release(http, "lock", "one").status == 200
         assert http.call("GET", f"/v1/pools/{POOL}").status == 404
         assert reserve(http, "lock", "one").status == 200
@@ -223,9 +214,9 @@ def test_a_restarted_node_forgets_reservations_and_disturbs_nothing_else(tmp_pat
         for query in "", f"&at={early['at_ns']}":
             assert http.call("GET", f"/v1/objects?prefix={query}").json["objects"] == early["objects"]
         assert {each["key"] for each in http.call("GET", "/v1/history?prefix=").json["versions"]} == {"_ready", "farm/cow"}
-        assert "_sluice" not in cli(cluster, "pool", "ls")
-        cli(cluster, "hold", "put", "early", "--at", early["at_ns"])
-        cli(cluster, "backup", tmp_path / "more", "--since", tmp_path / "full")
+        assert "_sluice" not in cluster.cli("pool", "ls").stdout
+        cluster.cli("hold", "put", "early", "--at", early["at_ns"])
+        cluster.cli("backup", tmp_path / "more", "--since", tmp_path / "full")
         files = [path.read_bytes() for path in (tmp_path / "more").rglob("*") if path.is_file()]
         assert files and not any(POOL.encode() in data for data in files)
 
@@ -246,11 +237,11 @@ def test_a_lambda_on_all_keys_neither_sees_nor_misses_reservations(tmp_path):
                       "    if not event.key.startswith('seen/'):\n        context.put('seen/' + event.key, b'')\n")
     with Cluster(nodes=1, sluiced_options=("--history-ms-min", 200)) as cluster:
         http = cluster.http()
-        cli(cluster, "lambda", "put", source)
+        cluster.cli("lambda", "put", source)
         for action in "disable", "enable":
             for key in range(200):
                 assert reserve(http, key, "one").status == 200
-            cli(cluster, "lambda", action, "seen")
+            cluster.cli("lambda", action, "seen")
         cluster.nodes[1].kill()
         cluster.nodes[1].start()
         cluster.wait_for(lambda: reserve(http, "last", "one").status == 200, 20, "no reservation after the restart")
@@ -265,11 +256,11 @@ def test_a_lambda_on_all_keys_neither_sees_nor_misses_reservations(tmp_path):
 def test_a_store_with_only_reservations_is_empty_for_a_restore(store, tmp_path):
     assert store.http().put("saved", b"x").status == 201
     assert reserve(store.http(), "lock", "one").status == 200
-    cli(store, "backup", tmp_path / "backup", "--history")
+    store.cli("backup", tmp_path / "backup", "--history")
     with Empty(nodes=1) as target:
         http = target.http()
         assert reserve(http, "own", "one").status == 200
-        cli(target, "restore", tmp_path / "backup")
+        target.cli("restore", tmp_path / "backup")
         assert http.get("saved").body == b"x"
         assert reserve(http, "lock", "two").status == 200
         assert release(http, "own", "one").json == {"released": True}

@@ -6,6 +6,7 @@ import subprocess
 
 import pytest
 from harness import BUILD
+from lambda_upload import upload_lambda
 
 
 @pytest.fixture(scope="session")
@@ -28,10 +29,7 @@ def upload_hello():
     """Installs the example lambda that answers hello/NAME with greetings/NAME."""
 
     def upload(cluster, isolation):
-        parts = {b"manifest": b'{"isolation": "%s"}' % isolation.encode(), b"file": (BUILD / "lambdas/hello.so").read_bytes()}
-        body = b"".join(b'--boundary-1\r\nContent-Disposition: form-data; name="%s"\r\n\r\n%s\r\n' % part for part in parts.items())
-        response = cluster.http().call("POST", "/v1/lambdas?name=hello", body + b"--boundary-1--\r\n",
-                                       Content_Type="multipart/form-data; boundary=boundary-1")
+        response = upload_lambda(cluster, "hello", (BUILD / "lambdas/hello.so").read_bytes(), isolation=isolation)
         assert response.status == 201, response.body
 
     return upload

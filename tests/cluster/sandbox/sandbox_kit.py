@@ -2,12 +2,10 @@
 
 import itertools
 import json
-import os
 import subprocess
 import tempfile
 import textwrap
 
-from harness import BUILD
 
 PATIENCE_S = 90
 # The code's last statement is an expression. An OSError becomes the name of its errno.
@@ -33,11 +31,6 @@ def probe(event, context):
 serials = itertools.count()
 
 
-def sluice(cluster, *arguments):
-    environment = {**os.environ, "SLUICE_URL": f"http://127.0.0.1:{cluster.http_port}"}
-    return subprocess.run([BUILD / "sluice", *map(str, arguments)], env=environment, capture_output=True, text=True, timeout=300, check=False)
-
-
 class Probe:
     def __init__(self, cluster, name):
         self.cluster, self.name = cluster, name
@@ -48,7 +41,7 @@ class Probe:
         config = json.dumps({"watch": f"in/{self.name}/", "load": textwrap.dedent(load)})
         # One sandbox, because code relies on the variables, files and process of the code before it.
         sandbox = () if "inprocess" in options else ("--isolation", "process", "--processes", 1)
-        return sluice(self.cluster, "lambda", "put", source, "--name", self.name, "--config", config, *sandbox, *options)
+        return self.cluster.cli("lambda", "put", source, "--name", self.name, "--config", config, *sandbox, *options, status=None)
 
     def upload(self, *options, load=""):
         done = self.try_upload(*options, load=load)

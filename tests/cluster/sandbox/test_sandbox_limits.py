@@ -16,7 +16,7 @@ import tempfile
 
 import pytest
 from harness import BUILD, Cluster
-from sandbox_kit import PATIENCE_S, PROBE, Probe, sluice
+from sandbox_kit import PATIENCE_S, PROBE, Probe
 
 CAPS = "--lambda-caps", "memory_mib=2048, network=yes", "--lambda-caps", "subprocesses=4", "--lambda-env", "MODEL_NAME"
 NOBODY = 65534
@@ -222,7 +222,7 @@ def test_a_model_that_loads_for_30_seconds(cluster):
 
     def slow_changes():
         assert "did not return within 5 s (load_timeout_ms)" in Probe(cluster, "late").try_upload(load=load).stderr
-        changed = sluice(cluster, "lambda", "config", "tool", json.dumps({"watch": "in/tool/", "load": shorter}))
+        changed = cluster.cli("lambda", "config", "tool", json.dumps({"watch": "in/tool/", "load": shorter}), status=None)
         assert changed.returncode == 0, changed.stderr
         applied = cluster.http(120).call("PUT", "/v1/graphs/slow", json.dumps(graph), **{"Content-Type": "application/json"})
         assert applied.status in (200, 201), applied.body
@@ -252,7 +252,7 @@ def test_a_lambda_can_be_removed_while_it_loads(cluster):
     assert "loading" in Probe(cluster, "stuck").try_upload("--load-timeout-ms", 110000, load=load).stdout
     cluster.wait_for(scratch_folders, PATIENCE_S, "it does not load")
     assert Probe(cluster, "stuck")("1") == 1, "the previous version handles events meanwhile"
-    assert sluice(cluster, "lambda", "rm", "stuck").returncode == 0
+    cluster.cli("lambda", "rm", "stuck")
     cluster.wait_for(lambda: not scratch_folders(), 30, "its process is not ended")
 
 

@@ -10,7 +10,6 @@ import ctypes
 import http.client
 import json
 import os
-import pathlib
 import secrets
 import shutil
 import ssl
@@ -19,9 +18,8 @@ import sys
 import threading
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "chaos"))
-
 from lab import BUILD, Http, Place, Process, sh
+from waiting import wait_for
 
 PATIENCE_S = 180
 ONE_WAY_MS = 50
@@ -34,12 +32,7 @@ CLONE_NEWNET = 0x40000000
 
 
 def until(condition, what):
-    """Returns the condition's first true result."""
-    deadline = time.monotonic() + PATIENCE_S
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"{what} within {PATIENCE_S} s"
-        time.sleep(0.1)
-    return result
+    return wait_for(condition, PATIENCE_S, what, interval=0.1, ignore=())
 
 
 def in_parallel(function, items):

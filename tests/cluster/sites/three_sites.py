@@ -19,11 +19,11 @@ import sys
 import threading
 import time
 import traceback
+from site import addsitedir
 
-from sites_kit import CENTRE, FIRST_PORT, ONE_WAY_MS, PATIENCE_S, Network, Site, in_parallel, until
-
-# isort: split
+addsitedir(str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import lab
+from sites_kit import CENTRE, FIRST_PORT, ONE_WAY_MS, PATIENCE_S, Network, Site, in_parallel, until
 from sites_load import WITNESS, Farm, Mirror, Trainer, Viewer, check_witness, cut_request
 
 LOSS_PERMILLE = 10

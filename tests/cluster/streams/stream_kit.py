@@ -28,16 +28,6 @@ def lambda_status(cluster: Cluster, name: str) -> dict[str, Any]:
     return dict(cluster.http().call("GET", f"/v1/lambdas/{name}").json)
 
 
-def install(cluster: Cluster, name: str, source: str, isolation: str = "process", **options: object) -> None:
-    """Uploads a Python lambda and waits until it is active."""
-    manifest = json.dumps({"isolation": isolation, **options})
-    body = (f'--mark\r\nContent-Disposition: form-data; name="manifest"\r\n\r\n{manifest}\r\n'
-            f'--mark\r\nContent-Disposition: form-data; name="file"; filename="{name}.py"\r\n\r\n{source}\r\n--mark--\r\n')
-    answer = cluster.http().call("POST", "/v1/lambdas", body.encode(), Content_Type="multipart/form-data; boundary=mark", Sluice_Timeout="30s")
-    assert answer.status == 201, answer.body
-    cluster.wait_for(lambda: lambda_status(cluster, name)["state"] == "active", PATIENCE_S, f"{name} is not active")
-
-
 def figures(cluster: Cluster, name: str) -> list[int]:
     """One figure of every node."""
     return [int(node["figures"][name]) for node in cluster.status()["nodes"]]

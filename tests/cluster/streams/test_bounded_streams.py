@@ -1,15 +1,14 @@
 """A volatile pool carries a stream in bounded memory, keeps what lambdas may read, and counts what they miss."""
 
 import re
-import sys
 import time
 
 import pytest
-from harness import ROOT, Cluster
-from stream_kit import HAND_ON, MIB, PATIENCE_S, figures, install, lambda_status, make_pool
+from harness import Cluster
+from stream_kit import HAND_ON, MIB, PATIENCE_S, figures, lambda_status, make_pool
 
-sys.path.append(str(ROOT / "tests/cluster/lambdas"))
 from lambda_kit import value
+from lambda_upload import install_lambda
 
 FRAME = bytes(MIB)
 
@@ -30,7 +29,7 @@ def test_a_pipeline_carries_ten_times_the_budget_without_a_refusal():
     with Cluster(nodes=1, sluiced_options=("--volatile-bytes", 64 * MIB)) as cluster:
         make_pool(cluster, "cam", kind="volatile", shards=1, retention={"count": 30})
         for stage in range(2):
-            install(cluster, f"stage{stage}", HAND_ON.format(source=f"cam/{stage}/", target=f"cam/{stage + 1}/frame"))
+            install_lambda(cluster, f"stage{stage}", HAND_ON.format(source=f"cam/{stage}/", target=f"cam/{stage + 1}/frame"), isolation="process")
         client = cluster.http()
         for number in range(1, 221):
             put(client, "cam/0/frame", FRAME)
@@ -84,8 +83,8 @@ def test_a_slow_pipeline_reads_other_pools_at_its_cut_and_its_origin_on_any_node
     with Cluster(sluiced_options=("--lambda-deadline-ms", 120000)) as cluster:
         make_pool(cluster, "cam", kind="volatile", shards=1, retention={"count": 1})
         client = cluster.http()
-        install(cluster, "reader", GATED.format(prefix="in/", gate=cluster.directory / "gate", result='context.get("cam/frame").value'), "inprocess")
-        install(cluster, "next", AT_ORIGIN, cut="origin")
+        install_lambda(cluster, "reader", GATED.format(prefix="in/", gate=cluster.directory / "gate", result='context.get("cam/frame").value'), isolation="inprocess")
+        install_lambda(cluster, "next", AT_ORIGIN, isolation="process", cut="origin")
         put(client, "cam/frame", b"at the cut")
         cluster.wait_for_preferred_leaders()
         job = next(f"in/{number}" for number in range(100) if cluster.leader_of(f"in/{number}") != cluster.leader_of("cam/frame"))
@@ -109,7 +108,7 @@ def test_skipped_counts_frames_exactly(cause):
     with Cluster(nodes=1, sluiced_options=("--volatile-bytes", 32 * MIB, "--lambda-deadline-ms", 120000)) as cluster:
         make_pool(cluster, "cam", kind="volatile", shards=1, retention={"count": 3})
         client = cluster.http()
-        install(cluster, "slow", GATED.format(prefix="cam/in/", gate=cluster.directory / "gate", result='b""'), "inprocess")
+        install_lambda(cluster, "slow", GATED.format(prefix="cam/in/", gate=cluster.directory / "gate", result='b""'), isolation="inprocess")
         if cause == "disabled":
             client.call("POST", "/v1/lambdas/slow/disable")
             cluster.wait_for(lambda: lambda_status(cluster, "slow")["state"] == "disabled", PATIENCE_S, "not disabled")

@@ -7,8 +7,9 @@ import time
 
 import pytest
 from harness import BUILD, Busy, Cluster, Writers
+from lambda_upload import install_lambda
 from mixed import LEVEL, Mixed
-from stream_kit import PATIENCE_S, ballots, children_of, figures, install, leaders_stay, threads_of
+from stream_kit import PATIENCE_S, ballots, children_of, figures, leaders_stay, threads_of
 
 NICE = """
 import threading
@@ -30,7 +31,7 @@ def test_user_code_runs_at_a_lower_priority_than_the_reactor(isolation, options,
     if own + increment > 19:
         pytest.skip("the tests run at the lowest priority already")
     with Cluster(nodes=1, sluiced_options=options) as cluster:
-        install(cluster, "where", NICE, isolation)
+        install_lambda(cluster, "where", NICE, isolation=isolation)
         cluster.http().put("in/a", b"")
         cluster.wait_for(lambda: cluster.http().get("thread").status == 200, PATIENCE_S, "the lambda has not run")
         node = cluster.nodes[1].child.pid

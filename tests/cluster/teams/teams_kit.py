@@ -4,11 +4,11 @@ import contextlib
 import ctypes
 import http.client
 import json
-import os
-import subprocess
 
 import pytest
 from harness import BUILD, Cluster, Empty, Http, Process, free_ports
+from lambda_upload import lambda_form
+from sluice_cli import run_cli
 
 PATIENCE_S = 60
 TOKENS = {
@@ -51,9 +51,8 @@ class Caller:
                 client.connection.close()
 
     def upload(self, name, code=COPY, **manifest):
-        parts = [("manifest", json.dumps({"name": name, "load_timeout_ms": 30000, **manifest}).encode()), ("file", code)]
-        body = b"".join(b'--cut-here\r\nContent-Disposition: form-data; name="%s"\r\n\r\n%s\r\n' % (part.encode(), data) for part, data in parts)
-        return self.call("POST", "/v1/lambdas", body + b"--cut-here--\r\n", Content_Type="multipart/form-data; boundary=cut-here")
+        body, content_type = lambda_form(code, None, {"name": name, "load_timeout_ms": 30000, **manifest})
+        return self.call("POST", "/v1/lambdas", body, Content_Type=content_type)
 
     def install(self, name, code=COPY, **manifest):
         answer = self.upload(name, code, **manifest)
@@ -80,8 +79,7 @@ class Caller:
             return stream.getresponse().status
 
     def cli(self, *arguments):
-        environment = {**os.environ, "SLUICE_URL": f"http://127.0.0.1:{self.port}", "SLUICE_TOKEN": self.token}
-        return subprocess.run([BUILD / "sluice", *map(str, arguments)], env=environment, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
+        return run_cli(*arguments, url=f"http://127.0.0.1:{self.port}", env={"SLUICE_TOKEN": self.token}, status=None)
 
 
 class Teams(Empty):

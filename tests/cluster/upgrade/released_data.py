@@ -2,21 +2,12 @@
 
 import json
 import random
-import subprocess
 
 TRACEPARENT = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 POOLS = {"herd": {"shards": 3, "affinity": "herd/(cow[0-9]+)/.*"}, "cameras": {"shards": 1}}
 # Larger than a log segment of these clusters, and stored in chunks.
 LARGE = random.Random(1).randbytes(3 << 20)
 KEYS = ["notes", "empty", "gone", "again", "document", "keyed", "cameras/gate", "cameras/large", *(f"herd/cow{i}/weight" for i in range(6))]
-
-
-def sluice(build, cluster, *arguments, data=None, status=0):
-    """Runs the CLI of a build folder and returns its output."""
-    done = subprocess.run([build / "sluice", *map(str, arguments), "--url", f"http://127.0.0.1:{cluster.http_port}", "--timeout", "30"],
-                          input=data, capture_output=True, timeout=120, check=False)
-    assert done.returncode == status, f"sluice {arguments}: exit status {done.returncode}: {done.stderr.decode(errors='replace')}"
-    return done.stdout
 
 
 def ok(answer):

@@ -5,7 +5,7 @@ import signal
 import pytest
 from harness import BUILD, Empty, Process
 from mixed import LEVEL, NODE_FORMAT, Mixed
-from released_data import assert_greets, dump, ok, populate, sluice
+from released_data import assert_greets, dump, ok, populate
 
 
 @pytest.mark.parametrize("nodes, stop", [
@@ -17,7 +17,7 @@ def test_data_directories_open_with_all_their_state(release, nodes, stop):
     with Mixed(release.build, release.build, nodes=nodes) as cluster:
         cluster.wait_level(release.level)
         populate(cluster)
-        sluice(release.build, cluster, "lambda", "put", release.build / "lambdas/hello.so")
+        cluster.cli("lambda", "put", release.build / "lambdas/hello.so", "--timeout=30", build=release.build)
         assert_greets(cluster, "before")
         hold = ok(cluster.http().call("PUT", "/v1/holds/audit", b"{}", Content_Type="application/json")).json
         expected = dump(cluster)
@@ -66,15 +66,15 @@ def test_a_backup_and_its_increment_are_restored(release, tmp_path, released_cli
     with Mixed(release.build, release.build, nodes=1) as source:
         source.wait_level(release.level)
         populate(source)
-        sluice(release.build, source, "backup", "--history", tmp_path)
+        source.cli("backup", "--history", tmp_path, "--timeout=30", build=release.build)
         ok(source.http().put("notes", b"only in the increment"))
         ok(source.http().call("DELETE", "/v1/objects/again"))
-        sluice(release.build, source, "backup", "--since", tmp_path, tmp_path)
+        source.cli("backup", "--since", tmp_path, tmp_path, "--timeout=30", build=release.build)
         expected = dump(source)
     cli = release.build if released_cli else BUILD
     with Empty(nodes=1) as target:
-        sluice(cli, target, "backup", "--verify", tmp_path)
-        sluice(cli, target, "restore", tmp_path)
+        target.cli("backup", "--verify", tmp_path, "--timeout=30", build=cli)
+        target.cli("restore", tmp_path, "--timeout=30", build=cli)
         assert dump(target) == expected
 
 
@@ -83,12 +83,12 @@ def test_a_chain_of_backups_continues_across_the_upgrade(release, tmp_path):
     with Mixed(release.build, BUILD, nodes=1) as source:
         source.wait_level(release.level)
         populate(source)
-        sluice(release.build, source, "backup", "--history", tmp_path)
+        source.cli("backup", "--history", tmp_path, "--timeout=30", build=release.build)
         source.replace(1, BUILD / "sluiced", LEVEL)
         source.wait_level(LEVEL)
         ok(source.http().put("notes", b"after the upgrade"))
-        sluice(BUILD, source, "backup", "--since", tmp_path, tmp_path)
+        source.cli("backup", "--since", tmp_path, tmp_path, "--timeout=30")
         expected = dump(source)
     with Empty(nodes=3) as target:
-        sluice(BUILD, target, "restore", tmp_path)
+        target.cli("restore", tmp_path, "--timeout=30")
         assert dump(target) == expected

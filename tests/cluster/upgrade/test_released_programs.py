@@ -5,7 +5,7 @@ import json
 import pytest
 from harness import BUILD
 from mixed import LEVEL, Mixed
-from released_data import LARGE, assert_greets, ok, sluice, wait_value
+from released_data import LARGE, assert_greets, ok, wait_value
 
 ISOLATIONS = ["process", "inprocess"]
 
@@ -24,7 +24,7 @@ def upload(store):
 
     def put(path, isolation, *options):
         names.append(f"{path.name.replace('.', '-').replace('_', '-')}-{isolation}")
-        sluice(BUILD, store, "lambda", "put", path, "--name", names[-1], "--isolation", isolation, *options)
+        store.cli("lambda", "put", path, "--name", names[-1], "--isolation", isolation, *options, "--timeout=30")
         return names[-1]
 
     yield put
@@ -53,16 +53,16 @@ def test_lambda_binaries_read_objects_and_their_configuration(release, store, up
 
 def test_a_lambda_binary_applies_patches(release, store, upload):
     name = upload(release.build / "lambdas/count.so", "inprocess")
-    sluice(BUILD, store, "pool", "put", "visits", "--policy", json.dumps({"deltas": {"lambda": name}}))
-    sluice(BUILD, store, "put", "visits/trough", data=b"4")
-    sluice(BUILD, store, "patch", "visits/trough", "--delta", data=b"+3")
-    assert sluice(BUILD, store, "get", "visits/trough").strip() == b"7"
+    store.cli("pool", "put", "visits", "--policy", json.dumps({"deltas": {"lambda": name}}), "--timeout=30")
+    store.cli("put", "visits/trough", "--timeout=30", input=b"4")
+    store.cli("patch", "visits/trough", "--delta", "--timeout=30", input=b"+3")
+    assert store.cli("get", "visits/trough", "--timeout=30", text=False).stdout.strip() == b"7"
 
 
 @pytest.mark.parametrize("released_gateway", [True, False], ids=["released-gateway", "new-gateway"])
 def test_the_cli_works(release, released_gateway):
     def cli(*arguments, **options):
-        return sluice(release.build, cluster, *arguments, **options)
+        return cluster.cli(*arguments, "--timeout=30", build=release.build, text=False, **options).stdout
 
     def documents(*arguments, **options):
         return [json.loads(line) for line in cli(*arguments, "--json", **options).splitlines()]
@@ -71,10 +71,10 @@ def test_the_cli_works(release, released_gateway):
         cluster.wait_level(LEVEL)
         cli("pool", "put", "barn", "--shards", 2)
         assert documents("pool", "get", "barn")[0]["shards"] == 2
-        [first] = documents("put", "barn/cow", "--content-type", "application/json", data=b'{"ill":true}')
-        cli("put", "barn/cow", "--if-match", 7, data=b"{}", status=4)
-        cli("put", "barn/cow", "--if-match", 1, "--content-type", "application/json", data=b'{"ill":false}')
-        cli("put", "barn/photo", data=LARGE)
+        [first] = documents("put", "barn/cow", "--content-type", "application/json", input=b'{"ill":true}')
+        cli("put", "barn/cow", "--if-match", 7, input=b"{}", status=4)
+        cli("put", "barn/cow", "--if-match", 1, "--content-type", "application/json", input=b'{"ill":false}')
+        cli("put", "barn/photo", input=LARGE)
         assert cli("get", "barn/cow") == b'{"ill":false}'
         assert cli("get", "barn/cow", "--version", 1) == cli("get", "barn/cow", "--at", first["time_ns"]) == b'{"ill":true}'
         assert cli("get", "barn/photo") == LARGE

@@ -5,7 +5,7 @@ import signal
 import pytest
 from harness import BUILD, Writers
 from mixed import LEVEL, NODE_FORMAT, Mixed
-from released_data import assert_greets, dump, populate, sluice
+from released_data import assert_greets, dump, populate
 
 
 @pytest.mark.parametrize("map_leader_first, fabric, released_gateway", [
@@ -16,7 +16,7 @@ def test_no_request_fails_and_nodes_can_roll_back_until_the_level_rises(release,
     with Mixed(release.build, release.build if released_gateway else BUILD, fabric=fabric) as cluster:
         cluster.wait_level(release.level)
         populate(cluster)
-        sluice(release.build, cluster, "lambda", "put", release.build / "lambdas/hello.so")
+        cluster.cli("lambda", "put", release.build / "lambdas/hello.so", "--timeout=30", build=release.build)
         expected = dump(cluster)
         first, second, last = cluster.order(map_leader_first)
         upgrade, roll_back = (BUILD / "sluiced", LEVEL), (release.build / "sluiced", release.level)

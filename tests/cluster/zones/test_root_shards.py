@@ -4,16 +4,9 @@ import json
 import subprocess
 
 import pytest
-from doctor_kit import environment, url_of
 from harness import BUILD, Cluster, Empty
 from lambda_kit import PATIENCE_S
-
-
-def sluice(cluster, *arguments):
-    done = subprocess.run([BUILD / "sluice", *arguments], env=environment(SLUICE_URL=url_of(cluster)), capture_output=True, text=True,
-                          timeout=120, check=False)
-    assert done.returncode == 0, done.stderr
-    return done.stdout
+from sluice_cli import environment
 
 
 def root_pool(cluster):
@@ -63,7 +56,7 @@ def test_a_backup_is_restored_into_another_count_with_history_and_policy(tmp_pat
         assert source.http().call("PUT", "/v1/pools/%2F", policy, Content_Type="application/json").status == 200
         for number in range(40):
             assert source.http().put(f"k{number // 2}", str(number), Sluice_Timeout="30s").status in (200, 201)
-        sluice(source, "backup", "--history", tmp_path / "backup")
-        sluice(target, "restore", tmp_path / "backup")
+        source.cli("backup", "--history", tmp_path / "backup")
+        target.cli("restore", tmp_path / "backup")
         assert [int(target.http().get(f"k{number // 2}", f"?version={number % 2 + 1}").body) for number in range(40)] == list(range(40))
         assert (root_pool(target)["shards"], root_pool(target)["retention"]) == (20, root_pool(source)["retention"])

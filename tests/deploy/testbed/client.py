@@ -8,6 +8,7 @@ import json
 import threading
 import time
 
+from lambda_upload import lambda_form
 from .system import wait_for
 
 
@@ -62,10 +63,8 @@ class Store:
         return next((each["membership"] for each in nodes if each["id"] == node), None)
 
     def upload(self, name, filename, source, **manifest):
-        parts = [('name="manifest"', json.dumps({"name": name, **manifest})), (f'name="file"; filename="{filename}"', source)]
-        body = "".join(f"--cut\r\nContent-Disposition: form-data; {head}\r\n\r\n{text}\r\n" for head, text in parts)
-        headers = {"Content-Type": "multipart/form-data; boundary=cut", "Sluice-Timeout": "50s"}
-        return self.call("POST", "/v1/lambdas", f"{body}--cut--\r\n".encode(), headers)
+        body, content_type = lambda_form(source, filename, {"name": name, **manifest})
+        return self.call("POST", "/v1/lambdas", body, {"Content-Type": content_type, "Sluice-Timeout": "50s"})
 
     def watch_sees_a_put(self, key):
         with self.connect() as connection:

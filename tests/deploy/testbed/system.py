@@ -7,8 +7,8 @@ import pathlib
 import shutil
 import signal
 import subprocess
-import time
 
+import waiting
 from harness import Skip
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
@@ -46,12 +46,7 @@ def require_root():
 
 
 def wait_for(condition, seconds, what, interval=0.5):
-    """Returns the first true result of `condition`."""
-    deadline = time.monotonic() + seconds
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"waited {seconds} s for {what}"
-        time.sleep(interval)
-    return result
+    return waiting.wait_for(condition, seconds, f"did not see {what}", interval=interval, ignore=())
 
 
 @contextlib.contextmanager

@@ -11,7 +11,7 @@ def forbidden(skip: str) -> bool:
     """Whether a skip, given as "NAME: REASON", fails the run: with CI=true, unless tests/skips.txt lists it."""
     if os.environ.get("CI") != "true":
         return False
-    lines = pathlib.Path(__file__).with_name("skips.txt").read_text(encoding="utf-8").splitlines()
+    lines = (pathlib.Path(__file__).parents[1] / "skips.txt").read_text(encoding="utf-8").splitlines()
     return not any(fnmatch.fnmatchcase(skip, line) for line in lines if line and not line.startswith("#"))
 
 

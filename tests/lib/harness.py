@@ -1,6 +1,7 @@
 """Starts core nodes and gateways as real processes, for tests that kill, stop and starve them."""
 
 import contextlib
+import functools
 import http.client
 import json
 import os
@@ -14,14 +15,11 @@ import sys
 import tempfile
 import threading
 import time
-import traceback
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-BUILD = pathlib.Path(os.environ.get("SLUICE_BUILD", ROOT / "build"))
-
-sys.path.append(str(ROOT / "tests"))
-import skips  # noqa: E402
-
+from folders import BUILD
+from folders import ROOT as ROOT
+from sluice_cli import run_cli
+from waiting import wait_for
 
 PORTS = range(12000, 32000)  # below those that the kernel gives to outgoing connections
 PORTS_PER_BLOCK = 25
@@ -154,6 +152,14 @@ class Cluster:
                 self.wait_for(lambda: self.status().get("level") != 1, 5, "the level does not rise")
         return self
 
+    @functools.cached_property
+    def url(self):
+        return f"http://127.0.0.1:{self.http_port}"
+
+    def cli(self, *arguments, **options):
+        """`run_cli` with this cluster's gateway."""
+        return run_cli(*arguments, url=self.url, **options)
+
     def http(self, timeout=30):
         return Http(self.http_port, timeout)
 
@@ -163,15 +169,7 @@ class Cluster:
             return self.http(5).put("_ready", b"1").status in (200, 201)
         self.wait_for(ready, seconds, "the cluster takes no writes")
 
-    @staticmethod
-    def wait_for(condition, seconds, what):
-        ends = time.monotonic() + seconds
-        while time.monotonic() < ends:
-            with contextlib.suppress(OSError, http.client.HTTPException, KeyError, ValueError):
-                if condition():
-                    return
-            time.sleep(0.02)
-        raise AssertionError(f"{what} within {seconds} s")
+    wait_for = staticmethod(wait_for)
 
     def status(self):
         return self.http().call("GET", "/v1/cluster").json
@@ -306,36 +304,4 @@ class Empty(Cluster):
 
 
 class Skip(Exception):
-    """Raised by a test of run_tests() that cannot run on this machine, with the reason."""
-
-
-def chosen_tests(names, arguments):
-    """The tests whose names contain one of the arguments; after --except, all others. Exits if an argument matches no test."""
-    inverted = arguments[:1] == ["--except"]
-    parts = arguments[inverted:]
-    for part in parts:
-        if not any(part in name for name in names):
-            sys.exit(f'no test name contains "{part}"; the tests are:\n  ' + "\n  ".join(names))
-    return [name for name in names if not parts or any(part in name for part in parts) != inverted]
-
-
-def run_tests(namespace):
-    """Runs every test_… function (or those that the command line chooses) and closes with the count."""
-    passed = failed = skipped = 0
-    for name in chosen_tests([name for name in namespace if name.startswith("test_")], sys.argv[1:]):
-        began = time.monotonic()
-        try:
-            namespace[name]()
-            passed += 1
-            print(f"ok    {name} ({time.monotonic() - began:.1f} s)", flush=True)
-        except Skip as reason:
-            skipped += 1
-            failed += skips.report(name, reason)
-        except Exception as error:  # noqa: BLE001 - a test may fail in any way; the next one still runs
-            failed += 1
-            traceback.print_exc(file=sys.stdout)
-            print(f"FAIL  {name} ({time.monotonic() - began:.1f} s): {type(error).__name__}: {error}", flush=True)
-            if os.environ.get("SLUICE_TEST_TRACE"):
-                raise
-    print(f"{passed} passed, {failed} failed, {skipped} skipped")
-    sys.exit(1 if failed else 0)
+    """Skips a test, with the reason. It is for helpers that also run outside pytest."""
