@@ -9,6 +9,7 @@
 #include "core/base/log.h"
 #include "core/base/option__.h"
 #include "core/base/panic.h"
+#include "protocol/duration.h"
 #include "protocol/size.h"
 
 /* Settings point to these copies until the process exits. */
@@ -138,10 +139,24 @@ bool option_parse_log_format(void *settings, const char *text, char error[OPTION
     return true;
 }
 
+bool option_parse_duration(const char *text, uint64_t unit_ns, uint64_t low, uint64_t high, uint64_t *out,
+                           char error[OPTION_ERROR_BYTES])
+{
+    char unit[DURATION_TEXT_BYTES], expected[160];
+    if (duration_parse_count(text, unit_ns, out) && *out >= low && *out <= high)
+        return true;
+    duration_format(unit_ns, unit);
+    snprintf(expected, sizeof(expected), "a duration such as 10s or, in whole units of %s, a number from %llu to %llu",
+             unit, (unsigned long long)low, (unsigned long long)high);
+    return option_refuse(expected, text, error);
+}
+
 static bool set_integer(const struct option_row *row, void *member, const char *text, char error[OPTION_ERROR_BYTES])
 {
     uint64_t value = 0;
-    if (!(row->kind == OPTION_SIZE ? parse_size : option_parse_number)(text, row->low, row->high, &value, error))
+    if (row->unit_ns != 0
+            ? !option_parse_duration(text, row->unit_ns, row->low, row->high, &value, error)
+            : !(row->kind == OPTION_SIZE ? parse_size : option_parse_number)(text, row->low, row->high, &value, error))
         return false;
     ASSERT(row->width == sizeof(uint32_t) || row->width == sizeof(uint64_t));
     if (row->width == sizeof(uint32_t))

@@ -36,6 +36,7 @@ struct option_row {
     const char *variable; /* replaces the name in the environment, without the prefix */
     size_t offset, width; /* of the member of the settings; see OPTION_MEMBER */
     uint64_t low, high;
+    uint64_t unit_ns; /* of an OPTION_NUMBER that is a duration, which then also takes text such as 2s */
     /* Replaces the parser of the kind. Returns false with a message in `error`, which the caller prefixes with the
      * option's name. `text` is valid until the process exits. */
     bool (*parse)(void *settings, const char *text, char error[OPTION_ERROR_BYTES]);
@@ -78,6 +79,9 @@ bool option_read_ini(const struct option_reader *self, const char *path, const c
 /* Writes "EXPECTED was expected; came: TEXT" and returns false. */
 bool option_refuse(const char *expected, const char *text, char error[OPTION_ERROR_BYTES]);
 bool option_parse_number(const char *text, uint64_t low, uint64_t high, uint64_t *out, char error[OPTION_ERROR_BYTES]);
+/* The same for a duration, as a count of `unit_ns`. */
+bool option_parse_duration(const char *text, uint64_t unit_ns, uint64_t low, uint64_t high, uint64_t *out,
+                           char error[OPTION_ERROR_BYTES]);
 /* Accepts yes, true, on, 1 and no, false, off, 0, in any letter case. `error` may be NULL. */
 bool option_parse_switch(const char *text, bool *out, char error[OPTION_ERROR_BYTES]);
 /* Adds the items of a comma-separated list, without the blanks around them. */
