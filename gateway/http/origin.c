@@ -35,6 +35,15 @@ bool origin__allowed(const struct http_server *server, const char *origin)
     return false;
 }
 
+/* A browser sends Origin when it loads a module script, and behind a proxy that replaces Host the two differ. These
+ * files hold no data. */
+static bool loads_console_file(const struct request *request)
+{
+    static const char folder[] = "/console/";
+    return request->method == METHOD_GET && request->target.path_size >= strlen(folder) &&
+           memcmp(request->target.path, folder, strlen(folder)) == 0;
+}
+
 const char *origin__error(const struct http_server *server, const struct request *request)
 {
     const struct headers *headers = &request->headers;
@@ -54,7 +63,7 @@ const char *origin__error(const struct http_server *server, const struct request
         return "the header Host names neither a loopback address nor a configured host; if this name is meant to lead "
                "here, "
                "start the gateway with --allow-host NAME";
-    if (headers->origin == NULL || origin__allowed(server, headers->origin))
+    if (headers->origin == NULL || origin__allowed(server, headers->origin) || loads_console_file(request))
         return NULL;
     const char *scheme = server->service->options->tls_key_path != NULL ? "https://" : "http://";
     size_t scheme_size = strlen(scheme);
@@ -62,5 +71,6 @@ const char *origin__error(const struct http_server *server, const struct request
         strlen(headers->origin) == scheme_size + text_size &&
         strncasecmp(headers->origin + scheme_size, text, text_size) == 0)
         return NULL;
-    return "web pages of another origin may not call; to allow this one, start the gateway with --allow-origin ORIGIN";
+    return "web pages of another origin may not call; to allow this one, start the gateway with --allow-origin ORIGIN. "
+           "Behind a reverse proxy, ORIGIN is the scheme, host and port that the browser shows";
 }

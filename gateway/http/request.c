@@ -233,6 +233,13 @@ static bool read_tail(struct request *request, const char *tail, size_t size)
     const struct parameter *parameter = request->route->tail;
     if (parameter == NULL)
         return true;
+    /* A proxy that normalizes paths drops the root's %2F. Without the header, an empty prefix is a client's mistake. */
+    const char *root = size == 0 && parameter->type == PARAMETER_POOL
+                           ? MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND, "Sluice-Root")
+                           : NULL;
+    if (root != NULL && strcmp(root, "true") == 0)
+        return request__passed(request, service_argument_text(&request->call, parameter, "/", 1) &&
+                                            service_authorize_target(&request->call));
     char *decoded = request->storage + request->storage_size + 1;
     size_t length;
     if (!parse_percent(tail, size, decoded, &length)) {

@@ -9,6 +9,7 @@
 #include "gateway/http/send_ring.h"
 
 #define STREAM_TICK_NS (5 * NS_PER_S)
+#define BLOCK_BYTES    (32u << 10)
 
 struct chunk *chunk__create(struct emit *text)
 {
@@ -114,14 +115,17 @@ _Static_assert(DIRECT_BYTES_MAX + FRAME_BYTES <= BATCH_BYTES, "every frame fits 
 
 static bool can_send_directly(const struct stream *self)
 {
-    return self->keep_alive && !self->request->http_1_0 && self->queued <= DIRECT_BYTES_MAX;
+    return self->keep_alive && self->queued <= DIRECT_BYTES_MAX;
 }
 
-/* Takes what is queued, and makes an HTTP chunk of it in `out`, which has room for FRAME_BYTES more. */
+/* Takes what is queued, and makes an HTTP chunk of it in `out`, which has room for FRAME_BYTES more. HTTP/1.0 has no
+ * chunks. */
 static struct send_item frame(struct stream *self, char *out)
 {
     char *begin = out + FRAME_HEAD_BYTES;
     size_t size = take(self, begin, self->queued);
+    if (self->request->http_1_0)
+        return (struct send_item){.fd = self->request->peer->fd, .data = begin, .size = size};
     char *end = begin + size;
     *end++ = '\r';
     *end++ = '\n';
@@ -235,10 +239,19 @@ void stream__wake_some(struct http_server *server)
 
 /* --- Writing through libmicrohttpd --- */
 
+/* Over HTTP/1.0, only a reset tells a body that broke off from a complete one. It is also sent if the process dies. */
+static void reset_on_close(const struct stream *self, bool reset)
+{
+    const struct linger linger = {.l_onoff = reset};
+    if (self->request->http_1_0 && !self->keep_alive)
+        (void)setsockopt(self->request->peer->fd, SOL_SOCKET, SO_LINGER, &linger, sizeof(linger));
+}
+
 static ssize_t on_read(void *arg, uint64_t position, char *out, size_t size)
 {
-    (void)position;
     struct stream *self = arg;
+    if (position == 0)
+        reset_on_close(self, true);
     if (self->failed)
         return MHD_CONTENT_READER_END_WITH_ERROR;
     size_t filled = take(self, out, size);
@@ -247,6 +260,7 @@ static ssize_t on_read(void *arg, uint64_t position, char *out, size_t size)
     if (self->count > 0)
         return on_read(arg, position, out, size);
     if (self->ended) {
+        reset_on_close(self, false);
         if (self->request->http_1_0) /* without chunks, the body ends with the connection */
             server__free_when_closed(self->request->server, self->request->connection);
         return MHD_CONTENT_READER_END_OF_STREAM;
@@ -290,8 +304,9 @@ void stream__open(struct stream *self, struct request *request)
 
 struct MHD_Response *stream__response(struct stream *self)
 {
-    /* The block is for bodies of a known size; this one's chunks are built in the connection's own memory. */
-    return MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, 16, on_read, self, NULL);
+    /* Chunks are built in the connection's own memory. Without them, libmicrohttpd sends one block at a time. */
+    return MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, self->request->http_1_0 ? BLOCK_BYTES : 16, on_read,
+                                             self, NULL);
 }
 
 void stream__close(struct stream *self)

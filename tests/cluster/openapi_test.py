@@ -723,7 +723,8 @@ def refusals(port, foreign):
             kind = ("Content-Type: application/merge-patch+json",) if method == "patch" else JSON if body else ()
             if "401" in operation["responses"]:
                 call(port, method.upper(), path, 401, body, kind)
-            call(foreign, method.upper(), path, 403, body, ("Origin: http://evil.example", *kind))
+            stranger = "Host: evil.example" if template == "/console/{file}" else "Origin: http://evil.example"  # these files hold no data
+            call(foreign, method.upper(), path, 403, body, (stranger, *kind))
 
 
 @contextlib.contextmanager
