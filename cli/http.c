@@ -10,6 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "cli/http_check.h"
 #include "core/base/clock.h"
 #include "protocol/lambda_limits.h"
 
@@ -61,18 +62,59 @@ CURL *http_swap_handle(CURL *other)
 
 /* --- the request ------------------------------------------------------------------------------------------------- */
 
+/* Takes the line. */
+static void append_line(struct curl_slist **headers, char *line)
+{
+    *headers = cli_must(curl_slist_append(*headers, cli_must(line)));
+    free(line);
+}
+
+static bool append_header(struct curl_slist **headers, const char *name, const char *value)
+{
+    char *line = NULL;
+    if (http_client_header(name, value, &line) == SLUICE_INVALID)
+        return false;
+    append_line(headers, line);
+    return true;
+}
+
 void http_add(const struct cli_common *common, struct http_request *request, const char *name, const char *value)
 {
-    if (value == NULL)
-        return;
-    if (strpbrk(value, "\r\n") != NULL) {
-        cli_complain(common, "a line feed cannot be sent in %s", name);
-        exit(CLI_USAGE);
+    (void)common;
+    if (value != NULL && !append_header(&request->headers, name, value))
+        request->bad_header = name;
+}
+
+void http_add_empty(struct http_request *request, const char *name)
+{
+    (void)append_header(&request->headers, name, NULL);
+}
+
+/* The request's headers, and those of this attempt. `timeout_ms` 0: none. */
+static struct curl_slist *all_headers(const struct cli_common *common, const struct http_request *request,
+                                      uint64_t timeout_ms)
+{
+    struct curl_slist *all = NULL;
+    const char *token = getenv("SLUICE_TOKEN");
+    char timeout[CLI_NUMBER_BYTES], *line = NULL;
+    if (token != NULL && http_client_trim(token).size > 0) {
+        if (http_client_bearer(token, &line) == SLUICE_INVALID) {
+            cli_complain(common, "SLUICE_TOKEN contains a line feed or another control character; a token is one line");
+            exit(CLI_USAGE);
+        }
+        append_line(&all, line);
     }
-    struct bytes line = {0};
-    cli_must_status(bytes_printf(&line, "%s: %s", name, value));
-    request->headers = cli_must(curl_slist_append(request->headers, cli_text(&line)));
-    bytes_free(&line);
+    for (const struct curl_slist *header = request->headers; header != NULL; header = header->next)
+        append_line(&all, strdup(header->data));
+    if (http_check_names_root(request->path))
+        (void)append_header(&all, "Sluice-Root", "true");
+    if (timeout_ms > 0) {
+        snprintf(timeout, sizeof(timeout), "%llums", (unsigned long long)timeout_ms);
+        /* The timeout is for the store's work, not for the upload. A gateway that knows this header prefers it. */
+        (void)append_header(&all, "Sluice-Processing-Timeout", timeout);
+        (void)append_header(&all, "Sluice-Timeout", timeout);
+    }
+    return all;
 }
 
 void http_add_json(const struct cli_common *common, struct http_request *request, const char *body)
@@ -119,6 +161,7 @@ static void clear(struct http_answer *answer)
     answer->header_count = 0;
     answer->body.size = 0;
     answer->status = 0;
+    answer->sender = HTTP_FROM_GATEWAY;
 }
 
 static size_t take_header(char *data, size_t one, size_t size, void *arg)
@@ -142,6 +185,8 @@ static size_t take_body(char *data, size_t one, size_t size, void *arg)
     struct http_answer *answer = transfer->answer;
     (void)one;
     curl_easy_getinfo(handle, CURLINFO_RESPONSE_CODE, &answer->status);
+    if (!answer->sunk && answer->body.size == 0 && http_check_sender(transfer->request, answer) == HTTP_FROM_STRANGER)
+        return CURL_WRITEFUNC_ERROR;
     if (good(answer) && transfer->request->sink != NULL) {
         answer->sunk = true;
         return transfer->request->sink(transfer->request->arg, data, size) ? size : CURL_WRITEFUNC_ERROR;
@@ -205,15 +250,46 @@ static void set_body(CURL *curl, struct transfer *transfer)
     curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, request->method);
 }
 
-static CURLcode perform(const struct cli_common *common, const struct http_request *request,
-                        const struct curl_slist *headers, long silence_s, struct http_answer *answer)
+static bool may_send(const struct http_request *request)
+{
+    if (request->bad_header == NULL)
+        return http_check_path(request->path, curl_words);
+    snprintf(curl_words, sizeof(curl_words), "a line feed or another control character cannot be sent in %s",
+             request->bad_header);
+    return false;
+}
+
+/* For a response whose headers are complete. */
+static CURLcode verify(const struct http_request *request, struct http_answer *answer, CURLcode code)
+{
+    answer->sender = http_check_sender(request, answer);
+    if (answer->sender == HTTP_FROM_STRANGER) {
+        snprintf(curl_words, sizeof(curl_words),
+                 "the response (HTTP status %ld) is from another server, such as a proxy or a captive portal; check "
+                 "the URL: is it a Sluice gateway?",
+                 answer->status);
+        code = HTTP_NOT_GATEWAY;
+    } else if (code == CURLE_OK && !http_check_size(request, answer, curl_words)) {
+        code = HTTP_WRONG_SIZE;
+    } else {
+        return code;
+    }
+    answer->status = 0;
+    return code;
+}
+
+static CURLcode perform(const struct cli_common *common, const struct http_request *request, uint64_t timeout_ms,
+                        long silence_s, struct http_answer *answer)
 {
     CURL *curl = http_handle();
     struct transfer transfer = {.request = request, .answer = answer};
     struct bytes url = {0};
-    const char *token = getenv("SLUICE_TOKEN"), *trusted = getenv("SLUICE_CA");
-    cli_must_status(bytes_printf(&url, "%s%s", common->url, request->path));
+    const char *trusted = getenv("SLUICE_CA");
     clear(answer);
+    if (!may_send(request))
+        return HTTP_NOT_SENT;
+    struct curl_slist *headers = all_headers(common, request, timeout_ms);
+    cli_must_status(bytes_printf(&url, "%s%s", common->url, request->path));
     curl_words[0] = '\0';
     curl_easy_reset(curl);
     curl_easy_setopt(curl, CURLOPT_URL, cli_text(&url));
@@ -234,14 +310,11 @@ static CURLcode perform(const struct cli_common *common, const struct http_reque
         curl_easy_setopt(curl, CURLOPT_NOPROXY, "*");
     if (trusted != NULL && *trusted != '\0')
         curl_easy_setopt(curl, CURLOPT_CAINFO, trusted);
-    if (token != NULL && *token != '\0') {
-        curl_easy_setopt(curl, CURLOPT_HTTPAUTH, CURLAUTH_BEARER);
-        curl_easy_setopt(curl, CURLOPT_XOAUTH2_BEARER, token);
-    }
     curl_easy_setopt(curl, CURLOPT_BUFFERSIZE, BUFFER_BYTES);
     curl_easy_setopt(curl, CURLOPT_UPLOAD_BUFFERSIZE, BUFFER_BYTES);
     set_body(curl, &transfer);
     CURLcode code = curl_easy_perform(curl);
+    curl_slist_free_all(headers);
     if (transfer.unread != NULL) {
         snprintf(curl_words, sizeof(curl_words), "the file to send cannot be read: %s", transfer.unread);
         code = CURLE_READ_ERROR;
@@ -254,7 +327,9 @@ static CURLcode perform(const struct cli_common *common, const struct http_reque
     /* libcurl takes the end of the connection for the end of the headers, and then reports an empty body. */
     bool cut = code == CURLE_OK && (!transfer.headers_ended || answer->status < 200) && !answer->sunk &&
                answer->body.size == 0;
-    return cut ? CURLE_PARTIAL_FILE : code;
+    if (cut)
+        return CURLE_PARTIAL_FILE;
+    return transfer.headers_ended && answer->status >= 200 ? verify(request, answer, code) : code;
 }
 
 /* --- what came of it --------------------------------------------------------------------------------------------- */
@@ -268,6 +343,7 @@ static int exit_code(long status)
     case 412:
         return CLI_CONDITION;
     case 429:
+    case 502:
     case 503:
     case 504:
         return CLI_UNAVAILABLE;
@@ -289,13 +365,21 @@ static int complain_status(const struct cli_common *common, const struct http_re
     const char *what = request->what != NULL ? request->what : "", *colon = request->what != NULL ? ": " : "";
     if (detail != NULL && code != NULL)
         cli_complain(common, "%s%s%s (%s)", what, colon, detail, code);
+    else if (answer->status == 413)
+        cli_complain(
+            common,
+            "%s%sa proxy at %s limits the size of requests (HTTP status 413); in nginx, raise client_max_body_size",
+            what, colon, common->url);
+    else if (answer->status >= 502 && answer->status <= 504)
+        cli_complain(common, "%s%sa proxy at %s got no response from the gateway (HTTP status %ld)", what, colon,
+                     common->url, answer->status);
     else
         cli_complain(common, "%s%s%s answered with HTTP status %ld", what, colon, common->url, answer->status);
     json_decref(problem);
     return exit_code(answer->status);
 }
 
-static const char *words_of(CURLcode code)
+const char *http_failure(CURLcode code)
 {
     return curl_words[0] != '\0' ? curl_words : curl_easy_strerror(code);
 }
@@ -304,10 +388,18 @@ static int complain_transfer(const struct cli_common *common, CURLcode code)
 {
     if (code == CURLE_COULDNT_CONNECT && loopback(common->url))
         cli_complain(common, "%s cannot be reached (%s); \"sluice up\" starts a store here, SLUICE_URL names another",
-                     common->url, words_of(code));
+                     common->url, http_failure(code));
     else
-        cli_complain(common, "%s: %s", common->url, words_of(code));
-    return code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_URL_MALFORMAT ? CLI_ERROR : CLI_UNAVAILABLE;
+        cli_complain(common, "%s: %s", common->url, http_failure(code));
+    bool lasting = code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_URL_MALFORMAT || code == HTTP_NOT_GATEWAY;
+    return lasting ? CLI_ERROR : CLI_UNAVAILABLE;
+}
+
+static int complain_request(const struct cli_common *common, const struct http_request *request)
+{
+    cli_complain(common, "%s%s%s", request->what != NULL ? request->what : "", request->what != NULL ? ": " : "",
+                 curl_words);
+    return request->bad_header != NULL ? CLI_USAGE : CLI_ERROR;
 }
 
 static int complain_size(const struct cli_common *common)
@@ -317,26 +409,10 @@ static int complain_size(const struct cli_common *common)
     return CLI_ERROR;
 }
 
-static struct curl_slist *with_timeout(const struct http_request *request, uint64_t left_ms)
-{
-    char line[64];
-    struct curl_slist *all = NULL;
-    for (const struct curl_slist *header = request->headers; header != NULL; header = header->next)
-        all = cli_must(curl_slist_append(all, header->data));
-    /* The timeout is for the store's work, not for the upload. A gateway that knows this header prefers it. */
-    snprintf(line, sizeof(line), "Sluice-Processing-Timeout: %llums", (unsigned long long)left_ms);
-    all = cli_must(curl_slist_append(all, line));
-    snprintf(line, sizeof(line), "Sluice-Timeout: %llums", (unsigned long long)left_ms);
-    return cli_must(curl_slist_append(all, line));
-}
-
 CURLcode http_attempt(const struct cli_common *common, const struct http_request *request, uint64_t timeout_ms,
                       struct http_answer *answer)
 {
-    struct curl_slist *headers = with_timeout(request, timeout_ms);
-    CURLcode code = perform(common, request, headers, 0, answer);
-    curl_slist_free_all(headers);
-    return code;
+    return perform(common, request, timeout_ms, 0, answer);
 }
 
 void http_complain(const struct cli_common *common, const struct http_request *request,
@@ -345,7 +421,7 @@ void http_complain(const struct cli_common *common, const struct http_request *r
     if (code == CURLE_OK)
         (void)complain_status(common, request, answer);
     else if (request->what != NULL)
-        cli_complain(common, "%s: %s: %s", request->what, common->url, words_of(code));
+        cli_complain(common, "%s: %s: %s", request->what, common->url, http_failure(code));
     else
         (void)complain_transfer(common, code);
 }
@@ -357,14 +433,15 @@ static void pause_ms(uint64_t ms)
         ;
 }
 
-/* May it be sent again? 429 and 503 mean that nothing was applied; otherwise only what can be repeated. */
+/* May it be sent again? 429 and a gateway's 503 mean that nothing was applied; otherwise only what can be repeated. */
 static bool again(const struct http_request *request, const struct http_answer *answer, CURLcode code)
 {
     if (answer->sunk)
         return false;
     if (code == CURLE_OK)
-        return answer->status == 429 || answer->status == 503 || (answer->status == 504 && request->repeatable);
-    if (code == CURLE_COULDNT_CONNECT)
+        return answer->status == 429 || (answer->status == 503 && answer->sender == HTTP_FROM_GATEWAY) ||
+               (answer->status >= 502 && answer->status <= 504 && request->repeatable);
+    if (code == CURLE_COULDNT_CONNECT || code == HTTP_NOT_GATEWAY)
         return request->resumes;
     return request->repeatable && (code == CURLE_GOT_NOTHING || code == CURLE_RECV_ERROR || code == CURLE_SEND_ERROR ||
                                    code == CURLE_PARTIAL_FILE);
@@ -393,9 +470,7 @@ static CURLcode send_until(const struct cli_common *common, struct http_request 
     long silence_s = request->silence_s != 0 ? request->silence_s : (long)(common->timeout_ms / 1000) + SILENCE_SECONDS;
     silence_s += buffered_upload_s(request) + loading_s(request);
     for (uint64_t left_ms = common->timeout_ms;;) {
-        struct curl_slist *headers = with_timeout(request, left_ms);
-        CURLcode code = perform(common, request, headers, silence_s, answer);
-        curl_slist_free_all(headers);
+        CURLcode code = perform(common, request, left_ms, silence_s, answer);
         const char *asked = http_header(answer, "Retry-After");
         uint64_t wait = asked != NULL && atoi(asked) > 0 ? (uint64_t)atoi(asked) * 1000 : pause;
         uint64_t now = clock_monotonic_ns();
@@ -427,10 +502,12 @@ int http_call(const struct cli_common *common, struct http_request *request, str
     CURLcode code = send_until(common, request, answer);
     show_warning(common, answer);
     int result = CLI_OK;
-    if (code == CURLE_WRITE_ERROR && answer->sunk)
-        result = CLI_ERROR; /* the sink has said why */
+    if ((code == CURLE_WRITE_ERROR && answer->sunk) || (code == HTTP_NOT_GATEWAY && request->optional))
+        result = CLI_ERROR; /* the sink has said why, or the caller handles it */
     else if (code == CURLE_WRITE_ERROR && good(answer))
         result = complain_size(common);
+    else if (code == HTTP_NOT_SENT || code == HTTP_WRONG_SIZE)
+        result = complain_request(common, request);
     else if (code != CURLE_OK)
         result = complain_transfer(common, code);
     else if (answer->status == request->quiet[0] || answer->status == request->quiet[1])
@@ -560,7 +637,7 @@ static bool on_each(void *arg, const struct http_event *event)
 static bool lost(const struct http_answer *answer, CURLcode code, bool connected)
 {
     if (code != CURLE_OK)
-        return connected && code != CURLE_WRITE_ERROR;
+        return connected && code != CURLE_WRITE_ERROR && code != HTTP_NOT_SENT;
     return good(answer) || (connected && (answer->status == 429 || answer->status >= 500));
 }
 
@@ -569,7 +646,7 @@ static void tell_lost(const struct cli_common *common, const struct sse_parser *
 {
     char status[32];
     snprintf(status, sizeof(status), "HTTP status %ld", answer->status);
-    const char *why = code != CURLE_OK ? words_of(code) : good(answer) ? "the server ended it" : status;
+    const char *why = code != CURLE_OK ? http_failure(code) : good(answer) ? "the server ended it" : status;
     cli_complain(common, "the connection was lost (%s); connecting again%s", why,
                  parser->id.size > 0 ? " from where it stopped" : "");
 }
@@ -593,7 +670,7 @@ int http_follow(const struct cli_common *common, const char *path, const char *w
         answer.sunk = false;
         self.failed = 0;
         sse_reset(parser);
-        CURLcode code = perform(common, &request, request.headers, silence_s, &answer);
+        CURLcode code = perform(common, &request, 0, silence_s, &answer);
         curl_slist_free_all(request.headers);
         if (parser->stopped && self.failed == 0)
             break;

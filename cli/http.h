@@ -5,6 +5,12 @@
 #include <curl/curl.h>
 
 #include "cli/cli.h"
+#include "core/base/http_client.h"
+
+/* Failures that this layer finds itself, as codes that libcurl does not use for HTTP. The status is then 0. */
+#define HTTP_NOT_SENT    CURLE_FTP_PORT_FAILED      /* the path or a header is malformed */
+#define HTTP_NOT_GATEWAY CURLE_FTP_WEIRD_PASS_REPLY /* see HTTP_FROM_STRANGER */
+#define HTTP_WRONG_SIZE  CURLE_FTP_WEIRD_PASV_REPLY /* a put was acknowledged with another size */
 
 /* Takes bytes of a good answer as they come; false ends the transfer. */
 typedef bool (*http_sink)(void *arg, const char *data, size_t size);
@@ -21,10 +27,14 @@ struct http_request {
     const char *path;           /* encoded, with its query */
     const char *what;           /* what a message speaks of: the key, the pool … NULL: nothing */
     struct curl_slist *headers; /* freed by http_call; see http_add */
+    const char *bad_header;     /* the name of a header that http_add refused */
     const void *body;           /* borrowed; NULL: none */
     size_t body_size;
     struct http_file file; /* instead of body */
     curl_mime *mime;       /* instead of body; freed by http_call */
+    uint64_t uploaded;     /* of a put's value, the bytes that an upload has stored before this body */
+    bool copies;           /* a put whose value is that of another object */
+    bool optional;         /* http_call does not complain of HTTP_NOT_GATEWAY, because a proxy may hide this route */
     bool repeatable;       /* may be sent again where nobody knows whether it was applied */
     bool resumes;          /* a part of a long transfer: it also waits for a gateway that refuses connections */
     long silence_s;        /* so long no byte may come; 0: a little more than the timeout */
@@ -38,6 +48,7 @@ struct http_request {
 #define HTTP_HEADERS_MAX 48
 struct http_answer {
     long status; /* 0: none came */
+    enum http_client_sender sender;
     struct bytes body;
     char *headers[HTTP_HEADERS_MAX]; /* "name: value" */
     size_t header_count;
@@ -48,8 +59,9 @@ CURL *http_handle(void);
 /* Replaces this thread's handle and returns the former one, so that a sink can make requests while its own transfer is
  * in progress. With NULL, the next request creates a handle. The caller owns the handle that is not in use. */
 CURL *http_swap_handle(CURL *other);
-/* Appends "NAME: VALUE". A line feed in the value is refused. */
+/* Appends "NAME: VALUE". NULL appends nothing. With a control character, the request fails with HTTP_NOT_SENT. */
 void http_add(const struct cli_common *common, struct http_request *request, const char *name, const char *value);
+void http_add_empty(struct http_request *request, const char *name);
 /* A random Idempotency-Key, so that the request can be repeated. */
 void http_add_idempotency(const struct cli_common *common, struct http_request *request, const char *given);
 /* Takes 3, "3" or an epoch and a version, 2.3; NULL: no condition. */
@@ -64,6 +76,8 @@ int http_call(const struct cli_common *common, struct http_request *request, str
 /* For callers with their own rules for retries: sends it once, with `timeout_ms` for the store, and reports nothing. */
 CURLcode http_attempt(const struct cli_common *common, const struct http_request *request, uint64_t timeout_ms,
                       struct http_answer *answer);
+/* Why this thread's last attempt ended with `code`. */
+const char *http_failure(CURLcode code);
 /* Reports the failure of this thread's last attempt. */
 void http_complain(const struct cli_common *common, const struct http_request *request,
                    const struct http_answer *answer, CURLcode code);

@@ -185,11 +185,12 @@ int large_put(const struct cli_common *common, const char *key, FILE *file, cons
         code = CLI_ERROR;
     } else if (size <= WIRE_VALUE_BYTES_MAX && !fill(&self, WIRE_VALUE_BYTES_MAX + 1)) {
         code = CLI_ERROR;
-    } else if (size > WIRE_VALUE_BYTES_MAX || self.read.size > WIRE_VALUE_BYTES_MAX) {
+    } else if (request->bad_header == NULL && (size > WIRE_VALUE_BYTES_MAX || self.read.size > WIRE_VALUE_BYTES_MAX)) {
         code = send_parts(&self);
         add_upload(&self, &path, true, self.offset);
         self.read.size = 0;
         request->resumes = true;
+        request->uploaded = self.offset;
     }
     request->path = cli_text(&path);
     request->body = cli_text(&self.read);

@@ -80,9 +80,11 @@ static void explain_status(struct findings *out, const struct cli_common *common
                         "Set SLUICE_TOKEN to a token with the role read or admin. For a gateway without tokens, use "
                         "a host name that its --allow-host lists.");
     } else {
-        findings_add(out, FINDING_FAILURE, "gateway", "%s is not a Sluice gateway (HTTP %ld)", common->url,
-                     reply->status);
-        findings_advise(out, "Set SLUICE_URL or --url to the gateway's HTTP address, without a path.");
+        findings_add(out, FINDING_FAILURE, "gateway", "%s is not a Sluice gateway: another server responds",
+                     common->url);
+        findings_advise(
+            out,
+            "Set SLUICE_URL or --url to the gateway's HTTP address. It has a path only behind a proxy that adds one.");
     }
 }
 
@@ -92,7 +94,7 @@ static json_t *get_status(struct findings *out, const struct cli_common *common)
     struct reply reply = get(common, "/v1/cluster");
     if (has_list(&reply, "nodes") && has_list(&reply, "shards"))
         return reply.json;
-    if (reply.code != CURLE_OK)
+    if (reply.code != CURLE_OK && reply.code != HTTP_NOT_GATEWAY)
         explain_transfer(out, common, reply.code);
     else
         explain_status(out, common, &reply);
@@ -122,7 +124,7 @@ static void check_list(struct findings *out, const struct cli_common *common, co
         findings_advise(out, "Upgrade the gateway to use them.");
     } else {
         findings_add(out, FINDING_WARNING, name, "they cannot be listed: %s",
-                     reply.code != CURLE_OK ? curl_easy_strerror(reply.code) : member_text(reply.json, "detail"));
+                     reply.code != CURLE_OK ? http_failure(reply.code) : member_text(reply.json, "detail"));
         findings_advise(out, "Try again with `sluice doctor --timeout 30`.");
     }
     json_decref(reply.json);

@@ -121,6 +121,11 @@ static int errno_of(const struct remote__call *call, CURLcode code)
         return errno_of_status(call);
     case CURLE_WRITE_ERROR:
         return call->failed != 0 ? call->failed : EIO;
+    case HTTP_NOT_SENT:
+        return EINVAL;
+    case HTTP_NOT_GATEWAY:
+        return call->request.optional ? EACCES : ETIMEDOUT;
+    case HTTP_WRONG_SIZE:
     case CURLE_READ_ERROR:
     case CURLE_URL_MALFORMAT:
     case CURLE_PEER_FAILED_VERIFICATION:
@@ -172,6 +177,7 @@ int remote_get_json(struct remote *self, const char *path, json_t **out)
     struct remote__call call;
     remote__begin(&call, "GET", path, NULL);
     call.expected = EACCES;
+    call.request.optional = true;
     int error = remote__send_json(self, &call, out);
     remote__end(&call);
     return error;

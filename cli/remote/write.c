@@ -37,8 +37,8 @@ static void begin_write(struct remote *self, struct remote__call *call, const ch
     const char *text = write->facts->labels;
     if (text != NULL && sluice_labels_read(text, strlen(text), &labels) == NULL && labels.size > 0)
         cli_labels_send(self->common, &call->request, &labels);
-    else /* libcurl's notation for an empty header, without which a copy would keep its source's labels */
-        call->request.headers = cli_must(curl_slist_append(call->request.headers, "Sluice-Labels;"));
+    else /* without the header, a copy would keep its source's labels */
+        http_add_empty(&call->request, "Sluice-Labels");
 }
 
 static void begin_put(struct remote *self, struct remote__call *call, const struct remote_write *write)
@@ -162,7 +162,7 @@ static int put_rest(struct remote *self, const struct remote_write *write, struc
         cli_query(&call.path, "upload", upload->id);
         remote__query_number(&call, "offset", upload->offset);
     }
-    call.sent_before = upload->offset;
+    call.sent_before = call.request.uploaded = upload->offset;
     set_file_body(&call, fd, upload->offset, size, memory);
     return finish_write(self, &call, write, out);
 }
@@ -211,6 +211,7 @@ int remote_copy(struct remote *self, const struct remote_write *write, const cha
     struct remote__call call;
     remote_object_tag(from, tag);
     begin_put(self, &call, write);
+    call.request.copies = true;
     cli_query(&call.path, "copy", from_key);
     cli_query(&call.path, "copy_version", tag);
     /* The gateway may have to write every chunk. It reports an outage itself, when one chunk exceeds the timeout. */

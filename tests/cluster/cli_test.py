@@ -32,6 +32,10 @@ def answer(document, status=200, **headers):
     return status, {"Content-Type": "application/json", **{name.replace("_", "-"): value for name, value in headers.items()}}, json.dumps(document).encode()
 
 
+def written(_, body):
+    return answer({**WRITTEN, "size": len(body)}, Sluice_Time=WRITTEN["time"])
+
+
 class Drop(Exception):
     """The connection breaks instead of an answer."""
 
@@ -165,21 +169,21 @@ def test_wrong_usage_ends_with_2_and_says_what_was_expected():
 
 def test_put_sends_the_bytes_with_a_type_and_a_key_to_repeat_it_by():
     value = bytes(range(256)) * 5000
-    with Server(answer(WRITTEN)) as server, tempfile.TemporaryDirectory() as directory:
+    with Server(written) as server, tempfile.TemporaryDirectory() as directory:
         path = pathlib.Path(directory, "cow.JPG")
         path.write_bytes(value)
         check(server.sluice("put", "/farm/cow 1?#%é/p", path, "--if-match", "2", "--object-time", "2026-11-23T02:40:00Z", "--ack", "delivered"), 0,
-              "farm/cow: version 3 written at 2026-11-23T02:40:00.000000001Z, 4 B, shard 5")
+              "farm/cow: version 3 written at 2026-11-23T02:40:00.000000001Z, 1.2 MiB, shard 5")
         method, target, headers, body = server.requests[0]
         assert (method, body) == ("PUT", value)
         assert target == "/v1/objects/farm/cow%201%3F%23%25%C3%A9/p?ack=delivered"
         assert headers["Content-Type"] == "image/jpeg" and headers["If-Match"] == '"2"' and headers["Sluice-Object-Time"] == "1795401600000000000"
         assert re.fullmatch("[0-9a-f]{32}", headers["Idempotency-Key"]) and 4000 < int(headers["Sluice-Timeout"].removesuffix("ms")) <= 5000
-        check(server.sluice("put", "a/../b", "-", "--if-none-match", "--content-type", "text/plain", "--idempotency-key", "mine", stdin=b"moo", env={"SLUICE_TOKEN": "s3cret"}), 0)
+        check(server.sluice("put", "a/..b", "-", "--if-none-match", "--content-type", "text/plain", "--idempotency-key", "mine", stdin=b"moo", env={"SLUICE_TOKEN": "s3cret"}), 0)
         method, target, headers, body = server.requests[1]
-        assert target == "/v1/objects/a/../b" and body == b"moo" and headers["If-None-Match"] == "*" and headers["Content-Type"] == "text/plain"
+        assert target == "/v1/objects/a/..b" and body == b"moo" and headers["If-None-Match"] == "*" and headers["Content-Type"] == "text/plain"
         assert headers["Idempotency-Key"] == "mine" and headers["Authorization"] == "Bearer s3cret"
-        assert json.loads(check(server.sluice("put", "e", "--json"), 0).stdout) == WRITTEN
+        assert json.loads(check(server.sluice("put", "e", "--json"), 0).stdout) == {**WRITTEN, "size": 0}
         assert server.requests[2][3] == b"" and server.requests[2][2]["Content-Type"] == "application/octet-stream"
         check(server.sluice("put", "e", "/nonexistent"), 1, err="/nonexistent cannot be read: No such file")
         check(server.sluice("put", "e", "--idempotency-key", "a\nX: b"), 2, err="line feed")
@@ -202,8 +206,8 @@ def test_each_kind_of_failure_has_its_exit_code_and_the_servers_own_words():
 
 
 def test_what_was_not_applied_is_sent_again_and_a_lost_answer_is_asked_for_again():
-    for first in [problem(503, "unavailable", "no quorum"), problem(429, "busy", "busy"), problem(504, "outcome_unknown", "?"), drop]:
-        with Server(first, answer(WRITTEN, 201)) as server:
+    for first in [problem(503, "unavailable", "no quorum"), problem(429, "busy", "busy"), problem(504, "outcome_unknown", "?"), (502, {}, b"<html>"), drop]:
+        with Server(first, written) as server:
             check(server.sluice("put", "farm/cow", stdin=b"moo"), 0)
             (_, _, one, body_one), (_, _, two, body_two) = server.requests
             assert one["Idempotency-Key"] == two["Idempotency-Key"] and body_one == body_two == b"moo"
@@ -211,12 +215,12 @@ def test_what_was_not_applied_is_sent_again_and_a_lost_answer_is_asked_for_again
         began = time.monotonic()
         check(server.sluice("rm", "farm/cow", "--timeout", "0.6"), 5)
         assert 0.2 < time.monotonic() - began < 2 and len(server.requests) > 2
-    with Server(problem(503, "unavailable", "x")[:1] + ({"Retry-After": "1"}, b"{}"), answer(WRITTEN)) as server:
+    with Server(problem(503, "unavailable", "x")[:1] + ({"Retry-After": "1"}, b"{}"), written) as server:
         began = time.monotonic()
         check(server.sluice("rm", "farm/cow"), 0)
         assert 0.95 < time.monotonic() - began < 3
     for status, code in [(412, "condition_failed"), (500, "internal")]:
-        with Server(problem(status, code, "x"), answer(WRITTEN)) as server:
+        with Server(problem(status, code, "x"), written) as server:
             assert server.sluice("put", "farm/cow").returncode != 0 and len(server.requests) == 1
     with Server(problem(504, "outcome_unknown", "x"), answer({}, 202)) as server:  # in a trigger pool a repetition is another event
         check(server.sluice("put", "bell/door", "--once"), 5)
@@ -251,7 +255,7 @@ def test_get_gives_exactly_the_bytes():
 
 
 def test_patches_are_sent_as_what_they_are():
-    with Server(answer(WRITTEN)) as server:
+    with Server(written) as server:
         for option, kind in ((), "application/merge-patch+json"), (("--append",), "application/vnd.sluice.append"), (("--delta",), "application/vnd.sluice.delta"):
             check(server.sluice("patch", "farm/cow", *option, stdin=b"+3"), 0, out="version 3 written")
             method, path, headers, body = server.requests[-1]
@@ -270,7 +274,7 @@ def test_who_has_a_version_gets_the_new_one_by_what_has_changed():
         before, path = pathlib.Path(directory, "old"), pathlib.Path(directory, "new")
         before.write_bytes(old)
         path.write_bytes(new + old)
-        with Server(answer(WRITTEN)) as server:
+        with Server(written) as server:
             check(server.sluice("patch", "film", path, "--from", before), 0)
             frame = server.requests[-1][3]
         assert len(frame) < 1000
@@ -291,7 +295,7 @@ def test_who_has_a_version_gets_the_new_one_by_what_has_changed():
             result = check(server.sluice(*ask), 0, err="film: a patch (application/zstd) that makes version 5 of version 4")
             assert result.stdout == frame
         for whole, code in (old, 0), (old + b"x", 1):
-            with Server(since(new, "application/vnd.sluice.append"), (200, {}, whole)) as server:
+            with Server(since(new, "application/vnd.sluice.append"), (200, {"Sluice-Time": WRITTEN["time"]}, whole)) as server:
                 result = check(server.sluice(*ask, "--from", before), code, err="" if code == 0 else "is not version 4")
                 assert [request[:2] for request in server.requests] == [("GET", "/v1/objects/film?since=4"), ("HEAD", "/v1/objects/film?version=4")]
                 assert result.stdout == (old + new if code == 0 else b"")
@@ -321,6 +325,7 @@ def current_umask():
 def test_a_get_that_breaks_off_leaves_the_file_as_it_was():
     def half(handler, _):
         handler.send_response(200)
+        handler.send_header("Sluice-Time", WRITTEN["time"])
         handler.send_header("Content-Length", "1000")
         handler.end_headers()
         handler.wfile.write(b"x" * 500)

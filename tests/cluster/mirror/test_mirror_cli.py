@@ -38,6 +38,7 @@ class Recorder(http.server.BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         self.server.requests.append({"path": self.path, "timeout": self.headers["Sluice-Timeout"], "body": json.loads(body or "null")})
         self.send_response(200)
+        self.send_header("Content-Type", "application/json")
         self.end_headers()
         self.wfile.write(json.dumps({"mirrors": [STATUS]} if self.path == "/v1/mirrors" else STATUS).encode())
 
