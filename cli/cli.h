@@ -12,6 +12,7 @@
 
 #include "api/sluice_version.h"
 #include "core/base/buf.h"
+#include "protocol/duration.h"
 
 #define CLI_RELEASE SLUICE_RELEASE
 
@@ -41,7 +42,7 @@ enum cli_exit {
 /* What --clock says of itself, for those who read by the sensors' own time. */
 #define CLI_CLOCK_DOC                                                                                                  \
     "With --clock object, TIME is an event time (object time): each object is read at the version with the highest "   \
-    "event time up to TIME. The result is final once the pool's lateness has passed; see sluice pool put "             \
+    "event time up to TIME. The result is final once the pool's lateness has passed; see sluice pool set "             \
     "--lateness.\n"
 #define CLI_AT_CLOCK_DOC                                                                                               \
     "Clock of --at: platform (commit timestamp, the default), object (event time) or source (commit timestamp at a "   \
@@ -83,9 +84,10 @@ bool cli_age(const char *text, uint64_t *out_ns);
 void cli_time(const struct argp_state *state, const char *text, char out[CLI_TIME_BYTES]);
 /* The same for the time of a read. Unless the command reads by the object clock, cli_parse refuses a wrong unit. */
 void cli_read_time(const struct argp_state *state, const char *text, char out[CLI_TIME_BYTES]);
-/* The same for a commit timestamp: before cli_parse returns, "now" and ages in `out` are moved to cluster time, unless
- * the command reads by the object clock. */
+/* What commands use instead of cli_read_time and cli_time: before cli_parse returns, "now" and ages in `out` are moved
+ * to cluster time. */
 void cli_store_time(const struct argp_state *state, const char *text, char out[CLI_TIME_BYTES]);
+void cli_event_time(const struct argp_state *state, const char *text, char out[CLI_TIME_BYTES]);
 /* Set by cli_store_time, and called by cli_parse. */
 extern void (*cli_shift_times)(const struct cli_common *common);
 /* Shows the progress of a lambda's backfill until it has finished. `path` is that of its status. Returns an exit code.
@@ -93,6 +95,11 @@ extern void (*cli_shift_times)(const struct cli_common *common);
 int cli_follow_backfill(const struct cli_common *common, const char *name, const char *path);
 /* A decimal number from `low` to `high`; a wrong one ends the process as a usage error. */
 uint64_t cli_number(const struct argp_state *state, const char *name, const char *text, uint64_t low, uint64_t high);
+/* The same for a duration, as a count of `unit_ns`, which is also the unit of a number alone. */
+uint64_t cli_duration(const struct argp_state *state, const char *name, const char *text, uint64_t unit_ns,
+                      uint64_t low, uint64_t high);
+/* A duration such as 1.5h in the form that the API's documents take, 90m. Other text is returned as it is. */
+const char *cli_duration_text(const char *text, char scratch[DURATION_TEXT_BYTES]);
 /* The content type that a file's extension stands for. */
 const char *cli_content_type(const char *path);
 
@@ -131,7 +138,10 @@ void cli_table_print(struct cli_table *self);
 /* Decodes base64 into `out`; false where it is none. */
 bool cli_base64_decode(const char *text, struct bytes *out);
 void cli_base64_encode(const void *data, size_t size, struct bytes *out);
-/* The whole of a file, or of standard input for "-"; false after a complaint. */
+/* The whole of a file, or of standard input for "-"; false after a complaint. A regular file over `limit` bytes is
+ * refused unread. */
+bool cli_read_up_to(const struct cli_common *common, const char *path, uint64_t limit, struct bytes *out);
+/* The same with the limit of one request, 64 MiB. */
 bool cli_read_file(const struct cli_common *common, const char *path, struct bytes *out);
 
 /* The signature of a file with this hash that is uploaded as `name`, as its manifest has it; false after a complaint.

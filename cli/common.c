@@ -7,6 +7,7 @@
 
 #include "cli/cli.h"
 #include "core/base/clock.h"
+#include "core/base/option.h"
 #include "core/base/timestamp.h"
 
 #define DEFAULT_URL        "http://127.0.0.1:8080"
@@ -75,11 +76,11 @@ static void set_url(const struct argp_state *state, struct cli_common *common, c
 
 static void set_timeout(const struct argp_state *state, struct cli_common *common, const char *text)
 {
-    char *end = NULL;
-    double seconds = strtod(text, &end);
-    if (end == text || *end != '\0' || !(seconds >= 0.001) || !(seconds <= TIMEOUT_MS_MAX / 1000.0))
-        argp_error(state, "--timeout: seconds from 0.001 to %u were expected; came: %s", TIMEOUT_MS_MAX / 1000, text);
-    common->timeout_ms = (uint32_t)(seconds * 1000.0);
+    uint64_t ns = 0;
+    if (!duration_parse(text, NS_PER_S, &ns) || ns < NS_PER_MS || ns > TIMEOUT_MS_MAX * NS_PER_MS)
+        argp_error(state, "--timeout: seconds from 0.001 to %u were expected, such as 5, 2s or 500ms; came: %s",
+                   TIMEOUT_MS_MAX / 1000, text);
+    common->timeout_ms = (uint32_t)(ns / NS_PER_MS);
 }
 
 static error_t parse_common(int key, char *arg, struct argp_state *state)
@@ -110,7 +111,7 @@ static const struct argp_option common_options[] = {
     {NULL, 0, NULL, 0, "Common options:", 100},
     {"json", OPTION_JSON, NULL, 0, "Print JSON, one document per line", 100},
     {"url", OPTION_URL, "URL", 0, "Gateway URL (overrides SLUICE_URL)", 100},
-    {"timeout", OPTION_TIMEOUT, "SECONDS", 0, "How long to keep trying, at most 60 (default: 5)", 100},
+    {"timeout", OPTION_TIMEOUT, "DURATION", 0, "How long to keep trying, at most 60s (default: 5s)", 100},
     {0},
 };
 static const struct argp common_argp = {.options = common_options, .parser = parse_common};
@@ -132,7 +133,7 @@ void cli_parse(const struct argp *argp, int argc, char **argv, void *input)
         cli_complain(common, "%s", not_a_commit_time);
         exit(CLI_USAGE);
     }
-    if (cli_shift_times != NULL && !by_object_clock)
+    if (cli_shift_times != NULL)
         cli_shift_times(common);
 }
 
@@ -160,33 +161,22 @@ void cli_tell_open(const struct cli_common *common)
                          "has passed; ask for an earlier time, or give the pool a lateness");
 }
 
+/* Stands in for the store's time until that is known. A machine without a battery starts in 1970. */
+static uint64_t present_ns(void)
+{
+    const uint64_t now = clock_realtime_ns(), year_2020 = 1577836800 * NS_PER_S;
+    return now > year_2020 ? now : year_2020;
+}
+
 bool cli_age(const char *text, uint64_t *out_ns)
 {
-    char *end = NULL;
-    if (text[0] != '-' || !isdigit((unsigned char)text[1]))
-        return false;
-    errno = 0;
-    double value = strtod(text + 1, &end);
-    double unit = 0;
-    if (strcmp(end, "ms") == 0)
-        unit = 1e6;
-    else if (strcmp(end, "s") == 0)
-        unit = 1e9;
-    else if (strcmp(end, "m") == 0)
-        unit = 60e9;
-    else if (strcmp(end, "h") == 0)
-        unit = 3600e9;
-    else if (strcmp(end, "d") == 0)
-        unit = 86400e9;
-    if (errno != 0 || unit == 0 || value * unit >= (double)clock_realtime_ns())
-        return false;
-    *out_ns = (uint64_t)(value * unit);
-    return true;
+    return text[0] == '-' && isdigit((unsigned char)text[1]) && duration_parse(text + 1, DURATION_NEEDS_UNIT, out_ns) &&
+           *out_ns < present_ns();
 }
 
 static struct timestamp convert_time(const struct argp_state *state, const char *text, char out[CLI_TIME_BYTES])
 {
-    struct timestamp time = {.ns = clock_realtime_ns(), .form = TIMESTAMP_CALENDAR};
+    struct timestamp time = {.ns = present_ns(), .form = TIMESTAMP_CALENDAR};
     const char *why = NULL;
     uint64_t age = 0;
     if (cli_age(text, &age))
@@ -226,6 +216,25 @@ uint64_t cli_number(const struct argp_state *state, const char *name, const char
         argp_error(state, "%s: a number from %llu to %llu was expected; came: %s", name, (unsigned long long)low,
                    (unsigned long long)high, text);
     return value;
+}
+
+uint64_t cli_duration(const struct argp_state *state, const char *name, const char *text, uint64_t unit_ns,
+                      uint64_t low, uint64_t high)
+{
+    char error[OPTION_ERROR_BYTES];
+    uint64_t count = 0;
+    if (!option_parse_duration(text, unit_ns, low, high, &count, error))
+        argp_error(state, "%s: %s", name, error);
+    return count;
+}
+
+const char *cli_duration_text(const char *text, char scratch[DURATION_TEXT_BYTES])
+{
+    uint64_t ns = 0;
+    if (duration_parse_stored(text, DURATION_NEEDS_UNIT, &ns) || !duration_parse(text, DURATION_NEEDS_UNIT, &ns))
+        return text;
+    duration_format(ns, scratch);
+    return scratch;
 }
 
 const char *cli_content_type(const char *path)

@@ -293,11 +293,11 @@ static error_t parse_history(int key, char *arg, struct argp_state *state)
         state->child_inputs[0] = &self->common;
         return 0;
     case OPTION_FROM:
-        cli_read_time(state, arg, self->from);
+        cli_store_time(state, arg, self->from);
         self->from_set = true;
         return 0;
     case OPTION_TO:
-        cli_read_time(state, arg, self->to);
+        cli_store_time(state, arg, self->to);
         self->to_set = true;
         return 0;
     case OPTION_CLOCK:
@@ -423,7 +423,7 @@ static error_t parse_snapshot(int key, char *arg, struct argp_state *state)
         snapshot_add(self, "prefixes", arg);
         return 0;
     case OPTION_AT:
-        cli_read_time(state, arg, self->at);
+        cli_store_time(state, arg, self->at);
         return 0;
     case OPTION_CLOCK:
         json_object_set_new(self->body, "clock", json_string(cli_at_clock(state, arg)));

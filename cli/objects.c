@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "api/sluice_large.h"
 #include "cli/labels.h"
 #include "cli/large.h"
 #include "cli/partial.h"
@@ -141,7 +142,7 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
         self->absent = true;
         return 0;
     case OPTION_OBJECT_TIME:
-        cli_time(state, arg, self->object_time);
+        cli_event_time(state, arg, self->object_time);
         self->timed = true;
         return 0;
     case OPTION_IDEMPOTENCY:
@@ -569,7 +570,8 @@ int cli_get(int argc, char **argv)
     int code = CLI_ERROR;
     output.path = named ? self.file : output.path;
     output.file = named ? NULL : output.file;
-    if ((self.from == NULL || cli_read_file(&self.common, self.from, &old)) && (!named || output_open(&output))) {
+    if ((self.from == NULL || cli_read_up_to(&self.common, self.from, SLUICE_LARGE_BYTES_MAX, &old)) &&
+        (!named || output_open(&output))) {
         code = request.sink != NULL ? large_get(&self.common, self.key, &request, &answer)
                                     : http_call(&self.common, &request, &answer);
         if (code == CLI_OK && self.since[0] != '\0')

@@ -29,6 +29,7 @@ struct replay {
     struct cli_common common;
     struct cli_common target; /* where it is put */
     const char *prefix, *prefix_to, *to;
+    const char *until_given; /* NULL: the store's present */
     char from[CLI_TIME_BYTES];
     /* Empty: now, as the store knows it. Its times may be ahead of this machine's clock, and what was acknowledged
      * already must not be missed. Cursors keep that end. */
@@ -86,12 +87,14 @@ static error_t parse_replay(int key, char *arg, struct argp_state *state)
         state->child_inputs[0] = &self->common;
         return 0;
     case OPTION_FROM:
-        cli_read_time(state, arg, self->from);
+        cli_store_time(state, arg, self->from);
         return 0;
     case OPTION_UNTIL:
-        self->until[0] = '\0';
-        if (strcmp(arg, "now") != 0)
-            cli_read_time(state, arg, self->until);
+        self->until_given = strcmp(arg, "now") != 0 ? arg : NULL;
+        return 0;
+    case ARGP_KEY_END:
+        if (self->until_given != NULL)
+            cli_store_time(state, self->until_given, self->until);
         return 0;
     case OPTION_SPEED:
         set_speed(state, self, arg);

@@ -47,9 +47,7 @@ static error_t parse_restore(int key, char *arg, struct argp_state *state)
         state->child_inputs[0] = &self->common;
         return 0;
     case OPTION_AT:
-        cli_read_time(state, arg, self->at_text);
-        if (!clock_parse(self->at_text, strlen(self->at_text), &self->at))
-            argp_error(state, "--at is a time, not \"%s\"", arg);
+        cli_store_time(state, arg, self->at_text);
         return 0;
     case OPTION_NO_LAMBDAS:
         self->no_lambdas = true;
@@ -311,6 +309,10 @@ int cli_restore(int argc, char **argv)
                "  zstdcat hour-ago.zst | sluice restore -\n" CLI_EXIT_DOC};
     struct restore self = {.common.timeout_ms = CLI_PATIENCE_MS, .progress = {.verb = "restored"}};
     cli_parse(&argp, argc, argv, &self);
+    if (self.at_text[0] != '\0' && !clock_parse(self.at_text, strlen(self.at_text), &self.at)) {
+        cli_complain(&self.common, "--at is a time, not \"%s\"", self.at_text);
+        return CLI_USAGE;
+    }
     self.chain = (struct backup_chain){.common = &self.common, .at = self.at};
     self.begins = cli_must(json_array());
     bool piped = self.path_count == 1 && strcmp(self.paths[0], "-") == 0;

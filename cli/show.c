@@ -2,10 +2,12 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "cli/cli.h"
 #include "core/base/panic.h"
+#include "protocol/wire.h"
 
 void cli_print_json(const json_t *json)
 {
@@ -144,25 +146,36 @@ bool cli_base64_decode(const char *text, struct bytes *out)
     return true;
 }
 
-bool cli_read_file(const struct cli_common *common, const char *path, struct bytes *out)
+bool cli_read_up_to(const struct cli_common *common, const char *path, uint64_t limit, struct bytes *out)
 {
     FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "rb");
     if (file == NULL) {
         cli_complain(common, "%s cannot be read: %s", path, strerror(errno));
         return false;
     }
-    bool good = true;
-    for (size_t got = 1; got > 0;) {
+    struct stat about;
+    bool good =
+        fstat(fileno(file), &about) != 0 || !S_ISREG(about.st_mode) || about.st_size - ftello(file) <= (off_t)limit;
+    for (size_t got = 1; good && got > 0;) {
         cli_must_status(bytes_reserve(out, 1u << 16));
         errno = 0;
         got = fread(out->data + out->size, 1, 1u << 16, file);
         out->size += got;
+        good = out->size <= limit;
     }
-    if (ferror(file)) {
+    if (!good) {
+        cli_complain(common, "%s is too large: this command reads at most %llu MiB (%llu bytes)",
+                     file == stdin ? "the input" : path, (unsigned long long)limit >> 20, (unsigned long long)limit);
+    } else if (ferror(file)) {
         cli_complain(common, "%s cannot be read: %s", path, strerror(errno));
         good = false;
     }
     if (file != stdin)
         fclose(file);
     return good;
+}
+
+bool cli_read_file(const struct cli_common *common, const char *path, struct bytes *out)
+{
+    return cli_read_up_to(common, path, WIRE_VALUE_BYTES_MAX, out);
 }
