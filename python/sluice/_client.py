@@ -15,7 +15,7 @@ from datetime import timedelta
 from typing import IO, Any, Literal, Self, TypeAlias, TypeVar, overload
 
 from . import _http, _labels, _large, _objects, _query, _tensor, _time, _values
-from ._errors import Error, Unavailable
+from ._errors import Error, TooLarge, Unavailable
 from ._http import Progress, Request, Transport
 from ._objects import Listing, Object, Snapshot
 from ._query import Query, Row
@@ -73,6 +73,10 @@ class Client:
             headers["Idempotency-Key"] = idempotency_key or uuid.uuid4().hex
         request = Request(method, _http.path("objects", write.key), query or {}, headers, body, progress, writes=True, work_seconds=work_seconds)
         facts = self._transport.call(request, _http.read_json)
+        sent = int(str(request.query.get("offset", 0))) + len(body or b"")
+        if isinstance(write, Put) and facts.get("size", sent) != sent:  # a trigger pool reports no size
+            raise Error(f"{write.key}: {sent} bytes were sent, but the store acknowledged {facts['size']}, so the new version is wrong; "
+                        "a proxy may have changed the request", code="wrong_size")
         if headers.get(_labels.HEADER) and "labels" not in facts:
             raise Error(f"{write.key} was written without its labels; upgrade the gateway")
         return _objects.from_json({"content_type": headers["Content-Type"] if isinstance(write, Put) else "", "deleted": method == "DELETE",
@@ -332,6 +336,8 @@ class Client:
             file = pathlib.Path(path)
             if file.is_dir():
                 raise IsADirectoryError(f"{file} is a folder; upload a zip archive, or use `sluice lambda put {file}`, which also adds its packages")
+            if file.stat().st_size > _large.PLAIN_BYTES_MAX:
+                raise TooLarge(f"{file} has {file.stat().st_size} bytes; a lambda's file is limited to 64 MiB", status=413)
             source, file_name = file.read_bytes(), urllib.parse.quote(file.name)
         boundary = uuid.uuid4().hex
         body = b""

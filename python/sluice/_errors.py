@@ -139,6 +139,8 @@ def from_response(status: int, body: bytes) -> Error:
         status = status or problem["status"]
     except (ValueError, KeyError, TypeError):
         code, detail, version = f"http_{status}", f"HTTP status {status} {body[:200].decode(errors='replace')}".strip(), None
+        if status == 413:
+            detail = "a proxy limits the size of requests (HTTP status 413); in nginx, raise client_max_body_size"
     kind = _BY_STATUS.get(status, Error)
     if code == "deleted":
         kind = Deleted

@@ -8,6 +8,7 @@ import http.client
 import json
 import os
 import random
+import re
 import select
 import socket
 import ssl
@@ -18,7 +19,7 @@ import urllib.parse
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, TypeAlias, TypeVar
 
-from . import _errors
+from . import _errors, _proxy
 from ._errors import Error, OutcomeUnknown, Unavailable
 
 T = TypeVar("T")
@@ -102,11 +103,13 @@ class Request:
 
 
 def path(route: str, name: str) -> str:
-    """Encodes slashes too, so that no proxy resolves `..` in a key."""
+    """Refuses a key such as a/../b. The gateway would too, but a proxy may first turn it into another key or route."""
     if not isinstance(name, str):
         raise TypeError(f"a key or name must be a str, not {name!r}")
     if not name:
         raise _errors.Invalid("a key or name must not be empty")
+    if "//" in name or {".", ".."} & {*name.split("/")}:
+        raise _errors.Invalid(f'{name}: the key is malformed: it has an empty, "." or ".." segment', status=400)
     return f"/v1/{route}/{urllib.parse.quote(name, safe='')}"
 
 
@@ -213,10 +216,11 @@ class Transport:
             raise ValueError(f"timeout must be above 0 and at most {TIMEOUT_MAX} seconds, not {timeout}")
         if not urls:
             raise ValueError("a client needs the URL of at least one gateway")
-        token = token and token.strip()
+        token = token and token.removeprefix("\ufeff").strip()
         if token and not (token.isascii() and token.isprintable()):
             raise ValueError("a token must be one line of printable ASCII")
         self.timeout, self._gateways = timeout, [_parse_url(url) for url in urls]
+        self._proxies = [_proxy.for_gateway(each) for each in self._gateways]
         self._headers = {"Authorization": f"Bearer {token}"} if token else {}
         self._tls = ssl.create_default_context(cafile=ca) if any(each.scheme == "https" for each in self._gateways) else None
         self._current, self._process = 0, os.getpid()
@@ -246,17 +250,21 @@ class Transport:
 
     def _connect(self, index: int, seconds: float) -> http.client.HTTPConnection:
         url, seconds = self._gateways[index], min(seconds, CONNECT_SECONDS)
-        connection = (http.client.HTTPSConnection(url.netloc, timeout=seconds, context=self._tls) if url.scheme == "https"
-                      else http.client.HTTPConnection(url.netloc, timeout=seconds))
+        proxy = self._proxies[index]
+        address = proxy.address if proxy else url.netloc
+        connection = (http.client.HTTPSConnection(address, timeout=seconds, context=self._tls) if url.scheme == "https"
+                      else http.client.HTTPConnection(address, timeout=seconds))
+        if proxy and url.scheme == "https":
+            connection.set_tunnel(url.netloc, headers=proxy.headers)
         connection.response_class = _Response
         try:
             connection.connect()
-        except OSError as error:
+        except BROKEN as error:
             connection.close()
             self._current = (index + 1) % len(self._gateways)
             if isinstance(error, ssl.SSLCertVerificationError):
                 raise Error(f"{url.geturl()} is not trusted: {error.verify_message}; see the argument ca", code="untrusted") from None
-            raise Unavailable(f"cannot connect to {url.geturl()}: {error}") from None
+            raise Unavailable(f"cannot connect to {url.geturl()}{f' through the proxy {address}' if proxy else ''}: {error}") from None
         return connection
 
     def _send(self, connection: http.client.HTTPConnection, index: int, request: Request, seconds: float) -> Response:
@@ -266,6 +274,16 @@ class Transport:
         body = memoryview(request.body or b"")
         if request.body is not None:
             headers["Content-Length"] = str(len(body))
+        if request.path in ("/v1/pools/%2F", "/v1/quotas/%2F"):  # a proxy may remove the %2F
+            headers["Sluice-Root"] = "true"
+        url, proxy = self._gateways[index], self._proxies[index]
+        target = url.path.rstrip("/") + request.target
+        if proxy and url.scheme == "http":
+            target = f"http://{url.netloc}{target}"
+            headers |= proxy.headers
+        for name, value in headers.items():
+            if re.search(r"[\x00-\x08\x0a-\x1f\x7f]", value):
+                raise _errors.Invalid(f"a line feed or another control character cannot be sent in {name}")
 
         def pieces() -> Iterator[memoryview]:
             for start in range(0, len(body), PIECE_BYTES):
@@ -274,7 +292,7 @@ class Transport:
 
         # The gateway may refuse a body before it has read all of it, and its response then says why.
         with contextlib.suppress(BrokenPipeError, ConnectionResetError):
-            connection.request(request.method, self._gateways[index].path.rstrip("/") + request.target, pieces() if body else None, headers)
+            connection.request(request.method, target, pieces() if body else None, headers)
         return connection.getresponse()
 
     @contextlib.contextmanager
@@ -290,6 +308,9 @@ class Transport:
             connection.sock.settimeout(seconds + request.extra_seconds + request.work_seconds)
             cancellation.guard(connection.sock)
             response = self._send(connection, index, request, seconds)
+            if _proxy.is_from_stranger(request.path, response):
+                raise Unavailable(f"the response of {self._gateways[index].geturl()} (HTTP status {response.status}) is not from a Sluice gateway, "
+                                  "but from another server, such as a proxy or a captive portal", code="not_a_gateway")
             if warning := response.headers.get("Sluice-Warning"):
                 _errors.warn(warning)
             if response.status >= 300:
@@ -324,7 +345,7 @@ class Transport:
                 raise local.__cause__ or local from None
             except Error as error:
                 failure = error
-                uncertain |= request.writes and (error.status in (500, 502, 504) or error.code == "outcome_unknown")
+                uncertain |= request.writes and (error.status in (500, 502, 504) or error.code in ("outcome_unknown", "http_503", "not_a_gateway"))
                 if not isinstance(error, Unavailable) and not (uncertain and (isinstance(error, _INCONCLUSIVE) or error.status == 500)):
                     raise
             except BROKEN as error:
