@@ -115,6 +115,7 @@ inline void serve__record(const struct replica *self, const struct version *vers
         .flags =
             (uint16_t)(((version->flags & VERSION_TOMBSTONE) ? WIRE_RECORD_TOMBSTONE : 0) |
                        ((version->flags & VERSION_RESTORED) ? WIRE_RECORD_RESTORED : 0) |
+                       ((version->flags & VERSION_LOST) ? WIRE_RECORD_LOST : 0) |
                        ((version->flags & VERSION_LATE) ? WIRE_RECORD_LATE : 0) |
                        (carried > 0 || (version->value != NULL && version->value_size == 0) ? WIRE_RECORD_VALUE : 0)),
         .key_size = (uint16_t)version->key_size,
