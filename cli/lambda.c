@@ -7,6 +7,7 @@
 
 #include "cli/bundle.h"
 #include "cli/http.h"
+#include "core/base/clock.h"
 #include "protocol/bom.h"
 #include "protocol/hex.h"
 #include "protocol/lambda_name.h"
@@ -280,6 +281,13 @@ static json_t *split_list(const char *text)
     }
 }
 
+static uint64_t read_number(const struct argp_state *state, const char *flag, const struct lambda_option *option,
+                            const char *arg)
+{
+    return strcmp(option->argument, "MS") == 0 ? cli_duration(state, flag, arg, NS_PER_MS, 0, option->max)
+                                               : cli_number(state, flag, arg, 0, option->max);
+}
+
 static void read_option(const struct argp_state *state, struct lambda *self, const struct lambda_option *option,
                         const char *arg)
 {
@@ -288,7 +296,7 @@ static void read_option(const struct argp_state *state, struct lambda *self, con
     json_t *value = option->kind == LAMBDA_OPTION_FLAG  ? json_true()
                     : option->kind == LAMBDA_OPTION_SET ? split_list(arg)
                     : option->kind == LAMBDA_OPTION_NUMBER
-                        ? json_integer((json_int_t)cli_number(state, flag, arg, 0, option->max))
+                        ? json_integer((json_int_t)read_number(state, flag, option, arg))
                         : json_string_nocheck(arg);
     json_t *object = cli_must(json_pack("{s:o}", option->name, value));
     if (!lambda_options_read(&self->options, object, error, sizeof(error)))

@@ -101,6 +101,9 @@ static void define_text(struct mirror_command *self, const struct argp_state *st
         *dash = '_';
     if (has(self->definition, member))
         argp_error(state, "a mirror takes only one --%s", option->name);
+    char duration[DURATION_TEXT_BYTES];
+    if (strcmp(option->arg, "DURATION") == 0)
+        text = cli_duration_text(text, duration);
     define(self, member, option_text(state, option->name, text));
     free(member);
 }

@@ -28,6 +28,9 @@ static json_t *text_of(const struct argp_state *state, const char *text)
 static void set(const struct argp_state *state, const char *name, const char *text)
 {
     struct token *self = state->input;
+    char duration[DURATION_TEXT_BYTES];
+    if (strcmp(name, "expires_in") == 0)
+        text = cli_duration_text(text, duration);
     if (json_object_get(self->body, name) != NULL)
         argp_error(state, "an option is given twice: %s", text);
     (void)json_object_set_new(self->body, name, text_of(state, text));

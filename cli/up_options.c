@@ -7,6 +7,7 @@
 
 #include "cli/up.h"
 #include "core/base/address.h"
+#include "core/base/clock.h"
 #include "core/base/log.h"
 #include "core/base/panic.h"
 
@@ -56,7 +57,7 @@ static const struct option_row own_table[] = {
     {.name = "fabric", .kind = OPTION_CUSTOM, .argument = "shm|tcp", .parse = parse_fabric,
      .help = "Transport between the processes: shared memory (default) or TCP on loopback"},
     {.name = "restart-after", .kind = OPTION_NUMBER, .argument = "SECONDS", MEMBER(restart_after_s),
-     .high = RESTART_AFTER_MAX,
+     .high = RESTART_AFTER_MAX, .unit_ns = NS_PER_S,
      .help = "Restart a process that died after this delay (default: 5; 0: never)"},
     {.name = "log-level", .kind = OPTION_CUSTOM, .argument = "LEVEL",
      .help = "debug, info, warn, error or none (default: warn with one node, info with several)"},

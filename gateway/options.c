@@ -5,6 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/clock.h"
+#include "protocol/duration.h"
+
 #define DRAIN_MS_DEFAULT 25000u /* within the 30 s that Kubernetes allows by default */
 #define DRAIN_MS_MAX     3600000u
 #define MEMBER(member)   OPTION_MEMBER(struct gateway_settings, member)
@@ -29,13 +32,10 @@ static bool parse_origins(void *settings, const char *text, char error[OPTION_ER
 static bool parse_drain_timeout(void *settings, const char *text, char error[OPTION_ERROR_BYTES])
 {
     struct gateway_settings *self = settings;
-    char *unit = NULL;
-    unsigned long long count = strtoull(text, &unit, 10);
-    unit += strspn(unit, " ");
-    unsigned ms = strcmp(unit, "ms") == 0 ? 1 : strcmp(unit, "s") == 0 ? 1000 : strcmp(unit, "m") == 0 ? 60000 : 0;
-    if (text[0] < '0' || text[0] > '9' || ms == 0 || count > DRAIN_MS_MAX / ms)
+    uint64_t ns = 0;
+    if (!duration_parse(text, NS_PER_S, &ns) || ns > DRAIN_MS_MAX * NS_PER_MS)
         return option_refuse("a duration up to 60m, such as 500ms or 25s,", text, error);
-    self->options.drain_ms = count > 0 ? (uint32_t)(count * ms) : 1; /* 0 would mean the default */
+    self->options.drain_ms = ns >= NS_PER_MS ? (uint32_t)(ns / NS_PER_MS) : 1; /* 0 would mean the default */
     return true;
 }
 

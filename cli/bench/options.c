@@ -6,6 +6,7 @@
 #include "core/base/address.h"
 #include "core/base/clock.h"
 #include "core/base/log.h"
+#include "protocol/duration.h"
 #include "protocol/size.h"
 
 #define VALUE_BYTES_MAX (64u << 20)
@@ -92,17 +93,7 @@ static bool parse_in_flight(void *settings, const char *text, char error[OPTION_
 /* A number without a unit is seconds, as in the --timeout of other commands. */
 static bool parse_time(const char *text, uint64_t most_ns, uint64_t *out_ns)
 {
-    char *unit = NULL;
-    double count = strtod(text, &unit);
-    if (unit != text + strspn(text, "0123456789."))
-        return false;
-    double scale = strcmp(unit, "ms") == 0 ? 1e6 : strcmp(unit, "m") == 0 ? 60e9 : 1e9;
-    if (scale == 1e9 && *unit != '\0' && strcmp(unit, "s") != 0)
-        return false;
-    if (count * scale < 10e6 || count * scale > (double)most_ns)
-        return false;
-    *out_ns = (uint64_t)(count * scale + 0.5);
-    return true;
+    return duration_parse(text, NS_PER_S, out_ns) && *out_ns >= 10 * NS_PER_MS && *out_ns <= most_ns;
 }
 
 static bool parse_duration(void *settings, const char *text, char error[OPTION_ERROR_BYTES])

@@ -4,6 +4,7 @@
 
 #include "core/base/clock.h"
 #include "core/cluster/changes__.h"
+#include "protocol/duration.h"
 #include "protocol/size.h"
 
 #define HOLD_NAME_BYTES_MAX 64u
@@ -13,24 +14,7 @@
 /* Nanoseconds, or a number with a unit. */
 static bool read_duration(const json_t *value, uint64_t *out)
 {
-    static const struct {
-        const char *name;
-        uint64_t ns;
-    } units[] = {{"", 1},
-                 {"ms", NS_PER_MS},
-                 {"s", NS_PER_S},
-                 {"m", 60 * NS_PER_S},
-                 {"h", 3600 * NS_PER_S},
-                 {"d", 24 * 3600 * NS_PER_S}};
-    const char *text = json_string_value(value);
-    char *end = NULL;
-    if (text == NULL || *text < '0' || *text > '9')
-        return text == NULL && change__number(value, out);
-    uint64_t number = strtoull(text, &end, 10);
-    for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++)
-        if (strcmp(end, units[i].name) == 0)
-            return !__builtin_mul_overflow(number, units[i].ns, out);
-    return false;
+    return json_is_string(value) ? duration_parse_stored(json_string_value(value), 1, out) : change__number(value, out);
 }
 
 /* Bytes, or a number with a unit. */

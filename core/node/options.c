@@ -6,6 +6,7 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "core/base/clock.h"
 #include "core/base/thread.h"
 #include "core/cluster/cluster.h"
 
@@ -160,10 +161,10 @@ const struct option_row node_option_table[] = {
     {.name = "health", .kind = OPTION_TEXT, .argument = "HOST:PORT", MEMBER(options.health_address), .per_node = true,
      .help = "Serve /healthz, /readyz and /metrics at this address"},
     {.name = "peer-timeout-ms", .kind = OPTION_NUMBER, .argument = "N", MEMBER(options.peer_timeout_ms), .low = 60,
-     .high = 60000,
+     .high = 60000, .unit_ns = NS_PER_MS,
      .help = "Wait at least this long for a silent leader before an election (default: 60)"},
     {.name = "peer-timeout-max-ms", .kind = OPTION_NUMBER, .argument = "N", MEMBER(options.peer_timeout_max_ms),
-     .low = 60, .high = 60000,
+     .low = 60, .high = 60000, .unit_ns = NS_PER_MS,
      .help = "Raise the peer timeout up to this while heartbeats are delayed (default: 3000)"},
     {.name = "log-level", .kind = OPTION_CUSTOM, .argument = "LEVEL", .parse = option_parse_log_level, .letter = 'L',
      .help = "debug, info, warn, error or none (default: info)"},
@@ -177,7 +178,7 @@ const struct option_row node_option_table[] = {
      .high = TIB,
      .help = "Memory for volatile pools (default: 1G)"},
     {.name = "history-ms-min", .kind = OPTION_NUMBER, .argument = "N", MEMBER(options.history_ms_min), .low = 100,
-     .high = DAY_MS,
+     .high = DAY_MS, .unit_ns = NS_PER_MS,
      .help = "Milliseconds of history kept regardless of retention; use the same value on all nodes (default: 60000)"},
     {.name = "segment-bytes", .kind = OPTION_SIZE, .argument = "SIZE", MEMBER(options.segment_bytes), .low = MIB,
      .high = 4096 * MIB,
@@ -191,7 +192,7 @@ const struct option_row node_option_table[] = {
      .high = 90,
      .help = "Refuse writes when less than this percentage of the disk is free (default: 5)"},
     {.name = "upload-keep-ms", .kind = OPTION_NUMBER, .argument = "N", MEMBER(options.upload_keep_ms), .low = 1000,
-     .high = 366 * DAY_MS,
+     .high = 366 * DAY_MS, .unit_ns = NS_PER_MS,
      .help = "Keep idle uploads, and the chunks of removed large objects, this long (default: 3600000)"},
     {.kind = OPTION_HEADING, .help = "Lambdas:"},
     {.name = "allow-inprocess", .kind = OPTION_SWITCH, MEMBER(options.allow_inprocess),
@@ -204,7 +205,7 @@ const struct option_row node_option_table[] = {
     {.name = "lambda-nice", .kind = OPTION_CUSTOM, .argument = "N", .parse = parse_nice,
      .help = "Run user code with a nice value this much above the node's, 0 to 19 (default: 5)"},
     {.name = "lambda-deadline-ms", .kind = OPTION_NUMBER, .argument = "N", MEMBER(options.lambda_deadline_ms),
-     .low = 1, .high = LAMBDA_TIME_MS_MAX,
+     .low = 1, .high = LAMBDA_TIME_MS_MAX, .unit_ns = NS_PER_MS,
      .help = "Time limit of one lambda run, unless its manifest sets one (default: 5000)"},
     {.name = "lambda-caps", .kind = OPTION_CUSTOM, .argument = "NAME=VALUE,...", .parse = parse_caps,
      .repeatable = true,
@@ -219,7 +220,7 @@ const struct option_row node_option_table[] = {
     {.name = "python-environments", .kind = OPTION_PATH, .argument = "DIR", MEMBER(options.python_environments),
      .help = "Directory of the virtual or conda environments that lambdas may name (default: none)"},
     {.name = "wheel-keep-ms", .kind = OPTION_NUMBER, .argument = "N", MEMBER(options.wheel_keep_ms), .low = 1000,
-     .high = 366 * DAY_MS,
+     .high = 366 * DAY_MS, .unit_ns = NS_PER_MS,
      .help = "Keep unused wheels and unpacked bundles this long; must exceed the longest upload (default: 3600000)"},
     {.name = "resource-bytes", .kind = OPTION_SIZE, .argument = "SIZE", MEMBER(options.resource_bytes), .low = MIB,
      .high = 16 * TIB,

@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "core/base/clock.h"
+#include "protocol/duration.h"
 
 static int hex_digit(char c)
 {
@@ -162,50 +163,20 @@ bool parse_u64(const char *text, size_t size, uint64_t *out)
 
 bool parse_duration(const char *text, uint64_t max_ns, uint64_t *out)
 {
-    static const struct {
-        const char *name;
-        uint64_t ns;
-    } units[] = {
-        {"ms", NS_PER_MS}, {"s", NS_PER_S}, {"m", 60 * NS_PER_S}, {"h", 3600 * NS_PER_S}, {"d", 86400 * NS_PER_S}};
-    size_t digits = strspn(text, "0123456789");
-    uint64_t count;
-    for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
-        if (strcmp(text + digits, units[i].name) == 0 && parse_u64(text, digits, &count) &&
-            count <= max_ns / units[i].ns) {
-            *out = count * units[i].ns;
-            return true;
-        }
-    }
-    return false;
+    return duration_parse_stored(text, DURATION_NEEDS_UNIT, out) && *out <= max_ns;
 }
 
+/* The header takes only the plainest forms: digits, up to three decimals, and ms, s or m. */
 bool parse_timeout(const char *text, uint32_t *out_ms)
 {
-    size_t size = strlen(text), digits = strspn(text, "0123456789");
-    uint64_t whole, thousandths = 0, unit;
-    if (digits > 9 || !parse_u64(text, digits, &whole))
+    const size_t digits = strspn(text, "0123456789");
+    const size_t decimals = text[digits] == '.' ? strspn(text + digits + 1, "0123456789") : 0;
+    const char *unit = text + digits + (decimals > 0 ? 1 + decimals : 0);
+    uint64_t ns = 0;
+    if (digits == 0 || decimals > 3 || unit[strspn(unit, "ms")] != '\0' ||
+        !duration_parse(text, DURATION_NEEDS_UNIT, &ns) || ns < NS_PER_MS || ns / NS_PER_MS > 60000)
         return false;
-    const char *rest = text + digits;
-    if (*rest == '.') {
-        size_t decimals = strspn(++rest, "0123456789");
-        if (decimals == 0 || decimals > 3)
-            return false;
-        for (size_t i = 0; i < 3; i++)
-            thousandths = thousandths * 10 + (i < decimals ? (uint64_t)(rest[i] - '0') : 0);
-        rest += decimals;
-    }
-    if (strcmp(rest, "ms") == 0)
-        unit = 1;
-    else if (strcmp(rest, "s") == 0)
-        unit = 1000;
-    else if (strcmp(rest, "m") == 0)
-        unit = 60000;
-    else
-        return false;
-    uint64_t ms = whole * unit + thousandths * unit / 1000;
-    if (size > 32 || ms < 1 || ms > 60000)
-        return false;
-    *out_ms = (uint32_t)ms;
+    *out_ms = (uint32_t)(ns / NS_PER_MS);
     return true;
 }
 

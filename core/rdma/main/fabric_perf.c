@@ -1,7 +1,6 @@
 /* fabric-perf: what a network gives the fabric, measured before a cluster is trusted to it. */
 #include <argp.h>
 #include <errno.h>
-#include <math.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,6 +15,7 @@
 #include "core/base/option.h"
 #include "core/base/panic.h"
 #include "core/rdma/main/perf.h"
+#include "protocol/duration.h"
 #include "protocol/release.h"
 
 #define SELF_SHM "shm:fabric-perf-%d"
@@ -101,11 +101,13 @@ static void parse_sizes(struct argp_state *state, struct perf_options *perf, con
     free(copy);
 }
 
-static double parse_number(struct argp_state *state, const char *name, const char *text, double least, double most)
+/* In `unit_ns`, which is also the unit of a number alone. */
+static double parse_time(struct argp_state *state, const char *name, const char *text, uint64_t unit_ns, double least,
+                         double most)
 {
-    char *end;
-    double value = strtod(text, &end);
-    if (end == text || *end != '\0' || !isfinite(value) || value < least || value > most)
+    uint64_t ns = 0;
+    const double value = duration_parse(text, unit_ns, &ns) ? (double)ns / (double)unit_ns : -1;
+    if (value < least || value > most)
         argp_error(state, "--%s: a number from %g to %g was expected; came: %s", name, least, most, text);
     return value;
 }
@@ -157,10 +159,10 @@ static error_t parse(int key, char *text, struct argp_state *state)
         perf->direction = (enum perf_direction)(parse_word(state, "direction", text, directions) + PERF_THERE);
         break;
     case 'n':
-        perf->seconds = parse_number(state, "seconds", text, 0.01, PERF_SECONDS_MAX);
+        perf->seconds = parse_time(state, "seconds", text, NS_PER_S, 0.01, PERF_SECONDS_MAX);
         break;
     case KEY_SPIN:
-        perf->spin_ns = (uint32_t)(parse_number(state, "spin", text, 0, 1e6) * (double)NS_PER_US);
+        perf->spin_ns = (uint32_t)(parse_time(state, "spin", text, NS_PER_US, 0, 1e6) * (double)NS_PER_US);
         break;
     case KEY_TRAFFIC_CLASS:
         if (!option_parse_number(text, 0, UINT8_MAX, &settings->traffic_class, error))
