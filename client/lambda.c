@@ -435,6 +435,19 @@ static const char *is_ahead(const struct lambda_job *self)
     return NULL;
 }
 
+/* An upload inherits nothing from the version in service, so a forgotten option can end its isolation. */
+static void warn_if_leaving_sandbox(struct lambda_job *self)
+{
+    const struct map_lambda *serving = map_lambda_find(self->job.client->map, self->job.name);
+    if (serving == NULL || strcmp(serving->isolation, "process") != 0 || strcmp(self->isolation, "inprocess") != 0)
+        return;
+    json_decref(self->warning);
+    self->warning =
+        json_string("the previous version ran in a sandbox, but this one runs in the node's process, with all "
+                    "its privileges; to keep the sandbox, upload it with --isolation process "
+                    "(\"isolation\": \"process\")");
+}
+
 static void upload_go(struct job *job);
 
 static void checked(struct ask *ask, const struct reply *reply)
@@ -466,6 +479,7 @@ static void checked(struct ask *ask, const struct reply *reply)
     json_decref(answer);
     if (self->isolation[0] == '\0')
         snprintf(self->isolation, sizeof(self->isolation), apart ? "process" : "inprocess");
+    warn_if_leaving_sandbox(self);
     if (self->watches == NULL)
         job__fail(&self->job, SLUICE_INTERNAL, "the node's answer cannot be read");
     else if (!lambda_job__watches_permitted(self) || !lambda_job__name_permitted(self) ||
