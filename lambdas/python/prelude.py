@@ -30,6 +30,8 @@ _count = 0
 _directory = None  # of the bundle that this process runs
 _streams = _embedded("_sluice_streams")
 _flush = _streams.flush
+_ERROR_BYTES = 1700  # the store keeps 2,047, and advice may be added
+_MESSAGE_BYTES = 1100
 _YIELDS = 0x20 | 0x200  # inspect.CO_GENERATOR and CO_ASYNC_GENERATOR; that module is slow to import
 _AWAITABLE = 0x100  # inspect.CO_ITERABLE_COROUTINE
 
@@ -204,16 +206,29 @@ def _advice(error):
     return ""
 
 
+def _tidy(text):
+    if _directory is not None:
+        text = text.replace(f"{_directory}/", "").replace(f"{_directory.rpartition('/')[0]}/", "")
+    return re.sub(r"lambda-\d+\.py", "lambda.py", text)
+
+
+def _is_own(file):
+    return file.startswith("lambda-" if _directory is None else f"{_directory}/")
+
+
 def _explain(error):
     """The exception's last line first: what is cut is cut at the end."""
     while error.__traceback__ and _is_runtime(error.__traceback__.tb_frame):
         error.__traceback__ = error.__traceback__.tb_next
     last = _headline(error)
-    whole = "".join(traceback.format_exception(error)).removesuffix(last)
+    whole = _tidy("".join(traceback.format_exception(error)).removesuffix(last))
+    if len((last + whole).encode(errors="replace")) > _ERROR_BYTES and not isinstance(error, SyntaxError):
+        tracebacks = _embedded("_sluice_tracebacks")
+        last = tracebacks.clip(last, _MESSAGE_BYTES)
+        whole = tracebacks.shorten(error, _is_own, _tidy, _ERROR_BYTES - len(last.encode()))
     if _directory is not None:
         last += _advice(error)
-        whole = whole.replace(f"{_directory}/", "").replace(f"{_directory.rpartition('/')[0]}/", "")
-    return re.sub(r"lambda-\d+\.py", "lambda.py", last + whole).strip()
+    return (re.sub(r"lambda-\d+\.py", "lambda.py", last) + whole).strip()
 
 
 def _refuse(error):

@@ -25,6 +25,7 @@ EMBED(python_queries, "lambdas/python/queries.py");
 EMBED(python_timers, "lambdas/python/timers.py");
 EMBED(python_bundle, "lambdas/python/bundle.py");
 EMBED(python_resources, "lambdas/python/resources.py");
+EMBED(python_tracebacks, "lambdas/python/tracebacks.py");
 EMBED(python_streams, "lambdas/python/streams.py");
 EMBED(python_coroutines, "lambdas/python/coroutines.py");
 
@@ -166,6 +167,8 @@ static PyObject *prelude_embedded(PyObject *module, PyObject *name_object)
     const char *name = PyUnicode_AsUTF8(name_object);
     if (name == NULL)
         return NULL;
+    if (strcmp(name, "_sluice_tracebacks") == 0)
+        return module_create(name, name, python_tracebacks);
     if (strcmp(name, "_sluice_resources") == 0)
         return module_create(name, name, python_resources);
     return module_create(name, name, strcmp(name, "_sluice_streams") == 0 ? python_streams : python_coroutines);
