@@ -83,6 +83,30 @@ struct sluice_event {
     const char *labels;
 };
 
+#define SLUICE_EVENT_ID_BYTES 33u
+
+/* Writes the event's ID as 32 hexadecimal digits and a NUL. It is the same in every retry and replay, on every node and
+ * in every release, so the receiver of a call to the outside can drop duplicates. */
+static inline void sluice_event_id(const struct sluice_event *event, char out[SLUICE_EVENT_ID_BYTES])
+{
+    const int timed = event->size > offsetof(struct sluice_event, window_end_ns) && event->timer != NULL;
+    const char *texts[2] = {event->object.key, timed ? event->timer : ""};
+    /* Another leader closes the same window at another timestamp. */
+    const uint64_t when = timed && event->window_end_ns != 0 ? event->window_end_ns : event->object.time_ns;
+    const uint64_t prime = 0x100000001b3u;
+    uint64_t hash = 0xcbf29ce484222325u; /* FNV-1a */
+    unsigned i;
+    for (i = 0; i < 2; i++) {
+        do
+            hash = (hash ^ (unsigned char)*texts[i]) * prime;
+        while (*texts[i]++ != '\0');
+    }
+    hash = (hash ^ event->object.version) * prime;
+    for (i = 0; i < 32; i++)
+        out[i] = "0123456789abcdef"[((i < 16 ? when : hash) >> (60 - i % 16 * 4)) & 15];
+    out[32] = '\0';
+}
+
 struct sluice_context; /* one run; valid until the callback returns, on its thread alone */
 
 /* Returning other than 0, or running past the deadline, is a failure: retried with back-off, then parked with its error

@@ -326,7 +326,7 @@ template <class T> class record : public object
 class event : public object
 {
   public:
-    explicit event(const sluice_event &raw) : object(raw.object), attempt_(raw.attempt)
+    explicit event(const sluice_event &raw) : object(raw.object), event_(&raw), attempt_(raw.attempt)
     {
         if (raw.size > offsetof(sluice_event, run_traceparent) && raw.traceparent != nullptr) {
             traceparent_ = raw.traceparent;
@@ -339,6 +339,13 @@ class event : public object
         }
         if (raw.size > offsetof(sluice_event, labels) && raw.labels != nullptr)
             labels_ = raw.labels;
+    }
+    /* The same in every retry and replay, so the receiver of a call to the outside can drop duplicates. */
+    std::string id() const
+    {
+        char text[SLUICE_EVENT_ID_BYTES];
+        sluice_event_id(event_, text);
+        return text;
     }
     /* 1, and more when an earlier run failed. */
     unsigned attempt() const { return attempt_; }
@@ -364,6 +371,7 @@ class event : public object
     }
 
   private:
+    const sluice_event *event_;
     uint64_t origin_ns_ = 0, origin_object_ns_ = 0, hops_ = 0;
     unsigned attempt_;
     std::string_view traceparent_, run_traceparent_, labels_;

@@ -61,7 +61,8 @@ struct object {
     unsigned long long origin_time_ns, origin_object_time_ns, hops;
     PyObject *traceparent, *run_traceparent; /* NULL: none */
     bool is_event;
-    PyObject *labels; /* of an event; NULL: it has none */
+    char id[SLUICE_EVENT_ID_BYTES]; /* of an event */
+    PyObject *labels;               /* of an event; NULL: it has none */
 };
 
 PyObject *python_object_create(const struct sluice_lambda_object *object, uint32_t attempt, struct memory *memory)
@@ -103,8 +104,10 @@ PyObject *python_event_create(const struct sluice_event *event, struct memory *m
         self->origin_object_time_ns = event->origin_object_time_ns;
         self->hops = event->hops;
     }
-    if (object != NULL)
+    if (object != NULL) {
         self->is_event = true;
+        sluice_event_id(event, self->id);
+    }
     if (object != NULL && event->size > offsetof(struct sluice_event, labels) && event->labels != NULL &&
         event->labels[0] != '\0' && (self->labels = python_labels_create(event->labels)) == NULL)
         Py_CLEAR(object);
@@ -211,6 +214,13 @@ static PyObject *object_labels(PyObject *object, void *closure)
     return self->labels != NULL ? PyDict_Copy(self->labels) : PyDict_New();
 }
 
+static PyObject *object_id(PyObject *object, void *closure)
+{
+    const struct object *self = (const struct object *)object;
+    (void)closure;
+    return self->is_event ? PyUnicode_FromString(self->id) : Py_NewRef(Py_None);
+}
+
 static PyObject *object_repr(PyObject *object)
 {
     const struct object *self = (const struct object *)object;
@@ -261,6 +271,7 @@ static PyGetSetDef object_getters[] = {
     {"value", object_value, NULL, "the bytes in place, as a memoryview; None if it is deleted, or was only listed",
      NULL},
     {"deleted", object_deleted, NULL, NULL, NULL},
+    {"id", object_id, NULL, "of an event: the same in each of its runs; None for an object that was read", NULL},
     {"labels", object_labels, NULL, "of an event: its labels as a dict; None for an object that was read", NULL},
     {0},
 };

@@ -40,6 +40,8 @@ class Object(Protocol):
     """The event time."""
     value: memoryview
     """The bytes, without a copy. It is None if the object is deleted, or was read without its value."""
+    id: str
+    """Of an event: the same in every retry and replay, for a receiver's deduplication. None for an object that was read."""
     attempt: int
     """Of an event: 1, and more after a failure."""
     origin_time_ns: int
