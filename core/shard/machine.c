@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/base/text.h"
+#include "core/shard/machine_order.h"
 #include "protocol/stored_type.h"
 
 bool machine_prefix_closed(const struct machine *self, const char *key, size_t size)
@@ -160,6 +161,8 @@ static enum sluice_status write_prepare(struct machine *self, const struct entry
         if (holds) {
             machine__superseded(self, &latest);
             live_change += self->live == NULL ? 0 : machine__live_change(self, &latest, &made[count]);
+            if (status == SLUICE_OK && (made[count].flags & VERSION_OBJECT_TIME) != 0)
+                status = machine__mark_order(self, wire_run_of(command), &latest, &made[count]);
             count++;
         }
         buf_unref(latest.owner);

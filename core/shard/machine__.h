@@ -79,6 +79,7 @@ _Static_assert(sizeof(struct clock_fact) == 16, "frozen layout");
 struct machine {
     struct clock_fact clock;
     bool tracks_ahead; /* the shard has that fact */
+    bool tracks_order; /* see machine_order.h */
     struct versions_ahead ahead;
     struct idempotency_clock dedup;
     struct machine_lateness lateness;

@@ -3,9 +3,11 @@
  * leader proposes only from cluster level 4, so that earlier entries give the same state as in earlier releases. */
 #include "core/base/clock.h"
 #include "core/shard/machine__.h"
+#include "core/shard/machine_order.h"
 
 #define CLOCK_FACT 'K'
 #define AHEAD_FACT 'A'
+#define ORDER_FACT 'Q'
 /* A class's range is extended by this much, so that a sensor whose clock is ahead does not change the fact with each
  * put. */
 #define AHEAD_SLACK_NS NS_PER_S
@@ -28,7 +30,13 @@ void machine__clock_apply(struct machine *self, const struct entry *entry, const
 {
     struct wire_operation_view view;
     size_t offset = 0;
-    if (wire_operation_next(command, &offset, &view) && view.operation->if_version != 0)
+    bool valid = wire_operation_next(command, &offset, &view);
+    if (valid && view.operation->key_size == strlen(MACHINE_ORDER_KEY) &&
+        memcmp(view.key, MACHINE_ORDER_KEY, view.operation->key_size) == 0) {
+        self->tracks_order = true;
+        facts__add(facts, &(char){ORDER_FACT}, 1, "\1", 1);
+    }
+    if (valid && view.operation->if_version != 0)
         self->clock = (struct clock_fact){.time = entry->time, .skipped = view.operation->if_version};
     self->tracks_ahead = true;
     facts__add(facts, &(char){CLOCK_FACT}, 1, &self->clock, sizeof(self->clock));
@@ -37,13 +45,15 @@ void machine__clock_apply(struct machine *self, const struct entry *entry, const
 bool machine__clock_load(struct machine *self, struct slice name, struct slice value, enum sluice_status *status)
 {
     char letter = *(const char *)name.data;
-    if (name.size != 1 || (letter != CLOCK_FACT && letter != AHEAD_FACT))
+    if (name.size != 1 || (letter != CLOCK_FACT && letter != AHEAD_FACT && letter != ORDER_FACT))
         return false;
     self->tracks_ahead = true;
     if (letter == CLOCK_FACT && value.size == sizeof(self->clock))
         memcpy(&self->clock, value.data, value.size);
     else if (letter == AHEAD_FACT && value.size == sizeof(self->ahead))
         memcpy(&self->ahead, value.data, value.size);
+    else if (letter == ORDER_FACT && value.size == 1)
+        self->tracks_order = true;
     else
         *status = SLUICE_CORRUPT;
     return true;

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/shard/machine__.h"
+#include "core/shard/machine_order.h"
 #include "core/versions/floors.h"
 
 struct version machine_version_restored(const struct wire_operation_view *view, const struct entry *entry,
@@ -179,8 +180,9 @@ static enum sluice_status take(struct machine *self, const struct entry *entry, 
     if (*why == NULL)
         machine__superseded(self, &latest);
     *live_change += machine__live_change(self, &latest, version);
+    status = machine__mark_order(self, NULL, &latest, version);
     version_release(&latest);
-    return SLUICE_OK;
+    return status;
 }
 
 static void note(struct machine *self, const struct machine_restored *restored, struct facts *facts)

@@ -54,6 +54,8 @@ enum sluice_status object_time__history(struct replica *self, const struct wire_
         .behind = query->object_version,
         .descending = (query->flags & WIRE_QUERY_DESCENDING) != 0,
         .values = values,
+        /* A lambda's read has a cut, so its result cannot change. Without a lateness, no version is delayed. */
+        .delayed = (query->flags & WIRE_QUERY_CUT) != 0 && machine_fixed_at(self->machine, 0) != UINT64_MAX,
     };
     return versions_object_history(self->versions, (struct slice){wire_query_key(query), query->key_size}, &span, visit,
                                    arg);

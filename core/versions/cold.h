@@ -25,7 +25,7 @@
  *                                                 the header alone then (from format 4)
  *  'I' key, 0x00, ~version BE64                 → struct cold_record, content type
  *  'O' key, 0x00, ~object time BE64, ~version   → nothing: the version's place on the object clock
- *      BE64
+ *      BE64                                       (from format 5, a delayed version has 0xff instead of 0x00)
  *  'F' name                                     → a fact's value, then the CRC32C of both
  *  'K' generation BE32, 'r', revision BE64      → struct dedup_record, then the CRC32C of it and the whole key
  *  'K' generation BE32, 'k', key digest         → that record's revision, then the same checksum (both from format 4)
@@ -168,8 +168,9 @@ size_t cold__index_key(cold_key out, uint32_t group, struct slice key, uint64_t 
 /* What comes after all records of a key, and before those of the next. */
 size_t cold__index_end(cold_key out, uint32_t group, struct slice key);
 /* What all of a key's places on the object clock begin with, and one of them. */
-size_t cold__clock_prefix(cold_key out, uint32_t group, struct slice key);
-size_t cold__clock_key(cold_key out, uint32_t group, struct slice key, uint64_t object_time, uint64_t version);
+size_t cold__clock_prefix(cold_key out, uint32_t group, struct slice key, bool delayed);
+size_t cold__clock_key(cold_key out, uint32_t group, struct slice key, bool delayed, uint64_t object_time,
+                       uint64_t version);
 size_t cold__fact_key(cold_key out, uint32_t group, struct slice name);
 size_t cold__dropable_key(cold_key out, uint32_t group, uint64_t revision);
 size_t cold__extent_key(cold_key out, uint32_t group, uint64_t revision);
@@ -274,8 +275,9 @@ enum sluice_status cold_facts(const struct cold *self, uint32_t group,
 /* cold_object_time.c: a key's versions in the order of the object clock. Opens at the last place at or before the
  * given one, or (`forward`) at the first at or after it. */
 struct cold_clock;
-enum sluice_status cold_clock_open(const struct cold *self, uint32_t group, struct slice key, uint64_t object_time,
-                                   uint64_t version, bool forward, struct cold_clock **out) SLUICE_MUST_CHECK;
+enum sluice_status cold_clock_open(const struct cold *self, uint32_t group, struct slice key, bool delayed,
+                                   uint64_t object_time, uint64_t version, bool forward,
+                                   struct cold_clock **out) SLUICE_MUST_CHECK;
 /* False: at the end. */
 bool cold_clock_current(const struct cold_clock *self, uint64_t *object_time, uint64_t *version);
 /* The next one in the direction in which it was opened. */

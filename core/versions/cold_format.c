@@ -112,14 +112,17 @@ bool cold__index_key_parse(const void *data, size_t size, uint32_t group, struct
     return true;
 }
 
-size_t cold__clock_prefix(cold_key out, uint32_t group, struct slice key)
+size_t cold__clock_prefix(cold_key out, uint32_t group, struct slice key, bool delayed)
 {
-    return key_prefix(out, 'O', group, key);
+    size_t size = key_prefix(out, 'O', group, key);
+    out[size - 1] = delayed ? 0xff : 0; /* no key contains either byte */
+    return size;
 }
 
-size_t cold__clock_key(cold_key out, uint32_t group, struct slice key, uint64_t object_time, uint64_t version)
+size_t cold__clock_key(cold_key out, uint32_t group, struct slice key, bool delayed, uint64_t object_time,
+                       uint64_t version)
 {
-    size_t size = cold__clock_prefix(out, group, key);
+    size_t size = cold__clock_prefix(out, group, key, delayed);
     put64(out + size, ~object_time);
     put64(out + size + 8, ~version);
     return size + 16;

@@ -13,8 +13,8 @@ struct cold_clock {
     cold_key prefix;
 };
 
-enum sluice_status cold_clock_open(const struct cold *self, uint32_t group, struct slice key, uint64_t object_time,
-                                   uint64_t version, bool forward, struct cold_clock **out)
+enum sluice_status cold_clock_open(const struct cold *self, uint32_t group, struct slice key, bool delayed,
+                                   uint64_t object_time, uint64_t version, bool forward, struct cold_clock **out)
 {
     cold_key from;
     struct cold_clock *walk = memory__allocate_zeroed(1, sizeof(*walk));
@@ -22,8 +22,8 @@ enum sluice_status cold_clock_open(const struct cold *self, uint32_t group, stru
         return SLUICE_MEMORY;
     walk->cold = self;
     walk->forward = forward;
-    walk->prefix_size = cold__clock_prefix(walk->prefix, group, key);
-    size_t size = cold__clock_key(from, group, key, object_time, version);
+    walk->prefix_size = cold__clock_prefix(walk->prefix, group, key, delayed);
+    size_t size = cold__clock_key(from, group, key, delayed, object_time, version);
     /* The newest comes first, so the way forward in time leads backwards; there filters do not apply. */
     walk->iterator = rocksdb_create_iterator(self->db, forward ? self->walk : self->point);
     if (forward)

@@ -221,7 +221,8 @@ static void version_add(struct hot *self, struct hot_object *object, const struc
         .body = buf_ref(body),
         .value_offset = offset_in(body, made->value, delta_held(made->flags, made->value, made->value_size)),
         .value_size = made->value_size,
-        .key_offset = offset_in(body, made->key, made->key_size),
+        .key_offset = offset_in(body, made->key, made->key_size) & HOT_TYPE_OFFSET_MAX,
+        .tied = (made->flags & VERSION_TIED) != 0,
         .type_offset = offset_in(body, made->content_type, made->content_type_size) & HOT_TYPE_OFFSET_MAX,
         .type_size_high = made->content_type_size >> 8 & 31,
         .operation = made->operation & HOT_OPERATION_MAX,
@@ -386,7 +387,7 @@ void hot_dress(struct hot *self, struct hot_object *object, const struct version
     bare->body = buf_ref(version->owner);
     bare->value_offset =
         offset_in(version->owner, version->value, delta_held(version->flags, version->value, version->value_size));
-    bare->key_offset = offset_in(version->owner, version->key, version->key_size);
+    bare->key_offset = offset_in(version->owner, version->key, version->key_size) & HOT_TYPE_OFFSET_MAX;
     bare->type_offset =
         offset_in(version->owner, version->content_type, version->content_type_size) & HOT_TYPE_OFFSET_MAX;
     bare->flags = (uint8_t)version->flags;

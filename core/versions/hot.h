@@ -38,7 +38,8 @@ struct hot_version {
     uint64_t object_time;
     struct buf *body; /* one reference */
     uint32_t value_offset, value_size;
-    uint32_t key_offset;
+    uint32_t key_offset : 27;
+    uint32_t tied : 1; /* VERSION_TIED */
     uint32_t type_offset : 27;
     uint32_t type_size_high : 5; /* see hot_type_size */
     uint16_t operation : 10;
@@ -62,7 +63,8 @@ static inline uint32_t hot_type_size(const struct hot_version *version)
 /* Its VERSION_… flags. */
 static inline uint32_t hot_flags(const struct hot_version *version)
 {
-    return (version->flags & ~HOT_FLAGS) | (uint32_t)version->ahead << VERSION_AHEAD_SHIFT;
+    return (version->flags & ~HOT_FLAGS) | (uint32_t)version->ahead << VERSION_AHEAD_SHIFT |
+           (version->tied ? VERSION_TIED : 0);
 }
 
 /* An old version that a hold keeps, apart from those that follow each other. */
@@ -236,7 +238,7 @@ struct hot_instant {
     uint64_t number;
 };
 /* The last version at or before `at` on the object's clock, or (`forward`) the first at or after it. False: none. */
-bool hot_clock_seek(const struct hot_object *object, const struct hot_instant *at, bool forward,
+bool hot_clock_seek(const struct hot_object *object, bool delayed, const struct hot_instant *at, bool forward,
                     struct hot_instant *out);
 void hot__clock_add(struct hot_object *object, uint64_t number);
 void hot__clock_remove(struct hot_object *object, uint64_t number);

@@ -47,8 +47,16 @@ static uint64_t priority(const struct hot_object *object, uint64_t number)
     return (uint64_t)product ^ (uint64_t)(product >> 64);
 }
 
-static bool is_before(const struct hot_object *object, uint64_t number, const struct hot_instant *at)
+static bool is_delayed(const struct hot_object *object, uint64_t number)
 {
+    return version_is_delayed(node(object, number)->flags);
+}
+
+/* Delayed versions sort after all others, so one tree holds both indexes. */
+static bool is_before(const struct hot_object *object, uint64_t number, bool delayed, const struct hot_instant *at)
+{
+    if (is_delayed(object, number) != delayed)
+        return delayed;
     uint64_t time = node(object, number)->object_time;
     return time != at->time ? time < at->time : number < at->number;
 }
@@ -59,14 +67,14 @@ void hot__clock_add(struct hot_object *object, uint64_t number)
     struct place place = {0};
     uint64_t below = object->clocked;
     while (below != 0 && priority(object, below) > priority(object, number)) {
-        place = (struct place){below, is_before(object, below, &at)};
+        place = (struct place){below, is_before(object, below, is_delayed(object, number), &at)};
         below = subtree(object, place);
     }
     hang(object, place, number);
     /* What was there is parted into what lies before the new one, and what behind it. */
     struct place earlier = {number, false}, later = {number, true};
     while (below != 0) {
-        bool before = is_before(object, below, &at);
+        bool before = is_before(object, below, is_delayed(object, number), &at);
         struct place *side = before ? &earlier : &later;
         hang(object, *side, below);
         *side = (struct place){below, before};
@@ -82,7 +90,7 @@ void hot__clock_remove(struct hot_object *object, uint64_t number)
     struct place place = {0};
     for (uint64_t below = object->clocked; below != number; below = subtree(object, place)) {
         ASSERT(below != 0);
-        place = (struct place){below, is_before(object, below, &at)};
+        place = (struct place){below, is_before(object, below, is_delayed(object, number), &at)};
     }
     uint64_t earlier = subtree(object, (struct place){number, false}),
              later = subtree(object, (struct place){number, true});
@@ -98,20 +106,22 @@ void hot__clock_remove(struct hot_object *object, uint64_t number)
     hang(object, place, earlier != 0 ? earlier : later);
 }
 
-bool hot_clock_seek(const struct hot_object *object, const struct hot_instant *at, bool forward,
+bool hot_clock_seek(const struct hot_object *object, bool delayed, const struct hot_instant *at, bool forward,
                     struct hot_instant *out)
 {
     uint64_t found = 0;
     for (uint64_t below = object->clocked; below != 0;) {
         uint64_t time = node(object, below)->object_time;
-        bool same = time == at->time && below == at->number, before = is_before(object, below, at);
+        bool same = time == at->time && below == at->number && is_delayed(object, below) == delayed;
+        bool before = is_before(object, below, delayed, at);
         if (same || before != forward)
             found = below;
         if (same)
             break;
         below = subtree(object, (struct place){below, before});
     }
-    if (found != 0)
-        *out = (struct hot_instant){node(object, found)->object_time, found};
-    return found != 0;
+    if (found == 0 || is_delayed(object, found) != delayed)
+        return false;
+    *out = (struct hot_instant){node(object, found)->object_time, found};
+    return true;
 }

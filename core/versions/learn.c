@@ -67,6 +67,7 @@ static void know(struct versions *self, struct slice key, const struct cold_foun
         .value_size = record->value_size,
         .operation = record->operation & HOT_OPERATION_MAX,
         .ahead = version_ahead_class(record->flags) & (VERSIONS_AHEAD_CLASSES - 1),
+        .tied = (record->flags & VERSION_TIED) != 0,
         .type_size_high = record->type_size >> 8 & 31,
         .type_size_low = (uint8_t)record->type_size,
         .flags = (uint8_t)record->flags,

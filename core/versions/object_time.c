@@ -4,7 +4,10 @@
 #include <string.h>
 
 #include "core/base/panic.h"
+#include "core/versions/retention.h"
 #include "core/versions/versions__.h"
+
+#define ORDER_STEPS_MAX 32u /* kept versions among which a read looks for one that is in order */
 
 /* One of the runs that are merged, and where it stands. */
 struct run {
@@ -21,6 +24,7 @@ struct walk {
     uint64_t gone_until;             /* retention may have dropped versions with object times up to this one; 0: none */
     uint64_t indexed_from;           /* the first version that the index may hold */
     bool forward;
+    bool delayed; /* walks the index of delayed versions alone */
     /* Of a read at one time: its runs may stop at a version that is not there. `search` NULL: steps are not limited. */
     bool point;
     struct versions_search *search;
@@ -135,7 +139,8 @@ static void hot_stand(struct walk *self, const struct hot_instant *from)
 {
     struct hot_instant at = *from;
     for (uint64_t skipped = 0;; skipped++) {
-        self->hot.here = self->object != NULL && hot_clock_seek(self->object, &at, self->forward, &self->hot.at);
+        self->hot.here =
+            self->object != NULL && hot_clock_seek(self->object, self->delayed, &at, self->forward, &self->hot.at);
         if (!self->hot.here || !skips(self, &self->hot.at, skipped))
             break;
         at = (struct hot_instant){self->hot.at.time, self->forward ? self->hot.at.number + 1 : self->hot.at.number - 1};
@@ -160,6 +165,61 @@ static bool resumes(const struct walk *self)
            memcmp(search->key, self->key.data, self->key.size) == 0;
 }
 
+static enum sluice_status index_open(struct walk *self, const struct hot_instant *from)
+{
+    struct versions *versions = self->versions;
+    if (self->indexed_from > self->last)
+        return SLUICE_OK;
+    self->object = hot_find(&versions->hot, self->key);
+    /* The two runs share the steps: a search gets only as far as the slower one. */
+    uint32_t spared = self->search == NULL ? 0 : self->search->steps / 2;
+    if (self->search != NULL)
+        self->search->steps -= spared;
+    hot_stand(self, from);
+    if (self->search != NULL)
+        self->search->steps += spared;
+    if (versions->cold == NULL || (self->object != NULL && self->object->first <= self->indexed_from))
+        return SLUICE_OK;
+    enum sluice_status status = cold_clock_open(versions->cold, versions->group, self->key, self->delayed, from->time,
+                                                from->number, self->forward, &self->store);
+    if (status == SLUICE_OK)
+        cold_stand(self);
+    return status;
+}
+
+/* No rule has reached this oldest version, so nothing before it was removed, unless the key was removed altogether. */
+static bool is_new_key(const struct walk *self, const struct version *oldest)
+{
+    const struct versions *versions = self->versions;
+    return versions->retention.purged_time != 0 && oldest->time > retention__time(&versions->retention) &&
+           (oldest->flags & (VERSION_RESTORED | VERSION_AHEAD | VERSION_TOMBSTONE)) == 0;
+}
+
+/* The oldest kept version that is in order bounds all removed ones, usually far better than their commit times do. */
+static enum sluice_status narrow_gone(struct walk *self)
+{
+    for (uint64_t number = self->first; number <= self->last && number - self->first < ORDER_STEPS_MAX; number++) {
+        struct version version;
+        enum sluice_status status = versions_by_version(self->versions, self->key, number, false, &version);
+        if (status != SLUICE_OK)
+            return status == SLUICE_NOT_FOUND || status == SLUICE_GONE ? SLUICE_OK : status;
+        const uint64_t time = version.object_time;
+        const uint32_t flags = version.flags;
+        if (number == self->first && is_new_key(self, &version))
+            self->gone_until = versions__purged_until(self->versions);
+        version_release(&version);
+        if (time > self->gone_until)
+            break;
+        /* Versions before the index are in order by themselves. */
+        bool plain = (flags & (VERSION_OBJECT_TIME | VERSION_RESTORED)) == 0 && self->versions->retention.ahead == 0;
+        if (plain || version_is_in_order(flags)) {
+            self->gone_until = (flags & VERSION_TIED) != 0 ? time : time - 1;
+            break;
+        }
+    }
+    return SLUICE_OK;
+}
+
 /* `self` has its versions, key and manner of walking, and is zero otherwise. */
 static enum sluice_status walk_open(struct walk *self, struct hot_instant start, uint64_t until, uint64_t known)
 {
@@ -174,6 +234,8 @@ static enum sluice_status walk_open(struct walk *self, struct hot_instant start,
         return status;
     self->last = last.version;
     status = versions__kept_from(versions, key, until, &self->first, &self->gone_until);
+    if (status == SLUICE_OK && self->first > 1)
+        status = narrow_gone(self);
     if (resumes(self))
         start = (struct hot_instant){self->search->object_time, self->search->number};
     if (status == SLUICE_OK && (self->last < self->first || (self->point && start.time < self->gone_until)))
@@ -183,23 +245,7 @@ static enum sluice_status walk_open(struct walk *self, struct hot_instant start,
     version_release(&last);
     if (status == SLUICE_OK)
         status = plain_open(self, from);
-    if (status != SLUICE_OK || self->indexed_from > self->last)
-        return status;
-    self->object = hot_find(&versions->hot, key);
-    /* The two runs share the steps: a search gets only as far as the slower one. */
-    uint32_t spared = self->search == NULL ? 0 : self->search->steps / 2;
-    if (self->search != NULL)
-        self->search->steps -= spared;
-    hot_stand(self, from);
-    if (self->search != NULL)
-        self->search->steps += spared;
-    if (versions->cold == NULL || (self->object != NULL && self->object->first <= self->indexed_from))
-        return SLUICE_OK;
-    status =
-        cold_clock_open(versions->cold, versions->group, key, from->time, from->number, self->forward, &self->store);
-    if (status == SLUICE_OK)
-        cold_stand(self);
-    return status;
+    return status == SLUICE_OK ? index_open(self, from) : status;
 }
 
 /* Which run is next; NULL at the end. What is in memory and in the store is the same. */
@@ -294,6 +340,46 @@ enum sluice_status versions_by_object_time(struct versions *self, struct slice k
     return status;
 }
 
+/* No version of the key, kept or removed, is on the object clock after `*out`. */
+static enum sluice_status highest_time(struct versions *self, struct slice key, uint64_t *out)
+{
+    struct walk walk = {.versions = self, .key = key, .point = true};
+    enum sluice_status status = walk_open(&walk, (struct hot_instant){UINT64_MAX, UINT64_MAX}, UINT64_MAX, UINT64_MAX);
+    const struct run *current = walk_current(&walk);
+    *out = current != NULL && current->at.time > walk.gone_until ? current->at.time : walk.gone_until;
+    if (status == SLUICE_GONE || status == SLUICE_NOT_FOUND) {
+        *out = UINT64_MAX;
+        status = SLUICE_OK;
+    }
+    return walk_close(&walk, status);
+}
+
+enum sluice_status versions_mark_order(struct versions *self, const struct version *latest, struct version *next)
+{
+    uint64_t highest = latest->object_time;
+    enum sluice_status status = SLUICE_OK;
+    if ((next->flags & (VERSION_OBJECT_TIME | VERSION_LATE)) != VERSION_OBJECT_TIME || next->object_time < highest)
+        return SLUICE_OK;
+    if (latest->version == 0 && next->version > 1 && (next->flags & VERSION_RESTORED) != 0)
+        return SLUICE_OK; /* the backup does not say what came before */
+    if (latest->version == 0)
+        highest = versions__purged_until(self);
+    else if (!version_is_in_order(latest->flags))
+        status = highest_time(self, (struct slice){next->key, next->key_size}, &highest);
+    if (status == SLUICE_OK && next->object_time >= highest)
+        next->flags |= VERSION_IN_ORDER | (next->object_time == highest ? VERSION_TIED : 0);
+    return status;
+}
+
+/* Which of two walks is next; NULL: both have ended. */
+static struct walk *next_of(struct walk *one, struct walk *other)
+{
+    const struct run *a = walk_current(one), *b = walk_current(other);
+    if (a == NULL || b == NULL)
+        return a != NULL ? one : b != NULL ? other : NULL;
+    return is_behind(&a->at, &b->at) == one->forward ? other : one;
+}
+
 enum sluice_status versions_object_history(struct versions *self, struct slice key,
                                            const struct versions_timeline *span, versions_visit visit, void *arg)
 {
@@ -303,14 +389,23 @@ enum sluice_status versions_object_history(struct versions *self, struct slice k
     if (span->behind != 0)
         from.number = forward ? span->behind + 1 : span->behind - 1;
     enum sluice_status status = walk_open(&walk, from, span->to, UINT64_MAX);
-    const struct run *current;
+    struct walk delayed = {.versions = self,
+                           .key = key,
+                           .first = walk.first,
+                           .last = walk.last,
+                           .indexed_from = walk.indexed_from,
+                           .forward = forward,
+                           .delayed = true};
+    struct walk *next;
+    if (status == SLUICE_OK && span->delayed)
+        status = index_open(&delayed, &from);
     /* Whoever names where to begin, or goes on behind a version, hears it where something from there on has gone. */
     bool begins = span->from > 0 && (span->behind == 0 || span->descending);
     if (status == SLUICE_OK && walk.first > 1 &&
         ((begins && span->from <= walk.gone_until) || (span->behind != 0 && span->behind < walk.first)))
         status = SLUICE_GONE;
-    while (status == SLUICE_OK && more && (current = walk_current(&walk)) != NULL) {
-        const struct hot_instant at = current->at;
+    while (status == SLUICE_OK && more && (next = next_of(&walk, &delayed)) != NULL) {
+        const struct hot_instant at = walk_current(next)->at;
         struct version version;
         if (at.time < span->from || at.time > span->to)
             break;
@@ -319,8 +414,8 @@ enum sluice_status versions_object_history(struct versions *self, struct slice k
             break;
         more = visit(arg, &version);
         version_release(&version);
-        status = walk_next(&walk, at);
+        status = walk_next(next, at);
     }
-    status = walk_close(&walk, status);
+    status = walk_close(&delayed, walk_close(&walk, status));
     return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
 }

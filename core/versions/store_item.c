@@ -117,7 +117,7 @@ void store__version_encode(struct store *self, const struct store_item *item, co
     if (!version_is_clocked(record.flags))
         return;
     size = cold__clock_key(name, item->group->group, (struct slice){body + record.key_offset, made->key_size},
-                           record.object_time, made->version);
+                           version_is_delayed(record.flags), record.object_time, made->version);
     rocksdb_writebatch_put(self->batch, (const char *)name, size, "", 0);
 }
 

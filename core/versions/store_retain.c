@@ -165,7 +165,8 @@ static void drop_record(struct sweep *self, struct slice key, const struct met *
     records_forget(self->cold.records, (struct slice){name, size});
     rocksdb_writebatch_delete(self->store->batch, (const char *)name, size);
     if (version_is_clocked(version->flags)) {
-        size = cold__clock_key(name, self->group, key, version->object_time, version->number);
+        size = cold__clock_key(name, self->group, key, version_is_delayed(version->flags), version->object_time,
+                               version->number);
         rocksdb_writebatch_delete(self->store->batch, (const char *)name, size);
     }
     self->dropped++;

@@ -29,22 +29,40 @@ struct store;
 /* From cluster level 4: the highest class (see struct versions_ahead) of this version and the key's earlier ones. */
 #define VERSION_AHEAD_SHIFT 9
 #define VERSION_AHEAD       (63u << VERSION_AHEAD_SHIFT)
+/* From cluster level 5, without VERSION_LATE: no earlier version of the key has a later object time. With VERSION_TIED,
+ * one may have the same. This still bounds those versions after retention has removed them. */
+#define VERSION_IN_ORDER 4u
+#define VERSION_TIED     32768u
+/* From cluster level 5, both bits: a lambda's result that is late only because its pipeline lagged. Such versions have
+ * a second index by object time, which windows read. */
+#define VERSION_DELAYED (VERSION_LATE | VERSION_IN_ORDER)
 #define VERSION_FLAGS                                                                                                  \
-    (VERSION_TOMBSTONE | VERSION_DELTA | VERSION_LATE | VERSION_OBJECT_TIME | VERSION_RESTORED | VERSION_AHEAD)
+    (VERSION_TOMBSTONE | VERSION_DELTA | VERSION_LATE | VERSION_OBJECT_TIME | VERSION_RESTORED | VERSION_AHEAD |       \
+     VERSION_IN_ORDER | VERSION_TIED)
 
 #define VERSION_PART 256u /* what was read is a part of the value: see versions_read_as */
 /* Never stored. The value is corrupt and no replica could repair it: `value` is NULL, and the rest is right. */
-#define VERSION_LOST 0x8000u
+#define VERSION_LOST 0x10000u
 
 static inline uint32_t version_ahead_class(uint32_t flags)
 {
     return (flags & VERSION_AHEAD) >> VERSION_AHEAD_SHIFT;
 }
 
-/* Is a version with these flags in the index by object time? */
+static inline bool version_is_in_order(uint32_t flags)
+{
+    return (flags & VERSION_DELAYED) == VERSION_IN_ORDER;
+}
+
+static inline bool version_is_delayed(uint32_t flags)
+{
+    return (flags & VERSION_DELAYED) == VERSION_DELAYED;
+}
+
+/* Is a version with these flags in an index by object time? */
 static inline bool version_is_clocked(uint32_t flags)
 {
-    return (flags & (VERSION_OBJECT_TIME | VERSION_LATE)) == VERSION_OBJECT_TIME;
+    return (flags & (VERSION_OBJECT_TIME | VERSION_LATE)) == VERSION_OBJECT_TIME || version_is_delayed(flags);
 }
 
 /* One version of one object. Borrowed views into `owner` (one reference held by whoever holds the struct; NULL when all
@@ -246,6 +264,9 @@ enum sluice_status versions_history(struct versions *self, struct slice key, con
  * each version that came since and belongs before `time`. */
 enum sluice_status versions_by_object_time(struct versions *self, struct slice key, uint64_t time, uint64_t known,
                                            bool with_value, struct version *out) SLUICE_MUST_CHECK;
+/* Adds VERSION_IN_ORDER and VERSION_TIED to a version that is about to follow `latest` (number 0: there is none). */
+enum sluice_status versions_mark_order(struct versions *self, const struct version *latest,
+                                       struct version *next) SLUICE_MUST_CHECK;
 /* Lets the reads by object time with a `known` that follow stop and go on later. Such a read answers AGAIN once it has
  * used up `steps`, and when it is asked again with the same search, it continues where it was. */
 struct versions_search {
@@ -260,6 +281,7 @@ struct versions_timeline {
     uint64_t from, to; /* object times, inclusive */
     /* Goes on behind this version: the walk's first object time is its own (`from`, or descending `to`). 0: begins. */
     uint64_t behind;
+    bool delayed; /* includes versions with VERSION_DELAYED */
     bool descending;
     bool values;
 };
