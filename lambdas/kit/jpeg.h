@@ -14,6 +14,8 @@
 
 #include <jpeglib.h>
 
+#include "lambdas/kit/orientation.h"
+
 #define KIT_JPEG_PIXELS_MAX (64u << 20) /* an image that claims more is refused */
 #define KIT_JPEG_SCANS_MAX  100
 
@@ -24,6 +26,7 @@ struct kit_image {
     uint32_t width, height; /* as decoded */
     uint32_t channels;      /* 1 gray, 3 RGB */
     uint32_t full_width, full_height;
+    uint32_t orientation; /* of the pixels, which are as the camera stored them; see kit_upright_pixels */
     char error[JMSG_LENGTH_MAX];
 };
 
@@ -105,7 +108,12 @@ static inline enum kit_jpeg_result kit_jpeg_decode(const void *data, uint64_t si
     jpeg_create_decompress(&info);
     info.progress = &progress;
     jpeg_mem_src(&info, data, (unsigned long)size);
+    jpeg_save_markers(&info, JPEG_APP0 + 1, 0xffff);
     jpeg_read_header(&info, TRUE);
+    image->orientation = KIT_UPRIGHT;
+    for (jpeg_saved_marker_ptr each = info.marker_list; each != NULL && image->orientation == KIT_UPRIGHT;
+         each = each->next)
+        image->orientation = kit_exif_orientation(each->data, each->data_length);
     image->full_width = info.image_width;
     image->full_height = info.image_height;
     if ((uint64_t)info.image_width * info.image_height > KIT_JPEG_PIXELS_MAX) {
@@ -114,7 +122,8 @@ static inline enum kit_jpeg_result kit_jpeg_decode(const void *data, uint64_t si
         goto fail;
     }
     info.out_color_space = gray ? JCS_GRAYSCALE : JCS_RGB;
-    info.scale_num = kit_jpeg_eighths(info.image_width, width_min);
+    const bool shown_narrower = image->orientation >= KIT_SIDEWAYS && info.image_height < info.image_width;
+    info.scale_num = kit_jpeg_eighths(shown_narrower ? info.image_height : info.image_width, width_min);
     info.scale_denom = 8;
     info.dct_method = JDCT_IFAST;
     jpeg_start_decompress(&info);

@@ -23,6 +23,20 @@ struct thumbnail {
     uint32_t width;
 };
 
+/* False when memory is out. */
+static bool turn_upright(struct kit_image *image)
+{
+    if (image->orientation == KIT_UPRIGHT)
+        return true;
+    const uint32_t width = image->width, height = image->height;
+    uint8_t *pixels = kit_upright_pixels(image->pixels, width, height, image->channels, image->orientation);
+    free(image->pixels);
+    image->pixels = pixels;
+    image->width = image->orientation >= KIT_SIDEWAYS ? height : width;
+    image->height = image->orientation >= KIT_SIDEWAYS ? width : height;
+    return pixels != NULL;
+}
+
 /* Averages down to at most `width` pixels across; libjpeg has done the most of it. */
 static int shrink(struct kit_image *image, uint32_t width)
 {
@@ -130,7 +144,8 @@ static int make(struct sluice_context *context, const struct sluice_event *event
     unsigned long size = 0;
     unsigned char *bytes = NULL;
     int result = SLUICE_LAMBDA_MEMORY;
-    if (decoded == KIT_JPEG_OK && shrink(&image, self->width) && encode(&image, &bytes, &size)) {
+    if (decoded == KIT_JPEG_OK && turn_upright(&image) && shrink(&image, self->width) &&
+        encode(&image, &bytes, &size)) {
         result = host->put(context, key, bytes, size, "image/jpeg");
         host->counter(context, "thumbnails", 1);
     } else {

@@ -14,12 +14,13 @@ import sys
 import zlib
 from typing import Any, Protocol, TypeVar, overload
 
-from . import _json
+from . import _errors, _json
 
 T = TypeVar("T")
 BYTES, JSON, NPY, TEXT = "application/octet-stream", "application/json", "application/x-npy", "text/plain"
 ENCODING_PARAMETER = ";sluice-encoding="
 INFLATED_BYTES_MAX = 1 << 30
+_ORIENTATION = 0x0112  # the EXIF tag
 _PACKAGES = {"numpy": "numpy", "PIL": "Pillow", "pandas": "pandas", "torch": "torch"}
 
 
@@ -66,6 +67,26 @@ def _charset(content_type: str) -> str | None:
     return found[1] if found else None
 
 
+def _upright(image: Any) -> Any:
+    """Applies the EXIF orientation to the pixels, because arrays and several formats cannot carry it."""
+    try:
+        orientation = image.getexif().get(_ORIENTATION)
+    except Exception:  # a viewer ignores malformed metadata too
+        return image
+    if orientation not in range(2, 9) or image.format == "TIFF":  # Pillow turns a TIFF when it loads it
+        return image
+    transpose = need("PIL.ImageOps").exif_transpose
+    try:
+        turned = transpose(image)
+    except Exception:  # Pillow cannot write back every tag that it reads
+        bare, exif = image.copy(), need("PIL.Image").Exif()
+        exif[_ORIENTATION] = orientation
+        bare.info["exif"] = exif.tobytes()
+        turned = transpose(bare)
+    turned.format = image.format
+    return turned
+
+
 def _encode_image(image: Any, content_type: str) -> bytes:
     module = need("PIL.Image")
     module.init()
@@ -74,9 +95,11 @@ def _encode_image(image: Any, content_type: str) -> bytes:
         raise ValueError(f"Pillow cannot write an image as {content_type}; usual types are image/png and image/jpeg")
     if image.mode == "I" and "TIFF" not in formats:  # some releases of Pillow would clip it to 16 bits
         raise ValueError(f"{content_type} cannot hold 32-bit pixels; convert them to uint8 or uint16")
+    if image.mode[0] in "IF" and formats[0] in ("GIF", "WEBP", "AVIF"):  # Pillow would clip it to 8 bits
+        raise ValueError(f"{content_type} holds only 8-bit pixels; convert them to uint8, or use image/tiff")
     out = io.BytesIO()
     try:
-        image.save(out, formats[0])
+        _upright(image).save(out, formats[0])
     except OSError as error:
         raise ValueError(f"cannot store this image as {content_type}: {error}") from None
     return out.getvalue()
@@ -130,7 +153,8 @@ def encode(value: Any, content_type: str | None = None) -> tuple[bytes, str]:
     if isinstance(getattr(value, "type", None), str) and callable(getattr(value, "encode", None)):
         return encode(value.encode(), content_type or value.type)
     if _is(value, "PIL.Image", "Image"):
-        return _encode_image(value, content_type or "image/png"), content_type or "image/png"
+        content_type = content_type or ("image/tiff" if value.mode in ("I", "I;16B", "F", "CMYK") else "image/png")
+        return _encode_image(value, content_type), content_type
     if _is(value, "torch", "Tensor"):
         value = value.detach().cpu().numpy()
     if _is(value, "numpy", "ndarray") and not is_json(media_type(content_type or NPY)):
@@ -202,14 +226,19 @@ def npy_view(data: bytes | memoryview) -> Any:
 
 def image(data: bytes | memoryview) -> Any:
     opened = need("PIL.Image").open(io.BytesIO(data))
+    if opened.format in ("PNG", "TIFF") and opened.mode[0] not in "IF" and ";16" in str(opened.tile[:1]):
+        _errors.warn("Pillow reduces 16-bit color to 8 bits; to keep all bits, decode .value with cv2.imdecode")
     opened.load()
-    return opened
+    if opened.mode == "I" and opened.format in ("PNG", "PPM"):  # Pillow has widened their 16 bits to 32
+        narrow = opened.convert("I;16")
+        narrow.format, opened = opened.format, narrow
+    return _upright(opened)
 
 
 def image_array(data: bytes | memoryview) -> Any:
-    """Colors instead of palette indexes."""
+    """RGB instead of palette indexes or inks."""
     opened = image(data)
-    if opened.mode in ("P", "PA"):
+    if opened.mode in ("P", "PA", "CMYK"):
         opened = opened.convert("RGBA" if opened.mode == "PA" or "transparency" in opened.info else "RGB")
     return need("numpy").array(opened)
 
