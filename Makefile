@@ -93,6 +93,11 @@ stamp = $(shell mkdir -p $(dir $(1)); printf '%s\n' $(call quoted,$(2)) | cmp -s
 $(call stamp,$(out)/flags,$(CC) $(CXX) $(cflags) $(cxxflags) $(pic) $(LDFLAGS) $(libs))
 $(call stamp,$(out)/sources,$(call sources,$(folders) cli fuse core/node/main core/rdma/main gateway/main $(sort $(dir $(wildcard tests/*/*.c tests/*/main/*.c tests/sim/paxos/*.c tests/unit/*/*.c)))))
 
+# Every object waits for the generated sources, and so for this check.
+$(proto_c): | $(out)/libraries-checked
+$(out)/libraries-checked: scripts/check-libraries $(out)/flags
+	$(Q)$< $(CC) -D_GNU_SOURCE $(CPPFLAGS) $(CFLAGS) -isystem /usr/include/$(python) && touch $@
+
 $(out)/%.c.o: %.c $(out)/flags | $(proto_c)
 	$(call say,CC,$<)mkdir -p $(@D); $(CC) $(cflags) -c -o $@ $<
 $(out)/next/%.c.o: CFLAGS += -DSLUICE_RELEASE_NEXT
