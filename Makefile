@@ -279,6 +279,12 @@ chaos: ## real processes in network namespaces, faults from SEED= for MINUTES=1 
 	@$(MAKE) --no-print-directory -j$(jobs) all tests
 	@SLUICE_BUILD=$(out) exec tests/chaos/run --minutes $(or $(MINUTES),1) $(if $(NODES),--nodes $(NODES)) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
+.PHONY: site
+site: ## all features together through faults, on new seeds for MINUTES= (SEED= replays one; needs root)
+	@scripts/deps build test
+	@$(MAKE) --no-print-directory -j$(jobs) all $(chaos_programs)
+	@SLUICE_BUILD=$(out) exec tests/site/run $(if $(MINUTES),--minutes $(MINUTES)) $(if $(SEED),--seed $(SEED)) $(ARGS)
+
 rdma-vm: ## the fabric on real verbs: a virtual machine with RDMA devices (NAME= one part)
 	@scripts/deps build test
 	@$(MAKE) --no-print-directory -j$(jobs) all units $(addprefix $(out)/,$(filter tests/rdma-vm/%,$(single)))
