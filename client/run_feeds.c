@@ -135,21 +135,19 @@ const struct run_earlier *run_past__find(const struct run_past *self, uint64_t e
 struct wire_command *run_feed__command(const struct run_feed *feed, enum wire_command_kind kind, uint32_t flags,
                                        uint64_t number)
 {
-    const struct wire_run run = {.size = sizeof(run),
-                                 .flags = flags,
-                                 .feed = feed->id,
-                                 .generation = feed->generation,
-                                 .settled = feed->settled};
+    const struct wire_run run = {
+        .flags = flags, .feed = feed->id, .generation = feed->generation, .settled = feed->settled};
+    const struct run_head head = run_head__make(run, feed->map_stamp, false);
     struct wire_command *plain = write__command(kind, feed->name, strlen(feed->name), number);
     if (plain == NULL || feed->generation == 0)
         return plain;
-    struct wire_command *command = malloc(plain->size + sizeof(run));
+    struct wire_command *command = malloc(plain->size + head.run.size);
     if (command != NULL) {
         *command = *plain;
         command->version = RUN_COMMAND_VERSION;
-        command->size += sizeof(run);
-        memcpy(command + 1, &run, sizeof(run));
-        memcpy((uint8_t *)(command + 1) + sizeof(run), plain + 1, plain->size - sizeof(*plain));
+        command->size += head.run.size;
+        memcpy(command + 1, &head, head.run.size);
+        memcpy((uint8_t *)(command + 1) + head.run.size, plain + 1, plain->size - sizeof(*plain));
     }
     free(plain);
     return command;

@@ -8,6 +8,8 @@
 #include "protocol/stored_type.h"
 
 #define OWN_COMMIT_INDEX 3u /* in the sequence of run_own_client; the lower ones are notes on parked events */
+/* A larger outbox goes to a disk if it can. In memory it could take the budget that its own writes need. */
+#define VOLATILE_OUTBOX_BYTES_MAX (8u << 20)
 
 /* ---- One write ---- */
 
@@ -59,8 +61,10 @@ static void write_one(struct sluice_client *client, const struct sluice_call *ca
 void sluice__run_write(struct sluice_client *client, const struct sluice_call *call, const struct lambda_write *write,
                        sluice_done done, void *arg)
 {
-    const struct wire_run run = {.size = sizeof(run), .origin = write->origin};
-    struct write__identity as = {.run = client->map != NULL && client->map->level >= RUN_LEVEL ? &run : NULL};
+    const struct run_head head =
+        run_head__make((struct wire_run){.origin = write->origin}, write->map_stamp, write->oldest);
+    bool has_head = write->map_stamp != 0 || (client->map != NULL && client->map->level >= RUN_LEVEL);
+    struct write__identity as = {.run = has_head ? &head.run : NULL};
     write_one(client, call, write, &as, done, arg);
 }
 
@@ -221,7 +225,7 @@ static bool first_commits(const struct run_commit *commit, const struct map *map
     for (size_t i = 1; i < commit->write_count; i++)
         if (is_persistent(map, &commit->writes[i]))
             return false;
-    return true;
+    return outbox_write(commit->writes + 1, commit->write_count - 1, NULL) <= VOLATILE_OUTBOX_BYTES_MAX;
 }
 
 /* The run header with the checks, and with the writes from `first` on as its outbox. Heap; NULL without memory. */
@@ -229,21 +233,24 @@ static struct wire_run *header_make(const struct run_commit *commit, size_t firs
 {
     const struct lambda_write *writes = commit->writes + first;
     size_t count = commit->feed.generation == 0 ? 0 : commit->write_count - first;
-    size_t outbox_size = outbox_write(writes, count, NULL), size = sizeof(struct wire_run) + wire_pad(outbox_size);
+    size_t outbox_size = outbox_write(writes, count, NULL);
+    const struct wire_run fields = {.outbox_size = (uint32_t)outbox_size,
+                                    .flags = WIRE_RUN_COMMITS | (commit->covers ? WIRE_RUN_COVERS : 0),
+                                    .check_count = (uint32_t)commit->state_count,
+                                    .feed = commit->feed.id,
+                                    .generation = commit->feed.generation,
+                                    .settled = commit->feed.settled,
+                                    .origin = commit->origin};
+    const struct run_head head = run_head__make(fields, commit->feed.map_stamp, commit->oldest);
+    size_t size = head.run.size + wire_pad(outbox_size);
     for (size_t i = 0; i < commit->state_count; i++)
         size += sizeof(struct wire_check) + wire_pad(commit->states[i].key_size);
     struct wire_run *run = calloc(1, size);
     if (run == NULL)
         return NULL;
-    *run = (struct wire_run){.size = (uint32_t)size,
-                             .outbox_size = (uint32_t)outbox_size,
-                             .flags = WIRE_RUN_COMMITS | (commit->covers ? WIRE_RUN_COVERS : 0),
-                             .check_count = (uint32_t)commit->state_count,
-                             .feed = commit->feed.id,
-                             .generation = commit->feed.generation,
-                             .settled = commit->feed.settled,
-                             .origin = commit->origin};
-    uint8_t *at = (uint8_t *)(run + 1);
+    memcpy(run, &head, head.run.size);
+    run->size = (uint32_t)size;
+    uint8_t *at = (uint8_t *)run + head.run.size;
     for (size_t i = 0; i < commit->state_count; i++) {
         const struct run_state *state = &commit->states[i];
         const struct wire_check check = {.version = state->version, .key_size = (uint32_t)state->key_size};

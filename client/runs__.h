@@ -44,6 +44,19 @@ enum sluice_status run_past__learn(struct run_past *self, uint32_t shard, const 
 /* NULL: no earlier generation has committed a run of the event. */
 const struct run_earlier *run_past__find(const struct run_past *self, uint64_t event);
 
+/* A run header with room for its map stamp. `run.size` says whether that is part of it. */
+struct run_head {
+    struct wire_run run;
+    uint64_t map_stamp;
+};
+static inline struct run_head run_head__make(struct wire_run run, uint64_t map_stamp, bool oldest)
+{
+    if (map_stamp != 0)
+        run.flags |= WIRE_RUN_LEDGER | (oldest ? WIRE_RUN_OLDEST : 0);
+    run.size = (uint32_t)wire_run_head_size(&run);
+    return (struct run_head){.run = run, .map_stamp = map_stamp};
+}
+
 /* A FENCE or CURSOR of the feed, with a run header if the feed has a generation. Heap; NULL without memory. */
 struct wire_command *run_feed__command(const struct run_feed *feed, enum wire_command_kind kind, uint32_t flags,
                                        uint64_t number);

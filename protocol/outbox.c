@@ -7,7 +7,7 @@
 struct head {
     struct run_origin origin;
     struct sluice_trace trace;
-    uint8_t reserved[6];
+    uint8_t map_stamp[6];
 };
 _Static_assert(sizeof(struct head) == 64, "frozen layout");
 
@@ -74,6 +74,7 @@ size_t outbox_write(const struct lambda_write *writes, size_t count, uint8_t *ou
     if (size == sizeof(head))
         return 0;
     head.origin = writes[0].origin;
+    memcpy(head.map_stamp, &writes[0].map_stamp, sizeof(head.map_stamp));
     if (out != NULL)
         memcpy(out, &head, sizeof(head));
     return size;
@@ -124,6 +125,7 @@ int outbox_next(const void *data, size_t size, size_t *offset, struct lambda_wri
         .source = named ? value : NULL,
         .source_size = named ? item.value_size : 0,
     };
+    memcpy(&out->map_stamp, head.map_stamp, sizeof(head.map_stamp));
     *offset += sizeof(item) + length;
     return 1;
 }

@@ -22,14 +22,15 @@ const char *wire_run_error(const struct wire_command *command)
     if (!needs_run && command->kind != WIRE_COMMAND_WRITE && command->kind != WIRE_COMMAND_CURSOR)
         return "this kind of command has no run header";
     size_t left = command->size - sizeof(*command);
-    if (left < sizeof(*run) || run->size < sizeof(*run) || run->size > left || run->size % 8 != 0 ||
-        wire_pad(run->outbox_size) > run->size - sizeof(*run))
+    if (left < sizeof(*run) || run->size < wire_run_head_size(run) || run->size > left || run->size % 8 != 0 ||
+        wire_pad(run->outbox_size) > run->size - wire_run_head_size(run))
         return "the size of a run header does not fit its parts";
-    if ((run->flags & ~(WIRE_RUN_COMMITS | WIRE_RUN_LISTS | WIRE_RUN_COVERS)) != 0 || run->check_count > RUN_CHECKS_MAX)
+    const uint32_t known = WIRE_RUN_COMMITS | WIRE_RUN_LISTS | WIRE_RUN_COVERS | WIRE_RUN_LEDGER | WIRE_RUN_OLDEST;
+    if ((run->flags & ~known) != 0 || run->check_count > RUN_CHECKS_MAX)
         return "a run header has an unknown flag, or too many checks";
     bool commits = (run->flags & WIRE_RUN_COMMITS) != 0;
     bool may_commit = command->kind == WIRE_COMMAND_WRITE || command->kind == WIRE_COMMAND_COMMIT;
-    if (commits ? !may_commit || command->client == 0 : run->size != sizeof(*run))
+    if (commits ? !may_commit || command->client == 0 : run->size != wire_run_head_size(run))
         return "only a commit with a client ID has checks or an outbox";
     return checks_error(run);
 }

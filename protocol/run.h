@@ -14,6 +14,7 @@
 #include "protocol/wire.h"
 
 #define RUN_LEVEL           4u
+#define RUN_LEDGER_LEVEL    5u /* see WIRE_RUN_LEDGER */
 #define RUN_COMMAND_VERSION 2u
 #define RUN_CHECKS_MAX      256u
 #define RUN_TARGETS_MAX     8192u /* shards that one feed has ever committed in */
@@ -53,6 +54,17 @@ static inline uint64_t run_own_client(uint64_t feed)
     return feed == UINT64_MAX ? 1 : feed + 1;
 }
 
+/* Identifies a cluster map in 48 bits. A later map has a higher stamp. */
+static inline uint64_t run_map_stamp(uint64_t recovery, uint64_t epoch)
+{
+    return recovery << 34 | epoch;
+}
+/* The generation of the last forced recovery. */
+static inline uint64_t run_stamp_recovery(uint64_t stamp)
+{
+    return stamp >> 34;
+}
+
 /* The write from outside that started a pipeline. */
 struct run_origin {
     uint64_t time;
@@ -69,6 +81,13 @@ _Static_assert(sizeof(struct run_origin) == 32, "frozen layout");
 #define WIRE_RUN_LISTS   2u /* of WIRE_COMMAND_FENCE: the reply is a wire_fenced */
 /* With WIRE_RUN_COMMITS, for a batch: every earlier event of the feed belongs to this run or is finished. */
 #define WIRE_RUN_COVERS 4u
+/* From RUN_LEDGER_LEVEL on: the shard keeps the command's identity and outbox without a time limit, until the event is
+ * finished or the feed no longer exists. A uint64_t precedes the checks: the stamp of a map that is no older than the
+ * feed. */
+#define WIRE_RUN_LEDGER 8u
+/* With WIRE_RUN_LEDGER: the oldest unfinished event of a feed needs this command, so the shard takes it however much it
+ * holds. In a commit it also says that all earlier events are finished. */
+#define WIRE_RUN_OLDEST 16u
 
 /* Followed by the checks, then the outbox (protocol/outbox.h), then padding to 8. */
 struct wire_run {
@@ -128,9 +147,23 @@ static inline size_t wire_command_head_size(const struct wire_command *command)
 {
     return sizeof(*command) + (command->version == RUN_COMMAND_VERSION ? wire_run_of(command)->size : 0);
 }
+static inline bool wire_command_in_ledger(const struct wire_command *command)
+{
+    return command->version == RUN_COMMAND_VERSION && (wire_run_of(command)->flags & WIRE_RUN_LEDGER) != 0;
+}
+/* Without the checks and the outbox. */
+static inline size_t wire_run_head_size(const struct wire_run *run)
+{
+    return sizeof(*run) + ((run->flags & WIRE_RUN_LEDGER) != 0 ? sizeof(uint64_t) : 0);
+}
+/* 0 without WIRE_RUN_LEDGER. */
+static inline uint64_t wire_run_map_stamp(const struct wire_run *run)
+{
+    return (run->flags & WIRE_RUN_LEDGER) != 0 ? *(const uint64_t *)(const void *)(run + 1) : 0;
+}
 static inline const struct wire_check *wire_run_checks(const struct wire_run *run)
 {
-    return (const struct wire_check *)(const void *)(run + 1);
+    return (const struct wire_check *)(const void *)((const uint8_t *)run + wire_run_head_size(run));
 }
 static inline const char *wire_check_key(const struct wire_check *check)
 {
@@ -160,10 +193,12 @@ struct lambda_write {
     uint64_t client;    /* wire_command.client: the same on every node that handles this lambda, shard and epoch */
     uint64_t sequence;  /* of the effect: the same when the run is repeated */
     uint64_t watermark; /* wire_command.watermark */
+    uint64_t map_stamp; /* as in struct run_feed */
     struct run_origin origin;
     const struct sluice_trace *trace; /* of the run; NULL: none */
     uint32_t timeout_ms; /* wire_command.deadline is the present HLC and this: a write that is held up for longer than
                             the watermark stays behind could otherwise apply again what its shard has forgotten */
+    bool oldest;         /* see WIRE_RUN_OLDEST */
     bool remove;
     bool trigger;  /* dispatch only, at most once: never sent again */
     bool internal; /* the key is below _sluice/ */
@@ -192,6 +227,7 @@ struct run_feed {
     uint64_t id;
     uint64_t generation; /* 0: nobody can repeat its events, or the cluster is below RUN_LEVEL */
     uint64_t settled;
+    uint64_t map_stamp; /* see WIRE_RUN_LEDGER; 0: its commands do not have that flag */
 };
 
 /* A key of RUN_STATE_POOL that a run has read, and perhaps changed. */
@@ -211,6 +247,7 @@ struct run_commit {
     struct run_feed feed;
     uint64_t event;
     uint64_t watermark;
+    bool oldest;        /* see WIRE_RUN_OLDEST */
     bool covers;        /* see WIRE_RUN_COVERS */
     bool inherited;     /* an earlier generation may have run the event */
     bool deterministic; /* every run has the same effects, so that only state needs a commit */

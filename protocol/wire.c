@@ -167,7 +167,7 @@ enum sluice_status wire_command_read(const void *data, size_t size, const struct
         return refuse(SLUICE_INVALID, "a command begins at a multiple of 8 bytes", why);
     if (command->version != 1 && command->version != RUN_COMMAND_VERSION)
         return refuse(SLUICE_VERSION, "the command is of another version; this side reads versions 1 and 2", why);
-    if (command->kind < WIRE_COMMAND_WRITE || command->kind > WIRE_COMMAND_FENCE)
+    if (command->kind < WIRE_COMMAND_WRITE || command->kind > WIRE_COMMAND_FORGET)
         return refuse(SLUICE_INVALID, "this kind of command is not known here", why);
     if (size > WIRE_BODY_BYTES_MAX)
         return refuse(SLUICE_TOO_LARGE, "a command has at most 65 MiB", why);

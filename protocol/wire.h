@@ -162,6 +162,8 @@ enum wire_command_kind {
     WIRE_COMMAND_FENCE = 11,  /* from cluster level 4: the shard refuses commits and cursors of the feed's earlier
                                  generations from here on. operation[0]: the key is the cursor's name; if_version is a
                                  shard to add to the feed's targets, or 0 */
+    WIRE_COMMAND_FORGET = 12, /* the leader's own, from cluster level 5: a feed no longer exists. operation[0]: the key
+                                 is one of its client IDs (8 bytes); if_version is the stamp of a map that lacks it */
 };
 
 /* What a shard keeps of its history from here on. Followed by the rules, then the times of holds (rising). */

@@ -15,7 +15,7 @@
 static bool may_join(const struct lambda__event *event, const struct lambda *lambda)
 {
     const struct lambda_feed *feed = event->item.feed;
-    return feed->order == LAMBDA__BY_SHARD && event->lambda == lambda && !event->sending &&
+    return feed->order == LAMBDA__BY_SHARD && event->lambda == lambda && !event->sending && !event->lost &&
            lambda__event_number(event) > feed->alone && !lambda__event_internal(event) &&
            !lambda__event_inherited(event) && !lambda__chain_long(event) &&
            large_find(lambda__event_content_type(event), event->content_type_size) == NULL;

@@ -6,7 +6,7 @@
 #include "protocol/outbox.h"
 
 #define NAMED_BYTES_MIN (16u << 10) /* a shorter value is cheaper to copy than to compare and read again */
-/* Shards remember the identity of an effect for 15 minutes. Only the feed itself knows that an older one is unsent. */
+/* Without a ledger, shards remember an effect for 15 minutes. Only its feed knows that an older one is unsent. */
 #define FINISH_WITHIN_NS (600 * NS_PER_S)
 
 /* --- Another run's outbox -------------------------------------------------------------------------------------------
@@ -37,6 +37,7 @@ static bool effect_append(struct lambda__outbox *outbox, const struct lambda_wri
         outbox->trace =
             (const void *)lambda__arena_text(&outbox->arena, (const void *)write->trace, sizeof(*write->trace));
     outbox->origin = write->origin;
+    outbox->map_stamp = write->map_stamp;
     *(outbox->last != NULL ? &outbox->last->next : &outbox->first) = effect;
     outbox->last = effect;
     return effect->key != NULL && effect->content_type != NULL && effect->value != NULL &&
@@ -62,7 +63,7 @@ static enum sluice_status outbox_read(struct lambda_host *host, const struct lam
             status = SLUICE_MEMORY;
         if (source.owner != NULL)
             env->release(env->arg, source.owner);
-        if (status == SLUICE_GONE || status == SLUICE_NOT_FOUND)
+        if (status == SLUICE_GONE || status == SLUICE_CORRUPT || status == SLUICE_NOT_FOUND)
             out->lost++;
         else if (status != SLUICE_OK)
             return status;
@@ -77,17 +78,18 @@ enum sluice_status lambda__finish_writer(struct lambda_host *host, const struct 
     struct lambda_object stored = {0};
     struct lambda__outbox outbox = {0};
     struct lambda_call after = *call;
-    if (state->time + FINISH_WITHIN_NS < clock_realtime_ns())
-        return SLUICE_OK;
     enum sluice_status status = env->outbox(env->arg, call, state->shard, state->revision, &stored);
     if (status != SLUICE_OK)
         return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
     status = outbox_read(host, call, (struct slice){stored.value, stored.value_size}, &outbox);
     env->release(env->arg, stored.owner);
     after.at = state->time;
+    if (outbox.map_stamp == 0 && state->time + FINISH_WITHIN_NS < clock_realtime_ns())
+        outbox.first = NULL;
     for (const struct lambda__effect *effect = outbox.first; effect != NULL && status == SLUICE_OK;
          effect = effect->next) {
-        const struct lambda_write write = lambda__write_of(&outbox, effect);
+        struct lambda_write write = lambda__write_of(&outbox, effect);
+        write.oldest = true; /* the reader may be; the room for outboxes bounds these writes */
         status = env->write(env->arg, &after, &write);
         if (run_write_refused(status)) /* the run's own feed reports that */
             status = SLUICE_OK;

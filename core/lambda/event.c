@@ -93,6 +93,7 @@ struct lambda__event *lambda__event_create(struct lambda_feed *feed, struct lamb
     event->origin = *origin;
     event->operation = version->operation;
     event->deleted = (version->flags & VERSION_TOMBSTONE) != 0;
+    event->lost = (version->flags & VERSION_LOST) != 0;
     event->hash = crc32c(version->key, version->key_size);
     event->key_size = version->key_size;
     event->content_type_size = version->content_type_size;

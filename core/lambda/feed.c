@@ -166,7 +166,8 @@ static bool offer(struct lambda_feed *feed, const struct version *version, const
     struct lambda__event *event = lambda__event_create(feed, lambda, version, origin);
     if (event == NULL)
         return refuse_starved(feed);
-    event->timer = event->stays = timer;
+    event->timer = timer;
+    event->stays = timer || event->lost;
     event->replays = internal;
     if (event->replays)
         lambda__origin_of_replay(event);
@@ -177,19 +178,27 @@ static bool offer(struct lambda_feed *feed, const struct version *version, const
     return true;
 }
 
+static bool offer_bare(struct lambda_feed *feed, const struct version *version, const struct run_origin *origin,
+                       bool superseded)
+{
+    struct version bare = *version;
+    bare.value = NULL;
+    bare.value_size = 0;
+    bare.owner = NULL;
+    return offer(feed, &bare, origin, superseded);
+}
+
 bool lambda_feed_offer(struct lambda_feed *feed, const struct version *version, const struct run_origin *origin)
 {
+    if ((version->flags & VERSION_LOST) != 0)
+        return offer_bare(feed, version, origin, false);
     return offer(feed, version, origin, false);
 }
 
 bool lambda_feed_offer_superseded(struct lambda_feed *feed, const struct version *version,
                                   const struct run_origin *origin)
 {
-    struct version bare = *version;
-    bare.value = NULL;
-    bare.value_size = 0;
-    bare.owner = NULL;
-    return offer(feed, &bare, origin, true);
+    return offer_bare(feed, version, origin, true);
 }
 
 void lambda_feed_passed(struct lambda_feed *feed, uint64_t revision)
@@ -283,6 +292,12 @@ static bool held_back(struct lambda__event *event)
     return due != 0;
 }
 
+/* Its retries must not keep the workers from the feed's oldest event, which alone can make room for it. */
+static bool waits_for_older(const struct lambda__event *event)
+{
+    return event->stalled_ns != 0 && event->older != NULL && event->item.feed->oldest->state == LAMBDA__READY;
+}
+
 void lambda__event_ready(struct lambda__event *event)
 {
     struct lambda_feed *feed = event->item.feed;
@@ -301,7 +316,7 @@ void lambda__event_ready(struct lambda__event *event)
     lambda->ready++;
     if (lambda->ready_last == NULL) {
         lambda->ready_first = lambda->ready_last = event;
-    } else if (event->sending) { /* first, since it may go on where no further run is allowed */
+    } else if (event->sending && !waits_for_older(event)) { /* first: it may go on where no further run is allowed */
         event->list_next = lambda->ready_first;
         lambda->ready_first = event;
     } else {
@@ -379,6 +394,17 @@ bool lambda__may_run(const struct lambda_host *self, const struct lambda *lambda
     return (lambda->placement == LAMBDA_SPREAD || lambda->selects) && lambda__away_may_run(self, lambda);
 }
 
+/* A lambda with windows still runs without the value, because the event may be the one that opens a window. */
+static void park_lost(struct lambda__event *event)
+{
+    struct lambda__slot *slot = event->item.feed->slot;
+    if (event->lambda->timed != 0 && !event->lambda->selects)
+        return;
+    lambda__lost_error(event, slot->last_failure);
+    lambda__print(slot, "%s", slot->last_failure);
+    event->parked = event->sending = lambda__park(event, slot->last_failure, &event->outbox);
+}
+
 /* For a picked event that has no result yet. Returns the event to work on, which is `sending` if it is not to run. */
 static struct lambda__event *before_run(struct lambda__event *event)
 {
@@ -390,6 +416,8 @@ static struct lambda__event *before_run(struct lambda__event *event)
     }
     if (event->lambda->latest || event->superseded)
         event = lambda__latest_pick(event);
+    if (event->lost && !event->sending)
+        park_lost(event);
     if (!event->sending && lambda__chain_long(event))
         lambda__chain_pick(event);
     if (!event->sending && lambda__chain_length(event) > 0)

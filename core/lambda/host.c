@@ -253,6 +253,8 @@ enum sluice_status lambda_host_apply_map(struct lambda_host *self, const struct 
     enum sluice_status status = SLUICE_OK;
     bool changed = false;
     atomic_store(&self->level, map->level);
+    if (map->level >= RUN_LEDGER_LEVEL)
+        atomic_store(&self->map_stamp, run_map_stamp(map->recovery.generation, map->epoch));
     bundle_cache_follow(self->bundles, map);
     pthread_mutex_lock(&self->lock);
     for (struct lambda__slot *slot = self->slots; slot != NULL; slot = slot->next) {

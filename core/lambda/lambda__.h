@@ -264,6 +264,7 @@ struct lambda__outbox {
     bool committed;                   /* or it needs no commit */
     const struct sluice_trace *trace; /* of the run, in the arena; NULL: none */
     struct run_origin origin;         /* that its effects carry */
+    uint64_t map_stamp;               /* likewise; see struct run_feed */
 };
 
 enum lambda__event_state {
@@ -300,6 +301,8 @@ struct lambda__event {
     uint32_t conflicts;
     bool deleted;
     bool superseded; /* by a newer event of its key: it has no value, and does not run */
+    bool lost;       /* its value is corrupt on all replicas: it has none, and no handler gets it */
+    bool oldest;     /* all earlier events of its feed are finished; its worker may read this without the lock */
     bool gathering;  /* WAITING for its batch to fill */
     bool throttled;  /* it has had its pause */
     bool replays;    /* asks that a parked event be handled again; its value is the note */
@@ -412,15 +415,6 @@ struct lambda_feed {
     struct lambda__guest *guest;          /* it has one event, for another node; NULL: it is a shard's */
 };
 
-static inline struct run_feed lambda__feed_of(const struct lambda_feed *feed, uint64_t settled)
-{
-    return (struct run_feed){.name = feed->name,
-                             .shard = feed->shard,
-                             .id = feed->client,
-                             .generation = feed->generation,
-                             .settled = settled};
-}
-
 /* Has it nothing to wait for that its order puts before it? */
 static inline bool lambda__event_may_begin(const struct lambda__event *event)
 {
@@ -505,6 +499,7 @@ struct lambda_host {
     pthread_mutex_t report_lock;
 
     atomic_uint level;          /* of the cluster */
+    _Atomic uint64_t map_stamp; /* of the last map; 0 below RUN_LEDGER_LEVEL */
     pthread_mutex_t state_lock; /* held alone */
     struct lambda__cached *cached;
     size_t cached_bytes;
@@ -528,6 +523,21 @@ struct lambda_host {
     struct lambda *jobs_first, *jobs_last;
     struct lambda *instances;
 };
+
+static inline uint64_t lambda__map_stamp(const struct lambda_feed *feed)
+{
+    return feed->generation == 0 ? 0 : atomic_load(&feed->host->map_stamp);
+}
+
+static inline struct run_feed lambda__feed_of(const struct lambda_feed *feed, uint64_t settled)
+{
+    return (struct run_feed){.name = feed->name,
+                             .shard = feed->shard,
+                             .id = feed->client,
+                             .generation = feed->generation,
+                             .settled = settled,
+                             .map_stamp = lambda__map_stamp(feed)};
+}
 
 /* Around each call of the env; false when it may not be used any more. */
 bool lambda__env_enter(struct lambda_host *self) SLUICE_MUST_CHECK;
@@ -685,6 +695,8 @@ struct lambda__label lambda__event_label(const struct lambda__event *event);
 uint32_t lambda__replayed_place(const void *value, uint64_t size);
 /* Makes the outbox that parks the event; an empty one where that is not noted. False: no memory. */
 bool lambda__park(const struct lambda__event *event, const char *error, struct lambda__outbox *out) SLUICE_MUST_CHECK;
+/* Says why an event whose value is lost cannot be handled. */
+void lambda__lost_error(const struct lambda__event *event, char error[LAMBDA__ERROR_BYTES]);
 /* The callbacks have returned 0: adds to the event's outbox what is to be said of the event itself. False: no memory.
  */
 bool lambda__outbox_finish(struct lambda__event *event) SLUICE_MUST_CHECK;
@@ -741,7 +753,7 @@ struct sluice_context {
     /* The latest version of a name of state, or version 0; valid until the next read. */
     int (*load_state)(struct sluice_context *self, const char *name, struct sluice_lambda_object *out);
     bool reloads_state;         /* from the store, not from the node's cache */
-    enum sluice_status no_room; /* OK, or the quota or disk that stops the writes of its state's last run */
+    enum sluice_status no_room; /* OK, or why the writes of its state's last run are unfinished */
     bool repeats;               /* the run is discarded and repeated, as after a conflict */
     bool timer_void;            /* its timer was changed after it had fired */
     uint64_t timers_before;     /* timers that were due before this time must run first */

@@ -142,6 +142,12 @@ bool lambda__park(const struct lambda__event *event, const char *error, struct l
     return false;
 }
 
+void lambda__lost_error(const struct lambda__event *event, char error[LAMBDA__ERROR_BYTES])
+{
+    snprintf(error, LAMBDA__ERROR_BYTES, "the value of %s is corrupt on all replicas, so no handler can get it",
+             lambda__event_label(event).text);
+}
+
 bool lambda__outbox_finish(struct lambda__event *event)
 {
     const struct lambda_feed *feed = event->item.feed;

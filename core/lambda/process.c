@@ -145,14 +145,15 @@ static bool await_turn(struct lambda__process *self, uint64_t until_ns, struct l
             bury(self, words);
             return false;
         }
-        if (stopped != NULL && atomic_load(stopped) && !hurried) {
+        if (stopped != NULL && atomic_load(stopped) && now + LEAVE_NS < until_ns) {
             hurried = true;
-            until_ns = now + LEAVE_NS < until_ns ? now + LEAVE_NS : until_ns;
+            until_ns = now + LEAVE_NS;
         }
     }
     bury(self, words);
-    self->late = true;
-    snprintf(words, LAMBDA__ERROR_BYTES, "killed at its deadline");
+    self->late = !hurried;
+    self->interrupted = hurried;
+    snprintf(words, LAMBDA__ERROR_BYTES, "%s", hurried ? "interrupted" : "killed at its deadline");
     return false;
 }
 

@@ -14,11 +14,12 @@ struct lambda__process {
     pid_t pid;
     uint64_t load_until_ns;
     bool has_devices;
-    bool late;     /* killed at a deadline */
-    bool failed;   /* its last run */
-    bool halted;   /* with SIGSTOP: it has had nothing to do for a while */
-    bool follows;  /* runs on the processor of whoever gives it the turn */
-    int processor; /* negative: anywhere */
+    bool late;        /* killed at a deadline */
+    bool failed;      /* its last run */
+    bool interrupted; /* killed before its deadline, because its feed had stopped */
+    bool halted;      /* with SIGSTOP: it has had nothing to do for a while */
+    bool follows;     /* runs on the processor of whoever gives it the turn */
+    int processor;    /* negative: anywhere */
     uint64_t idle_since_ns;
     uint64_t base;        /* where the process has its side of the channel: for sums, never followed */
     uint64_t given;       /* bytes of this run */

@@ -8,6 +8,7 @@
 #include "core/lambda/large__.h"
 #include "core/lambda/origin__.h"
 #include "core/lambda/permit__.h"
+#include "core/lambda/process__.h"
 #include "core/lambda/remote__.h"
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/timed__.h"
@@ -26,6 +27,12 @@ uint64_t lambda__mix(uint64_t hash)
 /* --- The callbacks --------------------------------------------------------------------------------------------------
  */
 
+/* Under the lock. */
+static void note_oldest(struct lambda__event *event)
+{
+    event->oldest = event->older == NULL && event->item.feed->dropped == 0;
+}
+
 void lambda__run_begin(struct lambda_host *host, struct lambda__run *run, struct lambda__event *event, uint64_t now)
 {
     struct lambda_feed *feed = event->item.feed;
@@ -36,8 +43,10 @@ void lambda__run_begin(struct lambda_host *host, struct lambda__run *run, struct
         lambda__keeper_due(host, run->started_ns + lambda__deadline_ns(event->lambda));
     if (feed->guest != NULL && lambda__guest_late(feed->guest, run->started_ns))
         atomic_store(&feed->stopped, true);
-    if (event->sending || atomic_load(&feed->stopped))
+    if (event->sending || atomic_load(&feed->stopped)) {
+        note_oldest(event);
         return;
+    }
     if (event->node != 0 && event->lambda->options.batch > 1)
         run->batch = lambda__batch_form(event);
     if (lambda__away_leaves(event))
@@ -156,6 +165,10 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
         return false;
     bool timed = event->lambda->timed != 0 || event->timer || timer != NULL;
     enum lambda__begun begun = timed ? lambda__timed_begin(context, event, timer, &view) : LAMBDA__CALL;
+    if (event->lost && begun == LAMBDA__CALL) {
+        lambda__lost_error(event, context->error);
+        return false;
+    }
     if (begun == LAMBDA__FAIL || (begun == LAMBDA__CALL && !call_where(event->lambda, process, context)) ||
         (timed && !lambda__timed_end(context, event, timer)) || !lambda__values_seal(context))
         return false;
@@ -391,7 +404,8 @@ static enum lambda__outcome run_nowhere(struct lambda_host *host, struct lambda_
     event->attempts--;
     slot->statistics.runs--;
     event->lambda->trial.runs--;
-    snprintf(slot->last_failure, sizeof(slot->last_failure), "%s", error);
+    if (!atomic_load(&run->feed->stopped))
+        snprintf(slot->last_failure, sizeof(slot->last_failure), "%s", error);
     snprintf(run->feed->stall, sizeof(run->feed->stall), "%.1000s", error);
     (void)run_end(host, run);
     return OUTCOME_UNSENT;
@@ -433,7 +447,9 @@ static enum lambda__outcome run_callbacks(struct lambda_host *host, struct lambd
     }
     bool good = call(host, run, process, context);
     lambda__resources_release(context, process);
-    bool crashed = process != NULL && !lambda__process_rest(lambda, process);
+    bool interrupted = process != NULL && process->interrupted;
+    bool waited = context->no_room != SLUICE_OK && (process == NULL || process->late); /* not its own slowness */
+    bool crashed = process != NULL && !lambda__process_rest(lambda, process) && !interrupted && !waited;
     struct lambda__outbox outbox = {0};
     if (good) {
         outbox = context->outbox;
@@ -459,6 +475,12 @@ static enum lambda__outcome run_callbacks(struct lambda_host *host, struct lambd
     event->sending = good;
     lambda->slot->statistics.crashes += crashed;
     *abandoned = !run_end(host, run);
+    if (interrupted) {
+        lambda__print(lambda->slot,
+                      "run on %s was interrupted, because the shard's leader changed or the lambda was stopped",
+                      lambda__event_label(event).text);
+        return OUTCOME_DISCARD;
+    }
     /* A leader that has asked a selected node would ask again at once. */
     if (!good && !crashed && !*abandoned && context->no_room != SLUICE_OK &&
         !(run->feed->guest != NULL && lambda->selects))
@@ -510,8 +532,10 @@ void lambda__run_work(struct lambda_host *host, struct lambda__run *run)
         outcome = OUTCOME_DONE;
     } else if (event->sending) {
         struct lambda__sent sent = {0};
-        if (locked)
+        if (locked) {
+            note_oldest(event);
             pthread_mutex_unlock(&host->lock);
+        }
         outcome = lambda__send(host, event, &sent);
         run->ended_ns = 0;
         pthread_mutex_lock(&host->lock);

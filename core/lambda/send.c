@@ -6,6 +6,15 @@
 /* Indexes in the sequence of a note on a parked event. A note and the claim that there is none share one. */
 enum { NOTE_PARK, NOTE_SETTLED, NOTE_PARK_AFTER_ALL };
 
+/* An attempt gets the time that its bytes need at this rate, or a large commit would never finish on a slow disk. */
+#define SLOWEST_BYTES_PER_MS 2048u
+
+/* Without a ledger, an effect must not be under way for longer than the watermark lags. */
+static uint32_t attempt_ms(const struct lambda__outbox *outbox, uint64_t bytes)
+{
+    return LAMBDA__WRITE_MS + (outbox->map_stamp == 0 ? 0 : (uint32_t)(bytes / SLOWEST_BYTES_PER_MS));
+}
+
 void lambda__pause_longer(struct lambda__event *event)
 {
     event->pause_ns = event->pause_ns == 0 ? LAMBDA__SEND_FIRST_NS : event->pause_ns * 2;
@@ -20,7 +29,8 @@ struct lambda_write lambda__write_of(const struct lambda__outbox *outbox, const 
         .sequence = effect->sequence,
         .origin = outbox->origin,
         .trace = effect->purpose == LAMBDA__EFFECT ? outbox->trace : NULL,
-        .timeout_ms = LAMBDA__WRITE_MS,
+        .map_stamp = outbox->map_stamp,
+        .timeout_ms = attempt_ms(outbox, effect->value_size),
         .remove = effect->remove,
         .trigger = effect->trigger,
         .internal = effect->purpose != LAMBDA__EFFECT,
@@ -53,6 +63,7 @@ static void identify(struct lambda__event *event)
     uint32_t index = 0;
     ASSERT(event->operation < 1024 && event->revision >> 44 == 0);
     event->outbox.origin = event->origin;
+    event->outbox.map_stamp = lambda__map_stamp(feed);
     if (event->origin.hops < UINT32_MAX) {
         event->outbox.origin.hops++;
         event->outbox.origin.cycle_hops += atomic_load(&feed->slot->cycles);
@@ -70,14 +81,16 @@ static void identify(struct lambda__event *event)
     }
 }
 
-static uint64_t watermark(const struct lambda_feed *feed)
+/* A ledger keeps its watermark and refuses what comes late, so it can follow the committed cursor at once. */
+static uint64_t watermark(const struct lambda__event *event)
 {
-    uint64_t confirmed = atomic_load(&feed->confirmed);
+    const struct lambda_feed *feed = event->item.feed;
+    uint64_t confirmed = atomic_load(event->outbox.map_stamp != 0 ? &feed->durable : &feed->confirmed);
     return confirmed == 0 ? 0 : run_sequence(run_event(confirmed + 1, 0), 0);
 }
 
 /* OK: the env is entered, and the node has confirmed its leadership recently enough for a write within `call`. */
-static enum sluice_status call_begin(struct lambda_host *host, const struct lambda__event *event,
+static enum sluice_status call_begin(struct lambda_host *host, const struct lambda__event *event, uint32_t within_ms,
                                      struct lambda_call *call)
 {
     const struct lambda_feed *feed = event->item.feed;
@@ -87,7 +100,7 @@ static enum sluice_status call_begin(struct lambda_host *host, const struct lamb
                                  .shard = feed->shard,
                                  .epoch = feed->epoch,
                                  .at = event->time,
-                                 .deadline_ns = now + LAMBDA__WRITE_MS * NS_PER_MS};
+                                 .deadline_ns = now + within_ms * NS_PER_MS};
     if (!lambda__env_enter(host))
         return SLUICE_CLOSED;
     if (alive == 0 || now < alive + LAMBDA__ALIVE_NS)
@@ -105,6 +118,8 @@ static enum lambda__outcome unsent(struct lambda__event *event, enum sluice_stat
                       effect != NULL && effect->purpose == LAMBDA__EFFECT ? effect->key : "a note",
                       lambda__event_label(event).text, sluice_status_text(status));
     lambda__pause_longer(event);
+    if (status == SLUICE_BUSY) /* the shard may be waiting for the cursor */
+        (void)lambda_feed_settled(event->item.feed);
     sent->status = status;
     return OUTCOME_UNSENT;
 }
@@ -156,16 +171,18 @@ static enum lambda__outcome commit(struct lambda_host *host, struct lambda__even
         .feed = lambda__feed_of(feed, atomic_load(&feed->durable)),
         .event = commit_number(event),
         .covers = event->batch_end != 0,
-        .watermark = watermark(feed),
+        .watermark = watermark(event),
+        .oldest = event->oldest,
         .inherited = lambda__event_inherited(event),
         .deterministic = event->lambda->options.deterministic && !event->parked && !event->replays,
         .origin = event->outbox.origin,
     };
     struct lambda_call call;
     uint64_t made = 0;
+    const uint32_t within_ms = attempt_ms(&event->outbox, event->outbox.arena.bytes);
     /* The node restarts a feed that began below RUN_LEVEL. */
     enum sluice_status status =
-        feed->generation == 0 && !feed->triggers ? SLUICE_AGAIN : call_begin(host, event, &call);
+        feed->generation == 0 && !feed->triggers ? SLUICE_AGAIN : call_begin(host, event, within_ms, &call);
     if (status == SLUICE_OK) {
         status = lambda__commit(event, &call, &made, &commit);
         lambda__env_leave(host);
@@ -186,7 +203,7 @@ static enum lambda__outcome commit(struct lambda_host *host, struct lambda__even
     else if (commit.first_sent)
         answered(event, commit.first_status, made, sent);
     if (event->outbox.lost > 0)
-        lambda__print(feed->slot, "%u effects of %s are lost: retention has dropped the value that they hand on",
+        lambda__print(feed->slot, "%u effects of %s are lost: the value that they hand on has expired or is corrupt",
                       event->outbox.lost, lambda__event_label(event).text);
     sent->statistics.refused += event->outbox.lost;
     return OUTCOME_DONE;
@@ -199,9 +216,10 @@ static enum lambda__outcome send_first(struct lambda_host *host, struct lambda__
     struct lambda_write write = lambda__write_of(&event->outbox, effect);
     struct lambda_call call;
     uint64_t made = 0;
-    write.watermark = watermark(feed);
+    write.watermark = watermark(event);
+    write.oldest = event->oldest;
     write.made = &made;
-    enum sluice_status status = call_begin(host, event, &call);
+    enum sluice_status status = call_begin(host, event, write.timeout_ms, &call);
     if (status == SLUICE_OK) {
         status = host->options.env.write(host->options.env.arg, &call, &write);
         lambda__env_leave(host);

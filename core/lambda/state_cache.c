@@ -107,7 +107,7 @@ static enum sluice_status load_stored(struct sluice_context *context, const stru
     if (status != SLUICE_OK)
         return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
     status = lambda__finish_writer(context->host, &context->call, &object);
-    if (status == SLUICE_QUOTA_EXCEEDED || status == SLUICE_STORAGE_FULL)
+    if (status != SLUICE_OK)
         context->no_room = status;
     if (status == SLUICE_OK && !copy_out(context, (struct slice){object.content_type, object.content_type_size},
                                          (struct slice){object.value, object.deleted ? 0 : object.value_size}, out))

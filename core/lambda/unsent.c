@@ -25,13 +25,13 @@ static uint64_t bytes_of(const struct lambda__outbox *outbox)
     return outbox->arena.bytes + (large > outbox->created_bytes ? large : outbox->created_bytes);
 }
 
-/* Behind a blocked event the cursor stands still, so a shard that has no room for the feed's outboxes gets none. */
+/* Behind a stalled event the cursor stands still, so a shard that has no room for the feed's results gets none. */
 static bool blocks(const struct lambda__event *event, enum sluice_status status)
 {
     const struct lambda_feed *feed = event->item.feed;
     return status == SLUICE_QUOTA_EXCEEDED ||
            (status == SLUICE_STORAGE_FULL && atomic_load(&feed->host->level) >= RUN_LEVEL) ||
-           (status == SLUICE_BUSY && !event->outbox.committed && event != feed->oldest && feed->oldest->blocked);
+           (status == SLUICE_BUSY && event != feed->oldest && feed->oldest->stalled_ns != 0);
 }
 
 void lambda__unsent_note(struct lambda__event *event, bool unsent, enum sluice_status status)

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/node/node__.h"
+#include "core/shard/orphans.h"
 #include "core/shard/peer.h"
 
 #define READY_EVERY_NS (500 * NS_PER_MS)
@@ -85,6 +86,7 @@ void ready__look(struct node *self)
     const struct node__reach reach = own_reach(self, now);
     tell_peers(self, &reach);
     spread__look(self);
+    orphans_collect(self->host);
     for (size_t i = 0; i < self->member_count; i++) {
         const struct node__member *member = &self->members[i];
         bool lacks = member->reach_heard && lacks_clients(&member->reach, &reach);

@@ -189,6 +189,7 @@ void machine_each_answer(const struct machine *self, void (*each)(void *arg, str
     uint8_t name[ANSWER_NAME_BYTES];
     if (!self->answers_apart)
         return;
+    ledger__each_record(&self->ledgers, each, arg);
     for (const struct answer *answer = self->answers.oldest; answer != NULL; answer = answer->newer) {
         answer_name(name, answer->kind, answer->id);
         each(arg, (struct slice){name, ANSWER_NAME_BYTES}, (struct slice){&answer->fact, sizeof(answer->fact)});
@@ -214,7 +215,8 @@ void machine_hold_answers(struct machine *self)
 
 uint64_t machine_answer_bytes(const struct machine *self)
 {
-    return self->answers.count * sizeof(struct answer) + self->session_count * sizeof(struct session);
+    return (self->answers.count + self->ledgers.records.count) * sizeof(struct answer) +
+           self->session_count * sizeof(struct session);
 }
 
 static void outcome_from_answer(const struct answer_fact *answer, struct machine_outcome *outcome)
@@ -244,6 +246,11 @@ void answers__keyed_outcome(const struct answer_fact *answer, const struct wire_
 bool answers__replay(const struct machine *self, const struct wire_command *command, struct machine_outcome *outcome)
 {
     uint64_t id[2] = {command->client, command->sequence};
+    const struct answer_fact *recorded = wire_run_of(command) == NULL ? NULL : ledger__find(&self->ledgers, command);
+    if (recorded != NULL) {
+        outcome_from_answer(recorded, outcome);
+        return true;
+    }
     if (command->client != 0) {
         const struct session *session = session_find(self, command->client);
         const struct answer *answer = session == NULL || command->sequence > session->highest
@@ -281,7 +288,7 @@ bool machine_answered(const struct machine *self, const struct wire_command *com
 /* Kept out before the shard is full, and refuses everybody. What the writer confirms makes room a little at a time. */
 bool machine_crowded(const struct machine *self, const struct wire_command *command)
 {
-    if (command->client == 0 || self->answer_count < MACHINE_ANSWERS_MAX / 4 * 3)
+    if (command->client == 0 || self->answer_count < MACHINE_ANSWERS_MAX / 4 * 3 || wire_command_in_ledger(command))
         return false;
     const struct session *session = session_find(self, command->client);
     if (session == NULL || session->count < MACHINE_ANSWERS_CROWD)
@@ -293,7 +300,8 @@ bool machine_crowded(const struct machine *self, const struct wire_command *comm
 bool answers__full(const struct machine *self, const struct wire_command *command)
 {
     return (command->client != 0 &&
-            (self->answer_count >= MACHINE_ANSWERS_MAX || self->session_count >= MACHINE_SESSIONS_MAX)) ||
+            (self->answer_count >= MACHINE_ANSWERS_MAX || self->session_count >= MACHINE_SESSIONS_MAX) &&
+            !wire_command_in_ledger(command)) ||
            (answers__keyed(command) && self->dedup.time == 0 && self->keyed_count >= MACHINE_IDEMPOTENCY_MAX);
 }
 
@@ -311,6 +319,8 @@ enum sluice_status answers__keep(struct machine *self, const struct wire_command
     if (outcome->status == SLUICE_STALE_MAP || outcome->status == SLUICE_BUSY || outcome->status == SLUICE_DEADLINE ||
         outcome->status == SLUICE_IDEMPOTENCY_MISMATCH)
         return SLUICE_OK;
+    if (wire_command_in_ledger(command))
+        return ledger__keep(self, command, outcome, &facts->runs);
     uint64_t id[2] = {command->client, command->sequence};
     enum sluice_status status = SLUICE_OK;
     if (command->client != 0) {

@@ -10,6 +10,7 @@
 #include "core/base/pattern_index.h"
 #include "core/base/random.h"
 #include "core/shard/host.h"
+#include "core/shard/orphans.h"
 #include "core/shard/peer.h"
 #include "core/shard/survey.h"
 
@@ -190,10 +191,11 @@ struct replica {
     uint64_t budget_bytes;              /* its part of host.budget.own.bytes */
     uint64_t led_ns;                    /* monotonic: when it last began to lead */
     uint64_t dedup_asked_ns;            /* when it last queued a WIRE_COMMAND_DEDUP; 0: never */
-    uint64_t clock_said_ns;             /* leader: its log accounts for the timeline's gaps up to this time */
-    bool ahead_seen, ahead_said;        /* leader: a write has a future object time; its log tracks those per key */
-    bool order_said;                    /* leader, with ahead_said: its log tracks the order of object times */
-    uint64_t lateness_said;             /* where this replica leads: what its log says at its end */
+    struct orphans orphans;
+    uint64_t clock_said_ns;      /* leader: its log accounts for the timeline's gaps up to this time */
+    bool ahead_seen, ahead_said; /* leader: a write has a future object time; its log tracks those per key */
+    bool order_said;             /* leader, with ahead_said: its log tracks the order of object times */
+    uint64_t lateness_said;      /* where this replica leads: what its log says at its end */
     struct host__surveyed surveyed;
 };
 

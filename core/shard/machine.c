@@ -323,6 +323,8 @@ static enum sluice_status apply_write(struct machine *self, const struct entry *
         enum sluice_status status = machine__apply_retain(self, entry, command, facts, outcome);
         if (status != SLUICE_OK)
             return status;
+    } else if (command->kind == WIRE_COMMAND_FORGET) {
+        return ledger__forget(self, entry, command, &facts->runs);
     } else if (!of_run) {
         enum sluice_status status = apply_prefix(self, command, facts, outcome);
         if (status != SLUICE_OK)
@@ -365,7 +367,9 @@ enum sluice_status machine_apply(struct machine *self, const struct entry *entry
         status = wire_command_read(entry->body->data, entry->body->size, &command, &why);
         if (status == SLUICE_OK) {
             status = apply_write(self, entry, command, &made, &made_count, &facts, outcome);
-            if (status == SLUICE_OK && command->client != 0)
+            if (status == SLUICE_OK && wire_command_in_ledger(command))
+                status = ledger__advance(self, command, &facts.runs);
+            else if (status == SLUICE_OK && command->client != 0)
                 status = answers__advance(self, &facts, command, entry->time);
             if (status == SLUICE_OK)
                 answers__expire(self, &facts, machine__expiry_time(self, entry->time));

@@ -8,6 +8,7 @@
 #include "core/shard/answer_table.h"
 #include "core/shard/idempotency.h"
 #include "core/shard/machine.h"
+#include "core/shard/machine_ledger.h"
 #include "core/shard/machine_runs.h"
 
 #include <uthash.h>
@@ -97,6 +98,7 @@ struct machine {
     struct version made; /* by the last entry, if it made one version */
     struct cursor *cursors;
     struct runs runs;
+    struct ledgers ledgers;
     struct session *idlest, *busiest;
     uint32_t keyed_count, answer_count, session_count;
     char **closed;

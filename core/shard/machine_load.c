@@ -76,6 +76,7 @@ static void load_fact(void *arg, struct slice name, struct slice value)
     if (machine__load_retention(loading->self, name, value, &loading->status) ||
         machine__clock_load(loading->self, name, value, &loading->status) ||
         machine__purge_load(loading->self, name, value, &loading->status) ||
+        ledger__load(&loading->self->ledgers, name, value, &loading->status) ||
         runs__load(&loading->self->runs, name, value, &loading->status))
         return;
     if ((bytes[0] == ANSWER_OF_CLIENT || bytes[0] == ANSWER_OF_KEY) && name.size == ANSWER_NAME_BYTES) {
@@ -146,6 +147,7 @@ enum sluice_status machine_create(struct versions *versions, struct machine **ou
         status = answers__add(self, loading.answers[i].kind, loading.answers[i].id, &loading.answers[i].fact);
     free(loading.answers);
     order_sessions(self);
+    ledger__loaded(&self->ledgers);
     if (status == SLUICE_OK)
         status = idempotency__resume(self);
     if (status != SLUICE_OK) {
@@ -161,7 +163,7 @@ enum sluice_status machine_create(struct versions *versions, struct machine **ou
 static bool release(void *arg, int64_t *steps)
 {
     struct machine *self = *(struct machine **)arg;
-    if (!answer_table_release(&self->answers, steps))
+    if (!answer_table_release(&self->answers, steps) || !ledger__release(&self->ledgers, steps))
         return false;
     struct session *session, *next_session;
     HASH_ITER(hh, self->sessions, session, next_session)

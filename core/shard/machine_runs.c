@@ -19,7 +19,8 @@ _Static_assert(sizeof(struct feed_fact) + RUN_TARGETS_MAX * sizeof(uint32_t) <= 
 
 /* The frozen name, after OUTBOX_FACT, of a fact whose value is a chunk of an outbox. */
 struct chunk_name {
-    uint64_t revision, feed, event, time;
+    uint64_t revision, feed, event;
+    uint64_t time; /* from which it ages; 0: it never expires */
     uint32_t size; /* of the whole outbox */
     uint32_t offset;
 };
@@ -46,6 +47,7 @@ struct runs_feed {
 struct change {
     uint8_t name[1 + sizeof(struct chunk_name)];
     uint8_t name_size;
+    bool fresh;
     struct slice value;
 };
 
@@ -78,11 +80,17 @@ static struct runs_outbox *outbox_find(const struct runs *self, uint64_t revisio
 
 /* ---- Facts ---- */
 
-static enum sluice_status change_add(struct runs_facts *facts, uint8_t kind, struct slice name, struct slice value)
+enum sluice_status runs__facts_add(struct runs_facts *facts, uint8_t kind, struct slice name, struct slice value,
+                                   bool fresh)
 {
-    struct change change = {.name = {kind}, .name_size = (uint8_t)(1 + name.size), .value = value};
+    struct change change = {.name = {kind}, .name_size = (uint8_t)(1 + name.size), .fresh = fresh, .value = value};
     memcpy(change.name + 1, name.data, name.size);
     return bytes_append(&facts->changes, &change, sizeof(change));
+}
+
+static enum sluice_status change_add(struct runs_facts *facts, uint8_t kind, struct slice name, struct slice value)
+{
+    return runs__facts_add(facts, kind, name, value, false);
 }
 
 static enum sluice_status change_chunks(struct runs_facts *facts, const struct runs_outbox *outbox, bool keeps)
@@ -106,8 +114,8 @@ enum sluice_status runs__facts_merge(struct runs_facts *self, const struct versi
         return SLUICE_MEMORY;
     memcpy(self->merged, *items, *count * sizeof(**items));
     for (size_t i = 0; i < more; i++)
-        self->merged[(*count)++] =
-            (struct versions_fact){.name = {changes[i].name, changes[i].name_size}, .value = changes[i].value};
+        self->merged[(*count)++] = (struct versions_fact){
+            .name = {changes[i].name, changes[i].name_size}, .value = changes[i].value, .fresh = changes[i].fresh};
     *items = self->merged;
     return SLUICE_OK;
 }
@@ -146,9 +154,16 @@ static enum sluice_status admit_checks(struct machine *self, const struct wire_r
     return SLUICE_OK;
 }
 
+static bool is_oldest(const struct wire_command *command, const struct wire_run *run)
+{
+    if ((run->flags & WIRE_RUN_LEDGER) != 0)
+        return (run->flags & WIRE_RUN_OLDEST) != 0;
+    return run_event_revision(run_sequence_event(command->sequence)) <= run->settled + 1;
+}
+
 static bool outbox_fits(const struct runs *self, const struct wire_command *command, const struct wire_run *run)
 {
-    if (run->outbox_size == 0 || run_event_revision(run_sequence_event(command->sequence)) <= run->settled + 1)
+    if (run->outbox_size == 0 || is_oldest(command, run))
         return true;
     const struct runs_feed *feed = feed_find(self, run->feed);
     const uint64_t count = feed == NULL ? 0 : feed->outbox_count, bytes = feed == NULL ? 0 : feed->outbox_bytes;
@@ -158,10 +173,16 @@ static bool outbox_fits(const struct runs *self, const struct wire_command *comm
            self->outbox_bytes + bytes + run->outbox_size <= RUNS_OUTBOX_BYTES_MAX;
 }
 
+static bool fits(const struct machine *self, const struct wire_command *command, const struct wire_run *run)
+{
+    return outbox_fits(&self->runs, command, run) &&
+           ((run->flags & WIRE_RUN_LEDGER) == 0 || ledger__fits(&self->ledgers, command));
+}
+
 bool machine_outbox_waits(const struct machine *self, const struct wire_command *command)
 {
     const struct wire_run *run = wire_run_of(command);
-    return run != NULL && !outbox_fits(&self->runs, command, run) && !machine_answered(self, command);
+    return run != NULL && !fits(self, command, run) && !machine_answered(self, command);
 }
 
 /* A plain effect belongs to a run that has committed, or that is deterministic: anybody may send it. */
@@ -184,9 +205,7 @@ enum sluice_status runs__admit(struct machine *self, const struct wire_command *
                                struct machine_outcome *outcome)
 {
     const struct wire_run *run = wire_run_of(command);
-    if (is_plain_effect(command, run))
-        return SLUICE_OK;
-    if (!outbox_fits(&self->runs, command, run))
+    if (!fits(self, command, run))
         return refuse(outcome, SLUICE_BUSY, "too many committed effects of lambdas have yet to be sent");
     return admit_checks(self, run, outcome);
 }
@@ -205,11 +224,15 @@ static void feed_holds(struct runs *self, struct runs_feed *feed, uint64_t count
     feed->outbox_bytes = bytes;
 }
 
-static enum sluice_status drop_first(struct runs *self, struct runs_feed *feed, struct runs_facts *facts)
+/* Drops the feed's outbox after `before`, or its first. */
+static enum sluice_status drop_next(struct runs *self, struct runs_feed *feed, struct runs_outbox *before,
+                                    struct runs_facts *facts)
 {
-    struct runs_outbox *outbox = feed->first;
+    struct runs_outbox **link = before != NULL ? &before->next : &feed->first, *outbox = *link;
     enum sluice_status status = change_chunks(facts, outbox, false);
-    feed->first = outbox->next;
+    *link = outbox->next;
+    if (feed->last == outbox)
+        feed->last = before;
     feed_holds(self, feed, feed->outbox_count - 1, feed->outbox_bytes - outbox->name.size);
     self->outbox_bytes -= outbox->name.size;
     HASH_DEL(self->outboxes, outbox); // NOLINT(clang-analyzer-core.NullDereference): the table holds it
@@ -218,23 +241,67 @@ static enum sluice_status drop_first(struct runs *self, struct runs_feed *feed, 
     return status;
 }
 
-static enum sluice_status release(struct runs *self, const struct wire_run *run, struct runs_facts *facts)
+static enum sluice_status drop_below(struct runs *self, struct runs_feed *feed, uint64_t event,
+                                     struct runs_facts *facts)
 {
+    enum sluice_status status = SLUICE_OK;
+    struct runs_outbox *kept = NULL, *next;
+    for (struct runs_outbox *outbox = feed->first; outbox != NULL && status == SLUICE_OK; outbox = next) {
+        next = outbox->next;
+        if (outbox->name.event < event)
+            status = drop_next(self, feed, kept, facts);
+        else
+            kept = outbox;
+    }
+    return status;
+}
+
+static enum sluice_status release(struct runs *self, const struct wire_command *command, struct runs_facts *facts)
+{
+    const struct wire_run *run = wire_run_of(command);
     struct runs_feed *feed = self->outboxes == NULL ? NULL : feed_find(self, run->feed);
     enum sluice_status status = SLUICE_OK;
+    /* Runs commit in any order, so a finished outbox can lie behind an unfinished one. */
+    if (feed != NULL && (run->flags & WIRE_RUN_LEDGER) != 0) {
+        if ((run->flags & WIRE_RUN_COMMITS) == 0)
+            return drop_below(self, feed, run_event(run->settled + 1, 0), facts);
+        if (is_oldest(command, run) && run->outbox_size > 0)
+            return drop_below(self, feed, run_sequence_event(command->sequence), facts);
+    }
     for (uint32_t i = 0; feed != NULL && i < RELEASES_MAX && status == SLUICE_OK && feed->first != NULL &&
                          run_event_revision(feed->first->name.event) <= run->settled;
          i++)
-        status = drop_first(self, feed, facts);
+        status = drop_next(self, feed, NULL, facts);
     return status;
 }
 
 enum sluice_status runs__expire(struct runs *self, uint64_t now, struct runs_facts *facts)
 {
     const struct runs_outbox *oldest = self->outboxes;
-    if (oldest == NULL || oldest->name.time + RUNS_OUTBOX_KEPT_NS >= now)
+    if (oldest == NULL || oldest->name.time == 0 || oldest->name.time + RUNS_OUTBOX_KEPT_NS >= now)
         return SLUICE_OK;
-    return drop_first(self, feed_find(self, oldest->name.feed), facts);
+    return drop_next(self, feed_find(self, oldest->name.feed), NULL, facts);
+}
+
+enum sluice_status runs__forget(struct runs *self, uint64_t id, struct runs_facts *facts)
+{
+    struct runs_feed *feed = feed_find(self, id);
+    enum sluice_status status = feed == NULL ? SLUICE_OK : drop_below(self, feed, UINT64_MAX, facts);
+    if (feed == NULL || status != SLUICE_OK)
+        return status;
+    if (feed->fact != NULL)
+        status = change_add(facts, FEED_FACT, (struct slice){&id, sizeof(id)}, (struct slice){0});
+    HASH_DEL(self->feeds, feed);
+    free(feed->fact);
+    free(feed);
+    return status;
+}
+
+const struct runs_feed *runs__next_feed(const struct runs *self, const struct runs_feed *feed, uint64_t *id)
+{
+    feed = feed == NULL ? self->feeds : feed->hh.next;
+    *id = feed == NULL ? 0 : feed->id;
+    return feed;
 }
 
 static enum sluice_status feed_append(struct runs *self, struct runs_outbox *outbox)
@@ -271,7 +338,7 @@ static enum sluice_status keep_outbox(struct runs *self, const struct entry *ent
     const struct chunk_name name = {.revision = entry->index,
                                     .feed = run->feed,
                                     .event = run_sequence_event(command->sequence),
-                                    .time = entry->time,
+                                    .time = wire_command_in_ledger(command) ? 0 : entry->time,
                                     .size = run->outbox_size};
     struct runs_outbox *outbox = outbox_add(self, &name, buf_ref(entry->body), wire_run_outbox(run));
     enum sluice_status status = outbox == NULL ? SLUICE_MEMORY : feed_append(self, outbox);
@@ -328,7 +395,7 @@ enum sluice_status runs__apply(struct machine *self, const struct entry *entry, 
                                struct runs_facts *facts)
 {
     const struct wire_run *run = wire_run_of(command);
-    enum sluice_status status = release(&self->runs, run, facts);
+    enum sluice_status status = release(&self->runs, command, facts);
     if (status == SLUICE_OK && command->kind == WIRE_COMMAND_FENCE)
         return fence(&self->runs, command, facts);
     if (status == SLUICE_OK && (run->flags & WIRE_RUN_COVERS) != 0)
@@ -425,18 +492,23 @@ void runs__deinit(struct runs *self)
 
 /* ---- Answers ---- */
 
-static enum sluice_status list_commits(const struct machine *self, uint64_t client, uint64_t settled, struct bytes *out)
+static enum sluice_status list_answers(const struct answer *answer, uint64_t settled, struct bytes *out)
 {
-    const struct session *session = NULL;
     enum sluice_status status = SLUICE_OK;
-    HASH_FIND(hh, self->sessions, &client, sizeof(client), session);
-    for (const struct answer *answer = session == NULL ? NULL : session->first; answer != NULL && status == SLUICE_OK;
-         answer = answer->next_of_client) {
+    for (; answer != NULL && status == SLUICE_OK; answer = answer->next_of_client) {
         const struct wire_commit commit = {.event = run_sequence_event(answer->id[1])};
         if (answer->fact.digest == ANSWER_COMMITS && run_event_revision(commit.event) > settled)
             status = bytes_append(out, &commit, sizeof(commit));
     }
     return status;
+}
+
+static enum sluice_status list_commits(const struct machine *self, uint64_t client, uint64_t settled, struct bytes *out)
+{
+    const struct session *session = NULL;
+    HASH_FIND(hh, self->sessions, &client, sizeof(client), session);
+    enum sluice_status status = list_answers(session == NULL ? NULL : session->first, settled, out);
+    return status != SLUICE_OK ? status : list_answers(ledger__records(&self->ledgers, client), settled, out);
 }
 
 enum sluice_status machine_fenced(const struct machine *self, const struct wire_command *command, struct bytes *out)

@@ -307,6 +307,8 @@ static const char *write_error(struct host *self, const struct wire_header *head
         return "a shard's leader alone says what the lateness is; change the pool";
     if (command->kind == WIRE_COMMAND_CLOCK)
         return "only a shard's leader reports clock steps";
+    if (command->kind == WIRE_COMMAND_FORGET)
+        return "only a shard's leader drops the records of a removed lambda";
     if (command->kind == WIRE_COMMAND_DEDUP)
         return "only a shard's leader starts its deduplication table";
     if (command->kind != WIRE_COMMAND_WRITE && (header->flags & WIRE_FLAG_ADMIN) == 0)

@@ -117,13 +117,20 @@ static void again_later(struct sim_feed *feed, uint64_t delay)
     sim_after(delay, retry, NULL)->data = (void *)flight_of(feed, 0, 0);
 }
 
+/* Feeds with and without ledgers follow each other, as around an upgrade. */
+static bool has_ledgers(const struct sim_feed *feed)
+{
+    return (feed->generation + feed->group) % 4 != 0;
+}
+
 static struct run_feed feed_of(const struct sim_feed *feed, uint64_t settled)
 {
     return (struct run_feed){.name = NAME,
                              .shard = feed->group,
                              .id = sim_run_feed(feed->group),
                              .generation = feed->fence,
-                             .settled = settled};
+                             .settled = settled,
+                             .map_stamp = feed->fence != 0 && has_ledgers(feed)};
 }
 
 /* The event that the answer is for; NULL: the feed has stopped. */
@@ -257,6 +264,9 @@ static void describe(struct flight *flight, const struct item *item)
                                   .state_count = sim_runs_count(),
                                   .writes = flight->writes,
                                   .write_count = item->run.count};
+    commit->oldest = item == feed->queue;
+    if (commit->feed.map_stamp != 0 && feed->durable != 0)
+        commit->watermark = run_sequence(run_event(feed->durable + 1, 0), 0);
     flight->state = (struct run_state){.key = RUN_COUNTER_KEY,
                                        .key_size = strlen(RUN_COUNTER_KEY),
                                        .version = item->run.counter_version,
@@ -270,6 +280,8 @@ static void describe(struct flight *flight, const struct item *item)
         flight->writes[i] = (struct lambda_write){.client = commit->feed.id,
                                                   .sequence = run_sequence(commit->event, effect->index),
                                                   .watermark = commit->watermark,
+                                                  .map_stamp = commit->feed.map_stamp,
+                                                  .oldest = commit->oldest,
                                                   .key = effect->key,
                                                   .key_size = strlen(effect->key),
                                                   .content_type = "",

@@ -98,6 +98,26 @@ Test(parked, the_cursor_passes_an_event_only_when_its_note_is_there)
     bench_close(&bench);
 }
 
+Test(parked, an_event_whose_value_is_lost_is_parked_without_a_run)
+{
+    struct bench bench = {.fixed = true};
+    const struct version lost = {.key = "in/a",
+                                 .key_size = 4,
+                                 .flags = VERSION_LOST,
+                                 .value_size = 9999,
+                                 .version = 1,
+                                 .revision = 1,
+                                 .time = 10};
+    bench_open(&bench);
+    cr_assert(lambda_feed_offer(bench.feed, &lost, &(struct run_origin){.id = 1}));
+    cr_assert(fake_offer(bench.feed, "in/a", 2, 0, "milk"));
+    done(&bench, 2);
+    cr_assert_not_null(strstr(fake_note(bench.fake, NOTE).value, "the value of in/a version 1 is corrupt"));
+    cr_assert_eq(atomic_load(&bench.runs), 1u);
+    cr_assert_str_eq(fake_write_at(bench.fake, 1).value, "milk");
+    bench_close(&bench);
+}
+
 Test(parked, a_replay_reads_as_of_the_events_time_and_takes_the_note_away)
 {
     struct bench bench = {0};

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
-#include "core/shard/machine_runs.h"
+#include "core/shard/machine_ledger.h"
 
 #define FEED   1000u
 #define SECOND UINT64_C(1000000000)
@@ -43,6 +43,8 @@ struct asked {
     uint32_t other; /* added to FEED */
     bool checks;    /* that the key "k" is at `version` */
     uint64_t version;
+    uint64_t stamp; /* 0: no ledger */
+    bool oldest;
 };
 
 static uint8_t outbox_byte(size_t offset)
@@ -54,7 +56,8 @@ static uint8_t outbox_byte(size_t offset)
 static struct buf *command_of(struct asked asked)
 {
     size_t checks = asked.checks ? sizeof(struct wire_check) + 8 : 0;
-    size_t head = sizeof(struct wire_run) + checks + wire_pad(asked.outbox_size);
+    size_t stamp = asked.stamp != 0 ? sizeof(asked.stamp) : 0;
+    size_t head = sizeof(struct wire_run) + stamp + checks + wire_pad(asked.outbox_size);
     size_t operation = wire_operation_bytes(1, 0, 0);
     struct buf *body = buf_create((uint32_t)(sizeof(struct wire_command) + head + operation));
     memset(body->data, 0, body->size);
@@ -73,7 +76,12 @@ static struct buf *command_of(struct asked asked)
                              .feed = FEED + asked.other,
                              .generation = asked.generation,
                              .settled = asked.settled};
-    uint8_t *at = (uint8_t *)(run + 1);
+    if (asked.stamp != 0) {
+        run->flags |= WIRE_RUN_LEDGER | (asked.oldest ? WIRE_RUN_OLDEST : 0);
+        command->watermark = asked.revision != 0 ? run_sequence(run_event(asked.settled + 1, 0), 0) : 0;
+        memcpy(run + 1, &asked.stamp, stamp);
+    }
+    uint8_t *at = (uint8_t *)(run + 1) + stamp;
     if (asked.checks) {
         *(struct wire_check *)(void *)at = (struct wire_check){.version = asked.version, .key_size = 1};
         at[sizeof(struct wire_check)] = 'k';
@@ -92,9 +100,8 @@ static uint64_t applied(void)
     return versions_applied(versions, NULL);
 }
 
-static enum sluice_status apply(struct asked asked)
+static struct machine_outcome apply_body(struct buf *body)
 {
-    struct buf *body = command_of(asked);
     const struct entry entry = {.index = applied() + 1,
                                 .time = ++now,
                                 .epoch = 1,
@@ -105,7 +112,12 @@ static enum sluice_status apply(struct asked asked)
     struct machine_outcome outcome;
     cr_assert_eq(machine_apply(machine, &entry, &outcome), SLUICE_OK);
     buf_unref(body);
-    return outcome.status;
+    return outcome;
+}
+
+static enum sluice_status apply(struct asked asked)
+{
+    return apply_body(command_of(asked)).status;
 }
 
 static struct wire_fenced fenced(uint64_t generation, struct wire_commit commits[4])
@@ -249,4 +261,129 @@ Test(runs, a_full_shard_gives_each_feed_its_share_until_the_reserve_is_used_up)
     cr_assert_eq(apply(asked), SLUICE_BUSY);
     cr_assert_eq(apply((struct asked){.kind = WIRE_COMMAND_FENCE, .other = 2, .settled = 2}), SLUICE_OK);
     cr_assert_eq(apply(asked), SLUICE_OK);
+}
+
+/* ---- With a ledger ---- */
+
+static bool repeats(struct asked asked)
+{
+    const struct machine_outcome outcome = apply_body(command_of(asked));
+    cr_assert_eq(outcome.status, SLUICE_OK);
+    return outcome.replayed;
+}
+
+static void forget(uint64_t stamp)
+{
+    const struct {
+        struct wire_command command;
+        struct wire_operation operation;
+        uint64_t id;
+    } body = {{.version = 1, .kind = WIRE_COMMAND_FORGET, .operation_count = 1, .size = sizeof(body)},
+              {.kind = WIRE_PUT, .key_size = 8, .size = sizeof(body.operation) + 8, .if_version = stamp},
+              FEED};
+    cr_assert_eq(apply_body(buf_dup(&body, sizeof(body))).status, SLUICE_OK);
+}
+
+static void count_id(void *count, uint64_t id)
+{
+    *(unsigned *)count += id == FEED;
+}
+
+static unsigned forgettable(uint64_t stamp)
+{
+    unsigned count = 0;
+    machine_each_forgettable(machine, stamp, now, count_id, &count);
+    return count;
+}
+
+Test(runs, a_ledger_keeps_commits_outboxes_and_its_watermark_for_years)
+{
+    struct wire_commit commits[4];
+    const struct asked finished = {.kind = WIRE_COMMAND_WRITE, .stamp = 1, .revision = 3};
+    const struct asked plain = {.kind = WIRE_COMMAND_WRITE, .stamp = 1, .settled = 4, .revision = 7};
+    cr_assert_not(repeats(finished));
+    cr_assert_not(repeats(plain));
+    cr_assert_not(repeats((struct asked){.kind = WIRE_COMMAND_COMMIT, .stamp = 1, .revision = 6, .outbox_size = 8}));
+    for (int i = 0; i < 3; i++) {
+        now += 12 * RUNS_OUTBOX_KEPT_NS;
+        cr_assert_eq(fenced(0, commits).commit_count, 3);
+        cr_assert(commits[0].event == run_event(7, 0) && commits[1].event == run_event(6, 0) && commits[2].outbox == 3);
+        cr_assert(repeats(plain) && repeats(finished));
+        reload();
+    }
+}
+
+Test(runs, a_write_is_applied_once_on_both_sides_of_an_upgrade)
+{
+    for (uint64_t stamp = 0; stamp < 2; stamp++) {
+        cr_assert_not(repeats((struct asked){.kind = WIRE_COMMAND_WRITE, .stamp = stamp, .revision = 5 + stamp}));
+        cr_assert(repeats((struct asked){.kind = WIRE_COMMAND_WRITE, .stamp = 1 - stamp, .revision = 5 + stamp}));
+    }
+}
+
+Test(runs, a_full_ledger_holds_up_only_the_later_events_of_its_own_feed)
+{
+    struct asked asked = {.kind = WIRE_COMMAND_COMMIT, .stamp = 1, .revision = 2};
+    machine_hold_answers(machine);
+    while (asked.revision < LEDGER_RECORDS_MAX && apply(asked) == SLUICE_OK)
+        asked.revision++;
+    cr_assert_eq(asked.revision - 2, LEDGER_RECORDS_MAX / 2);
+    cr_assert(waits(asked));
+    cr_assert_not(repeats((struct asked){.kind = WIRE_COMMAND_WRITE, .stamp = 1, .other = 2, .revision = 9}));
+    cr_assert_not(repeats((struct asked){.kind = WIRE_COMMAND_WRITE, .stamp = 1, .oldest = true, .revision = 1}));
+    asked.settled = asked.revision - 1;
+    cr_assert_not(waits(asked));
+    cr_assert_not(repeats(asked));
+}
+
+Test(runs, the_oldest_event_always_commits_and_releases_the_outboxes_before_it)
+{
+    struct asked asked = {.kind = WIRE_COMMAND_COMMIT, .stamp = 1, .revision = 99, .outbox_size = 8};
+    cr_assert_eq(apply(asked), SLUICE_OK);
+    asked.revision = 50;
+    asked.outbox_size = RUNS_OUTBOX_BYTES_MAX;
+    cr_assert(waits(asked));
+    asked.oldest = true;
+    cr_assert_eq(apply(asked), SLUICE_OK);
+    asked.revision = 60;
+    asked.outbox_size = 16;
+    cr_assert_eq(apply(asked), SLUICE_OK);
+    reload();
+    cr_assert_eq(machine_outbox(machine, 1).size, 8);
+    cr_assert_eq(machine_outbox(machine, 2).size, 0);
+    cr_assert_eq(machine_outbox(machine, 3).size, 16);
+}
+
+Test(runs, a_feed_is_forgotten_only_by_a_map_that_could_know_it)
+{
+    const struct asked asked = {.kind = WIRE_COMMAND_COMMIT, .stamp = 9, .revision = 7, .outbox_size = 8};
+    cr_assert_not(repeats(asked));
+    forget(8);
+    cr_assert(machine_outbox(machine, 1).size == 8 && forgettable(8) == 0 && forgettable(10) == 1);
+    forget(10);
+    reload();
+    cr_assert(machine_outbox(machine, 1).size == 0 && machine_answer_bytes(machine) == 0 && forgettable(10) == 0);
+    cr_assert(repeats(asked), "a node that still runs the lambda retries");
+    forget(10);
+    now += LEDGER_CLOSED_KEPT_NS + SECOND;
+    cr_assert_eq(forgettable(10), 1);
+    forget(10);
+    reload();
+    cr_assert_eq(machine_ledgers_opened(machine), 0);
+}
+
+Test(runs, the_outbox_of_a_feed_without_a_ledger_can_be_forgotten)
+{
+    cr_assert_not(repeats((struct asked){.kind = WIRE_COMMAND_COMMIT, .revision = 7, .outbox_size = 8}));
+    cr_assert_eq(forgettable(1), 1);
+    forget(1);
+    cr_assert(machine_outbox(machine, 1).size == 0 && forgettable(1) == 0);
+}
+
+Test(runs, a_watermark_does_not_hide_revisions_that_a_forced_recovery_uses_again)
+{
+    cr_assert_not(repeats((struct asked){.kind = WIRE_COMMAND_WRITE, .stamp = 5, .settled = 90, .revision = 91}));
+    for (uint64_t revision = 41; revision < 43; revision++)
+        cr_assert_not(repeats((struct asked){
+            .kind = WIRE_COMMAND_WRITE, .stamp = run_map_stamp(1, 6), .settled = 40, .revision = revision}));
 }
