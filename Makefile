@@ -79,7 +79,7 @@ next_release := $(out)/next/sluiced
 chaos_programs := $(out)/tests/chaos/load $(out)/tests/chaos/weather
 test_programs := $(unit_programs) $(sim_program) $(sim_paxos) $(out)/tests/linear $(chaos_programs) $(next_release) $(addprefix $(out)/,$(single))
 
-.PHONY: all run deps test test-deep lint chaos kills ledger past unit units tests sim sim-paxos sim-campaign coverage mutants model stress bench demo fuzz fuzzers rdma-vm libraries format clean help
+.PHONY: all run deps test test-deep test-long lint chaos kills ledger past unit units tests sim sim-paxos sim-campaign coverage mutants model stress bench demo fuzz fuzzers rdma-vm libraries format clean help
 all: libraries $(programs) $(modules) ## build the programs and the example lambdas (the default)
 libraries: $(libraries)
 tests: $(test_programs) ## build every test program
@@ -220,6 +220,10 @@ test-deep: ## the remaining tests: sanitizers, the RDMA machine, chaos, models, 
 	@scripts/deps build test deep
 	@set -f; exec scripts/test --deep $(ONLY)
 
+test-long: ## the campaigns and the longest scenarios, on new seeds; CI does not run them (ONLY=, SLUICE_SEED=)
+	@scripts/deps build test deep
+	@set -f; exec scripts/test --long $(ONLY)
+
 lint: libraries ## run clang-tidy, ruff and mypy on new files (FILES= picks some)
 	@BUILD=$(out) exec scripts/lint $(FILES)
 
@@ -267,12 +271,12 @@ kills: ## kill leaders under load, KILLS=20 on each fabric (SILENT=1 stops them 
 ledger: ## a random lambda's effects while a node dies every two seconds for MINUTES=5, each accounted for
 	@scripts/deps build test
 	@$(MAKE) --no-print-directory -j$(jobs) all
-	@SLUICE_BUILD=$(out) SLUICE_KILL_SECONDS=$$(($(or $(MINUTES),5) * 60)) exec /usr/bin/python3 -m pytest -p no:cacheprovider -s tests/cluster/lambdas/test_exactly_once.py -k ledger
+	@SLUICE_BUILD=$(out) SLUICE_KILL_SECONDS=$$(($(or $(MINUTES),5) * 60)) exec /usr/bin/python3 -m pytest -s tests/cluster/lambdas/test_exactly_once.py -k ledger
 
 past: ## reads of the past against what was acknowledged, under retention and kills, for MINUTES=1 (SEED=)
 	@scripts/deps build test
 	@$(MAKE) --no-print-directory -j$(jobs) all
-	@SLUICE_BUILD=$(out) SLUICE_PAST_SECONDS=$$(($(or $(MINUTES),1) * 60)) $(if $(SEED),SLUICE_SEED=$(SEED)) exec tests/cluster/past_test.py
+	@SLUICE_BUILD=$(out) SLUICE_PAST_SECONDS=$$(($(or $(MINUTES),1) * 60)) SLUICE_SEED=$(or $(SEED),$$(date +%s)) exec /usr/bin/python3 -m pytest -s tests/cluster/past_test.py
 
 chaos: ## real processes in network namespaces, faults from SEED= for MINUTES=1 (NODES=3 or 5; both by default; needs root)
 	@scripts/deps build test
@@ -294,10 +298,10 @@ rdma-vm: ## the fabric on real verbs: a virtual machine with RDMA devices (NAME=
 test-libraries: ## run Debian's torch in a sandboxed lambda and on time tensors (installs large packages; ARGS= for pytest)
 	@scripts/deps build test libraries
 	@$(MAKE) --no-print-directory -j$(jobs) all
-	@SLUICE_BUILD=$(abspath $(out)) exec /usr/bin/python3 -m pytest -p no:cacheprovider -v $(ARGS) tests/cluster/sandbox/suite_torch.py tests/cluster/python/suite_python_torch.py
+	@SLUICE_BUILD=$(abspath $(out)) exec /usr/bin/python3 -m pytest -v $(ARGS) tests/cluster/sandbox/suite_torch.py tests/cluster/python/suite_python_torch.py
 
 .PHONY: test-deploy test-k8s
-deploy_tests = SLUICE_BUILD=$(abspath $(out)) exec /usr/bin/python3 -m pytest -p no:cacheprovider -v -s --durations=0 $(ARGS)
+deploy_tests = SLUICE_BUILD=$(abspath $(out)) exec /usr/bin/python3 -m pytest -v -s --durations=0 $(ARGS)
 test-deploy: ## build the image, run compose, and install the chart on a real API server (needs root; ARGS= for pytest)
 	@scripts/deps build test deploy
 	@$(MAKE) --no-print-directory -j$(jobs) all
@@ -330,7 +334,7 @@ demo-dairy demo-people: demo-%:
 test-demos: ## run both demos with the pretrained networks, and check their results (ARGS= for pytest)
 	@scripts/deps build test vision dairy people
 	@$(MAKE) --no-print-directory -j$(jobs) all $(demos)/venv/complete
-	@SLUICE_BUILD=$(abspath $(out)) $(demo_python) -m pytest -p no:cacheprovider -v $(ARGS) tests/cluster/demos/suite_demos.py
+	@SLUICE_BUILD=$(abspath $(out)) $(demo_python) -m pytest -v $(ARGS) tests/cluster/demos/suite_demos.py
 
 fuzz_chosen = $(or $(FUZZ),$(fuzzers))
 fuzz: ## run the fuzzers: MINUTES=60 in all, or SECONDS=10 each (FUZZ="name ..." picks some)

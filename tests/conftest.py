@@ -51,9 +51,29 @@ def disk(tmp_path):
     subprocess.run(["umount", "--lazy", tmp_path], check=True)
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items):
+    for item in items:
+        if {"released", "released_4", "release"} & set(item.fixturenames):  # `make test` does not build them
+            item.add_marker("deep")
+        if item.get_closest_marker("alone") and b"mark.alone" not in item.path.read_bytes():
+            raise pytest.UsageError(f"{item.nodeid}: write pytest.mark.alone in the test's own file, where scripts/test looks for it")
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_protocol(item):
+    """Records wall and processor time for scripts/test. A server's processor time counts for the test that stops it."""
+    before = os.times()
+    yield
+    if path := os.environ.get("TEST_TIMES"):
+        after = os.times()
+        with open(path, "a", encoding="utf-8") as times:
+            print(f"{after.elapsed - before.elapsed:.2f}\t{sum(after[:4]) - sum(before[:4]):.2f}\t{item.nodeid:.300}", file=times)
+
+
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(call):
-    """Helpers that both kinds of test share raise the harness's Skip."""
+    """Helpers that also run outside pytest raise the harness's Skip."""
     report = (yield).get_result()
     if call.excinfo is not None and call.excinfo.errisinstance(Skip):
         report.outcome, report.longrepr = "skipped", (*report.location[:2], str(call.excinfo.value))

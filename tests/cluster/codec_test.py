@@ -141,6 +141,7 @@ def test_a_codec_that_hangs_or_dies_holds_up_its_own_patches_alone():
         assert client.get("count/bad").body == b"8"
 
 
+@pytest.mark.alone
 def test_those_first_in_a_row_do_not_wait_for_the_last():
     with Cluster(1) as cluster:
         client = install(cluster, shards=1)
@@ -161,6 +162,7 @@ def test_those_first_in_a_row_do_not_wait_for_the_last():
 
 
 @pytest.mark.deep
+@pytest.mark.alone
 def test_a_codec_that_hangs_for_many_keys_holds_up_no_other_one():
     with Cluster(1, sluiced_options=("--lambda-deadline-ms", "2000")) as cluster:
         client = install(cluster, shards=1)

@@ -566,6 +566,7 @@ def test_a_trace_context_comes_as_metadata_and_goes_to_who_watches():
     watch.stop()
 
 
+@pytest.mark.alone
 def test_a_deadline_is_the_calls_own():
     each = client()
     future = now_ns() + 300 * 10**9
@@ -888,6 +889,7 @@ def test_an_address_that_others_can_reach_wants_tokens_and_tls():
         assert result.returncode == 1 and words in result.stderr, result.stderr
 
 
+@pytest.mark.alone
 def test_a_watch_moves_on_to_another_gateway_when_its_own_stops():
     each = client()
     with another_gateway() as (process, port):

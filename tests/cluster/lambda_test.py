@@ -462,6 +462,7 @@ def test_where_nodes_run_no_lambdas_in_their_process_they_run_in_their_own():
             install(cluster, name)
 
 
+@pytest.mark.alone
 def test_who_asks_how_lambdas_fare_does_not_wait_for_a_dead_node():
     with Cluster(nodes=3, fabric="tcp") as cluster:
         assert upload_lambda(cluster, "hello", module("hello")).status == 201

@@ -17,7 +17,7 @@ import pytest
 from harness import Busy, Cluster, Empty
 
 SECONDS = float(os.environ.get("SLUICE_PAST_SECONDS", 6))
-SEED = int(os.environ.get("SLUICE_SEED", random.randrange(1 << 32)))
+SEED = int(os.environ.get("SLUICE_SEED", "1"))
 OPTIONS = ("--cache-bytes", 1 << 20, "--history-ms-min", 500)
 POOLS = {
     "all": {"shards": 2, "lateness": 1, "deltas": {"chain": 5}},

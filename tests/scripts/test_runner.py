@@ -1,18 +1,22 @@
 """scripts/test and the test runners that it calls report what happened, in a small tree of their own."""
 
 import os
+import re
 import shutil
 import subprocess
 
 import pytest
 from harness import BUILD, ROOT
 
-HARNESS_TESTS = """
-from harness import Skip, run_tests
+SCRIPT_TESTS = """
+import os, pytest
 def test_short(): pass
-def test_long(): pass
-def test_device(): raise Skip("no device")
-run_tests(globals())
+@pytest.mark.alone
+def test_timed(): pass
+def test_old(released): pass
+@pytest.mark.deep
+@pytest.mark.long
+def test_campaign(): assert int(os.environ["SLUICE_SEED"]) > 0
 """
 PYTEST_TESTS = """
 import pytest
@@ -28,16 +32,18 @@ def test_disk(): raise Skip("no disk")
 @pytest.fixture
 def run(tmp_path):
     """Runs scripts/test on the given steps. Returns the exit status, the last line and the whole output."""
-    for name in ("scripts/test", "tests/skips.py", "tests/conftest.py", "tests/cluster/harness.py"):
+    shutil.copytree(ROOT / "tests/lib", tmp_path / "tests/lib")
+    (tmp_path / "tests/cluster").mkdir()
+    for name in ("scripts/test", "pytest.ini", "tests/conftest.py"):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / name, tmp_path / name)
     (tmp_path / "tests/skips.txt").write_text("# a comment\nlisted: *\n")
-    (tmp_path / "tests/cluster/sample_test.py").write_text(HARNESS_TESTS)
+    (tmp_path / "tests/cluster/sample_test.py").write_text(SCRIPT_TESTS)
     (tmp_path / "tests/cluster/test_sample.py").write_text(PYTEST_TESTS)
 
     def run(steps, *arguments, ci=""):
         (tmp_path / "tests/steps.txt").write_text(steps)
-        done = subprocess.run([tmp_path / "scripts/test", *arguments], env={**os.environ, "CI": ci, "BUILD": "build"},
+        done = subprocess.run([tmp_path / "scripts/test", *arguments], env={**os.environ, "CI": ci, "BUILD": "build", "SLUICE_RELEASED": "none"},
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=120, check=False)
         return done.returncode, done.stdout.splitlines()[-1], done.stdout
 
@@ -61,18 +67,22 @@ def test_a_step_is_counted_by_its_output_and_exit_status(run, command, ci, statu
     assert run(f"[test]\nstep alone - {command}\n", ci=ci)[:2] == (status, count)
 
 
-def test_harness_tests_are_split_between_the_suites_and_skips_are_named(run):
-    steps = "[both]\nsample shared - /usr/bin/python3 tests/cluster/sample_test.py $slow long\n"
-    status, count, output = run(steps)
-    assert (status, count) == (0, "1 passed, 0 failed, 1 skipped") and "skipped: test_device: no device" in output
-    assert run(steps, "--deep")[:2] == (0, "1 passed, 0 failed, 0 skipped")
-    assert run(steps, ci="true")[:2] == (1, "1 passed, 1 failed, 1 skipped")
-    status, _, output = run(steps.replace("long", "long renamed"))
-    assert status == 1 and 'no test name contains "renamed"' in output
+def test_each_test_runs_in_one_suite_and_one_lane_and_its_time_is_kept(run, tmp_path):
+    steps = "[test deep long]\npy-sample shared - $pytest\npy-s* shared - false\npy-* alone - $pytest\n"
+    assert run(steps)[:2] == (0, "2 passed, 0 failed, 0 skipped")
+    assert run(steps, "--deep")[:2] == (0, "0 passed, 0 failed, 1 skipped")
+    assert run(steps, "--long")[:2] == (0, "1 passed, 0 failed, 0 skipped")
+    ran = {path.stem: names for path in tmp_path.glob("build/test/*.times") if (names := re.findall(r"::test_(\w+)", path.read_text()))}
+    assert ran == {"py-sample": ["short"], "py-sample-alone": ["timed"], "py-sample-deep": ["old"], "py-sample-long": ["campaign"]}
+
+
+def test_a_linter_counts_only_if_it_fails(run):
+    assert run("[lint]\nstyle idle - echo 9 passed, 0 failed\n", "--lint")[:2] == (0, "0 passed, 0 failed, 0 skipped")
+    assert run("[lint]\nstyle idle - echo 8 passed, 1 failed\n", "--lint")[:2] == (1, "0 passed, 1 failed, 0 skipped")
 
 
 def test_pytest_files_are_collected_and_split_by_their_marks(run):
-    steps = "[both]\npy-* shared - /usr/bin/python3 -m pytest\n"
+    steps = "[test deep]\npy-c* shared - $pytest\n"
     status, count, output = run(steps, ci="true")
     assert (status, count) == (1, "1 passed, 2 failed, 2 skipped") and "test_device: no device" in output and "test_disk: no disk" in output
     assert run(steps, "--deep")[:2] == (1, "0 passed, 1 failed, 0 skipped")
@@ -90,14 +100,10 @@ def test_a_step_brings_its_needs_and_fails_with_them(run):
     assert (status, count) == (1, "0 passed, 2 failed, 0 skipped") and "not run, because bad failed" in output
 
 
-def test_a_step_of_the_lane_alone_runs_after_earlier_steps_and_before_later_ones(run, tmp_path):
-    run("[test]\na idle - sleep 0.2; echo a >>order\nb alone - sleep 0.1; echo b >>order\nc shared - echo c >>order\n")
-    assert (tmp_path / "order").read_text() == "a\nb\nc\n"
-
-
-def test_every_harness_test_file_is_a_step():
-    steps = (ROOT / "tests/steps.txt").read_text()
-    assert [path for path in (ROOT / "tests").rglob("*_test.py") if str(path.relative_to(ROOT)) not in steps] == []
+def test_only_idle_steps_run_beside_a_step_of_the_lane_alone(run, tmp_path):
+    run("[test]\na shared - sleep 0.2; echo a >>order\nb alone - echo b >>order; sleep 0.2; echo b >>order\nc shared a echo c >>order\n"
+        "d idle - until grep -q c order; do sleep 0.1; done; echo d >>order\n")
+    assert (tmp_path / "order").read_text().split() == list("abbcd")
 
 
 def test_unit_programs_name_their_skips_and_fail_if_no_test_matches():

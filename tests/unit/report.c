@@ -6,10 +6,13 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "tests/unit/times.h"
+
 static unsigned skipped;
 
 ReportHook(POST_TEST)(struct criterion_test_stats *stats)
 {
+    record_time(stats->test, (double)stats->elapsed_time);
     if (stats->test_status != CR_STATUS_SKIPPED)
         return;
     skipped++;

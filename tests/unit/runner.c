@@ -17,6 +17,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "tests/unit/times.h"
+
 #define TEST_TIMEOUT_S 600u /* ends a test that hangs, and none that waits for a processor */
 
 /* The macros leave pointers to tests and suites in these sections. */
@@ -201,6 +203,7 @@ static bool finish(void)
     job->child = 0;
     show(job->said);
     const struct criterion_test *test = job->test;
+    record_time(test, difftime(time(NULL), job->began));
     if (time(NULL) - job->began > SLOW_S)
         fprintf(stderr, "[SLOW] %s::%s took %ld s\n", test->category, test->name, (long)(time(NULL) - job->began));
     if (WIFEXITED(status) && WEXITSTATUS(status) == EXIT_SKIPPED) {

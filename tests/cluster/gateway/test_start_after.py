@@ -10,7 +10,7 @@ from harness import BUILD
 
 import sluice
 
-SEED = int(os.environ.get("SEED", "1"))
+SEED = int(os.environ.get("SLUICE_SEED", "1"))
 # "-" sorts just before the slash, "0" just after it, and the last one has the highest first byte in UTF-8.
 LETTERS = "ab-0é\U0010fffd"
 EVENT_TIME = 1_700_000_000 * 10**9

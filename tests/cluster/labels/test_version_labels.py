@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import os
 import random
 import urllib.parse
 
@@ -89,7 +90,7 @@ FILTERS = {"cow=1": lambda labels: labels.get("cow") == "1", "cow!=1": lambda la
 
 
 def test_filtered_pages_equal_the_unfiltered_ones_without_what_does_not_match(store, http, prefix):
-    seed = random.randrange(2**32)
+    seed = int(os.environ.get("SLUICE_SEED", "1"))
     print("seed", seed)
     chance = random.Random(seed)
     keys = [f"{prefix}/{group}/{number}" for group in "abc" for number in range(6)]

@@ -3,13 +3,13 @@
 import json
 import pathlib
 import subprocess
-import time
 
 from harness import BUILD, ROOT
 
 from lambda_kit import PATIENCE_S, log_until, value
 from lambda_upload import install_lambda
 from reads_kit import ISOLATIONS, fresh_name, put, result, status
+from waiting import wait_for
 
 __all__ = ["ISOLATIONS", "PATIENCE_S", "Lambda", "devices", "fresh_name", "log_until", "put", "settles", "status", "value"]
 
@@ -94,10 +94,7 @@ class Lambda:
 
 def settles(read, expected):
     """A run's result can be visible before its counters are."""
-    deadline = time.monotonic() + PATIENCE_S
-    while (found := read()) != expected and time.monotonic() < deadline:
-        time.sleep(0.02)
-    assert found == expected, f"{found} instead of {expected}"
+    wait_for(lambda: read() == expected, PATIENCE_S, f"the value is not {expected}", ignore=(), show=read)
 
 
 def devices(cluster):

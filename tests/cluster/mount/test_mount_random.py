@@ -1,6 +1,6 @@
 """A seeded random sequence of operations gives the same results as in a local folder.
 
-SLUICE_MOUNT_SEEDS="7 8 9" runs other seeds.
+SLUICE_SEED chooses other seeds.
 """
 
 import concurrent.futures
@@ -11,7 +11,7 @@ import pytest
 from random_operations import DESCRIPTORS, Chooser, Side, compare, outcome, tree
 from waiting import wait_for
 
-SEEDS = [int(seed) for seed in os.environ.get("SLUICE_MOUNT_SEEDS", "2 3 4").split()]
+SEEDS = [int(os.environ.get("SLUICE_SEED", "1")) + offset for offset in (1, 2, 3)]
 
 
 @pytest.mark.parametrize(("seed", "steps"), [(1, 300), *(pytest.param(seed, 1500, marks=pytest.mark.deep) for seed in SEEDS)])

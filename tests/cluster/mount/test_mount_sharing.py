@@ -98,6 +98,7 @@ def test_without_the_watch_the_cache_expires(store, proxy, proxied):
 
 
 @pytest.mark.deep
+@pytest.mark.alone
 def test_the_watch_updates_attributes_before_they_expire(store, proxy, proxied):
     wait_for(lambda: proxy.watches, 30, "the mount does not watch")
     delays = []

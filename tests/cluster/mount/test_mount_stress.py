@@ -1,6 +1,6 @@
 """Many threads and processes use a few names in two mounts at once, while the gateway pauses and the kernel forgets inodes.
 
-The seed fixes what each thread does, but not how the threads interleave. MOUNT_STRESS_SEED and MOUNT_STRESS_SECONDS
+The seed fixes what each thread does, but not how the threads interleave. SLUICE_SEED and MOUNT_STRESS_SECONDS
 choose another run.
 """
 
@@ -23,7 +23,7 @@ from waiting import wait_for
 
 pytestmark = pytest.mark.deep
 
-SEED, SECONDS = int(os.environ.get("MOUNT_STRESS_SEED", "1")), float(os.environ.get("MOUNT_STRESS_SECONDS", "6"))
+SEED, SECONDS = int(os.environ.get("SLUICE_SEED", "1")), float(os.environ.get("MOUNT_STRESS_SECONDS", "6"))
 THREADS = 3
 REMOUNT = 32 | 2 | 4 | 1024  # MS_REMOUNT, and the mount's own MS_NOSUID, MS_NODEV and MS_NOATIME
 # What a call may return when another client changes its names.

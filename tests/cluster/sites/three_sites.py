@@ -5,7 +5,7 @@
 
 Each site has three nodes and two gateways. Their logs stay in DIRECTORY. It needs root.
 
-SLUICE_SITES_SEED     chooses the faults, values and lost packets, though not their timing (default: random)
+SLUICE_SEED           chooses the faults, values and lost packets, though not their timing (default: 1)
 SLUICE_SITES_SECONDS  repeats the faults for this long, and adds slower ones and a large object for each mirror.
                       The nodes then keep their data in DIRECTORY instead of on a tmpfs.
 """
@@ -220,7 +220,7 @@ class Scenario:
         """Ends the run from any thread. The servers end with this process, which is the first of their PID namespace."""
         self.network.print_logs()
         traceback.print_exception(error, file=sys.stdout)
-        self.say(f"failed with SLUICE_SITES_SEED={self.seed}")
+        self.say(f"failed with SLUICE_SEED={self.seed}")
         os._exit(1)
 
 
@@ -228,8 +228,8 @@ def main():
     if len(sys.argv) != 2 or sys.argv[1].startswith("-"):
         sys.exit(__doc__)
     lab.enter()
-    seed = int(os.environ.get("SLUICE_SITES_SEED") or random.randrange(1 << 30))
-    print(f"SLUICE_SITES_SEED={seed}", flush=True)
+    seed = int(os.environ.get("SLUICE_SEED", "1"))
+    print(f"SLUICE_SEED={seed}", flush=True)
     scenario = Scenario(pathlib.Path(sys.argv[1]).resolve(), seed)
     threading.excepthook = lambda raised: scenario.fail(raised.exc_value)
     sys.excepthook = lambda _kind, error, _trace: scenario.fail(error)

@@ -5,6 +5,7 @@
 
 #include "core/base/clock.h"
 #include "core/base/random.h"
+#include "tests/unit/seed.h"
 
 Test(clock, monotonic_never_goes_back)
 {
@@ -66,7 +67,7 @@ Test(clock_text, formats_as_rfc3339_with_nine_decimals)
 
 Test(clock_text, any_time_survives_the_way_there_and_back_and_agrees_with_libc)
 {
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     struct random random;
     random_seed(&random, seed);
     for (int i = 0; i < 20000; i++) {

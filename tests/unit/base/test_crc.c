@@ -3,6 +3,7 @@
 
 #include "core/base/crc.h"
 #include "core/base/random.h"
+#include "tests/unit/seed.h"
 
 /* The definition, bit by bit (polynomial 0x1EDC6F41, reflected). */
 static uint32_t reference(const uint8_t *data, size_t len)
@@ -34,7 +35,7 @@ Test(crc, gives_the_published_values)
 
 Test(crc, any_split_at_any_alignment_equals_the_definition)
 {
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     struct random random;
     random_seed(&random, seed);
     uint8_t bytes[5000];

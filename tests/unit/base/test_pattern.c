@@ -6,6 +6,7 @@
 #include "core/base/clock.h"
 #include "core/base/pattern.h"
 #include "core/base/random.h"
+#include "tests/unit/seed.h"
 
 enum { KEY = 1, PREFIX = 2, GLOB = 3, REGEX = 4 };
 
@@ -246,7 +247,7 @@ static bool reference(const char *start, const char *glob, const char *key)
 
 Test(pattern, globs_agree_with_a_matcher_that_tries_everything)
 {
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     fprintf(stderr, "seed %llu\n", (unsigned long long)seed);
     struct random random;
     random_seed(&random, seed);

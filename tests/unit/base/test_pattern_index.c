@@ -4,6 +4,7 @@
 
 #include "core/base/pattern_index.h"
 #include "core/base/random.h"
+#include "tests/unit/seed.h"
 
 enum { KEY = 1, PREFIX = 2, GLOB = 3, REGEX = 4 };
 
@@ -104,7 +105,7 @@ static unsigned compare(struct pattern_index *index, const char *key, uint64_t s
 
 Test(pattern_index, it_finds_what_matching_one_by_one_finds)
 {
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     fprintf(stderr, "seed %llu\n", (unsigned long long)seed);
     random_seed(&random_of_test, seed);
     struct pattern_index *index = pattern_index_create(random_next(&random_of_test));

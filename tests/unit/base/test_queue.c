@@ -8,6 +8,7 @@
 #include "core/base/clock.h"
 #include "core/base/queue.h"
 #include "core/base/random.h"
+#include "tests/unit/seed.h"
 
 static struct queue *create(uint32_t capacity)
 {
@@ -169,7 +170,7 @@ static void *produce(void *arg)
  * a lost wake-up. */
 Test(queue, no_wake_up_and_no_item_is_lost_between_threads, .timeout = 120)
 {
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     struct queue *queue = create(64);
     struct producer producers[PRODUCERS];
     pthread_t threads[PRODUCERS];

@@ -6,6 +6,7 @@
 
 #include "cli/cli.h"
 #include "core/base/random.h"
+#include "tests/unit/seed.h"
 
 static void encodes(const char *text, bool slashes, const char *wanted)
 {
@@ -46,7 +47,7 @@ Test(values, the_extension_tells_the_content_type)
 Test(values, base64_there_and_back_is_the_same)
 {
     struct random dice;
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     printf("seed %llu\n", (unsigned long long)seed);
     random_seed(&dice, seed);
     for (size_t size = 0; size < 200; size++) {

@@ -6,6 +6,7 @@
 
 #include "cli/http.h"
 #include "core/base/random.h"
+#include "tests/unit/seed.h"
 
 struct seen {
     char text[4096];
@@ -43,7 +44,7 @@ Test(sse, events_are_what_the_stream_says)
 Test(sse, it_does_not_matter_where_the_pieces_end)
 {
     struct random dice;
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     printf("seed %llu\n", (unsigned long long)seed);
     random_seed(&dice, seed);
     for (int round = 0; round < 300; round++) {

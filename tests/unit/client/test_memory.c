@@ -5,6 +5,7 @@
 #include "core/base/log.h"
 #include "core/base/random.h"
 #include "tests/unit/client/fake.h"
+#include "tests/unit/seed.h"
 
 #if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
 
@@ -182,7 +183,7 @@ static unsigned long run(unsigned long which)
 Test(memory, any_allocation_may_fail_once, .timeout = 120)
 {
     struct random random;
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     fprintf(stderr, "seed %llu\n", (unsigned long long)seed);
     random_seed(&random, seed);
     log_set_level(LOG_LEVEL_NONE);

@@ -1,6 +1,7 @@
 /* Parts that stand alone: timers, opaque texts, positions of watches. */
 #include "client/watch__.h"
 #include "tests/unit/client/fake.h"
+#include "tests/unit/seed.h"
 
 #define TIMERS 500
 
@@ -9,7 +10,7 @@ Test(timers, the_earliest_is_always_first)
     static struct timer timer[TIMERS];
     struct timers timers = {0};
     struct random random;
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     fprintf(stderr, "seed %llu\n", (unsigned long long)seed);
     random_seed(&random, seed);
     for (int step = 0; step < 20000; step++) {

@@ -1,6 +1,7 @@
 /* Watches: nothing is missed and nothing repeated from a cursor on, whoever dies on the way. */
 #include "client/client__.h"
 #include "tests/unit/client/fake.h"
+#include "tests/unit/seed.h"
 
 /* --- Nodes with logs: what a shard's leader was told to have, it streams --- */
 
@@ -273,7 +274,7 @@ Test(watch, from_any_cursor_on_the_rest_comes_once)
     struct bed bed;
     struct watcher first, again;
     struct random random;
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     fprintf(stderr, "seed %llu\n", (unsigned long long)seed);
     random_seed(&random, seed);
     open_logs(&bed, 3);

@@ -8,6 +8,7 @@
 #include "core/base/random.h"
 #include "core/cluster/changes.h"
 #include "core/cluster/cluster.h"
+#include "tests/unit/seed.h"
 
 static struct map *map;
 static struct change last;
@@ -375,7 +376,7 @@ static void random_change(void)
 
 Test(members, whatever_happens_to_nodes_the_map_stays_whole, .init = open_three, .fini = close_map)
 {
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     printf("seed %llu\n", (unsigned long long)seed);
     random_seed(&dice, seed);
     for (unsigned i = 0; i < 64; i++)

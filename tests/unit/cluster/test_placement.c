@@ -6,6 +6,7 @@
 
 #include "core/base/random.h"
 #include "core/cluster/placement.h"
+#include "tests/unit/seed.h"
 
 #define SHARDS_MAX 200
 #define CLUSTERS   400
@@ -18,7 +19,7 @@ static uint64_t usable;
 
 static void seeded(void)
 {
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     printf("seed %llu\n", (unsigned long long)seed);
     random_seed(&dice, seed);
 }

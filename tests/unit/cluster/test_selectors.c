@@ -8,6 +8,7 @@
 #include "core/base/random.h"
 #include "core/cluster/changes.h"
 #include "core/cluster/cluster.h"
+#include "tests/unit/seed.h"
 
 #define NODES(a, b, c) ((UINT64_C(1) << (a) | UINT64_C(1) << (b) | UINT64_C(1) << (c)) & ~UINT64_C(1))
 
@@ -195,7 +196,7 @@ Test(selectors, below_level_4_the_map_is_what_the_released_version_makes)
 Test(selectors, relabelling_never_costs_a_replica_or_leaves_a_matching_node_unused)
 {
     struct random dice;
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     random_seed(&dice, seed);
     join(4, "storage", "disk=ssd");
     join(5, "storage", "");

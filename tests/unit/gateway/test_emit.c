@@ -6,6 +6,7 @@
 #include "core/base/random.h"
 #include "gateway/text/emit.h"
 #include "gateway/text/parse.h"
+#include "tests/unit/seed.h"
 
 static void expect_text(struct emit *self, const char *expected)
 {
@@ -30,7 +31,7 @@ Test(emit, bytes_that_are_no_utf8_are_replaced)
 
 Test(emit, any_bytes_become_a_string_that_a_json_reader_takes)
 {
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     struct random random;
     random_seed(&random, seed);
     for (int round = 0; round < 2000; round++) {
@@ -51,7 +52,7 @@ Test(emit, any_bytes_become_a_string_that_a_json_reader_takes)
 
 Test(emit, base64_is_what_its_reader_reads)
 {
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     struct random random;
     random_seed(&random, seed);
     for (size_t size = 0; size < 100; size++) {

@@ -8,6 +8,7 @@
 
 #include "core/base/random.h"
 #include "tests/unit/gateway/http_client.h"
+#include "tests/unit/seed.h"
 
 static struct server server;
 
@@ -438,7 +439,7 @@ Test(http_input, expect_100_continue_is_answered_before_the_body)
 
 Test(http_input, random_bytes_never_stop_the_gateway)
 {
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     struct random random;
     random_seed(&random, seed);
     static const char *const seeds[] = {

@@ -5,6 +5,7 @@
 #include "api/proto/sluice.pb-c.h"
 #include "core/base/random.h"
 #include "gateway/grpc/protowire.h"
+#include "tests/unit/seed.h"
 
 #define PUT       (&sluice__v1__put_request__descriptor)
 #define PUT_DATA  2
@@ -218,7 +219,7 @@ Test(protowire, heads_have_the_size_that_is_foretold)
 
 Test(protowire, any_bytes_give_an_answer_and_the_same_one_in_any_pieces)
 {
-    uint64_t seed = (uint64_t)time(NULL);
+    uint64_t seed = next_seed();
     struct random random;
     cr_log_info("seed %llu", (unsigned long long)seed);
     random_seed(&random, seed);

@@ -8,6 +8,7 @@
 
 #include "core/base/random.h"
 #include "fake.h"
+#include "tests/unit/seed.h"
 
 #define LAMBDAS 3
 #define SHARDS  2
@@ -40,7 +41,7 @@ static void new_feed(struct lambda_host *host, struct fake *fake, struct lambda 
 
 Test(storm, every_effect_is_applied_once_and_in_order)
 {
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     fprintf(stderr, "seed %llu\n", (unsigned long long)seed);
     struct random random;
     random_seed(&random, seed);

@@ -10,6 +10,7 @@
 #include "core/rdma/fabric__provider.h"
 #include "core/rdma/tcp__stream.h"
 #include "tests/unit/rdma/peer.h"
+#include "tests/unit/seed.h"
 
 #define MIB  (1u << 20)
 #define HEAD 24u
@@ -149,7 +150,7 @@ OVER_EACH(streams_keep_their_order_whatever_is_sent_both_ways)
 {
     struct peer left = {0}, right = {0};
     struct log logs[2];
-    uint64_t seed = random_os(), sent[2][STREAMS] = {{0}}, total[2] = {0};
+    uint64_t seed = next_seed(), sent[2][STREAMS] = {{0}}, total[2] = {0};
     memset(logs, 0, sizeof(logs));
     cr_log_info("seed %lu", seed);
     struct random random;

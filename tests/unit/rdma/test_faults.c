@@ -15,6 +15,7 @@
 #include "core/rdma/fabric__provider.h"
 #include "core/rdma/tcp__stream.h"
 #include "tests/unit/rdma/peer.h"
+#include "tests/unit/seed.h"
 
 /* A healthy peer is still served: what every test of this file ends with. */
 static void still_serves(struct peer *server)
@@ -220,7 +221,7 @@ OVER_BOTH(faults, garbage_in_place_of_a_handshake_closes_its_connection_alone)
     serve(&server, scheme);
     const char *address = fabric_listen_address(server.fabric, 0);
     struct random random;
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     cr_log_info("seed %lu", seed);
     random_seed(&random, seed);
     struct fabric__hello good = hello_of(&server);
@@ -451,7 +452,7 @@ Test(faults, garbage_after_a_good_handshake_closes_the_link)
     struct peer server = {0};
     serve(&server, "tcp");
     struct random random;
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     cr_log_info("seed %lu", seed);
     random_seed(&random, seed);
     for (int round = 0; round < 30; round++)

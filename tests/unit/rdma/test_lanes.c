@@ -12,6 +12,7 @@
 
 #include "core/base/random.h"
 #include "tests/unit/rdma/peer.h"
+#include "tests/unit/seed.h"
 
 /* Over the providers that can place: verbs where SLUICE_VERBS names an address of an RDMA device of this host. */
 #define OVER_LANES(promise)                                                                                            \
@@ -327,7 +328,7 @@ static void *fire(void *arg)
 
 OVER_LANES(a_sender_is_told_no_more_than_a_receiver_gets_that_seals_at_any_moment)
 {
-    uint64_t seed = random_os(), told = 0, at_seal = 0;
+    uint64_t seed = next_seed(), told = 0, at_seal = 0;
     cr_log_info("seed %lu", seed);
     /* An emulated card places in milliseconds what shared memory does in microseconds. */
     bool slow = strcmp(scheme, "verbs") == 0;
@@ -400,7 +401,7 @@ static void place_in_child(const char *address, int ready)
 /* Both ends of a child that is killed, or stopped and later killed, while it places. */
 static void child_while_it_places(const char *scheme, int signal)
 {
-    uint64_t seed = random_os(), told = 0, deadline = clock_monotonic_ns() + 5 * PATIENCE_NS;
+    uint64_t seed = next_seed(), told = 0, deadline = clock_monotonic_ns() + 5 * PATIENCE_NS;
     cr_log_info("seed %lu", seed);
     struct random random;
     random_seed(&random, seed);

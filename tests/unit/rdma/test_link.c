@@ -15,6 +15,7 @@
 #include "core/base/random.h"
 #include "core/rdma/fabric__provider.h"
 #include "tests/unit/rdma/peer.h"
+#include "tests/unit/seed.h"
 
 /* A message of the tests: its number, then bytes that follow from it. */
 static void fill(uint8_t *data, uint32_t size, uint32_t number)
@@ -71,7 +72,7 @@ OVER_ALL(link, both_sides_learn_who_the_other_is)
 OVER_ALL(link, messages_arrive_in_order_whatever_their_size)
 {
     struct peer left = {0}, right = {0};
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     cr_log_info("seed %lu", seed);
     struct random random;
     random_seed(&random, seed);

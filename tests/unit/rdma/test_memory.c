@@ -11,6 +11,7 @@
 #include "core/base/random.h"
 #include "core/rdma/fabric__provider.h"
 #include "tests/unit/rdma/peer.h"
+#include "tests/unit/seed.h"
 
 #if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
 
@@ -149,7 +150,7 @@ OVER_ALL(memory, each_allocation_may_fail_once)
     static uint8_t large[LARGE_BYTES];
     memset(large, 'x', sizeof(large));
     /* With TLS there are thousands, nearly all of them OpenSSL's: some of these, others each time. */
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     long step = peer_options(FABRIC_ROLE_NODE).tls ? TLS_STEP : 1;
     long tried = 1 + (long)(seed % (uint64_t)step), tries = 0;
     unsigned stalls = 0;

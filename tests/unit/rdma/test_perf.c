@@ -7,6 +7,7 @@
 
 #include "core/base/random.h"
 #include "core/rdma/main/perf.h"
+#include "tests/unit/seed.h"
 
 static struct histogram *histogram_of(const uint64_t *values, size_t count)
 {
@@ -46,7 +47,7 @@ Test(perf, percentiles_are_at_most_a_64th_above_those_of_the_sorted_numbers)
     enum { COUNT = 20000 };
     static uint64_t values[COUNT];
     struct random random;
-    uint64_t seed = clock_realtime_ns();
+    uint64_t seed = next_seed();
     printf("seed %" PRIu64 "\n", seed);
     random_seed(&random, seed);
     for (unsigned i = 0; i < COUNT; i++)

@@ -8,6 +8,7 @@
 #include "core/base/crc.h"
 #include "core/base/random.h"
 #include "core/rdma/ring.h"
+#include "tests/unit/seed.h"
 
 #define RING_BYTES  (64u << 10)
 #define MESSAGE_MAX (1u << 20)
@@ -67,7 +68,7 @@ Test(ring, messages_of_any_size_arrive_whole_and_in_order)
 {
     struct fixture ring;
     setup(&ring);
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     cr_log_info("seed %lu", seed);
     struct random random;
     random_seed(&random, seed);
@@ -111,7 +112,7 @@ Test(ring, a_sender_without_room_has_more_than_half_the_ring_unread_before_it)
     struct fixture ring;
     setup(&ring);
     struct random random;
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     cr_log_info("seed %lu", seed);
     random_seed(&random, seed);
     static uint8_t message[RING_BYTES];
@@ -307,7 +308,7 @@ Test(ring, random_contents_never_lead_the_reader_astray)
 {
     struct fixture ring;
     struct random random;
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     cr_log_info("seed %lu", seed);
     random_seed(&random, seed);
     for (int round = 0; round < 300; round++) {

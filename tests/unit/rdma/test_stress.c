@@ -16,6 +16,7 @@
 #include "core/base/random.h"
 #include "core/rdma/fabric__provider.h"
 #include "tests/unit/rdma/peer.h"
+#include "tests/unit/seed.h"
 
 static unsigned times_as_long(void)
 {
@@ -26,7 +27,7 @@ static unsigned times_as_long(void)
 
 static uint64_t seed_of(struct random *random)
 {
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     cr_log_info("seed %lu", seed);
     random_seed(random, seed);
     return seed;

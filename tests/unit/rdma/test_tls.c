@@ -16,6 +16,7 @@
 #include "core/rdma/fabric__provider.h"
 #include "tests/unit/rdma/certificates.h"
 #include "tests/unit/rdma/peer.h"
+#include "tests/unit/seed.h"
 
 /* --- helpers --- */
 
@@ -333,7 +334,7 @@ Test(tls, nothing_can_be_read_on_the_way)
 Test(tls, a_byte_changed_on_the_way_ends_the_link_and_is_never_delivered)
 {
     struct random random;
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     cr_log_info("seed %lu", seed);
     random_seed(&random, seed);
     for (unsigned round = 0; round < 20; round++) {
@@ -363,7 +364,7 @@ Test(tls, garbage_at_any_point_of_the_handshake_closes_its_connection_alone)
 {
     struct peer server = {0}, healthy = {0};
     struct random random;
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     cr_log_info("seed %lu", seed);
     random_seed(&random, seed);
     /* A length that was spoiled in the client's last words has the server alone wait for more: the client is up. */

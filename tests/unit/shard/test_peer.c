@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
+#include "tests/unit/seed.h"
 #include "tests/unit/shard/small.h"
 
 /* An entry with a body of `size` bytes, as a snapshot carries it. */
@@ -111,7 +112,7 @@ static void close_three(void)
 
 Test(peer, damaged_messages_of_every_kind_are_dropped_and_the_cluster_goes_on, .init = open_three, .fini = close_three)
 {
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     struct random random;
     printf("seed %llu\n", (unsigned long long)seed);
     random_seed(&random, seed);

@@ -12,6 +12,7 @@
 #include "core/base/random.h"
 #include "core/rdma/fabric__provider.h"
 #include "tests/unit/rdma/peer.h"
+#include "tests/unit/seed.h"
 #include "tests/unit/verbs/card.h"
 
 #define COMPLETIONS_MAX 16
@@ -712,7 +713,7 @@ static void trouble(struct random *random)
 Test(verbs, with_failures_at_random_messages_stay_whole_and_in_order_and_nothing_is_left_behind)
 {
     struct random random;
-    uint64_t seed = random_os();
+    uint64_t seed = next_seed();
     printf("seed %llu\n", (unsigned long long)seed);
     random_seed(&random, seed);
     struct stream stream = {0};

@@ -10,6 +10,7 @@
 #include "core/base/random.h"
 #include "core/versions/delta.h"
 #include "core/versions/memory.h"
+#include "tests/unit/seed.h"
 #include "twin.h"
 
 #define TAIL 7u
@@ -287,7 +288,7 @@ Test(delta, what_it_makes_of_two_values_leads_from_the_one_to_the_other, .timeou
     static const uint32_t most[] = {0, 1, 80, 2000, 100000};
     struct random random;
     uint32_t counts[4] = {0};
-    uint64_t seed = (uint64_t)time(NULL);
+    uint64_t seed = next_seed();
     random_seed(&random, seed);
     printf("seed %llu\n", (unsigned long long)seed);
     for (int i = 0; i < 3000; i++) {

@@ -8,15 +8,15 @@
 #include "core/base/crc.h"
 #include "core/base/log.h"
 #include "core/base/random.h"
+#include "tests/unit/seed.h"
 
 #define GROUP 7u
 #define EPOCH 3u
 
 uint64_t test_seed(const char *what)
 {
-    const char *given = getenv("SEED");
-    uint64_t seed = given != NULL ? strtoull(given, NULL, 0) : random_os();
-    fprintf(stderr, "%s: SEED=%llu\n", what, (unsigned long long)seed);
+    uint64_t seed = next_seed();
+    fprintf(stderr, "%s: seed %llu\n", what, (unsigned long long)seed);
     return seed;
 }
 

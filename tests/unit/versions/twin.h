@@ -58,7 +58,7 @@ struct slice slice_of(const char *text);
 /* Asserts what a version is, and releases it. */
 void twin_expect(struct version *version, const char *key, uint64_t number, uint64_t revision, const char *value);
 
-/* A seed from the operating system, or from the environment's SEED to replay a failure; printed. */
+/* Prints and returns the next seed. */
 uint64_t test_seed(const char *what);
 
 /* A directory of one's own, removed by twin_remove. */
