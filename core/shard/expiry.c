@@ -6,6 +6,8 @@
 
 #include <string.h>
 
+#include "core/shard/repair.h"
+
 #define PAUSE_NS          (10 * NS_PER_MS) /* between steps, so that one command carries the deletes of many puts */
 #define IDLE_NS           NS_PER_S
 #define LOST_NS           (10 * NS_PER_S) /* commands that are not applied by then count as lost */
@@ -172,8 +174,9 @@ static enum sluice_status visit_entry(struct step *self, const struct entry *ent
 }
 
 /* The first entry that is kept from the walk's place on. AGAIN: it is being read. */
-static enum sluice_status read_entry(struct expiry *self, struct versions *versions, struct entry *out)
+static enum sluice_status read_entry(struct expiry *self, struct replica *replica, struct entry *out)
 {
+    struct versions *versions = replica->versions;
     uint64_t next = 0;
     if (!versions_fetch_done(self->fetch))
         return SLUICE_AGAIN;
@@ -184,7 +187,7 @@ static enum sluice_status read_entry(struct expiry *self, struct versions *versi
         self->operation = 0;
     self->revision = next;
     versions_read_as(versions, &versions_patient);
-    status = versions_entry(versions, next, out);
+    status = repair__entry(replica, next, out);
     versions_read_as(versions, NULL);
     if (status == SLUICE_AGAIN || self->fetch != NULL)
         versions_await(versions, &self->fetch, status != SLUICE_AGAIN);
@@ -200,9 +203,7 @@ static enum sluice_status walk(struct step *self)
     expiry->time = 0;
     while (!is_full(self)) {
         struct entry entry;
-        enum sluice_status status = read_entry(expiry, self->replica->versions, &entry);
-        if (status == SLUICE_CORRUPT)
-            (void)repair__want(self->replica, expiry->revision);
+        enum sluice_status status = read_entry(expiry, self->replica, &entry);
         if (status != SLUICE_OK)
             return status;
         status = visit_entry(self, &entry);

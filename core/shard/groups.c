@@ -232,16 +232,15 @@ static bool newest_opened(const struct replica *self, const struct host__recover
     struct entry newest;
     if (stable == 0)
         return true;
-    enum sluice_status status = versions_entry(self->versions, stable, &newest);
+    enum sluice_status status = versions_header(self->versions, stable, &newest);
     if (status == SLUICE_OK) {
         *opened = newest.opened;
-        buf_unref(newest.body);
         return true;
     }
     const struct entry *logged = recovered_at(recovered, stable);
     if (logged != NULL)
         *opened = logged->opened;
-    else if (status == SLUICE_GONE && self->opened.index == stable)
+    else if (self->opened.index == stable)
         *opened = self->opened.ballot;
     else
         return false;

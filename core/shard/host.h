@@ -389,9 +389,10 @@ struct host_figures {
     uint64_t refused_busy;                                        /* requests that found the queues full */
     uint64_t snapshots_sent, snapshots_installed, snapshot_bytes; /* bytes: sent */
     uint64_t compactions;
-    uint64_t repairs;    /* damaged entries that a peer gave back */
-    uint64_t unreadable; /* reads that were left to others, since what finds the versions is damaged here */
-    uint64_t patches;    /* settled here as a leader, those that met other writes as often as it took */
+    uint64_t repairs;        /* damaged entries that a peer gave back */
+    uint64_t repairs_failed; /* times that no replica had a good copy */
+    uint64_t unreadable;     /* reads that were left to others, since what finds the versions is damaged here */
+    uint64_t patches;        /* settled here as a leader, those that met other writes as often as it took */
     uint64_t read_rounds;
     uint64_t relayed, passed_on;       /* messages that this node sent by way of another, and that it passed on */
     uint64_t triggers;                 /* events of trigger pools that were dispatched here */

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "core/shard/host__.h"
+#include "core/versions/corruption/placeholder.h"
 #include "core/versions/dedup.h"
 #include "core/versions/survivors.h"
 
@@ -114,6 +115,27 @@ static enum sluice_status versions_of(const struct entry *entry, const uint8_t *
     return SLUICE_OK;
 }
 
+static enum sluice_status take_entry(struct replica *self, const struct entry *entry, const uint8_t *numbers,
+                                     uint32_t count)
+{
+    bool kept[WIRE_OPERATIONS_MAX], lost = false;
+    for (uint32_t i = 0; i < count && i < WIRE_OPERATIONS_MAX; i++) {
+        uint64_t number;
+        memcpy(&number, numbers + i * sizeof(number), sizeof(number));
+        kept[i] = number != 0;
+        lost = lost || (peer_made_flags(number) & PEER_MADE_LOST) != 0;
+    }
+    if (lost)
+        return placeholder_ingest(self->versions, entry, kept, count);
+    struct version *made = NULL;
+    uint32_t made_count = 0;
+    enum sluice_status status = versions_of(entry, numbers, count, &made, &made_count);
+    if (status == SLUICE_OK)
+        status = versions_ingest_entry(self->versions, entry, made, made_count);
+    free(made);
+    return status;
+}
+
 /* The deduplication records with which a chunk of entries begins. */
 static enum sluice_status take_records(struct replica *self, const struct peer_snapshot *snapshot, const uint8_t *data,
                                        size_t size)
@@ -148,9 +170,8 @@ static enum sluice_status take_entries(struct replica *self, const struct peer_s
     enum sluice_status status = take_records(self, snapshot, data, size);
     for (uint32_t i = 0; i < snapshot->count && status == SLUICE_OK; i++) {
         struct entry entry = {0};
-        struct version *made = NULL;
         const uint8_t *numbers = NULL;
-        uint32_t count = 0, made_count = 0;
+        uint32_t count = 0;
         status = peer_snapshot_entry(data, size, &offset, &entry);
         if (status != SLUICE_OK)
             return status;
@@ -159,12 +180,9 @@ static enum sluice_status take_entries(struct replica *self, const struct peer_s
                                     entry.index > snapshot->upto))
             status = SLUICE_INVALID;
         if (status == SLUICE_OK && entry.index > position_of(self)) {
-            status = versions_of(&entry, numbers, count, &made, &made_count);
-            if (status == SLUICE_OK)
-                status = versions_ingest_entry(self->versions, &entry, made, made_count);
+            status = take_entry(self, &entry, numbers, count);
             if (status == SLUICE_OK)
                 self->install.position = entry.index;
-            free(made);
         }
         before = entry.index;
         buf_unref(entry.body);

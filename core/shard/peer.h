@@ -22,6 +22,10 @@
 #define PEER_VERSION_CLOCK 4
 /* From this version on a snapshot may have PEER_SNAPSHOT_SURVIVORS. */
 #define PEER_VERSION_SURVIVORS 4
+/* From this version on a PEER_REPAIR without an entry means that the sender has no good copy, and a snapshot may have
+ * placeholders, whose versions have the flag PEER_MADE_LOST. */
+#define PEER_VERSION_LOST 5
+#define PEER_MADE_LOST    256u /* no stored version has this flag */
 
 /* Kinds from PEER_KIND_NODE on are between nodes, not of a shard. */
 enum peer_kind {

@@ -9,6 +9,7 @@
 #include "core/shard/host__.h"
 #include "core/shard/purged.h"
 #include "core/shard/read_cut.h"
+#include "core/shard/repair.h"
 #include "protocol/stored_type.h"
 
 #define RANGE_ENTRIES_MAX 256u
@@ -25,7 +26,9 @@ struct range {
     uint64_t until_ns; /* monotonic */
     uint32_t flags;    /* of the request */
     bool internal, values, restored;
-    bool full, end; /* the page; the run, within the times that were asked for */
+    bool full, end;             /* the page; the run, within the times that were asked for */
+    uint64_t corrupt;           /* the revision whose repair it waits for */
+    char lost[LOST_TEXT_BYTES]; /* the error message, if it stopped at a lost value */
 };
 
 static bool wanted(const struct range *self, const char *key, size_t size)
@@ -34,6 +37,13 @@ static bool wanted(const struct range *self, const char *key, size_t size)
     if (!self->internal && wire_key_internal(key, size))
         return false;
     return size >= query->key_size && memcmp(key, wire_query_key(query), query->key_size) == 0;
+}
+
+static enum sluice_status read_entry(struct range *self, uint64_t revision, struct entry *out)
+{
+    enum sluice_status status = repair__entry(self->replica, revision, out);
+    self->corrupt = status == SLUICE_CORRUPT ? revision : 0;
+    return status;
 }
 
 /* The command of an entry that belongs to this run; NULL: it is none. */
@@ -56,6 +66,10 @@ static enum sluice_status take_version(struct range *self, const struct version 
         self->full = true;
         self->skip = number;
         return SLUICE_OK;
+    }
+    if (self->values && (version->flags & VERSION_LOST) != 0 && (self->flags & WIRE_FLAG_LOST) == 0) {
+        repair__lost_text(version, self->lost);
+        return SLUICE_CORRUPT;
     }
     self->left = host__now(self->replica->host) < self->until_ns ? self->left - 1 : 0;
     return serve__append(&self->body, self->replica, version, self->flags, self->values);
@@ -84,10 +98,10 @@ static enum sluice_status take_entry(struct range *self, const struct entry *ent
             !stored_type_matches(self->query, view.content_type, view.operation->content_type_size))
             continue;
         bool patched = self->values && view.operation->kind == WIRE_PATCH; /* what is at hand is not the value */
-        status = machine_made(self->replica->versions, entry, command, &view, number, patched, &version);
+        status = repair__made(self->replica, entry, command, &view, number, patched, &version, &self->corrupt);
         if (status == SLUICE_OK) {
             /* The value is at hand: it need not be read a second time. */
-            if (self->values && !patched)
+            if (self->values && !patched && !entry->lost)
                 version.value = self->restored ? (const void *)(wire_restored(&view) + 1) : view.value;
             status = take_version(self, &version, number);
             version_release(&version);
@@ -111,7 +125,7 @@ static enum sluice_status restored_at(struct range *self, uint64_t revision, uin
         enum sluice_status status = versions_next(versions, revision, &revision);
         if (status != SLUICE_OK || revision > last)
             return status != SLUICE_OK ? status : SLUICE_NOT_FOUND;
-        status = versions_entry(versions, revision, &entry);
+        status = read_entry(self, revision, &entry);
         if (status != SLUICE_OK)
             return status;
         const struct wire_command *command = command_of(self, &entry);
@@ -191,7 +205,7 @@ static enum sluice_status walk(struct range *self, uint64_t last)
             break;
         struct entry entry;
         uint64_t next = 0;
-        enum sluice_status status = versions_entry(versions, self->next, &entry);
+        enum sluice_status status = read_entry(self, self->next, &entry);
         if (status == SLUICE_GONE) {
             status = versions_next(versions, self->next, &next);
             if (status != SLUICE_OK && status != SLUICE_NOT_FOUND)
@@ -242,7 +256,7 @@ static enum sluice_status restored_whole_after(struct range *self, uint64_t *who
     self->next = machine_restored(self->replica->machine)->first;
     if (self->next == 0 || cutoff <= *whole || cutoff < self->query->time_from)
         return SLUICE_OK;
-    enum sluice_status status = versions_entry(self->replica->versions, self->next, &entry);
+    enum sluice_status status = read_entry(self, self->next, &entry);
     if (status == SLUICE_OK) {
         const struct wire_command *command = command_of(self, &entry);
         struct wire_operation_view view;
@@ -290,7 +304,7 @@ uint64_t range__serve(struct replica *self, void *link, const struct wire_header
     uint64_t began = range.next;
     if (status == SLUICE_OK)
         status = walk(&range, last);
-    uint64_t damaged = status == SLUICE_CORRUPT ? versions_damaged(self->versions) : 0;
+    uint64_t damaged = status == SLUICE_CORRUPT ? range.corrupt : 0;
     if (status == SLUICE_CORRUPT && damaged == 0)
         damaged = range.next;
     /* What was read before a damaged entry is an answer; the next page begins at it. */
@@ -300,8 +314,10 @@ uint64_t range__serve(struct replica *self, void *link, const struct wire_header
     }
     if (status == SLUICE_OK)
         reply(&range, link, header, status, range.next, range.body.data, range.body.size);
+    else if (range.lost[0] != '\0')
+        serve__text(self->host, link, header, status, range.lost);
     else if (damaged == 0)
         serve__text(self->host, link, header, status, sluice_status_text(status));
     bytes_free(&range.body);
-    return damaged;
+    return range.lost[0] != '\0' ? 0 : damaged;
 }

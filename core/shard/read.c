@@ -6,6 +6,7 @@
 #include "core/shard/host__.h"
 #include "core/shard/read_author.h"
 #include "core/shard/read_cut.h"
+#include "core/shard/repair.h"
 #include "protocol/author.h"
 #include "protocol/stored_type.h"
 
@@ -245,8 +246,14 @@ static void serve_get(struct replica *self, void *link, const struct wire_header
     if (found) {
         uint64_t damaged = versions_damaged(self->versions);
         uint64_t revision = damaged != 0 ? damaged : version.revision;
+        const bool lost = repair__lost(self, revision);
+        if (lost) {
+            char text[LOST_TEXT_BYTES];
+            repair__lost_text(&version, text);
+            serve__text(self->host, link, header, SLUICE_CORRUPT, text);
+        }
         version_release(&version);
-        if (wait_for_repair(self, link, header, query, revision, tries))
+        if (lost || wait_for_repair(self, link, header, query, revision, tries))
             return;
     }
     if (status == SLUICE_CORRUPT) {
@@ -297,6 +304,8 @@ struct page {
     const struct wire_query *query;
     char *passed; /* by object time: the last key that was skipped */
     size_t passed_size;
+    bool waited;                /* for a repair already */
+    char lost[LOST_TEXT_BYTES]; /* the error message, if it stopped at a lost value */
 };
 
 /* The listing from behind a key on. */
@@ -339,6 +348,27 @@ static void page_end_hidden(struct page *page, const struct version *version)
     page->more = true;
 }
 
+/* The version's value is corrupt. The page reports it as lost, ends before it, or fails. */
+static bool corrupt_visit(struct page *page, const struct version *version)
+{
+    const uint64_t base = versions_damaged(page->replica->versions), revision = base != 0 ? base : version->revision;
+    const bool lost = repair__lost(page->replica, revision);
+    page->status = SLUICE_OK;
+    if (lost && (page->flags & WIRE_FLAG_LOST) != 0) {
+        struct version bare = *version;
+        bare.flags |= VERSION_LOST;
+        return page_visit(page, &bare);
+    }
+    page->more = page->body.size > 0 && (lost || page->waited);
+    if (page->more)
+        return false;
+    page->status = SLUICE_CORRUPT;
+    page->damaged = revision;
+    if (lost)
+        repair__lost_text(version, page->lost);
+    return false;
+}
+
 /* For a query with a cut or a label filter, whose walk has no values: only those of visible versions are read. */
 static bool sparse_visit(void *arg, const struct version *version)
 {
@@ -355,7 +385,7 @@ static bool sparse_visit(void *arg, const struct version *version)
     if (seen && (page->query->flags & WIRE_QUERY_CUT) != 0)
         page->status = read_cut__sees_version(replica->versions, page->query, version, &seen);
     if (page->status != SLUICE_OK)
-        return false;
+        return page->status == SLUICE_CORRUPT && corrupt_visit(page, version);
     if (!seen) {
         if (++page->skipped < replica->host->options.scan_keys_max && host__now(replica->host) < page->until_ns)
             return true;
@@ -367,7 +397,7 @@ static bool sparse_visit(void *arg, const struct version *version)
     page->status = versions_by_version(replica->versions, (struct slice){version->key, version->key_size},
                                        version->version, true, &whole);
     if (page->status != SLUICE_OK)
-        return false;
+        return page->status == SLUICE_CORRUPT && corrupt_visit(page, version);
     bool more = page_visit(page, &whole);
     version_release(&whole);
     return more;
@@ -409,18 +439,14 @@ static void yield(struct replica *self, void *link, const struct wire_header *he
         resume_next_round(self, waiting, tries);
 }
 
-/* The first version that can't be read with its value. */
-static bool damage_visit(void *arg, const struct version *version)
+/* Prepares a second walk with sparse_visit, which can tell which value is corrupt. */
+static void page_restart(struct page *page)
 {
-    struct page *page = arg;
-    struct version whole;
-    struct slice key = {version->key, version->key_size};
-    enum sluice_status status = versions_by_version(page->replica->versions, key, version->version, true, &whole);
-    if (status == SLUICE_OK)
-        version_release(&whole);
-    else if (status == SLUICE_CORRUPT && (page->damaged = versions_damaged(page->replica->versions)) == 0)
-        page->damaged = version->revision;
-    return status != SLUICE_CORRUPT;
+    versions_read_as(page->replica->versions, NULL); /* a failed background read is not kept, and would be repeated */
+    page->body.size = 0;
+    page->left = page->query->limit == 0 ? UINT32_MAX : page->query->limit;
+    page->until_ns = host__now(page->replica->host) + HOST__PAGE_NS;
+    page->passed_size = 0;
 }
 
 static void reply_page(struct page *page, void *link, const struct wire_header *header, const struct wire_query *query,
@@ -438,13 +464,16 @@ static void reply_page(struct page *page, void *link, const struct wire_header *
     }
     if (status == SLUICE_OK)
         status = page->status;
-    if (status == SLUICE_CORRUPT && wait_for_repair(page->replica, link, header, query, page->damaged, tries)) {
+    if (status == SLUICE_CORRUPT && page->lost[0] == '\0' &&
+        wait_for_repair(page->replica, link, header, query, page->damaged, tries)) {
         bytes_free(&page->body);
         return;
     }
     uint32_t flags = (page->more ? WIRE_FLAG_MORE : 0u) | object_time__reply_flags(page->replica, header, query);
     if (status == SLUICE_OK)
         host_reply(host, link, header, SLUICE_OK, flags, page->body.data, page->body.size);
+    else if (page->lost[0] != '\0')
+        serve__text(host, link, header, status, page->lost);
     else if (status == SLUICE_CORRUPT)
         leave_it(page->replica, link, header, query, page->damaged != 0);
     else
@@ -463,6 +492,7 @@ static void serve_list(struct replica *self, void *link, const struct wire_heade
                         .until_ns = host__now(self->host) + HOST__PAGE_NS,
                         .with_values = (query->flags & WIRE_QUERY_VALUES) != 0,
                         .flags = header->flags,
+                        .waited = tries > 0,
                         .internal = (header->flags & WIRE_FLAG_ADMIN) != 0};
     struct versions_range range = {
         .prefix = {wire_query_key(query), query->key_size},
@@ -482,6 +512,11 @@ static void serve_list(struct replica *self, void *link, const struct wire_heade
         before_restored(self, query)
             ? SLUICE_GONE
             : versions_list(self->versions, &range, query->filter_size > 0 ? sparse_visit : page_visit, &page);
+    if (status == SLUICE_CORRUPT && range.values) {
+        page_restart(&page);
+        range.values = false;
+        status = versions_list(self->versions, &range, sparse_visit, &page);
+    }
     if (status == SLUICE_OK)
         status = page.status;
     page.status = SLUICE_OK;
@@ -490,10 +525,6 @@ static void serve_list(struct replica *self, void *link, const struct wire_heade
     /* A search holds the progress of one key, so the keys before that one must not be searched again. */
     if (status == SLUICE_AGAIN && page.body.size == 0 && page.passed_size > 0)
         page_rest(&page, (struct slice){passed, page.passed_size});
-    range.values = false;
-    range.skipped = NULL;
-    if (status == SLUICE_CORRUPT && versions_list(self->versions, &range, damage_visit, &page) != SLUICE_OK)
-        page.damaged = 0; /* the index itself: no peer can help */
     if ((status == SLUICE_OK || status == SLUICE_AGAIN) && page.rest != NULL)
         yield(self, link, header, page.rest, status, tries);
     else
@@ -534,18 +565,21 @@ static void serve_history(struct replica *self, void *link, const struct wire_he
                         .until_ns = host__now(self->host) + HOST__PAGE_NS,
                         .with_values = (query->flags & WIRE_QUERY_VALUES) != 0,
                         .flags = header->flags,
+                        .waited = tries > 0,
                         .internal = true};
     struct slice key = {wire_query_key(query), query->key_size};
     versions_read_as(self->versions, &versions_patient);
     enum sluice_status status = (query->flags & WIRE_QUERY_CUT) != 0 || query->filter_size > 0
                                     ? walk_history(self, query, false, sparse_visit, &page)
                                     : walk_history(self, query, page.with_values, page_visit, &page);
+    if (status == SLUICE_CORRUPT && page.with_values) {
+        page_restart(&page);
+        status = walk_history(self, query, false, sparse_visit, &page);
+    }
     if (status == SLUICE_OK)
         status = page.status;
     page.status = SLUICE_OK;
     versions_read_as(self->versions, NULL);
-    if (status == SLUICE_CORRUPT && walk_history(self, query, false, damage_visit, &page) != SLUICE_OK)
-        page.damaged = 0;
     if (status == SLUICE_OK && page.body.size == 0) {
         struct version latest;
         status = versions_latest(self->versions, key, false, &latest);

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "core/shard/host__.h"
+#include "core/shard/repair.h"
 #include "core/versions/dedup.h"
 #include "core/versions/survivors.h"
 
@@ -36,7 +37,6 @@ struct host__sending {
     uint64_t id;
     uint64_t revision; /* the next to be sent; 0: the receiver has not said where it stands */
     uint64_t end;      /* what was there when it began, and in the second lap what has come since */
-    uint64_t damaged;  /* the entry that was found to be */
     bool answered;     /* a node that is down is asked over and over, and must hold nothing back */
     bool second_lap, finish_sent;
     struct bytes facts; /* second lap: as of `end`, as they are sent */
@@ -163,7 +163,8 @@ void snapshot__begin(struct replica *self, uint16_t node)
 /* ---- Chunks ---- */
 
 /* The numbers of the versions that the entry made, and their flags, as peer.h lays them out. The entry says what was
- * asked for; what became of it stands in the versions: nothing, where a condition failed. */
+ * asked for; what became of it stands in the versions: nothing, where a condition failed. GONE: it is a placeholder,
+ * and none is left. */
 static enum sluice_status append_numbers(struct replica *self, const struct entry *entry, struct bytes *message)
 {
     const struct wire_command *command = NULL;
@@ -171,17 +172,19 @@ static enum sluice_status append_numbers(struct replica *self, const struct entr
     struct wire_operation_view view;
     size_t offset = 0, at = message->size;
     uint64_t count = 0;
+    bool any = false;
     enum sluice_status status = bytes_append(message, &count, sizeof(count));
     if (self->machine == NULL || entry->kind != ENTRY_COMMAND || entry->body == NULL ||
         wire_command_read(entry->body->data, entry->body->size, &command, &why) != SLUICE_OK ||
         !machine_makes_versions(command))
-        return status;
+        return entry->lost ? SLUICE_GONE : status;
     for (uint32_t number = 0; status == SLUICE_OK && wire_operation_next(command, &offset, &view); number++) {
         struct version version;
         uint64_t made = 0;
         status = machine_made_here(self->versions, entry, command, &view, number, &version);
         if (status == SLUICE_OK) {
-            made = peer_made(version.version, version.flags);
+            made = peer_made(version.version, version.flags | (entry->lost ? PEER_MADE_LOST : 0));
+            any = true;
             version_release(&version);
         } else if (status == SLUICE_NOT_FOUND || status == SLUICE_GONE) {
             status = SLUICE_OK;
@@ -192,7 +195,7 @@ static enum sluice_status append_numbers(struct replica *self, const struct entr
     }
     if (status == SLUICE_OK)
         memcpy(message->data + at, &count, sizeof(count));
-    return status;
+    return status == SLUICE_OK && entry->lost && !any ? SLUICE_GONE : status;
 }
 
 static enum sluice_status append_entry(struct replica *self, const struct entry *entry, struct bytes *message)
@@ -254,6 +257,20 @@ static void trim_records(struct bytes *message, struct peer_snapshot *head)
     head->facts_size = size;
 }
 
+/* BUSY: it is being repaired, or is lost and the receiver's release knows no placeholders. */
+static enum sluice_status read_entry(struct replica *self, const struct host__sending *sending, uint64_t revision,
+                                     struct entry *out)
+{
+    versions_read_as(self->versions, &versions_patient);
+    enum sluice_status status = repair__entry(self, revision, out);
+    versions_read_as(self->versions, NULL);
+    if (status == SLUICE_OK && out->lost && host_peer_version(self->host, sending->node) < PEER_VERSION_LOST) {
+        buf_unref(out->body);
+        return SLUICE_BUSY;
+    }
+    return status == SLUICE_CORRUPT ? SLUICE_BUSY : status;
+}
+
 /* What is kept of the entries from sending->revision on, up to the end or a chunk's size. */
 static enum sluice_status send_entries(struct replica *self, struct host__sending *sending, uint64_t now)
 {
@@ -279,23 +296,21 @@ static enum sluice_status send_entries(struct replica *self, struct host__sendin
             status = SLUICE_OK;
             break;
         }
-        versions_read_as(self->versions, &versions_patient);
         if (status == SLUICE_OK)
-            status = versions_entry(self->versions, found, &entry);
-        versions_read_as(self->versions, NULL);
-        sending->damaged = found;
+            status = read_entry(self, sending, found, &entry);
         if (status != SLUICE_OK)
             break;
         status = append_entry(self, &entry, &message);
         buf_unref(entry.body);
-        if (status != SLUICE_OK)
+        if (status != SLUICE_OK && status != SLUICE_GONE)
             break;
         next = found + 1;
-        head.count++;
+        head.count += status == SLUICE_OK;
+        status = SLUICE_OK;
     }
     if (status == SLUICE_AGAIN || sending->fetch != NULL)
         versions_await(self->versions, &sending->fetch, status != SLUICE_AGAIN);
-    if ((status == SLUICE_CORRUPT || status == SLUICE_AGAIN) && head.count > 0)
+    if ((status == SLUICE_BUSY || status == SLUICE_AGAIN) && next > sending->revision)
         status = SLUICE_OK; /* up to there; the one that can't be read yet is met again with the next chunk */
     if (status == SLUICE_OK) {
         head.upto = next - 1;
@@ -344,13 +359,11 @@ static enum sluice_status begin_second_lap(struct replica *self, struct host__se
     sending->retained = versions_retained(self->versions);
     sending->dedup_second = dedup_second(self->versions);
     sending->end = versions_applied(self->versions, &sending->time);
-    enum sluice_status status = versions_entry(self->versions, sending->end, &newest);
-    sending->damaged = sending->end;
+    enum sluice_status status = versions_header(self->versions, sending->end, &newest);
     if (status == SLUICE_OK) {
         sending->opened = newest.opened;
-        buf_unref(newest.body);
-    } else if (status == SLUICE_GONE) {
-        sending->opened = self->paxos.stable_opened; /* this replica was given a snapshot up to there itself */
+    } else if (status == SLUICE_GONE || status == SLUICE_CORRUPT) {
+        sending->opened = self->paxos.stable_opened; /* GONE: this replica got a snapshot up to there itself */
         status = SLUICE_OK;
     }
     if (status == SLUICE_OK)
@@ -493,7 +506,7 @@ void snapshot__pump(struct replica *self, uint64_t now)
             enum sluice_status status = send_next(self, sending, now);
             if (status == SLUICE_AGAIN)
                 break;
-            if (status == SLUICE_CORRUPT && repair__want(self, sending->damaged)) {
+            if (status == SLUICE_BUSY) {
                 sending->pace_ns = now + REPAIR_NS;
                 break;
             }

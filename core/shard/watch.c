@@ -7,6 +7,7 @@
 #include "core/shard/host__.h"
 #include "core/shard/missed.h"
 #include "core/shard/purged.h"
+#include "core/shard/repair.h"
 #include "core/shard/unfinished.h"
 #include "protocol/stored_type.h"
 
@@ -173,19 +174,18 @@ static bool read_entry(struct host__reader *reader, const struct entry *entry, s
         /* The entry says what was asked for; what became of it stands in the versions: nothing, where a condition
          * failed. */
         bool with_value = reader->is_feed || reader->values;
-        enum sluice_status status = versions_by_time(reader->replica->versions, key, entry->time, with_value, &version);
+        enum sluice_status status =
+            repair__made(reader->replica, entry, command, &view, number, with_value, &version, &reader->awaits);
         reader->late = comes_later(status);
-        if (reader->late ||
-            (status == SLUICE_CORRUPT && (reader->awaits = versions_damaged(reader->replica->versions)) != 0)) {
+        if (reader->late || reader->awaits != 0) {
             reader->next_operation = number;
             return false;
         }
-        bool kept = status == SLUICE_OK && version.revision == entry->index && version.operation == number;
-        if (!kept && !wire_key_internal(key.data, key.size))
+        if (status != SLUICE_OK && !wire_key_internal(key.data, key.size))
             missed__uncounted(reader, entry->index, entry->index);
         if (status != SLUICE_OK)
             continue;
-        bool taken = !kept || deliver(reader, command, &version, body);
+        bool taken = deliver(reader, command, &version, body);
         version_release(&version);
         if (!taken) {
             reader->next_operation = number;
@@ -278,7 +278,7 @@ static enum sluice_status read_next(struct host__reader *reader, struct bytes *b
     struct versions *versions = reader->replica->versions;
     struct entry entry;
     versions_read_as(versions, &versions_patient);
-    enum sluice_status status = versions_entry(versions, reader->next_revision, &entry);
+    enum sluice_status status = repair__entry(reader->replica, reader->next_revision, &entry);
     reader->late = comes_later(status);
     if (status == SLUICE_OK) {
         *full = !read_entry(reader, &entry, body, effort);
@@ -324,7 +324,7 @@ static void pump_reader(struct host__reader *reader, uint64_t now)
             reader->next_operation = 0;
             continue;
         }
-        if (status == SLUICE_CORRUPT && repair__want(replica, reader->next_revision)) {
+        if (status == SLUICE_CORRUPT || (status == SLUICE_IO && reader->is_feed)) {
             full = true; /* looked at again when it has come */
             break;
         }
@@ -336,8 +336,6 @@ static void pump_reader(struct host__reader *reader, uint64_t now)
             reader->next_revision++;
             reader->next_operation = 0;
         } else if (reader->awaits != 0) {
-            if (!repair__want(replica, reader->awaits))
-                reader_end(reader, SLUICE_CORRUPT, "a value that the next one builds on is damaged everywhere");
             reader->awaits = 0; /* looked at again when it has come */
         } else if (reader->is_feed) {
             reader->blocked = true;

@@ -143,6 +143,7 @@ enum sluice_status cold_open(struct cold *self, const struct store_options *opti
 void cold_close(struct cold *self);
 /* Says in the store that what follows may be of this format. It is as durable as what follows. */
 enum sluice_status cold_use_format(struct cold *self, uint32_t format) SLUICE_MUST_CHECK;
+bool cold__is_corruption(const char *error);
 /* Logs a RocksDB error, frees it and says what it means. Notes that a table is damaged, if that is it. */
 enum sluice_status cold__error(const struct cold *self, const char *what, char *error);
 

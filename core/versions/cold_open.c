@@ -28,6 +28,11 @@
 #define BUFFERS_MAX        8   /* written, and not yet flushed: the same when there are as many */
 #define BLOOM_BITS         10
 
+bool cold__is_corruption(const char *error)
+{
+    return strncmp(error, "Corruption", 10) == 0 || strstr(error, "While pread") != NULL;
+}
+
 /* What is wrong in a blob file is one value, and written anew when a peer gives it. A table holds many keys to a block,
  * and is read by whatever looks for them, and whole when tables are merged. A sector that the disk can't read is as
  * good as one that it reads wrongly. */
@@ -35,7 +40,7 @@ enum sluice_status cold__error(const struct cold *self, const char *what, char *
 {
     enum sluice_status status = SLUICE_IO;
     bool table = strstr(error, ".sst") != NULL && self->damaged != NULL, said = false;
-    if (strncmp(error, "Corruption", 10) == 0 || strstr(error, "While pread") != NULL)
+    if (cold__is_corruption(error))
         status = SLUICE_CORRUPT;
     else if (strstr(error, "No space left") != NULL || strncmp(error, "IO error: No space", 18) == 0)
         status = SLUICE_STORAGE_FULL;

@@ -6,6 +6,7 @@
 #include "core/base/log.h"
 #include "core/base/panic.h"
 #include "core/versions/cold.h"
+#include "core/versions/corruption/blobs.h"
 #include "core/versions/delta.h"
 #include "core/versions/fetch.h"
 #include "core/versions/records.h"
@@ -87,27 +88,13 @@ enum sluice_status cold_next(const struct cold *self, uint32_t group, uint64_t r
         *next = revision;
         return SLUICE_OK;
     }
-    size_t size = cold__entry_key(from, group, revision), key_size;
-    /* Without a bound, the seek would step over all entries that retention has deleted beyond `last`. */
-    rocksdb_readoptions_t *options = rocksdb_readoptions_create();
-    rocksdb_readoptions_set_total_order_seek(options, 1);
-    end[cold__entry_key(end, group, last)] = 0;
-    rocksdb_readoptions_set_iterate_upper_bound(options, (const char *)end, size + 1);
-    rocksdb_iterator_t *iterator = rocksdb_create_iterator(self->db, options);
-    rocksdb_iter_seek(iterator, (const char *)from, size);
-    if (rocksdb_iter_valid(iterator)) {
-        const char *key = rocksdb_iter_key(iterator, &key_size);
-        if (key_size == size && memcmp(key, from, COLD_HEAD_BYTES) == 0) {
-            memcpy(next, key + COLD_HEAD_BYTES, sizeof(*next));
-            *next = __builtin_bswap64(*next);
-            status = *next <= last ? SLUICE_OK : SLUICE_NOT_FOUND;
-        }
+    (void)cold__entry_key(end, group, last);
+    status = blobs_first_key(self, from, end, cold__entry_key(from, group, revision));
+    if (status == SLUICE_OK) {
+        memcpy(next, from + COLD_HEAD_BYTES, sizeof(*next));
+        *next = __builtin_bswap64(*next);
     }
-    char *failure = NULL;
-    rocksdb_iter_get_error(iterator, &failure);
-    rocksdb_iter_destroy(iterator);
-    rocksdb_readoptions_destroy(options);
-    return failure == NULL ? status : cold__error(self, "reading entries", failure);
+    return status;
 }
 
 static enum sluice_status entry_copy(const struct cold *self, const char *value, size_t size, uint32_t group,
@@ -369,6 +356,22 @@ uint64_t cold_begins(const struct cold *self, uint32_t group)
     return time;
 }
 
+/* The first readable header in [from, last]. A search by time thus takes a corrupt entry to be as late as the next
+ * one, so that its reader meets the entry instead of missing it. */
+static enum sluice_status next_header(const struct cold *self, uint32_t group, uint64_t from, uint64_t last,
+                                      uint64_t *next, struct entry *out)
+{
+    for (;; from = *next + 1) {
+        uint32_t body_size;
+        enum sluice_status status = cold_next(self, group, from, last, next);
+        if (status != SLUICE_OK)
+            return status;
+        status = cold_entry_header(self, group, *next, out, &body_size);
+        if (status != SLUICE_NOT_FOUND && status != SLUICE_CORRUPT)
+            return status;
+    }
+}
+
 enum sluice_status cold_revision_after(const struct cold *self, uint32_t group, uint64_t time, uint64_t last,
                                        uint64_t *out)
 {
@@ -377,22 +380,13 @@ enum sluice_status cold_revision_after(const struct cold *self, uint32_t group, 
     /* The answer lies in [low, high]; what has a mark is not read. */
     while (status == SLUICE_OK && low < high) {
         uint64_t middle = low + (high - low) / 2, next;
-        uint32_t body_size;
         struct entry entry;
-        status = cold_next(self, group, middle, high - 1, &next);
+        status = next_header(self, group, middle, high - 1, &next, &entry);
         if (status == SLUICE_NOT_FOUND) {
             high = middle;
             status = SLUICE_OK;
             continue;
         }
-        if (status != SLUICE_OK)
-            break;
-        status = cold_entry_header(self, group, next, &entry, &body_size);
-        if (dropped_meanwhile(self, group, next, status)) {
-            status = SLUICE_OK;
-            continue;
-        }
-        status = entry_expected(status, group, next);
         if (status != SLUICE_OK)
             break;
         if (entry.time <= time)

@@ -48,6 +48,20 @@ enum sluice_status versions_next(struct versions *self, uint64_t revision, uint6
     return revision <= self->applied ? SLUICE_OK : SLUICE_NOT_FOUND;
 }
 
+enum sluice_status versions_header(struct versions *self, uint64_t revision, struct entry *out)
+{
+    uint32_t body_size;
+    if (self->cold != NULL && revision < self->hot.first &&
+        cold_entry_header(self->cold, self->group, revision, out, &body_size) == SLUICE_OK)
+        return SLUICE_OK;
+    enum sluice_status status = versions_entry(self, revision, out);
+    if (status == SLUICE_OK) {
+        buf_unref(out->body);
+        out->body = NULL;
+    }
+    return status;
+}
+
 uint64_t versions_gaps(const struct versions *self)
 {
     return self->gaps < self->applied ? self->gaps : self->applied;

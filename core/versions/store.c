@@ -87,6 +87,7 @@ enum sluice_status store_open(const struct store_options *options, struct store 
         return status;
     pthread_mutex_init(&self->mutex, NULL);
     pthread_mutex_init(&self->space_mutex, NULL);
+    pthread_mutex_init(&self->rewrite_mutex, NULL);
     pthread_cond_init(&self->reclaim_wanted, NULL);
     pthread_cond_init(&self->progress, NULL);
     pthread_cond_init(&self->flush_wanted, NULL);
@@ -162,6 +163,7 @@ void store_close(struct store *self)
     pthread_cond_destroy(&self->flush_wanted);
     pthread_cond_destroy(&self->progress);
     pthread_cond_destroy(&self->reclaim_wanted);
+    pthread_mutex_destroy(&self->rewrite_mutex);
     pthread_mutex_destroy(&self->space_mutex);
     pthread_mutex_destroy(&self->mutex);
     free(self->sweep_marks);

@@ -157,6 +157,7 @@ struct store {
     atomic_bool space_low;   /* see struct store_space, for these three */
     atomic_uint_fast64_t reserve_bytes, background_errors;
     atomic_bool space_wanted;
+    pthread_mutex_t rewrite_mutex; /* held while stored entries are replaced or deleted */
     pthread_t reclaim_thread;
     char *path;
     struct store_item stop_item, flush_item; /* the latter is queued at most once */
@@ -249,6 +250,7 @@ void store__measure_space(struct store *self);
 bool store__reclaim_start(struct store *self);
 void store__reclaim(struct store *self);
 void store__reclaim_stop(struct store *self);
+bool store__stopping(struct store *self);
 /* Waits until all that was written is durable. */
 void store__flush_now(struct store *self);
 

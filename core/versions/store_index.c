@@ -155,7 +155,9 @@ void store__delete_kind(struct store *self, char kind, uint32_t group)
 bool store__write_now(struct store *self, const char *what)
 {
     char *failure = NULL;
+    pthread_mutex_lock(&self->rewrite_mutex);
     rocksdb_write(self->cold.db, self->write_options, self->batch, &failure);
+    pthread_mutex_unlock(&self->rewrite_mutex);
     rocksdb_writebatch_clear(self->batch);
     if (failure != NULL)
         store__fail(self, cold__error(&self->cold, what, failure));

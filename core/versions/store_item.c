@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/base/panic.h"
+#include "core/versions/corruption/blobs.h"
 #include "core/versions/memory.h"
 #include "core/versions/store__.h"
 
@@ -164,6 +165,10 @@ void store__entry_encode(struct store *self, uint32_t group, const struct entry 
     struct entry_header header;
     entry_header_write(entry, &header);
     size_t size = cold__entry_key(key, group, entry->index);
+    if (entry->lost) {
+        rocksdb_writebatch_put(self->batch, (const char *)key, size, BLOBS_LOST_MARK, strlen(BLOBS_LOST_MARK));
+        return;
+    }
     if (place.file != 0) {
         rocksdb_writebatch_put(self->batch, (const char *)key, size, (const char *)&header, sizeof(header));
         values_extent_put(self->batch, group, entry, place);

@@ -13,6 +13,7 @@
 
 #include "core/base/clock.h"
 #include "core/base/log.h"
+#include "core/versions/corruption/blobs.h"
 #include "core/versions/store__.h"
 
 #define FORCE_BOTTOMMOST 2 /* RocksDB's kForce: what lies deepest is rewritten too */
@@ -105,13 +106,15 @@ static double fraction_that_fits(const struct store *self, uint64_t room, uint64
 static enum attempt collect_blobs(struct store *self, bool tight)
 {
     uint64_t last = 0;
-    for (;;) {
+    for (bool first = true;; first = false) {
         uint64_t bytes = store__property(self, "rocksdb.live-blob-file-size");
         uint64_t dead = store__property(self, "rocksdb.live-blob-file-garbage-size");
         uint64_t room = room_beside(self, store__property(self, "rocksdb.live-sst-files-size"));
         double fraction = dead == 0 ? -1 : bytes - dead <= room ? 1 : fraction_that_fits(self, room, &last);
         if (fraction <= 0)
             return fraction < 0 ? ATTEMPT_DONE : ATTEMPT_NO_ROOM;
+        if (first && blobs_discard_corrupt(self) != SLUICE_OK)
+            return ATTEMPT_FAILED;
         set_collection(self, fraction, tight);
         bool moved = rewrite_tables(self);
         set_collection(self, 0, false);
@@ -272,6 +275,14 @@ void store__reclaim(struct store *self)
     pthread_cond_signal(&self->reclaim_wanted);
     pthread_mutex_unlock(&self->mutex);
     pthread_mutex_unlock(&self->space_mutex);
+}
+
+bool store__stopping(struct store *self)
+{
+    pthread_mutex_lock(&self->mutex);
+    bool stop = self->stop;
+    pthread_mutex_unlock(&self->mutex);
+    return stop;
 }
 
 void store__reclaim_stop(struct store *self)

@@ -35,14 +35,6 @@ struct collection {
     uint64_t live_bytes, freed_bytes;
 };
 
-static bool stopping(struct store *store)
-{
-    pthread_mutex_lock(&store->mutex);
-    bool stop = store->stop;
-    pthread_mutex_unlock(&store->mutex);
-    return stop;
-}
-
 /* Takes only what was published before the marking begins. */
 static enum sluice_status list_files(struct collection *self)
 {
@@ -123,7 +115,7 @@ static enum sluice_status mark(struct collection *self)
             mark_extent(self, &extent);
         else
             status = SLUICE_CORRUPT;
-        if (seen % STOP_LOOK_EVERY == 0 && stopping(self->store))
+        if (seen % STOP_LOOK_EVERY == 0 && store__stopping(self->store))
             status = SLUICE_CLOSED;
         rocksdb_iter_next(iterator);
     }
@@ -146,7 +138,7 @@ static enum sluice_status outlive_deleted(struct collection *self)
         const uint64_t oldest = store__property(store, "rocksdb.oldest-snapshot-sequence");
         if (oldest == 0 || oldest >= self->sequence)
             return (enum sluice_status)atomic_load(&store->error);
-        if (stopping(store))
+        if (store__stopping(store))
             return SLUICE_CLOSED;
         (void)nanosleep(&(const struct timespec){.tv_nsec = READERS_WAIT_NS}, NULL);
     }
@@ -202,7 +194,7 @@ static enum sluice_status sweep(struct collection *self)
     for (int round = 0; round < 2; round++)
         for (const struct marked_file *file = self->files; file < self->files + self->count; file++) {
             const bool whole = !file->used && !file->open;
-            if (stopping(self->store))
+            if (store__stopping(self->store))
                 return SLUICE_CLOSED;
             if (whole == (round == 0) && sweep_file(self, file, whole) != SLUICE_OK)
                 status = SLUICE_IO;

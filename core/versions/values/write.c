@@ -157,7 +157,7 @@ static bool finish(struct store *store)
 /* Only an entry with one version, so that its extent goes with that version: see store__entry_delete. */
 static bool belongs(struct store *store, const struct store_item *item)
 {
-    return item->made_count == 1 && item->made[0].record.value_size >= VALUE_BYTES_MIN &&
+    return !item->entry.lost && item->made_count == 1 && item->made[0].record.value_size >= VALUE_BYTES_MIN &&
            item->entry.body->size >= VALUE_BYTES_MIN && usable(store) && !compresses(&store->values, item->entry.body);
 }
 

@@ -1,0 +1,259 @@
+#include "core/versions/corruption/placeholder.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "core/base/crc.h"
+#include "core/versions/versions__.h"
+
+/* The value of each operation. Snapshots carry it, so the layout is frozen. */
+struct described {
+    struct wire_restored restored;
+    struct cold_record record;
+};
+_Static_assert(sizeof(struct described) == 80, "frozen layout");
+
+struct placeholder_search {
+    struct versions *versions;
+    uint64_t revision, restored_cut;
+    uint64_t time;    /* of the entry, or a lower bound if it was a restore */
+    uint32_t missing; /* versions that may still be found */
+    uint32_t count;   /* operations up to the last one that was found */
+    bool restored;
+    size_t from_size;
+    cold_key from; /* the next index record */
+    struct wire_operation *operations[WIRE_OPERATIONS_MAX];
+};
+
+bool placeholder_possible(const struct versions *versions)
+{
+    return versions->cold != NULL;
+}
+
+static bool may_exist(const struct cold *cold, const cold_key key, size_t size)
+{
+    char *failure = NULL;
+    rocksdb_pinnableslice_t *found = rocksdb_get_pinned(cold->db, cold->point, (const char *)key, size, &failure);
+    const bool may = found != NULL || failure != NULL;
+    if (found != NULL)
+        rocksdb_pinnableslice_destroy(found);
+    rocksdb_free(failure);
+    return may;
+}
+
+struct placeholder_search *placeholder_search_create(struct versions *versions, uint64_t revision,
+                                                     uint64_t restored_cut)
+{
+    cold_key key;
+    struct entry header;
+    struct placeholder_search *self = calloc(1, sizeof(*self));
+    if (self == NULL)
+        return NULL;
+    self->versions = versions;
+    self->revision = revision;
+    self->restored_cut = restored_cut;
+    self->time = versions_header(versions, revision, &header) == SLUICE_OK ? header.time : 0;
+    const bool several = may_exist(versions->cold, key, cold__count_key(key, versions->group, revision));
+    self->missing = several ? WIRE_OPERATIONS_MAX : 1;
+    self->from_size = cold__head(self->from, 'I', versions->group);
+    return self;
+}
+
+void placeholder_search_destroy(struct placeholder_search *self)
+{
+    for (uint32_t i = 0; self != NULL && i < self->count; i++)
+        free(self->operations[i]);
+    free(self);
+}
+
+static enum sluice_status add_operation(struct placeholder_search *self, struct slice key, uint64_t number,
+                                        const struct cold_record *record, const char *type)
+{
+    const struct described value = {
+        .restored = {.time = record->time, .cut = record->time <= self->restored_cut ? self->restored_cut : 0},
+        .record = *record};
+    if (record->operation >= WIRE_OPERATIONS_MAX || self->operations[record->operation] != NULL)
+        return SLUICE_CORRUPT;
+    const size_t size = wire_operation_bytes(key.size, record->type_size, sizeof(value));
+    struct wire_operation *operation = calloc(1, size);
+    if (operation == NULL)
+        return SLUICE_MEMORY;
+    *operation = (struct wire_operation){.kind = WIRE_PUT,
+                                         .key_size = (uint16_t)key.size,
+                                         .content_type_size = (uint16_t)record->type_size,
+                                         .value_size = sizeof(value),
+                                         .size = (uint32_t)size,
+                                         .if_version = number,
+                                         .object_time = record->object_time};
+    memcpy(operation + 1, key.data, key.size);
+    memcpy((char *)(operation + 1) + key.size, type, record->type_size);
+    memcpy((char *)operation + size - sizeof(value), &value, sizeof(value));
+    self->operations[record->operation] = operation;
+    self->count = MAX(self->count, record->operation + 1);
+    return SLUICE_OK;
+}
+
+static enum sluice_status visit(struct placeholder_search *self, const rocksdb_iterator_t *iterator, struct slice key,
+                                uint64_t number)
+{
+    struct cold_record record;
+    const char *type = NULL;
+    enum sluice_status status = cold__record_here(iterator, &record, &type);
+    if (status != SLUICE_OK || record.revision != self->revision)
+        return status;
+    self->missing--;
+    self->restored = (record.flags & VERSION_RESTORED) != 0;
+    self->time = MAX(self->time, record.time + self->restored);
+    return add_operation(self, key, number, &record, type);
+}
+
+static enum sluice_status scan(struct placeholder_search *self, uint32_t records)
+{
+    const struct cold *cold = self->versions->cold;
+    const uint32_t group = self->versions->group;
+    enum sluice_status status = SLUICE_OK;
+    struct slice key;
+    uint64_t number = 0;
+    rocksdb_iterator_t *iterator = rocksdb_create_iterator(cold->db, cold->walk);
+    rocksdb_iter_seek(iterator, (const char *)self->from, self->from_size);
+    while (status == SLUICE_OK && self->missing > 0 && cold__stands_at(iterator, group, &key, &number)) {
+        if (key.size > KEY_BYTES_MAX) {
+            status = SLUICE_CORRUPT;
+        } else if (records-- == 0) {
+            self->from_size = cold__index_key(self->from, group, key, number);
+            status = SLUICE_AGAIN;
+        } else {
+            status = visit(self, iterator, key, number);
+            rocksdb_iter_next(iterator);
+        }
+    }
+    char *failure = NULL;
+    rocksdb_iter_get_error(iterator, &failure);
+    rocksdb_iter_destroy(iterator);
+    return failure != NULL ? cold__error(cold, "searching for the versions of a corrupt entry", failure) : status;
+}
+
+/* An operation that left no version gets a key that has none, so that the others keep their numbers. */
+static enum sluice_status add_filler(struct placeholder_search *self, uint32_t operation)
+{
+    char key[32];
+    const int size = snprintf(key, sizeof(key), WIRE_INTERNAL_PREFIX "lost/%u", operation);
+    const struct cold_record record = {.operation = operation, .time = 1, .object_time = 1};
+    return add_operation(self, (struct slice){key, (size_t)size}, 1, &record, "");
+}
+
+static enum sluice_status assemble(struct placeholder_search *self, struct entry *out)
+{
+    struct wire_command command = {.version = 1,
+                                   .kind = self->restored ? WIRE_COMMAND_RESTORE : WIRE_COMMAND_WRITE,
+                                   .operation_count = (uint16_t)self->count,
+                                   .size = sizeof(command)};
+    for (uint32_t i = 0; i < self->count; i++) {
+        if (self->operations[i] == NULL && add_filler(self, i) != SLUICE_OK)
+            return SLUICE_MEMORY;
+        command.size += self->operations[i]->size;
+    }
+    struct buf *body = buf_create(command.size);
+    if (body == NULL)
+        return SLUICE_MEMORY;
+    uint8_t *at = mempcpy(body->data, &command, sizeof(command));
+    for (uint32_t i = 0; i < self->count; i++)
+        at = mempcpy(at, self->operations[i], self->operations[i]->size);
+    out->kind = ENTRY_COMMAND;
+    out->body = body;
+    out->body_crc = crc32c(body->data, body->size);
+    return SLUICE_OK;
+}
+
+enum sluice_status placeholder_search_step(struct placeholder_search *self, uint32_t records, struct entry *out)
+{
+    enum sluice_status status = scan(self, records);
+    if (status != SLUICE_OK)
+        return status;
+    *out = (struct entry){.index = self->revision,
+                          .time = self->time,
+                          .epoch = self->versions->epoch,
+                          .group = self->versions->group,
+                          .kind = ENTRY_NOOP,
+                          .lost = true};
+    return self->count == 0 ? SLUICE_OK : assemble(self, out);
+}
+
+/* ---- The receiver of a snapshot ---- */
+
+static const struct cold_record *record_of(const struct wire_operation_view *view)
+{
+    return &((const struct described *)view->value)->record;
+}
+
+/* The size of a body that has room for all keys and content types at their original offsets; 0: malformed. */
+static uint32_t body_bytes(const struct wire_command *command)
+{
+    struct wire_operation_view view;
+    size_t offset = 0;
+    uint64_t size = 0;
+    while (wire_operation_next(command, &offset, &view)) {
+        if (view.operation->value_size != sizeof(struct described))
+            return 0;
+        const struct cold_record *record = record_of(&view);
+        const uint64_t held = (record->flags & VERSION_DELTA) != 0 ? sizeof(struct wire_delta) : record->value_size;
+        if ((record->flags & ~VERSION_FLAGS) != 0 || record->value_size > WIRE_VALUE_BYTES_MAX ||
+            record->value_offset + held > WIRE_BODY_BYTES_MAX)
+            return 0;
+        size = MAX(size, (uint64_t)record->key_offset + view.operation->key_size);
+        size = MAX(size, (uint64_t)record->type_offset + view.operation->content_type_size);
+        size = MAX(size, record->value_offset);
+    }
+    return size <= WIRE_BODY_BYTES_MAX ? (uint32_t)size : 0;
+}
+
+/* The index gets the original offsets, so that it fits the real entry if a replica with a good copy returns. */
+static struct version lay_out(const struct wire_operation_view *view, uint32_t operation, struct buf *body)
+{
+    const struct cold_record *record = record_of(view);
+    const uint32_t key_size = view->operation->key_size, type_size = view->operation->content_type_size;
+    return (struct version){.key = memcpy(body->data + record->key_offset, view->key, key_size),
+                            .content_type = memcpy(body->data + record->type_offset, view->content_type, type_size),
+                            .value = body->data + record->value_offset,
+                            .key_size = key_size,
+                            .content_type_size = type_size,
+                            .value_size = record->value_size,
+                            .flags = record->flags,
+                            .version = view->operation->if_version,
+                            .revision = record->revision,
+                            .time = record->time,
+                            .object_time = record->object_time,
+                            .operation = operation};
+}
+
+enum sluice_status placeholder_ingest(struct versions *versions, const struct entry *entry, const bool *kept,
+                                      uint32_t count)
+{
+    const struct wire_command *command = NULL;
+    const char *why = NULL;
+    if (!placeholder_possible(versions) || entry->kind != ENTRY_COMMAND || entry->body == NULL ||
+        wire_command_read(entry->body->data, entry->body->size, &command, &why) != SLUICE_OK ||
+        command->operation_count != count || body_bytes(command) == 0)
+        return SLUICE_INVALID;
+    struct entry stored = *entry;
+    stored.lost = true;
+    if (command->kind == WIRE_COMMAND_RESTORE)
+        stored.time = MAX(stored.time, versions->position_time);
+    stored.body = buf_create(body_bytes(command));
+    struct version *made = calloc(count, sizeof(*made));
+    enum sluice_status status = SLUICE_MEMORY;
+    if (stored.body != NULL && made != NULL) {
+        struct wire_operation_view view;
+        size_t offset = 0;
+        uint32_t made_count = 0;
+        for (uint32_t i = 0; i < count && wire_operation_next(command, &offset, &view); i++)
+            if (kept[i])
+                made[made_count++] = lay_out(&view, i, stored.body);
+        status = versions_ingest_entry(versions, &stored, made, made_count);
+    }
+    free(made);
+    buf_unref(stored.body);
+    return status;
+}
