@@ -960,7 +960,7 @@ paths:
 
   /v1/pools/{prefix}:
     parameters:
-      - {name: prefix, in: path, required: true, description: "The pool's key prefix, without a trailing slash. Slashes may be encoded as %2F. The root pool is %2F.", schema: {type: string}}
+      - {name: prefix, in: path, required: true, description: "The pool's key prefix, without a trailing slash. Slashes may be encoded as %2F. The root pool is %2F; if a proxy removes that, also send the header `Sluice-Root: true`.", schema: {type: string}}
       - $ref: "#/components/parameters/Timeout"
     get:
       tags: [pools]
@@ -996,6 +996,35 @@ paths:
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "415": {$ref: "#/components/responses/UnsupportedMedia"}
+        "422": {$ref: "#/components/responses/Unprocessable"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+    patch:
+      tags: [pools]
+      operationId: patchPool
+      summary: Changes only the named members of an existing pool's policy.
+      description: >-
+        The body is a JSON merge patch (RFC 7396) of a `Policy`: `retention` and `deltas` are merged member by member, and
+        null returns a member to its default. Concurrent patches do not undo each other. Needs cluster level 5.
+      requestBody:
+        required: true
+        content:
+          application/merge-patch+json: &pool_patch
+            schema: {type: object}
+            example: {lateness: 2s, retention: {ttl: null}}
+          application/json: *pool_patch
+      responses:
+        "200":
+          description: The pool with its current policy.
+          content: *pool_content
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
         "409": {$ref: "#/components/responses/Conflict"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "414": {$ref: "#/components/responses/TargetTooLong"}
@@ -2653,7 +2682,7 @@ components:
             ttl: {description: "Delete each object this long after its latest write: a string with a whole number and ms, s, m, h or d, or without a unit nanoseconds; at least 100 ms. The only JSON number is 0, for no limit. It is also the default of `age`. Needs cluster level 4.", type: [string, integer], examples: [7d]}
             max_bytes: {description: "Delete the least recently written objects while the pool holds more than this: bytes, or a size with a unit; at least 1,000. Needs cluster level 4.", type: [string, integer], examples: [20GB]}
         event_time_unit: {description: "The unit of event times that are whole numbers below 10^16 without one. It stays until another is given, and the empty string removes it. Needs cluster level 4.", enum: [s, ms, us, ns, ""]}
-        lateness: {description: "How far an event time may lag, in nanoseconds. With 0, no version is late and no read by event time is final. A change applies to later writes.", type: [string, integer], examples: ["500000000"]}
+        lateness: {description: "How far an event time may lag: nanoseconds, or a whole number with ms, s, m, h or d. With 0, no version is late and no read by event time is final. A change applies to later writes.", type: [string, integer], examples: ["500000000"]}
         deltas:
           description: The accepted patch formats, and the longest chain of patches between two full values.
           type: object

@@ -372,6 +372,9 @@ uint32_t sluice_pool_after(const struct sluice_client *client, uint32_t pool);
 /* Control calls: JSON in, JSON out, as in the REST contract. */
 void sluice_pool_put(struct sluice_client *client, const struct sluice_call *call, const char *prefix,
                      const char *policy_json, sluice_done done, void *arg);
+/* Changes only the members that the policy names; null resets one. Needs cluster level 5. */
+void sluice_pool_patch(struct sluice_client *client, const struct sluice_call *call, const char *prefix,
+                       const char *policy_json, sluice_done done, void *arg);
 void sluice_pool_delete(struct sluice_client *client, const struct sluice_call *call, const char *prefix, bool force,
                         sluice_done done, void *arg);
 void sluice_pool_get(struct sluice_client *client, const struct sluice_call *call, const char *prefix /* NULL: all */,

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cli/http.h"
+#include "core/base/clock.h"
 #include "protocol/bom.h"
 #include "protocol/labels.h"
 #include "protocol/time_unit.h"
@@ -31,6 +32,7 @@ struct pool {
     json_t *policy;
     json_t *retention; /* the members that options give */
     bool force;
+    bool partial; /* set, not put */
 };
 
 static error_t parse_prefix(int key, char *arg, struct argp_state *state)
@@ -132,19 +134,6 @@ static void show_selector(const json_t *pool)
     putchar('\n');
 }
 
-/* In the largest unit that divides it. */
-static void print_duration(uint64_t ns)
-{
-    static const struct {
-        const char *name;
-        uint64_t ms;
-    } units[] = {{"d", 86400000}, {"h", 3600000}, {"m", 60000}, {"s", 1000}, {"ms", 1}};
-    size_t i = 0;
-    while (units[i].ms > 1 && ns / 1000000 % units[i].ms != 0)
-        i++;
-    printf("%llu%s", (unsigned long long)(ns / 1000000 / units[i].ms), units[i].name);
-}
-
 static void show_expiry(const json_t *pool)
 {
     char size[CLI_NUMBER_BYTES];
@@ -156,8 +145,9 @@ static void show_expiry(const json_t *pool)
         return;
     printf("pool %s deletes ", *prefix == '\0' ? "/" : prefix);
     if (ttl != NULL) {
-        printf("objects after ");
-        print_duration(strtoull(ttl, NULL, 10));
+        char duration[DURATION_TEXT_BYTES];
+        duration_format(strtoull(ttl, NULL, 10), duration);
+        printf("objects after %s", duration);
     }
     if (sized) {
         cli_member_size(retention, "max_bytes", size);
@@ -232,8 +222,9 @@ static int pool_get(int argc, char **argv)
     return code;
 }
 
-/* --- put --------------------------------------------------------------------------------------------------------- */
+/* --- put and set ------------------------------------------------------------------------------------------------- */
 
+#define CREATION_OPTIONS 4 /* the first rows, which `set` lacks */
 static const struct argp_option put_options[] = {
     {"kind", OPTION_KIND, "KIND", 0,
      "persistent (default), volatile (in memory) or trigger (events that are not stored)", 0},
@@ -244,7 +235,8 @@ static const struct argp_option put_options[] = {
      "Keep the replicas on the nodes with these labels, such as disk=ssd; '' removes the selector. Changing it "
      "does not move the chunks of values over 64 MiB",
      0},
-    {"lateness", OPTION_LATENESS, "SECONDS", 0, "How far an event time may lag before the version is marked late", 0},
+    {"lateness", OPTION_LATENESS, "DURATION", 0,
+     "How far an event time may lag before the version is marked late, such as 2s; a number alone is seconds", 0},
     {"ttl", OPTION_TTL, "DURATION", 0, "Delete each object this long after its latest write, such as 90s, 12h or 30d",
      0},
     {"max-bytes", OPTION_MAX_BYTES, "SIZE", 0,
@@ -257,24 +249,14 @@ static const struct argp_option put_options[] = {
     {0},
 };
 
-/* Seconds with decimals, as whole nanoseconds in text. */
-static json_t *lateness_of(const struct argp_state *state, const char *text)
+/* As nanoseconds in text. A limit that deletes data needs a unit, because 7 may be meant as days. */
+static json_t *duration_of(const struct argp_state *state, const char *option, const char *text, uint64_t bare_ns)
 {
-    char *end = NULL, ns[CLI_NUMBER_BYTES];
-    double seconds = strtod(text, &end);
-    if (end == text || *end != '\0' || !(seconds >= 0) || !(seconds <= 1e9))
-        argp_error(state, "--lateness: seconds were expected; came: %s", text);
-    snprintf(ns, sizeof(ns), "%.0f", seconds * 1e9);
-    return json_string(ns);
-}
-
-/* The store would take a bare number for nanoseconds. */
-static json_t *duration_of(const struct argp_state *state, const char *option, const char *text)
-{
-    size_t digits = strspn(text, "0123456789"), letters = strspn(text + digits, "smhd");
-    if (strcmp(text, "0") != 0 && (digits == 0 || letters == 0 || text[digits + letters] != '\0'))
-        argp_error(state, "%s: expected a whole number with the unit ms, s, m, h or d, but got: %s", option, text);
-    return json_string(text);
+    uint64_t ns = 0;
+    if (!duration_parse(text, bare_ns, &ns))
+        argp_error(state, "%s: expected " DURATION_EXPECTED "%s, but got: %s", option,
+                   bare_ns == DURATION_NEEDS_UNIT ? ", with its unit" : "", text);
+    return json_sprintf("%llu", (unsigned long long)ns);
 }
 
 static void add_retention(const struct argp_state *state, struct pool *self)
@@ -282,7 +264,8 @@ static void add_retention(const struct argp_state *state, struct pool *self)
     json_t *given = json_object_get(self->policy, "retention");
     if (json_object_size(self->retention) == 0)
         return;
-    if (given != NULL && !json_is_null(given) && json_object_update_missing(self->retention, given) != 0)
+    if (given != NULL && (self->partial || !json_is_null(given)) &&
+        json_object_update_missing(self->retention, given) != 0)
         argp_error(state, "--policy: \"retention\" must be an object");
     json_object_set(self->policy, "retention", self->retention);
 }
@@ -314,7 +297,7 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
         json_object_set_new(self->policy, "selector", json_string(selector));
         return 0;
     case OPTION_LATENESS:
-        json_object_set_new(self->policy, "lateness", lateness_of(state, arg));
+        json_object_set_new(self->policy, "lateness", duration_of(state, "--lateness", arg, NS_PER_S));
         return 0;
     case OPTION_EVENT_TIME_UNIT:
         if (*arg != '\0' && time_unit_parse(arg, strlen(arg)) == 0)
@@ -322,17 +305,19 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
         json_object_set_new(self->policy, "event_time_unit", json_string(arg));
         return 0;
     case OPTION_TTL:
-        json_object_set_new(self->retention, "ttl", duration_of(state, "--ttl", arg));
+        json_object_set_new(self->retention, "ttl", duration_of(state, "--ttl", arg, DURATION_NEEDS_UNIT));
         return 0;
     case OPTION_MAX_BYTES:
         if (json_object_set_new(self->retention, "max_bytes", json_string(arg)) != 0)
             argp_error(state, "--max-bytes: expected a size such as 500MB or 20GiB");
         return 0;
     case OPTION_HISTORY_AGE:
-        json_object_set_new(self->retention, "age", duration_of(state, "--history-age", arg));
+        json_object_set_new(self->retention, "age", duration_of(state, "--history-age", arg, DURATION_NEEDS_UNIT));
         return 0;
     case ARGP_KEY_SUCCESS:
         add_retention(state, self);
+        if (self->partial && json_object_size(self->policy) == 0)
+            argp_error(state, "name a setting to change, such as --lateness 2s");
         return 0;
     case OPTION_POLICY:
         policy = bom_json_load(arg, strlen(arg), JSON_REJECT_DUPLICATES, &error);
@@ -347,32 +332,74 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
     }
 }
 
-static int pool_put(int argc, char **argv)
+/* `*out` is NULL if there is no such pool. Returns an exit code. */
+static int get_if_present(const struct pool *self, const char *path, json_t **out)
 {
-    static const struct argp argp = {
-        .options = put_options,
-        .parser = parse_put,
-        .children = cli_common_child,
-        .args_doc = "PREFIX",
-        .doc =
-            "Creates a pool for the keys under PREFIX, or replaces an existing pool's retention, lateness and deltas.\v"
-            "A pool's kind, shards, replicas and affinity cannot change. A new pool needs a PREFIX that has no "
-            "versions yet. A selector stays until you give another one, which moves the replicas.\n"
-            "Examples:\n"
-            "  sluice pool put farm/frames --kind volatile --shards 4\n"
-            "  sluice pool put farm/camera --shards 1 --ttl 7d --max-bytes 20GB\n"
-            "  sluice pool put farm/recent --selector disk=ssd\n"
-            "  sluice pool put bell --kind trigger --shards 1\n"
-            "  sluice pool put farm/herd --affinity 'farm/herd/(cow[0-9]+)/.*'\n" CLI_EXIT_DOC};
-    struct pool self = {.policy = cli_must(json_object()), .retention = cli_must(json_object())};
+    struct http_request request = {.method = "GET", .path = path, .what = self->prefix, .quiet = {403, 404}};
+    struct http_answer answer = {0};
+    int code = http_call(&self->common, &request, &answer);
+    *out = code == CLI_OK ? http_json(&self->common, &answer) : NULL;
+    code = answer.status == 403 || answer.status == 404 ? CLI_OK : code;
+    http_answer_free(&answer);
+    return code;
+}
+
+static const json_t *setting_of(const json_t *policy, const char *parent, const char *name)
+{
+    return json_object_get(parent != NULL ? json_object_get(policy, parent) : policy, name);
+}
+
+/* Names the settings that the put changed without naming them, with their former values. */
+static void tell_resets(const struct pool *self, const json_t *before, const json_t *after)
+{
+    static const struct {
+        const char *parent, *name;
+        bool is_duration;
+    } settings[] = {{"retention", "count", false}, {"retention", "age", true},        {"retention", "bytes", false},
+                    {"retention", "ttl", true},    {"retention", "max_bytes", false}, {NULL, "lateness", true},
+                    {"deltas", "codecs", false},   {"deltas", "lambda", false},       {"deltas", "chain", false}};
+    struct bytes list = {0};
+    for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++) {
+        const char *parent = settings[i].parent, *name = settings[i].name;
+        const json_t *old = setting_of(before, parent, name);
+        if (old == NULL || setting_of(self->policy, parent, name) != NULL ||
+            json_equal(old, setting_of(after, parent, name)))
+            continue;
+        char duration[DURATION_TEXT_BYTES];
+        char *text = cli_must(json_is_string(old) ? strdup(json_string_value(old)) : json_dumps(old, JSON_ENCODE_ANY));
+        duration_format(strtoull(text, NULL, 10), duration);
+        cli_must_status(bytes_printf(&list, "%s%s%s%s (was %s)", list.size > 0 ? ", " : "",
+                                     parent != NULL ? parent : "", parent != NULL ? "." : "", name,
+                                     settings[i].is_duration ? duration : text));
+        free(text);
+    }
+    if (list.size > 0)
+        cli_complain(&self->common, "warning: this reset %s; `sluice pool set` changes only what you name",
+                     cli_text(&list));
+    bytes_free(&list);
+}
+
+static int send_policy(const struct argp *argp, int argc, char **argv, bool partial)
+{
+    struct pool self = {.policy = cli_must(json_object()), .retention = cli_must(json_object()), .partial = partial};
     struct bytes path = {0};
     struct http_answer answer = {0};
-    cli_parse(&argp, argc, argv, &self);
+    json_t *before = NULL;
+    cli_parse(argp, argc, argv, &self);
     pool_path(&path, self.prefix);
     char *body = cli_must(json_dumps(self.policy, JSON_COMPACT));
-    struct http_request request = {.method = "PUT", .path = cli_text(&path), .what = self.prefix, .repeatable = true};
-    http_add_json(&self.common, &request, body);
-    int code = http_call(&self.common, &request, &answer);
+    struct http_request request = {.method = partial ? "PATCH" : "PUT",
+                                   .path = cli_text(&path),
+                                   .what = self.prefix,
+                                   .repeatable = true,
+                                   .quiet = {partial ? 405 : 0}};
+    int code = partial ? CLI_OK : get_if_present(&self, request.path, &before);
+    if (code == CLI_OK) {
+        http_add_json(&self.common, &request, body);
+        code = http_call(&self.common, &request, &answer);
+    }
+    if (partial && answer.status == 405)
+        cli_complain(&self.common, "this gateway is of an earlier release; upgrade it, or put the whole policy");
     json_t *json = code == CLI_OK ? http_json(&self.common, &answer) : NULL;
     if (json != NULL && self.common.json) {
         cli_print_json(json);
@@ -382,13 +409,53 @@ static int pool_put(int argc, char **argv)
     } else if (code == CLI_OK) {
         code = CLI_ERROR;
     }
+    if (json != NULL)
+        tell_resets(&self, before, json);
     json_decref(json);
+    json_decref(before);
     json_decref(self.policy);
     json_decref(self.retention);
     free(body);
     http_answer_free(&answer);
     bytes_free(&path);
     return code;
+}
+
+static int pool_put(int argc, char **argv)
+{
+    static const struct argp argp = {
+        .options = put_options,
+        .parser = parse_put,
+        .children = cli_common_child,
+        .args_doc = "PREFIX",
+        .doc =
+            "Creates a pool for the keys under PREFIX, or replaces an existing pool's retention, lateness and deltas.\v"
+            "It resets those that you omit, and says so; `sluice pool set` keeps them.\n"
+            "A pool's kind, shards, replicas and affinity cannot change. A new pool needs a PREFIX that has no "
+            "versions yet. A selector stays until you give another one, which moves the replicas.\n"
+            "Examples:\n"
+            "  sluice pool put farm/frames --kind volatile --shards 4\n"
+            "  sluice pool put farm/camera --shards 1 --ttl 7d --max-bytes 20GB\n"
+            "  sluice pool put farm/recent --selector disk=ssd\n"
+            "  sluice pool put bell --kind trigger --shards 1\n"
+            "  sluice pool put farm/herd --affinity 'farm/herd/(cow[0-9]+)/.*'\n" CLI_EXIT_DOC};
+    return send_policy(&argp, argc, argv, false);
+}
+
+static int pool_set(int argc, char **argv)
+{
+    static const struct argp argp = {
+        .options = put_options + CREATION_OPTIONS,
+        .parser = parse_put,
+        .children = cli_common_child,
+        .args_doc = "PREFIX",
+        .doc = "Changes the settings that you name in an existing pool, and keeps all others.\v"
+               "0 removes a limit, and so does null in --policy.\n"
+               "Examples:\n"
+               "  sluice pool set farm/camera --lateness 2s\n"
+               "  sluice pool set farm/camera --ttl 0 --max-bytes 50GB\n"
+               "  sluice pool set / --policy '{\"retention\": {\"count\": 100}}'\n" CLI_EXIT_DOC};
+    return send_policy(&argp, argc, argv, true);
 }
 
 /* --- rm ---------------------------------------------------------------------------------------------------------- */
@@ -433,7 +500,8 @@ int cli_pool(int argc, char **argv)
     static const struct cli_command commands[] = {
         {"ls", "list the pools", pool_ls},
         {"get", "show a pool", pool_get},
-        {"put", "create a pool or change its policy", pool_put},
+        {"put", "create a pool or replace its policy", pool_put},
+        {"set", "change some settings of a pool", pool_set},
         {"rm", "remove a pool", pool_rm},
         {0},
     };

@@ -8,6 +8,8 @@
 
 #include "client/grants__.h"
 #include "core/base/text.h"
+#include "protocol/duration.h"
+#include "protocol/pool_patch.h"
 #include "protocol/time_unit.h"
 
 struct pool_job {
@@ -246,6 +248,23 @@ static void put_go(struct job *job)
         job__refuse(job, SLUICE_MEMORY, "no memory; nothing was changed");
 }
 
+/* The map's own log merges the patch, so that concurrent patches do not undo each other. */
+static void patch_go(struct job *job)
+{
+    struct pool_job *self = (struct pool_job *)job;
+    if (job->client->map->level < POOL_PATCH_LEVEL) {
+        if (!change__await_nodes(job, patch_go) && !change__renew(&self->change, job, patch_go))
+            job__fail(
+                job, SLUICE_UNPROCESSABLE,
+                "changing part of a policy needs cluster level 5; finish upgrading the nodes, or put the whole policy");
+        return;
+    }
+    json_t *document =
+        json_pack("{s:s, s:s, s:O}", "change", POOL_PATCH_CHANGE, "prefix", self->prefix, "policy", self->policy);
+    if (!change__send(&self->change, job, document, live))
+        job__refuse(job, SLUICE_MEMORY, "no memory; nothing was changed");
+}
+
 /* --- Delete --- */
 
 static void delete_answer(struct pool_job *self)
@@ -358,11 +377,10 @@ static bool take_prefix(struct pool_job *self, const char *prefix)
     return false;
 }
 
-void sluice_pool_put(struct sluice_client *client, const struct sluice_call *call, const char *prefix,
-                     const char *policy_json, sluice_done done, void *arg)
+static void start_with_policy(struct pool_job *self, const char *prefix, const char *policy_json,
+                              void (*go)(struct job *job))
 {
     json_error_t where;
-    struct pool_job *self = job__create(client, sizeof(*self), call, done, arg, pool_deinit);
     if (self == NULL || !take_prefix(self, prefix))
         return;
     self->policy = json_loads(policy_json == NULL ? "{}" : policy_json, JSON_REJECT_DUPLICATES, &where);
@@ -371,7 +389,26 @@ void sluice_pool_put(struct sluice_client *client, const struct sluice_call *cal
                     where.column, self->policy == NULL ? where.text : "another type came");
         return;
     }
-    job__later(&self->job, put_go);
+    /* A change of the map takes the lateness only in nanoseconds. */
+    const char *lateness = json_string_value(json_object_get(self->policy, "lateness"));
+    uint64_t ns = 0;
+    if (lateness != NULL && duration_parse_stored(lateness, DURATION_NEEDS_UNIT, &ns))
+        json_object_set_new(self->policy, "lateness", number_text(ns));
+    job__later(&self->job, go);
+}
+
+void sluice_pool_put(struct sluice_client *client, const struct sluice_call *call, const char *prefix,
+                     const char *policy_json, sluice_done done, void *arg)
+{
+    start_with_policy(job__create(client, sizeof(struct pool_job), call, done, arg, pool_deinit), prefix, policy_json,
+                      put_go);
+}
+
+void sluice_pool_patch(struct sluice_client *client, const struct sluice_call *call, const char *prefix,
+                       const char *policy_json, sluice_done done, void *arg)
+{
+    start_with_policy(job__create(client, sizeof(struct pool_job), call, done, arg, pool_deinit), prefix, policy_json,
+                      patch_go);
 }
 
 void sluice_pool_delete(struct sluice_client *client, const struct sluice_call *call, const char *prefix, bool force,

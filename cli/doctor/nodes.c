@@ -113,7 +113,7 @@ static void check_disk(struct findings *out, const json_t *node, long long id)
         findings_add(out, full ? FINDING_FAILURE : FINDING_WARNING, "disks", "node %lld %s: %s of %s are free", id,
                      full ? "refuses writes, because its disk is full" : "will soon refuse writes",
                      size_text(free).text, size_text(total).text);
-        findings_advise(out, "Enlarge its disk, shorten retention (`sluice pool put --help`), or "
+        findings_advise(out, "Enlarge its disk, shorten retention (`sluice pool set --help`), or "
                              "remove a pool. Never delete files in the data directory.");
     } else if (errors > 0) {
         findings_add(out, FINDING_WARNING, "disks",

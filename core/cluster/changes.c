@@ -9,6 +9,7 @@
 #include "core/cluster/cluster.h"
 #include "core/cluster/quotas__.h"
 #include "protocol/mirror.h"
+#include "protocol/pool_patch.h"
 #include "protocol/quota.h"
 
 #define MAP_TEXT_BYTES_MAX (14u << 20)
@@ -92,6 +93,8 @@ static enum sluice_status dispatch(struct edit *edit)
         return membership__admit(edit);
     if (strcmp(name, "pool_begin") == 0)
         return change__pool_begin(edit);
+    if (strcmp(name, POOL_PATCH_CHANGE) == 0)
+        return change__pool_patch(edit);
     if (strcmp(name, "pool_live") == 0)
         return change__pool_live(edit);
     if (strcmp(name, "pool_abort") == 0 || strcmp(name, "pool_delete") == 0)

@@ -25,6 +25,7 @@ bool change__number(const json_t *value, uint64_t *out);
 
 /* pools.c: the changes named "pool_*", and the shards of a new pool. */
 enum sluice_status change__pool_begin(struct edit *edit) SLUICE_MUST_CHECK;
+enum sluice_status change__pool_patch(struct edit *edit) SLUICE_MUST_CHECK;
 enum sluice_status change__pool_live(struct edit *edit) SLUICE_MUST_CHECK;
 enum sluice_status change__pool_remove(struct edit *edit, bool abort_only) SLUICE_MUST_CHECK;
 enum sluice_status change__add_shards(struct map *map, struct map_pool *pool, size_t pool_index,

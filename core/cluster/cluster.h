@@ -12,6 +12,7 @@
  * shards_settled  shards [{shard, epoch, moving, members}]    the logs' members are what is wanted
  * pool_begin      prefix, policy                     shards are placed, keys are not yet routed there; repeated with a
  *                                                    live pool: its policy is changed where it may be
+ * pool_patch      prefix, policy                     changes only the members that the policy names; from level 5
  * pool_live, pool_abort, pool_delete    prefix
  * lambda_put      name, version, sha256, config, placement, isolation, size, watches, enabled?, image?, after?,
  *                 order?

@@ -9,6 +9,7 @@
 #include "core/cluster/cluster.h"
 #include "core/cluster/quotas__.h"
 #include "protocol/large.h"
+#include "protocol/pool_patch.h"
 #include "protocol/run.h"
 #include "protocol/time_unit.h"
 
@@ -171,14 +172,13 @@ static bool selector_suffices(struct edit *edit, const char *selector, uint64_t 
     return false;
 }
 
-static bool policy_read(struct edit *edit, struct policy *out)
+static bool policy_read(struct edit *edit, const json_t *object, struct policy *out)
 {
     static const char *const known[] = {
         "kind",   "shards", "replicas", "affinity", "retention",          "lateness",        "event_time_unit",
         "prefix", "state",  "deltas",   "selector", "misplaced_replicas", "missing_replicas"};
     /* Older releases refuse the last three, so this one does too while they may be in the cluster. */
     const size_t known_count = sizeof(known) / sizeof(known[0]) - (edit->next->level < MAP_LEVEL_LABELS ? 3 : 0);
-    const json_t *object = json_object_get(edit->document, "policy");
     const char *name;
     json_t *value;
     *out = (struct policy){.kind = MAP_POOL_PERSISTENT, .shards = CLUSTER_ROOT_SHARDS, .replicas = CLUSTER_REPLICAS};
@@ -336,7 +336,7 @@ enum sluice_status change__pool_begin(struct edit *edit)
         change__refuse(edit, SLUICE_INVALID, "%s", why);
         return SLUICE_OK;
     }
-    if (!policy_read(edit, &policy))
+    if (!policy_read(edit, json_object_get(edit->document, "policy"), &policy))
         return SLUICE_OK;
     struct map *map = edit->next;
     struct map_pool *pool = (struct map_pool *)(uintptr_t)map_pool_find(map, prefix, strlen(prefix));
@@ -397,6 +397,62 @@ static struct map_pool *pool_named(struct edit *edit)
     if (pool == NULL)
         change__refuse(edit, SLUICE_NOT_FOUND, "there is no pool %s", prefix == NULL ? "without a prefix" : prefix);
     return pool;
+}
+
+static json_t *decimal(uint64_t number)
+{
+    return json_sprintf("%llu", (unsigned long long)number);
+}
+
+/* The members that pool_again resets unless they are given. */
+static json_t *replaceable_policy(const struct map_pool *pool)
+{
+    bool has_deltas = pool->delta_codecs != 0 || pool->delta_chain != 0 || pool->delta_lambda != NULL;
+    return json_pack("{s:{s:o, s:o, s:o, s:o, s:o}, s:o, s:o}", "retention", "count", decimal(pool->retention_count),
+                     "age", decimal(pool->retention_age_ns), "bytes", decimal(pool->retention_bytes), "ttl",
+                     decimal(pool->ttl_ns), "max_bytes", decimal(pool->max_bytes), "lateness",
+                     decimal(pool->lateness_ns), "deltas", has_deltas ? map_deltas_json(pool) : json_object());
+}
+
+/* Spells each null as the default that policy_read takes. A null with an unknown name stays, and is refused there. */
+static bool reset_nulls(json_t *policy)
+{
+    static const struct {
+        const char *parent, *name;
+    } optional[] = {{"retention", "count"},     {"retention", "age"}, {"retention", "bytes"}, {"retention", "ttl"},
+                    {"retention", "max_bytes"}, {"deltas", "codecs"}, {"deltas", "lambda"},   {NULL, "deltas"}};
+    static const char *const texts[] = {"selector", "event_time_unit"};
+    for (size_t i = 0; i < sizeof(optional) / sizeof(optional[0]); i++) {
+        json_t *object = optional[i].parent != NULL ? json_object_get(policy, optional[i].parent) : policy;
+        if (json_is_null(json_object_get(object, optional[i].name)))
+            json_object_del(object, optional[i].name);
+    }
+    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++)
+        if (json_is_null(json_object_get(policy, texts[i])) &&
+            json_object_set_new(policy, texts[i], json_string("")) != 0)
+            return false;
+    return true;
+}
+
+enum sluice_status change__pool_patch(struct edit *edit)
+{
+    json_t *patch = json_object_get(edit->document, "policy");
+    struct policy policy;
+    if (edit->next->level < POOL_PATCH_LEVEL || !json_is_object(patch)) {
+        change__refuse(edit, SLUICE_INVALID, "a patch of a pool is a JSON object, and needs cluster level %u",
+                       POOL_PATCH_LEVEL);
+        return SLUICE_OK;
+    }
+    struct map_pool *pool = pool_named(edit);
+    if (pool == NULL)
+        return SLUICE_OK;
+    json_t *merged = replaceable_policy(pool);
+    enum sluice_status status =
+        json_object_update_recursive(merged, patch) == 0 && reset_nulls(merged) ? SLUICE_OK : SLUICE_MEMORY;
+    if (status == SLUICE_OK && policy_read(edit, merged, &policy) && policy_fits(edit, &policy, pool->kind))
+        status = pool_again(edit, pool, &policy);
+    json_decref(merged);
+    return status;
 }
 
 enum sluice_status change__pool_live(struct edit *edit)

@@ -67,7 +67,7 @@ static int require_lateness(struct sluice_context *context, uint64_t *out)
         return result;
     (void)snprintf(context->error, sizeof(context->error),
                    "a window of %.1024s can never close, because its pool has no lateness; set one with `sluice pool "
-                   "put POOL --lateness SECONDS`, where POOL is / for a key in the root pool",
+                   "set POOL --lateness DURATION`, where POOL is / for a key in the root pool",
                    context->event->object.key);
     return SLUICE_LAMBDA_INVALID;
 }

@@ -531,7 +531,8 @@ const struct sluice_trace *request__trace(const struct request *request, struct 
 bool request__takes_json(struct request *request, const char *what)
 {
     const char *type = request->headers.content_type;
-    if (type == NULL || type[0] == '\0' || parse_media_type_is(type, "application/json"))
+    if (type == NULL || type[0] == '\0' || parse_media_type_is(type, "application/json") ||
+        (request->method == METHOD_PATCH && parse_media_type_is(type, "application/merge-patch+json")))
         return true;
     reply__problem(request, SLUICE_UNSUPPORTED_MEDIA, "%s is a JSON document: Content-Type: application/json", what);
     return false;

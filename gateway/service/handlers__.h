@@ -24,6 +24,7 @@ void upload__delete(struct service_call *call);
 
 void pool__get(struct service_call *call);
 void pool__put(struct service_call *call);
+void pool__patch(struct service_call *call);
 void pool__delete(struct service_call *call);
 
 void hold__get(struct service_call *call);

@@ -8,7 +8,7 @@ void pool__get(struct service_call *call)
     sluice_pool_get(HANDLER_CLIENT(call), service_text(call, "prefix"), HANDLER_DONE(call));
 }
 
-void pool__put(struct service_call *call)
+static void send_policy(struct service_call *call, typeof(sluice_pool_put) *send)
 {
     const char *policy = service_text(call, "policy");
     json_t *checked = service_object(call, "the policy", policy, strlen(policy));
@@ -17,7 +17,17 @@ void pool__put(struct service_call *call)
         return;
     }
     json_decref(checked);
-    sluice_pool_put(HANDLER_CLIENT(call), service_text(call, "prefix"), policy, HANDLER_DONE(call));
+    send(HANDLER_CLIENT(call), service_text(call, "prefix"), policy, HANDLER_DONE(call));
+}
+
+void pool__put(struct service_call *call)
+{
+    send_policy(call, sluice_pool_put);
+}
+
+void pool__patch(struct service_call *call)
+{
+    send_policy(call, sluice_pool_patch);
 }
 
 void pool__delete(struct service_call *call)

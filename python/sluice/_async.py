@@ -140,6 +140,7 @@ class AsyncClient:
     watch = _watching(Client.watch)
     request = _coroutine(Client.request)
     put_pool = _coroutine(Client.put_pool)
+    set_pool = _coroutine(Client.set_pool)
     put_quota = _coroutine(Client.put_quota)
     get_quota = _coroutine(Client.get_quota)
     list_quotas = _coroutine(Client.list_quotas)

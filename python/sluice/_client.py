@@ -307,8 +307,12 @@ class Client:
         return self._transport.call(request, _http.read_json)
 
     def put_pool(self, prefix: str, **policy: Any) -> dict[str, Any]:
-        """Creates a pool or changes its policy. `lateness` and a retention's `age` and `ttl` can be timedeltas."""
+        """Creates a pool or replaces its retention, lateness and deltas. `lateness` and a retention's `age` and `ttl` can be timedeltas."""
         return dict(self.request("PUT", _http.path("pools", prefix.rstrip("/") or "/"), json=_nanoseconds(policy)))
+
+    def set_pool(self, prefix: str, **policy: Any) -> dict[str, Any]:
+        """Changes only what is named, also inside `retention` and `deltas`. None returns a member to its default."""
+        return dict(self.request("PATCH", _http.path("pools", prefix.rstrip("/") or "/"), json=_nanoseconds(policy)))
 
     def put_quota(self, prefix: str, **limits: int | str | None) -> dict[str, Any]:
         """Creates a quota or replaces all its limits: `bytes` (a number, or a size such as "10G"), `objects`, `shards`, `rate`."""

@@ -139,7 +139,7 @@ def check(result, code, out=None, err=None):
 
 COMMANDS = [["put"], ["get"], ["rm"], ["ls"], ["history"], ["watch"], ["snapshot"], ["cluster"], ["up"], ["bench"], ["doctor"], *[["cluster", name] for name in ("add", "remove", "replace", "transfer")],
             *[["mirror", name] for name in ("add", "ls", "show", "rm")],
-            *[["pool", name] for name in ("ls", "get", "put", "rm")], *[["lambda", name] for name in ("ls", "get", "put", "rm", "enable", "disable", "log", "parked", "replay", "skip")]]
+            *[["pool", name] for name in ("ls", "get", "put", "set", "rm")], *[["lambda", name] for name in ("ls", "get", "put", "rm", "enable", "disable", "log", "parked", "replay", "skip")]]
 
 
 def test_every_command_explains_itself_with_an_example_and_its_exit_codes():
@@ -443,8 +443,8 @@ def test_pools_are_shown_made_and_removed():
         check(server.sluice("pool", "get", "/"), 0, "persistent")
         check(server.sluice("pool", "put", "/farm/frames/", "--kind", "volatile", "--shards", "4", "--replicas", "3", "--affinity", "(a)/.*", "--lateness", "0.25", "--policy", '{"kind":"x","extra":1}'), 0)
         check(server.sluice("pool", "rm", "farm/frames", "--force"), 0, "removed")
-        assert [(method, path) for method, path, _, _ in server.requests] == [("GET", "/v1/pools/%2F"), ("PUT", "/v1/pools/farm%2Fframes"), ("DELETE", "/v1/pools/farm%2Fframes?force=true")]
-        assert json.loads(server.requests[1][3]) == {"kind": "volatile", "shards": 4, "replicas": 3, "affinity": "(a)/.*", "lateness": "250000000", "extra": 1}
+        assert [(method, path) for method, path, _, _ in server.requests] == [("GET", "/v1/pools/%2F"), ("GET", "/v1/pools/farm%2Fframes"), ("PUT", "/v1/pools/farm%2Fframes"), ("DELETE", "/v1/pools/farm%2Fframes?force=true")]
+        assert json.loads(server.requests[2][3]) == {"kind": "volatile", "shards": 4, "replicas": 3, "affinity": "(a)/.*", "lateness": "250000000", "extra": 1}
 
 
 def test_a_lambda_is_uploaded_whole_and_steered_by_its_name():

@@ -329,6 +329,11 @@ def pools(port):
     call(port, "GET", "/v1/pools/%2F?x=1", 400)
     call(port, "PUT", "/v1/pools/fast", 200, b'{"kind":"volatile","shards":2}', JSON)
     call(port, "PUT", "/v1/pools/fast", 409, b'{"kind":"persistent"}', JSON)
+    for status, body in (200, b'{"lateness":null}'), (400, b'{"late":1}'), (409, b'{"shards":3}'), (422, b'{"deltas":{"codecs":["x"]}}'):
+        call(port, "PATCH", "/v1/pools/fast", status, body, ("Content-Type: application/merge-patch+json",))
+    call(port, "PATCH", "/v1/pools/none", 404, b"{}", JSON)
+    call(port, "PATCH", "/v1/pools/fast", 415, b"{}", ("Content-Type: text/plain",))
+    call(port, "PATCH", "/v1/pools/fast", 413, headers=(*JSON, "Content-Length: 99999999999"), seconds=3)
     call(port, "PUT", "/v1/pools/bad", 400, b'{"kind":"gas"}', JSON)
     call(port, "PUT", "/v1/pools/bad", 415, b"{}", ("Content-Type: text/plain",))
     call(port, "PUT", "/v1/pools/bad", 413, headers=(*JSON, "Content-Length: 99999999999"), seconds=3)

@@ -122,6 +122,8 @@ def test_pools(client, transport):
     assert ok(client.call("getPool", prefix="/"))["prefix"] == ""
     assert prefix in [each["prefix"] for each in ok(client.call("listPools"))["pools"]]
     assert ok(client.call("triggerEvent", key=f"{prefix}/bell", data=b"1"))["key"] == f"{prefix}/bell"
+    patched = ok(client.call("patchPool", prefix=prefix, policy={"event_time_unit": "ms"}))
+    assert (patched["kind"], patched["event_time_unit"]) == ("trigger", "ms")
     ok(client.call("deletePool", prefix=prefix))
     assert client.call("getPool", prefix=prefix).code == "not_found"
 

@@ -696,6 +696,12 @@ void sluice_pool_put(struct sluice_client *client, const struct sluice_call *req
             policy_json, done, arg);
 }
 
+void sluice_pool_patch(struct sluice_client *client, const struct sluice_call *request, const char *prefix,
+                       const char *policy_json, sluice_done done, void *arg)
+{
+    sluice_pool_put(client, request, prefix, policy_json, done, arg);
+}
+
 void sluice_pool_delete(struct sluice_client *client, const struct sluice_call *request, const char *prefix, bool force,
                         sluice_done done, void *arg)
 {

@@ -1,0 +1,8 @@
+/* The change of the map that alters only some members of a pool's policy. */
+#ifndef PROTOCOL_POOL_PATCH_H
+#define PROTOCOL_POOL_PATCH_H
+
+#define POOL_PATCH_CHANGE "pool_patch"
+#define POOL_PATCH_LEVEL  5u
+
+#endif
