@@ -5,6 +5,7 @@ import os
 import re
 import subprocess
 
+import pytest
 from harness import BUILD
 from sluice_cli import environment, run_cli
 from waiting import wait_for
@@ -33,6 +34,13 @@ class Report:
 
     def problems(self):
         return {each["check"] for each in self.findings if each["status"] != "ok"}
+
+
+def in_namespace(script):
+    """A command that runs its arguments after a shell script that may mount things."""
+    if subprocess.run(["unshare", "--mount", "true"], capture_output=True, check=False).returncode != 0:
+        pytest.skip("this user cannot create a mount namespace")
+    return ["unshare", "--mount", "sh", "-ec", f'{script}; exec "$@"', "-"]
 
 
 def host(*arguments, **more):

@@ -7,18 +7,11 @@ import signal
 import subprocess
 
 import pytest
-from doctor_kit import follow, host
+from doctor_kit import follow, host, in_namespace
 from harness import BUILD, Cluster
 from sluice_cli import environment
 
 NOBODY = 65534
-
-
-def in_namespace(script):
-    """Runs the doctor after a shell script that may mount things."""
-    if subprocess.run(["unshare", "--mount", "true"], capture_output=True, check=False).returncode != 0:
-        pytest.skip("this user cannot create a mount namespace")
-    return ["unshare", "--mount", "sh", "-ec", f'{script}; exec "$@"', "-"]
 
 
 def snapshot(directory):

@@ -310,3 +310,8 @@ def test_a_kernel_without_landlock_is_reported():
             os.chmod(folder, 0o777)
             assert probe(f"open({folder!r} + '/file', 'w')") == "EPERM"
         assert "scratch_mib needs Landlock" in probe.try_upload("--scratch-mib", 1).stderr
+        bundle = cluster.directory / "bundle"
+        bundle.mkdir()
+        (bundle / "main.py").write_text(PROBE)
+        done = cluster.cli("lambda", "put", bundle, "--config", '{"watch": "bundle/"}', status=1 if os.getuid() == 0 else 0)
+        assert ("runs as root on a kernel without Landlock" in done.stderr) == (os.getuid() == 0)
