@@ -2,6 +2,7 @@
 #include "core/base/crc.h"
 #include "core/base/pattern.h"
 #include "gateway/mirror/remote__.h"
+#include "gateway/mirror/sender__.h"
 
 #define UNDO_NS (3 * NS_PER_S)
 
@@ -76,7 +77,43 @@ static bool open_remote(struct local_store *store, const struct map_mirror *end,
 static bool close_remote(struct local_store *store, const struct map_mirror *end)
 {
     json_auto_t *response = remote__call(store, end, "close", NULL);
+    if (response != NULL && !end->target)
+        sender__forget(store, end);
     return response != NULL;
+}
+
+/* Does a copy of this cluster push to the remote end? CONFLICT means that there is no such end. */
+static bool is_displaced(struct local_store *store, const struct map_mirror *end, bool *out)
+{
+    *out = false;
+    if (end->target)
+        return true;
+    json_auto_t *state = remote__call(store, end, "page", NULL);
+    return state != NULL ? sender__is_displaced(store, end, state, out) : store->status == SLUICE_CONFLICT;
+}
+
+/* With "resume", this cluster takes the prefix from its copy, and sends its history from the start. */
+static bool claim_remote(struct local_store *store, const struct map_mirror *end, bool exists, bool *linked,
+                         bool *displaced)
+{
+    if (!is_displaced(store, end, displaced))
+        return false;
+    if (*displaced && !(member_flag(end->document, "resume") ? close_remote(store, end) : sender__refuse(store)))
+        return false;
+    return open_remote(store, end, exists && !*displaced, linked);
+}
+
+/* Copies of a cluster derive the same name. The second choice also depends on the prefixes and the token. */
+static bool rename_remote(struct local_store *store, const struct map_mirror *end)
+{
+    json_t *remote = json_object_get(end->document, "remote");
+    const char *const parts[] = {member_text(remote, "name"), end->prefix, member_text(end->document, "peer_prefix"),
+                                 member_text(remote, "token")};
+    uint32_t hash = 0;
+    for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++)
+        hash = crc32c_extend(hash, parts[i], strlen(parts[i]) + 1);
+    return json_object_set_new(remote, "name", json_sprintf("%s@%012x", end->name, hash)) == 0 ||
+           local__no_memory(store);
 }
 
 static bool open_local(struct local_store *store, const struct map_mirror *end, const json_t *request)
@@ -115,7 +152,10 @@ static bool add(struct local_store *store, const struct map_mirror *end)
 {
     const struct map_mirror *known = mirror_find(sluice__map(store->client), end->name);
     bool linked, exists = known != NULL && json_object_get(known->document, "remote") != NULL;
-    if (!open_remote(store, end, exists, &linked))
+    bool displaced, opened = claim_remote(store, end, exists, &linked, &displaced);
+    if (!opened && !exists && !displaced && (store->status == SLUICE_CONFLICT || store->status == SLUICE_UNPROCESSABLE))
+        opened = rename_remote(store, end) && claim_remote(store, end, exists, &linked, &displaced);
+    if (!opened)
         return false;
     if (exists || link_ends(store, end, linked))
         return open_local(store, end, end->document);
@@ -146,11 +186,18 @@ bool admin__put(struct local_store *store, struct mirror_task *task)
     return good && status__get(store, task);
 }
 
+/* The end stays if a copy of this cluster uses it. */
+static bool release_remote(struct local_store *store, const struct map_mirror *end)
+{
+    bool displaced;
+    return is_displaced(store, end, &displaced) && (displaced || close_remote(store, end));
+}
+
 static bool remove_ends(struct local_store *store, const struct map_mirror *end, bool force)
 {
     if (force)
         store->deadline_ns = clock_monotonic_ns() + UNDO_NS;
-    if (json_object_get(end->document, "remote") != NULL && !close_remote(store, end) && !force)
+    if (json_object_get(end->document, "remote") != NULL && !release_remote(store, end) && !force)
         return local__fail(store, store->status, "%.300s; --force removes only this cluster's end", store->why);
     store->deadline_ns += UNDO_NS;
     return ends__close(store, end);

@@ -180,6 +180,18 @@ static bool serve_page(struct local_store *store, struct mirror_task *task, cons
     return state != NULL && respond(task, state);
 }
 
+/* Every step can harm a mirror: "open" changes its filters, and "page" moves its position. */
+static bool may_use(struct local_store *store, const struct mirror_task *task, const char *name)
+{
+    const struct map_mirror *end = mirror_find(sluice__map(store->client), name);
+    const char *owner = end != NULL ? member_text(end->document, "subject") : "";
+    return task->admin || owner[0] == '\0' || strcmp(owner, task->subject) == 0 ||
+           local__fail(
+               store, SLUICE_FORBIDDEN,
+               "a token of another subject added the mirror %s; use that subject, or have an admin remove this end",
+               name);
+}
+
 bool ends__serve(struct local_store *store, struct mirror_task *task)
 {
     const char *name = member_text(task->arguments, "name"), *step = member_text(task->arguments, "step");
@@ -189,6 +201,8 @@ bool ends__serve(struct local_store *store, struct mirror_task *task)
     /* The caller was authorized for the prefix as it was given. */
     if (strcmp(prefix, member_text(task->arguments, "prefix")) != 0 || !is_foreign_name(name))
         return local__fail(store, SLUICE_INVALID, "expected a prefix that ends with a slash, and a name like NAME@ID");
+    if (!may_use(store, task, name))
+        return false;
     if (strcmp(step, "open") == 0)
         return serve_open(store, task, name, prefix);
     struct map_mirror end = {0};

@@ -5,6 +5,7 @@
 
 #include "core/base/log.h"
 #include "gateway/mirror/remote__.h"
+#include "gateway/mirror/sender__.h"
 
 #define WINDOW         4u
 #define BUDGET_MIN     (32u << 10)
@@ -18,6 +19,7 @@
 #define TICK_MS        100u
 #define RETRY_MIN_NS   (200 * NS_PER_MS)
 #define RETRY_MAX_NS   (5 * NS_PER_S)
+#define CEILING_NS     (600 * NS_PER_S) /* a proxy's body limit may have been raised by then */
 #define SCAN_PAUSE_NS  (20 * NS_PER_MS) /* after a scan that found nothing to send */
 
 struct transfer {
@@ -34,9 +36,12 @@ struct pump {
     struct local_store *store;
     const struct map_mirror *end;
     struct settings settings;
+    struct sender sender;
     CURLM *multi;
     struct transfer transfers[WINDOW]; /* a ring */
     size_t first, count, budget;
+    size_t ceiling; /* of the budget, after a page was refused as too large */
+    uint64_t ceiling_end_ns;
     struct position sent;    /* where the last page that was started ends */
     struct position scanned; /* at or beyond it; nothing in between is to be sent */
     json_t *state;           /* the target's */
@@ -75,25 +80,31 @@ static void report(struct pump *self, const char *error)
 }
 
 /* Takes the target's state. Unless the target is at `expected`, the pages in flight are dropped. */
-static bool follow(struct pump *self, json_t *state, const struct position *expected)
+static bool follow(struct pump *self, json_t *taken, const struct position *expected)
 {
+    json_auto_t *state = taken;
     struct position position;
     if (state == NULL)
         return false;
+    if (!position_read(json_object_get(state, "position"), &position))
+        return local__fail(self->store, SLUICE_INVALID, "the target's position is malformed");
+    bool in_step = expected != NULL && position_equal(&position, expected), displaced = false;
+    if (!in_step && !self->end->target && !sender__is_displaced(self->store, self->end, state, &displaced))
+        return false;
+    if (displaced)
+        return sender__refuse(self->store);
     if (self->state != NULL && member_number(state, "gap_count") > member_number(self->state, "gap_count"))
         LOG_WARN("mirror", "the mirror %s has a gap: the source no longer has all unsent versions", self->end->name);
     json_decref(self->state);
-    self->state = state;
+    self->state = json_incref(state);
     self->unacknowledged = true;
-    if (!position_read(json_object_get(state, "position"), &position))
-        return local__fail(self->store, SLUICE_INVALID, "the target's position is malformed");
-    if (expected != NULL && position_equal(&position, expected))
+    if (in_step)
         return true;
     while (self->count > 0)
         drop_first(self);
     self->sent = self->scanned = position;
     self->more = true;
-    self->started_ns = 0;
+    self->started_ns = self->sender.renewed_ns = 0;
     return true;
 }
 
@@ -120,7 +131,8 @@ static void note_page(struct pump *self, struct transfer *transfer, const struct
 
 static size_t budget_of(const struct pump *self)
 {
-    return self->settings.bandwidth == 0 ? self->budget : MIN(self->budget, self->settings.bandwidth);
+    size_t budget = clock_monotonic_ns() < self->ceiling_end_ns ? MIN(self->budget, self->ceiling) : self->budget;
+    return self->settings.bandwidth == 0 ? budget : MIN(budget, self->settings.bandwidth);
 }
 
 static bool heartbeat_due(const struct pump *self)
@@ -131,10 +143,12 @@ static bool heartbeat_due(const struct pump *self)
 /* Leaves the request empty if there is nothing to say. */
 static bool prepare_push(struct pump *self, struct transfer *transfer)
 {
-    struct page page = {.from = self->sent, .to = self->scanned};
+    struct page page = {.from = self->sent, .to = sender__unstamped(self->scanned)};
     struct emit records = {0};
     bool good = source__read(self->store, self->end, &self->settings, budget_of(self), &page, &records);
-    if (good && (records.out.size > 0 || page.more || self->sent.shard != 0 || heartbeat_due(self))) {
+    bool due = records.out.size > 0 || page.more || self->sent.shard != 0 || heartbeat_due(self);
+    good = good && (!due || sender__stamp(&self->sender, self->store, self->end, self->state, &page.to));
+    if (good && due) {
         page_write(&page, &transfer->exchange.request);
         transfer->exchange.held = self->count > 0;
         note_page(self, transfer, &page, transfer->exchange.request.out.size);
@@ -173,8 +187,7 @@ static bool start_page(struct pump *self)
     if (!remote__open(self->store, self->end, "page", exchange))
         return false;
     /* Pages are paced as a whole; this spreads out a single value that is larger than a page. */
-    curl_easy_setopt(exchange->curl, CURLOPT_MAX_SEND_SPEED_LARGE, (curl_off_t)self->settings.bandwidth);
-    curl_easy_setopt(exchange->curl, CURLOPT_MAX_RECV_SPEED_LARGE, (curl_off_t)self->settings.bandwidth);
+    remote__limit_rate(exchange, self->settings.bandwidth, self->end->target);
     return curl_multi_add_handle(self->multi, exchange->curl) == CURLM_OK || local__no_memory(self->store);
 }
 
@@ -215,13 +228,30 @@ static void adapt_budget(struct pump *self, const struct transfer *transfer)
         self->budget = MIN(MAX(self->budget, size * growth), PAGE_BYTES_MAX);
 }
 
+/* A proxy refused the page's size. Its versions go again in smaller pages, unless it has only one. */
+static bool shrink_pages(struct pump *self, const struct transfer *transfer)
+{
+    const struct slice body = {transfer->exchange.request.out.data, transfer->exchange.request.out.size};
+    struct page page;
+    struct sluice_object first;
+    size_t offset = 0;
+    if (!page_peek(body, &page) || !page_next_record(&page, &offset, &first))
+        return false;
+    if (offset == page.records.size)
+        return local__fail(self->store, SLUICE_TOO_LARGE, "%s, or exclude the value with --max-size (sending %s%.*s)",
+                           self->store->why, self->end->prefix, (int)first.key_size, first.key);
+    self->ceiling = MIN(budget_of(self), body.size) / 2;
+    self->ceiling_end_ns = clock_monotonic_ns() + CEILING_NS;
+    return follow(self, json_incref(self->state), NULL);
+}
+
 static bool finish_page(struct pump *self)
 {
     struct transfer *transfer = transfer_at(self, 0);
     if (!remote__succeeded(self->store, &transfer->exchange, transfer->result))
-        return false;
+        return self->store->status == SLUICE_TOO_LARGE && shrink_pages(self, transfer);
     if (!transfer->known)
-        return local__fail(self->store, SLUICE_INVALID, "the other cluster's response is not a mirror's page");
+        return remote__refuse_foreign(self->store, 200);
     json_t *state = self->end->target ? target__store(self->store, self->end, response_of(transfer))
                                       : remote__json(self->store, &transfer->exchange);
     /* A source that had something is asked again at once. */
@@ -241,6 +271,8 @@ static bool finish_page(struct pump *self)
 static void perform(struct pump *self)
 {
     int left;
+    for (size_t i = 0; i < self->count; i++)
+        remote__pace(&transfer_at(self, i)->exchange);
     (void)curl_multi_perform(self->multi, &left);
     for (const CURLMsg *message; (message = curl_multi_info_read(self->multi, &left)) != NULL;) {
         for (size_t i = 0; i < self->count; i++) {

@@ -6,6 +6,8 @@
 #include <strings.h>
 #include <sys/param.h>
 
+#include "core/base/http_client.h"
+
 #define URL_BYTES_MAX      1024u
 #define TOKEN_BYTES_MAX    4096u
 #define CA_BYTES_MAX       (16u << 10)
@@ -13,6 +15,10 @@
 #define DEAD_LINK_MS       15000u /* without an acknowledgement of TCP */
 #define KEEPALIVE_S        10L
 #define SOCKET_BLOCK_BYTES (256L << 10)
+#define JSON_BYTES_MAX     (64u << 10)
+#define BURST_NS           NS_PER_S /* so a page within its budget never pauses */
+#define SLOW_RATE          200000u  /* below it, default socket buffers hold many seconds of data */
+#define SLOW_SEGMENT_BYTES 1400
 
 static bool is_printable(const char *text, size_t size_max)
 {
@@ -32,8 +38,18 @@ static bool url_valid(const char *url)
     return valid;
 }
 
-bool remote__check(struct local_store *store, const json_t *remote)
+static bool trim(json_t *string)
 {
+    if (!json_is_string(string))
+        return true;
+    const struct slice text = http_client_trim(json_string_value(string));
+    return json_string_setn(string, text.data, text.size) == 0;
+}
+
+bool remote__check(struct local_store *store, json_t *remote)
+{
+    if (!trim(json_object_get(remote, "token")) || !trim(json_object_get(remote, "url")))
+        return local__no_memory(store);
     const char *url = member_text(remote, "url"), *ca = member_text(remote, "ca");
     if (!url_valid(url))
         return local__fail(store, SLUICE_INVALID,
@@ -67,19 +83,44 @@ static int on_seek(void *arg, curl_off_t offset, int origin)
     return offset == 0 && origin == SEEK_SET ? CURL_SEEKFUNC_OK : CURL_SEEKFUNC_FAIL;
 }
 
+static bool is_ahead(const struct exchange *self)
+{
+    return self->paced_ns > clock_monotonic_ns() + BURST_NS;
+}
+
 static size_t on_write(const char *data, size_t size, size_t count, void *arg)
 {
-    struct emit *response = arg;
+    struct exchange *self = arg;
+    struct emit *response = &self->response;
+    if (self->receive_rate != 0) {
+        uint64_t now = clock_monotonic_ns();
+        self->paused = is_ahead(self);
+        if (self->paused)
+            return CURL_WRITEFUNC_PAUSE;
+        self->paced_ns = MAX(self->paced_ns, now) + size * count * NS_PER_S / self->receive_rate;
+    }
     emit_bytes(response, data, size * count);
     return response->failed || response->out.size > WIRE_BODY_BYTES_MAX ? 0 : size * count;
 }
 
+static bool is_slow(const struct exchange *self)
+{
+    return self->receive_rate != 0 && self->receive_rate < SLOW_RATE;
+}
+
 static int on_socket(void *arg, curl_socket_t socket, curlsocktype purpose)
 {
-    (void)arg;
+    const struct exchange *self = arg;
     (void)purpose;
     const unsigned timeout_ms = DEAD_LINK_MS;
     (void)setsockopt(socket, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof(timeout_ms));
+    /* The sender's buffer grows with the window and the segment size. If it took a minute to drain, the sender would
+     * close the connection as idle. */
+    if (is_slow(self)) {
+        const int window = (int)self->receive_rate, segment = SLOW_SEGMENT_BYTES;
+        (void)setsockopt(socket, SOL_SOCKET, SO_RCVBUF, &window, sizeof(window));
+        (void)setsockopt(socket, IPPROTO_TCP, TCP_MAXSEG, &segment, sizeof(segment));
+    }
     return CURL_SOCKOPT_OK;
 }
 
@@ -105,15 +146,18 @@ static bool set_url(CURL *curl, const struct map_mirror *end, const json_t *remo
 
 static bool set_headers(struct exchange *self, const json_t *remote)
 {
-    char timeout[48], authorization[TOKEN_BYTES_MAX + 32];
+    char timeout[48], *authorization = NULL;
     /* Sluice-Timeout would include the time that the page spends on a slow link. */
     (void)snprintf(timeout, sizeof(timeout), "Sluice-Processing-Timeout: %us", STEP_TIMEOUT_S);
-    (void)snprintf(authorization, sizeof(authorization), "Authorization: Bearer %s", member_text(remote, "token"));
+    if (http_client_bearer(member_text(remote, "token"), &authorization) != SLUICE_OK)
+        return false;
     self->headers = curl_slist_append(NULL, "Content-Type: application/octet-stream");
-    return self->headers != NULL && curl_slist_append(self->headers, "Expect:") != NULL &&
-           curl_slist_append(self->headers, timeout) != NULL &&
-           (json_object_get(remote, "token") == NULL || curl_slist_append(self->headers, authorization) != NULL) &&
-           curl_easy_setopt(self->curl, CURLOPT_HTTPHEADER, self->headers) == CURLE_OK;
+    bool good = self->headers != NULL && curl_slist_append(self->headers, "Expect:") != NULL &&
+                curl_slist_append(self->headers, timeout) != NULL &&
+                curl_slist_append(self->headers, authorization) != NULL &&
+                curl_easy_setopt(self->curl, CURLOPT_HTTPHEADER, self->headers) == CURLE_OK;
+    free(authorization);
+    return good;
 }
 
 /* A mirror's own certificates replace the system's. */
@@ -143,9 +187,10 @@ bool remote__open(struct local_store *store, const struct map_mirror *end, const
     curl_easy_setopt(curl, CURLOPT_SEEKFUNCTION, on_seek);
     curl_easy_setopt(curl, CURLOPT_SEEKDATA, self);
     curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, on_write);
-    curl_easy_setopt(curl, CURLOPT_WRITEDATA, &self->response);
+    curl_easy_setopt(curl, CURLOPT_WRITEDATA, self);
     curl_easy_setopt(curl, CURLOPT_BUFFERSIZE, SOCKET_BLOCK_BYTES);
     curl_easy_setopt(curl, CURLOPT_SOCKOPTFUNCTION, on_socket);
+    curl_easy_setopt(curl, CURLOPT_SOCKOPTDATA, self);
     curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT, CONNECT_TIMEOUT_S);
     curl_easy_setopt(curl, CURLOPT_TCP_KEEPALIVE, 1L);
     curl_easy_setopt(curl, CURLOPT_TCP_KEEPIDLE, KEEPALIVE_S);
@@ -163,8 +208,38 @@ void remote__release(struct exchange *self)
         (void)curl_easy_pause(self->curl, CURLPAUSE_CONT);
 }
 
+/* libcurl's own limit for responses reads megabytes at once, and then stays silent for minutes. */
+void remote__limit_rate(struct exchange *self, uint64_t rate, bool response)
+{
+    self->receive_rate = response ? rate : 0;
+    curl_easy_setopt(self->curl, CURLOPT_MAX_SEND_SPEED_LARGE, (curl_off_t)(response ? 0 : rate));
+    if (is_slow(self))
+        curl_easy_setopt(self->curl, CURLOPT_BUFFERSIZE, (long)CURL_MAX_WRITE_SIZE);
+}
+
+void remote__pace(struct exchange *self)
+{
+    if (self->paused && !is_ahead(self)) {
+        self->paused = false;
+        (void)curl_easy_pause(self->curl, CURLPAUSE_CONT);
+    }
+}
+
+bool remote__refuse_foreign(struct local_store *store, long code)
+{
+    if (code >= 500 || code == 408 || code == 429)
+        return local__fail(store, SLUICE_UNAVAILABLE, "cannot reach the other cluster: a proxy responded with %ld",
+                           code);
+    return local__fail(store, SLUICE_UNPROCESSABLE,
+                       "the response (%ld) is not that of a Sluice gateway with mirrors; check the URL, and any proxy "
+                       "or captive portal on the way",
+                       code);
+}
+
 static json_t *parse_response(const struct exchange *self)
 {
+    if (self->response.out.size > JSON_BYTES_MAX)
+        return NULL;
     return json_loadb((const char *)self->response.out.data, self->response.out.size, 0, NULL);
 }
 
@@ -183,15 +258,23 @@ static bool fail_transfer(struct local_store *store, const struct exchange *self
 bool remote__succeeded(struct local_store *store, const struct exchange *self, CURLcode result)
 {
     long code = 0;
-    if (result != CURLE_OK)
-        return fail_transfer(store, self, result);
     curl_easy_getinfo(self->curl, CURLINFO_RESPONSE_CODE, &code);
+    /* A proxy that refuses a body may close the connection without reading it. */
+    if (result != CURLE_OK && code != 413)
+        return fail_transfer(store, self, result);
     if (code == 200)
         return true;
     json_auto_t *problem = parse_response(self);
     const char *detail = member_text(problem, "detail");
-    if (code == 404 || (detail[0] == '\0' && code < 500))
-        detail = "the URL is not that of a Sluice gateway with mirrors";
+    /* Pages, states and problems identify themselves, whatever a proxy does to their headers. */
+    bool foreign = detail[0] == '\0' || member_text(problem, "code")[0] == '\0';
+    if (foreign && code == 413)
+        return local__fail(store, SLUICE_TOO_LARGE,
+                           "a proxy refused a request of %zu bytes as too large (413); raise its body size limit "
+                           "(nginx: client_max_body_size)",
+                           self->request.out.size);
+    if (foreign || code == 404)
+        return remote__refuse_foreign(store, code);
     const char *advice = code == 401 || code == 403 ? "; --remote-token-file needs a token of that cluster, with write "
                                                       "for --into or, with --from, read for --prefix"
                                                     : "";
@@ -206,7 +289,7 @@ json_t *remote__json(struct local_store *store, const struct exchange *self)
     json_auto_t *json = parse_response(self);
     if (member_number(json, "format") == PAGE_FORMAT)
         return json_incref(json);
-    local__set_error(store, SLUICE_UNPROCESSABLE, "the URL is not that of a Sluice gateway with compatible mirrors");
+    (void)remote__refuse_foreign(store, 200);
     return NULL;
 }
 

@@ -13,14 +13,23 @@ struct exchange {
     CURL *curl;
     /* Private. */
     size_t sent;
+    uint64_t receive_rate; /* bytes a second; 0: no limit */
+    uint64_t paced_ns;     /* when what has arrived is due at that rate */
+    bool paused;
     struct curl_slist *headers;
     char error[CURL_ERROR_SIZE];
 };
-bool remote__check(struct local_store *store, const json_t *remote);
+/* Also trims the token. */
+bool remote__check(struct local_store *store, json_t *remote);
 /* Prepares self->curl for the caller to perform. remote__close is due either way. */
 bool remote__open(struct local_store *store, const struct map_mirror *end, const char *step, struct exchange *self);
 void remote__release(struct exchange *self);
-/* Has the performed request succeeded? */
+/* Limits the request's or the response's bytes a second; 0: no limit. Call remote__pace several times a second. */
+void remote__limit_rate(struct exchange *self, uint64_t rate, bool response);
+void remote__pace(struct exchange *self);
+/* Sets the error for a response that no gateway with mirrors has sent, and returns false. */
+bool remote__refuse_foreign(struct local_store *store, long code);
+/* Has the performed request succeeded? TOO_LARGE: a proxy refused the size of its body. */
 bool remote__succeeded(struct local_store *store, const struct exchange *self, CURLcode result);
 json_t *remote__json(struct local_store *store, const struct exchange *self);
 void remote__close(struct exchange *self);
