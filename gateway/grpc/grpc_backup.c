@@ -10,6 +10,7 @@
 #include "gateway/grpc/protowire.h"
 #include "gateway/service/archive.h"
 #include "gateway/service/restore_gate.h"
+#include "protocol/json_scan.h"
 
 #define PART_BYTES ((size_t)1 << 20) /* clients take messages of 4 MiB unless they say otherwise */
 
@@ -148,10 +149,27 @@ static void restore_release(void *state)
     free(self);
 }
 
+/* The short members of a backup's beginning. Its list of pools and lambdas can be long, and is not parsed. */
+static json_t *begin_texts(struct json_text rest)
+{
+    enum { ITEMS_MAX = 256, TEXT_BYTES_MAX = 256 };
+    json_t *texts = json_object();
+    struct json_text item = json_scan_token(&rest), name = item;
+    for (unsigned count = 0; count < ITEMS_MAX && (item = json_scan_value(&rest)).size > 0; count++, name = item) {
+        if (*item.data != ':' || *name.data != '"' || name.size > TEXT_BYTES_MAX)
+            continue;
+        const struct json_text value = json_scan_value(&rest);
+        if (value.size <= TEXT_BYTES_MAX)
+            (void)json_object_setn_new(texts, name.data + 1, name.size - 2,
+                                       json_loadb(value.data, value.size, JSON_DECODE_ANY, NULL));
+    }
+    return texts;
+}
+
 /* The time of the cut that a backup begins with; false: its beginning says none. */
 static bool read_begin(struct restore *self, const void *body, size_t size)
 {
-    json_t *begin = json_loadb(body, size, 0, NULL);
+    json_t *begin = begin_texts((struct json_text){body, size});
     const char *cut = json_string_value(json_object_get(begin, "cut_ns"));
     const char *since = json_string_value(json_object_get(begin, "since"));
     if (cut != NULL)

@@ -7,6 +7,7 @@
 #define NUMBER_MAX ((1u << 29) - 1)
 #define DEPTH_MAX  16
 
+static const char too_many_fields[] = "the message has too many fields or elements; the limit is 20,000";
 static const char malformed[] = "the message is no well-formed protocol buffer";
 static const char no_memory[] = "no memory could be had for the message";
 
@@ -197,8 +198,12 @@ enum sluice_status protowire_split(const struct slice *pieces, size_t count, uin
     enum sluice_status status = SLUICE_OK;
     if (value_field == 0)
         status = rest_take(out, &left, left.left, rest_max, why);
-    while (status == SLUICE_OK && left.left > 0)
+    for (unsigned fields = 0; status == SLUICE_OK && left.left > 0 && fields < PROTOWIRE_FIELDS_MAX; fields++)
         status = field_take(out, &left, value_field, rest_max, value_max, why);
+    if (status == SLUICE_OK && left.left > 0) {
+        *why = too_many_fields;
+        status = SLUICE_INVALID;
+    }
     if (status != SLUICE_OK)
         protowire_parts_free(out);
     return status;
@@ -220,7 +225,7 @@ static const char *message_error(const ProtobufCMessageDescriptor *descriptor, s
     int more;
     while ((more = protowire_next(&data, &field)) == 1) {
         if (++*fields > PROTOWIRE_FIELDS_MAX)
-            return "the message has too many fields or elements";
+            return too_many_fields;
         const ProtobufCFieldDescriptor *known = protobuf_c_message_descriptor_get_field(descriptor, field.number);
         if (known == NULL || field.type != PROTOWIRE_BYTES)
             continue;
@@ -235,6 +240,10 @@ static const char *message_error(const ProtobufCMessageDescriptor *descriptor, s
             const char *error = message_error(known->descriptor, field.bytes, fields, depth + 1);
             if (error != NULL)
                 return error;
+        } else if (known->type != PROTOBUF_C_TYPE_BYTES) { /* packed numbers, each of at least one byte */
+            if (field.bytes.size > PROTOWIRE_FIELDS_MAX - *fields)
+                return too_many_fields;
+            *fields += (unsigned)field.bytes.size;
         }
     }
     return more == 0 ? NULL : malformed;

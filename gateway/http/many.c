@@ -6,6 +6,7 @@
 
 #include "gateway/http/http__.h"
 #include "gateway/service/times.h"
+#include "gateway/text/batch_body.h"
 #include "gateway/text/labels.h"
 #include "gateway/text/media.h"
 
@@ -176,6 +177,7 @@ struct batch {
     struct sluice_value *values[LIMIT_BATCH_OPERATIONS];
     char *media[LIMIT_BATCH_OPERATIONS]; /* content types that have an encoding added */
     char *labels[LIMIT_BATCH_OPERATIONS];
+    struct json_text data[LIMIT_BATCH_OPERATIONS]; /* in the body, if batch_body_split took it out */
     size_t count;
 };
 
@@ -243,6 +245,8 @@ static bool read_data(struct request *request, size_t i, const json_t *json, str
         operation->content_type_size = 0; /* it is the object's own */
     const char *text = data != NULL ? json_string_value(data) : "";
     size_t size = text != NULL && data != NULL ? json_string_length(data) : 0;
+    const struct json_text split = out->data[i];
+    size += split.size;
     operation->data = "";
     if (size == 0 && text != NULL)
         return true;
@@ -252,7 +256,8 @@ static bool read_data(struct request *request, size_t i, const json_t *json, str
         reply__problem(request, SLUICE_MEMORY, "there is no memory for this request now; try again");
         return false;
     }
-    if (text == NULL || !parse_base64(text, size, sluice_value_data(value), &operation->data_size)) {
+    if (text == NULL || !(split.size > 0 ? batch_body_decode(split, sluice_value_data(value), &operation->data_size)
+                                         : parse_base64(text, size, sluice_value_data(value), &operation->data_size))) {
         reply__problem(request, SLUICE_INVALID, "operations[%zu]: data is base64 with its padding", i);
         return false;
     }
@@ -369,18 +374,46 @@ static bool check_batch_headers(struct request *request)
     return true;
 }
 
+/* NULL: it has replied. */
+static json_t *parse_batch(struct request *request, struct batch *out)
+{
+    const struct json_text body = {collect__data(&request->body), request->body.size};
+    if (!request__takes_json(request, "the body"))
+        return NULL;
+    if (!json_scan_fits(body, JSON_SCAN_VALUES_MAX)) {
+        reply__problem(request, SLUICE_INVALID,
+                       "operations is a list of 1 to %u operations, and the body has at most %u JSON values",
+                       LIMIT_BATCH_OPERATIONS, JSON_SCAN_VALUES_MAX);
+        return NULL;
+    }
+    if (body.size <= HTTP_JSON_BYTES_MAX)
+        return request__json(request);
+    struct service_call *call = &request->call;
+    struct bytes outline = {0};
+    json_t *json = NULL;
+    enum sluice_status status = batch_body_split(body, &outline, out->data, LIMIT_BATCH_OPERATIONS);
+    if (status == SLUICE_OK)
+        json = service_object(call, "the body without its data", (const char *)outline.data, outline.size);
+    else if (status == SLUICE_TOO_LARGE)
+        (void)service_refuse(call, SLUICE_INVALID,
+                             "a batch is JSON with at most %u operations, and %u MiB besides their data",
+                             LIMIT_BATCH_OPERATIONS, BATCH_BODY_OUTLINE_MAX >> 20);
+    else
+        (void)service_no_memory(call);
+    bytes_free(&outline);
+    return request__passed(request, json != NULL) ? json : NULL;
+}
+
 void batch__run(struct request *request)
 {
     const struct headers *headers = &request->headers;
     if (!check_batch_headers(request))
         return;
-    json_t *json = request__json(request);
-    if (json == NULL)
-        return;
     struct batch *batch = calloc(1, sizeof(*batch));
+    json_t *json = batch != NULL ? parse_batch(request, batch) : NULL;
     if (batch == NULL) {
         reply__problem(request, SLUICE_MEMORY, "there is no memory for this request now; try again");
-    } else if (read_batch(request, json, batch)) {
+    } else if (json != NULL && read_batch(request, json, batch)) {
         struct sluice_trace trace;
         struct sluice_write write = {
             .operations = batch->operations,

@@ -247,8 +247,9 @@ static const char *too_large(const struct request *request, char text[TOO_LARGE_
         snprintf(text, TOO_LARGE_BYTES, HTTP_UPLOAD_LIMIT_FORMAT,
                  (unsigned long long)request->call.service->object_bytes_max);
     else
-        snprintf(text, TOO_LARGE_BYTES, "the body is larger than the limit of %llu bytes",
-                 (unsigned long long)request->body_limit);
+        snprintf(text, TOO_LARGE_BYTES, "the body is larger than the limit of %llu bytes%s",
+                 (unsigned long long)request->body_limit,
+                 request->body_limit == request->call.service->options->memory_max ? " (--memory)" : "");
     return text;
 }
 
@@ -344,6 +345,12 @@ static bool take_body(struct request *request, const char *data, size_t size)
         return take_chunks(request, data, size);
     uint64_t limit =
         request->endpoint->body == BODY_VALUE ? request->call.service->options->value_bytes_max : request->body_limit;
+    /* No retry could make room for it. */
+    if (request->body_bytes > request->call.service->options->memory_max) {
+        request->body_limit = request->call.service->options->memory_max;
+        refuse_body(request, SLUICE_TOO_LARGE, NULL);
+        return true;
+    }
     bool taken = request__charge(request, size);
     if (taken)
         taken = request->endpoint->body == BODY_LAMBDA ? control__upload_data(request, data, size)

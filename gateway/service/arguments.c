@@ -6,6 +6,7 @@
 #include "gateway/service/times.h"
 #include "gateway/text/parse.h"
 #include "protocol/bom.h"
+#include "protocol/json_scan.h"
 
 #define NAME_BYTES_MAX 255u
 
@@ -72,6 +73,12 @@ static bool check_path(struct service_call *self, const struct parameter *parame
     return !slash || json_string_setn_nocheck(value, text + 1, size - 1) == 0 || service_no_memory(self);
 }
 
+static bool check_value_count(struct service_call *self, const char *what, const char *text, size_t size)
+{
+    return json_scan_fits((struct json_text){text, size}, JSON_SCAN_VALUES_MAX) ||
+           service_refuse(self, SLUICE_INVALID, "%s exceeds the limit of %u JSON values", what, JSON_SCAN_VALUES_MAX);
+}
+
 /* Drops a byte order mark. */
 static bool check_document(struct service_call *self, const struct parameter *parameter, json_t *value)
 {
@@ -79,6 +86,8 @@ static bool check_document(struct service_call *self, const struct parameter *pa
     size_t size = json_string_length(value), mark = bom_size(text, size);
     if (text == NULL || strlen(text) != size)
         return expected(self, parameter, "a JSON object in UTF-8 (not UTF-16), without a zero byte");
+    if (!check_value_count(self, parameter->name, text, size))
+        return false;
     return mark == 0 || json_string_setn_nocheck(value, text + mark, size - mark) == 0 || service_no_memory(self);
 }
 
@@ -190,6 +199,8 @@ bool service_chose(const struct service_call *self, const char *name, const char
 
 json_t *service_object(struct service_call *self, const char *what, const char *text, size_t size)
 {
+    if (!check_value_count(self, what, text, size))
+        return NULL;
     json_error_t where;
     json_t *json = bom_json_load(text, size, JSON_REJECT_DUPLICATES, &where);
     if (json_is_object(json))
