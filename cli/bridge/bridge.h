@@ -4,6 +4,7 @@
 
 #include <stdatomic.h>
 
+#include "cli/bridge/metrics.h"
 #include "cli/bridge/options.h"
 #include "core/base/repeat.h"
 
@@ -13,6 +14,7 @@
 
 struct bridge {
     struct bridge_options options;
+    struct bridge_metrics metrics;
     atomic_bool stopping, failed;
 };
 

@@ -50,9 +50,16 @@ static void on_connect(struct mosquitto *client, void *arg, int reason, int flag
                    reason >= MQTT_RC_UNSPECIFIED ? mosquitto_reason_string(reason) : mosquitto_connack_string(reason));
 }
 
+bool broker_is_overload(int reason)
+{
+    return reason == MQTT_RC_QUOTA_EXCEEDED || reason == MQTT_RC_MESSAGE_RATE_TOO_HIGH ||
+           reason == MQTT_RC_SERVER_BUSY || reason == MQTT_RC_CONNECTION_RATE_EXCEEDED;
+}
+
 static void on_disconnect(struct mosquitto *client, void *arg, int reason)
 {
     (void)client;
+    ((struct broker *)arg)->overloaded |= broker_is_overload(reason);
     if (reason >= MQTT_RC_UNSPECIFIED)
         note_error(arg, mosquitto_reason_string(reason));
 }
@@ -65,11 +72,23 @@ static int no_passphrase(char *buffer, int size, int writing, void *client)
     return 0;
 }
 
+/* A variable that was filled from a file can end with a line break. Spaces can be part of a password. */
+static int set_credentials_from_environment(struct broker *self)
+{
+    const char *given = getenv("SLUICE_MQTT_PASSWORD");
+    char *password = given != NULL ? cli_must(strdup(given + bom_size(given, strlen(given)))) : NULL;
+    for (size_t size = password != NULL ? strlen(password) : 0; size > 0 && strchr("\r\n", password[size - 1]) != NULL;)
+        password[--size] = '\0';
+    const int code = mosquitto_username_pw_set(self->client, self->bridge->options.username, password);
+    free(password);
+    return code;
+}
+
 static int set_credentials(struct broker *self)
 {
     const struct bridge_options *options = &self->bridge->options;
     if (options->password_path == NULL)
-        return mosquitto_username_pw_set(self->client, options->username, getenv("SLUICE_MQTT_PASSWORD"));
+        return set_credentials_from_environment(self);
     /* A pipe would serve only the first connection. */
     struct stat status;
     FILE *file = stat(options->password_path, &status) == 0 && S_ISREG(status.st_mode)
@@ -141,6 +160,7 @@ static int attempt(struct broker *self)
     mosquitto_property *properties = NULL;
     self->error[0] = '\0';
     self->connack = -1;
+    self->overloaded = false;
     int code = create_client(self);
     if (code == MOSQ_ERR_SUCCESS && options->mqtt5 && self->persistent)
         code = mosquitto_property_add_int32(&properties, MQTT_PROP_SESSION_EXPIRY_INTERVAL, SESSION_FOREVER);
@@ -167,21 +187,20 @@ static bool is_misconfigured(const struct broker *self, int code)
     case CONNACK_ACCEPTED:
     case CONNACK_REFUSED_SERVER_UNAVAILABLE:
     case MQTT_RC_SERVER_UNAVAILABLE:
-    case MQTT_RC_SERVER_BUSY:
-    case MQTT_RC_QUOTA_EXCEEDED:
-    case MQTT_RC_CONNECTION_RATE_EXCEEDED:
         return false;
     default:
-        return true;
+        return !broker_is_overload(self->connack);
     }
 }
 
 bool broker_connect(struct broker *self)
 {
     struct bridge *bridge = self->bridge;
+    const bool waits = self->client == NULL;
+    bridge->metrics.values[BRIDGE_BROKER_WAITING] += waits;
     for (bool retry = self->connected_ns != 0; self->client == NULL; retry = true) {
         if (retry && !bridge_back_off(bridge, &self->pause_ms))
-            return false;
+            break;
         const int code = attempt(self);
         if (code == MOSQ_ERR_SUCCESS)
             self->connected_ns = clock_monotonic_ns();
@@ -190,6 +209,7 @@ bool broker_connect(struct broker *self)
         else if (!bridge->stopping)
             LOG_WARN_ONCE(BRIDGE_LOG, "waiting for the broker at %s: %s", bridge->options.broker, self->error);
     }
+    bridge->metrics.values[BRIDGE_BROKER_WAITING] -= waits;
     return !bridge->stopping;
 }
 
@@ -202,12 +222,14 @@ bool broker_poll(struct broker *self, bool wait)
         return true;
     note_code(self, code);
     destroy_client(self);
+    self->bridge->metrics.values[BRIDGE_DISCONNECTS]++;
     const bool stable = clock_monotonic_ns() - self->connected_ns >= STABLE_NS;
     if (stable)
         self->pause_ms = 0;
     if (!self->bridge->stopping)
         LOG_WARN(BRIDGE_LOG, "lost the broker%s: %s",
-                 stable ? "" : " soon after connecting (does another bridge have this name?)", self->error);
+                 stable || self->overloaded ? "" : " soon after connecting (does another bridge have this name?)",
+                 self->error);
     return false;
 }
 

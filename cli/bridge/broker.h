@@ -17,12 +17,15 @@ struct broker {
 
     struct mosquitto *client; /* NULL while disconnected */
     bool session_present;
+    bool overloaded;       /* the broker gave that as its reason to disconnect */
     int connack;           /* its reason code, or -1 before it arrives */
     uint64_t connected_ns; /* when a connection last succeeded; 0: never */
     unsigned pause_ms;
     char error[BRIDGE_ERROR_BYTES]; /* the first one of this connection */
 };
 
+/* Does an MQTT 5 reason code mean "try again later"? */
+bool broker_is_overload(int reason);
 /* Connects unless it is connected, and retries throughout an outage. False: the bridge is stopping. */
 bool broker_connect(struct broker *self);
 /* Sends and receives, and waits briefly for traffic if `wait`. False: there is no connection any more. */

@@ -34,6 +34,12 @@ static int run_mqtt(int argc, char **argv)
     sigaddset(&signals, SIGTERM);
     pthread_sigmask(SIG_BLOCK, &signals, NULL);
     (void)signal(SIGPIPE, SIG_IGN);
+    const char *address = options->metrics_address;
+    const char *error = address != NULL ? bridge_metrics_serve(&bridge.metrics, options->name, address) : NULL;
+    if (error != NULL) {
+        LOG_ERROR(BRIDGE_LOG, "cannot serve --metrics at %s: %s", address, error);
+        return CLI_ERROR;
+    }
     pthread_t threads[2];
     size_t count = 0;
     if (options->filters.count > 0 && start(&bridge, subscriber_run, &threads[count]))
@@ -49,6 +55,7 @@ static int run_mqtt(int argc, char **argv)
     for (size_t i = 0; i < count; i++)
         if (pthread_timedjoin_np(threads[i], NULL, &deadline) != 0)
             _exit(bridge.failed ? CLI_ERROR : CLI_OK);
+    bridge_metrics_stop(&bridge.metrics);
     (void)mosquitto_lib_cleanup();
     return bridge.failed ? CLI_ERROR : CLI_OK;
 }

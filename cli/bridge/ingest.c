@@ -6,14 +6,18 @@
 
 #include "cli/bridge/event_time.h"
 #include "cli/bridge/payload.h"
+#include "cli/bridge/retained.h"
 #include "cli/bridge/store.h"
 #include "cli/bridge/topic.h"
+
+#define LETTER_DATA_BYTES_MAX (47u << 20) /* in base64, it fits one write */
 
 struct incoming {
     struct bridge *bridge;
     const char *topic, *key;
     struct slice payload;
     const mosquitto_property *properties;
+    uint64_t event_ns; /* 0: none */
 };
 
 /* The caller's JSON string, or NULL. */
@@ -24,53 +28,35 @@ static json_t *user_property(const mosquitto_property *list, const char *wanted)
         char *name = NULL, *value = NULL;
         list = mosquitto_property_read_string_pair(list, MQTT_PROP_USER_PROPERTY, &name, &value, skip);
         if (name != NULL && strcmp(name, wanted) == 0)
-            found = cli_must(json_string(value));
+            found = cli_must(json_string_nocheck(value != NULL ? value : ""));
         free(name);
         free(value);
     }
     return found;
 }
 
-/* Adds the header if it can. Returns what to append to the labels. */
-static const char *add_event_time(const struct incoming *self, const json_t *document, struct http_request *request)
+/* Sets event_ns if it can. Returns what to append to the labels. */
+static const char *read_event_time(struct incoming *self)
 {
     const struct bridge_options *options = &self->bridge->options;
     if (options->time_property == NULL && options->time_fields.count == 0)
         return "";
-    json_t *property = options->time_property != NULL ? user_property(self->properties, options->time_property) : NULL;
-    const json_t *value = property;
+    json_t *value = options->time_property != NULL ? user_property(self->properties, options->time_property) : NULL;
     for (size_t i = 0; i < options->time_fields.count && value == NULL; i++)
-        value = payload_field(document, options->time_fields.items[i]);
+        value = payload_field(self->payload, options->time_fields.items[i]);
     const char *label = value != NULL ? ",mqtt-time=invalid" : ",mqtt-time=missing";
-    const char *error = document == NULL && options->time_fields.count > 0
-                            ? "the payload is not a JSON object or array"
-                            : "the message has no such field or property";
+    const char *error = "the message has no such JSON field or property";
     uint64_t ns = 0;
     if (value != NULL)
         error = event_time_read(value, clock_realtime_ns(), &ns);
-    json_decref(property);
+    json_decref(value);
     if (error != NULL) {
         if (repeat_is_new(clock_monotonic_ns(), "event time: %s", error))
             LOG_WARN(BRIDGE_LOG, "no event time for %.200s: %s", self->key, error);
         return label;
     }
-    char text[CLI_NUMBER_BYTES];
-    (void)snprintf(text, sizeof(text), "%llu", (unsigned long long)ns);
-    http_add(&options->common, request, "Sluice-Object-Time", text);
+    self->event_ns = ns;
     return "";
-}
-
-/* Other clients' versions do not count: an old retained message must not undo their puts and deletes. */
-static bool equals_last_message(const struct incoming *self)
-{
-    struct store_call call;
-    store_call_init(&call, self->bridge, "GET", "/v1/history/", self->key);
-    cli_must_status(bytes_printf(&call.path, "?order=desc&limit=1&label=mqtt-crc"));
-    json_t *page = store_call_send(&call) == STORE_DONE ? json_loads(cli_text(&call.answer.body), 0, NULL) : NULL;
-    const bool equal = payload_matches_label(self->payload, json_array_get(json_object_get(page, "versions"), 0));
-    json_decref(page);
-    store_call_deinit(&call);
-    return equal;
 }
 
 static bool save_long_topic(const struct incoming *self)
@@ -79,61 +65,84 @@ static bool save_long_topic(const struct incoming *self)
     (void)snprintf(name, sizeof(name), "topics/%s", self->key + strlen(self->key) - TOPIC_HASH_DIGITS);
     json_t *saved = NULL;
     const bool done = store_load_state(self->bridge, name, &saved) &&
-                      (saved != NULL || store_save_state(self->bridge, name, json_pack("{s:s}", "topic", self->topic)));
+                      (saved != NULL || store_save_note(self->bridge, name, json_pack("{s:s}", "topic", self->topic)));
     json_decref(saved);
     return done;
 }
 
-static bool save_dead_letter(const struct incoming *self, const char *error)
+static bool save_dead_letter(const struct incoming *self, const char *kind, const char *error)
 {
     struct bytes data = {0};
-    cli_base64_encode(self->payload.data, self->payload.size, &data);
-    json_t *record = json_pack("{s:s, s:s, s:s}", "topic", self->topic, "key", self->key, "data", cli_text(&data));
+    const bool fits = self->payload.size <= LETTER_DATA_BYTES_MAX;
+    if (fits)
+        cli_base64_encode(self->payload.data, self->payload.size, &data);
+    json_t *record = json_pack("{s:s, s:s, s:I, s:s*}", "topic", self->topic, "key", self->key, "size",
+                               (json_int_t)self->payload.size, "data", fits ? cli_text(&data) : NULL);
     bytes_free(&data);
-    return store_dead_letter(self->bridge, "message", error, record);
+    return store_dead_letter(self->bridge, kind, error, record);
 }
 
-static bool commit(const struct incoming *self)
+static bool commit(const struct incoming *self, const char *time_label)
 {
     const struct bridge_options *options = &self->bridge->options;
-    char *declared_type = NULL, crc[PAYLOAD_CRC_BYTES], labels[128];
-    json_t *document = payload_parse(self->payload);
+    char *declared_type = NULL, crc[PAYLOAD_CRC_BYTES], labels[128], time[CLI_NUMBER_BYTES];
     (void)mosquitto_property_read_string(self->properties, MQTT_PROP_CONTENT_TYPE, &declared_type, false);
     struct store_call call;
-    store_call_init_put(&call, self->bridge, self->key, self->payload,
-                        payload_type(self->payload, document, declared_type));
-    const char *time_label = add_event_time(self, document, &call.request);
+    store_call_init_put(&call, self->bridge, self->key, self->payload, payload_type(self->payload, declared_type));
     free(declared_type);
-    json_decref(document);
+    (void)snprintf(time, sizeof(time), "%llu", (unsigned long long)self->event_ns);
+    if (self->event_ns != 0)
+        http_add(&options->common, &call.request, "Sluice-Object-Time", time);
     payload_crc(self->payload, crc);
     (void)snprintf(labels, sizeof(labels), "mqtt-bridge=%s,mqtt-crc=%s%s", options->name, crc, time_label);
     http_add(&options->common, &call.request, "Sluice-Labels", labels);
 
     const enum store_result result = store_call_send(&call);
-    const bool done = result == STORE_DONE || (result == STORE_REFUSED && save_dead_letter(self, call.error));
+    if (result == STORE_DONE) {
+        self->bridge->metrics.values[BRIDGE_STORED]++;
+        self->bridge->metrics.values[BRIDGE_STORED_BYTES] += self->payload.size;
+        self->bridge->metrics.values[BRIDGE_WITHOUT_TIME] += *time_label != '\0';
+    }
+    const bool done =
+        result == STORE_DONE || (result == STORE_REFUSED && save_dead_letter(self, "message", call.error));
     store_call_deinit(&call);
     return done;
 }
 
+/* A resumed session has queued every new message with QoS 1, so there a doubtful replay needs no record. */
+static bool skip_retained(const struct incoming *self, enum retained_age age, bool resumed)
+{
+    self->bridge->metrics.values[BRIDGE_RETAINED_SKIPPED]++;
+    return age == RETAINED_OLD || resumed ||
+           save_dead_letter(self, "retained", "the retained message may be older than the key's value");
+}
+
 bool ingest_message(struct bridge *bridge, const struct mosquitto_message *message,
-                    const mosquitto_property *properties)
+                    const mosquitto_property *properties, bool resumed)
 {
     json_t *mark = user_property(properties, BRIDGE_MARK);
     if (mark != NULL) {
         json_decref(mark);
         return true;
     }
-    struct bytes key = {0};
+    struct bytes key = {0}, topic = {0};
+    topic_to_text(message->topic, &topic);
     const bool whole = topic_to_key(bridge->options.prefix, message->topic, &key);
-    const struct incoming self = {.bridge = bridge,
-                                  .topic = message->topic,
-                                  .key = cli_text(&key),
-                                  .payload = {message->payload, (size_t)message->payloadlen},
-                                  .properties = properties};
+    struct incoming self = {.bridge = bridge,
+                            .topic = cli_text(&topic),
+                            .key = cli_text(&key),
+                            .payload = {message->payload, (size_t)message->payloadlen},
+                            .properties = properties};
+    const char *time_label = read_event_time(&self);
     /* The flag is set only on what the broker sends because of a subscription, never on a live message. */
-    bool done = message->retain && equals_last_message(&self);
-    if (!done && !(message->retain && bridge->stopping))
-        done = (whole || save_long_topic(&self)) && commit(&self);
+    const enum retained_age age =
+        message->retain ? retained_judge(bridge, self.key, self.payload, self.event_ns) : RETAINED_NEW;
+    bool done = false;
+    if (age != RETAINED_NEW)
+        done = skip_retained(&self, age, resumed);
+    else if (!(message->retain && bridge->stopping))
+        done = (whole || save_long_topic(&self)) && commit(&self, time_label);
+    bytes_free(&topic);
     bytes_free(&key);
     return done;
 }

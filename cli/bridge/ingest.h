@@ -7,8 +7,8 @@
 #include "cli/bridge/bridge.h"
 
 /* Returns true once the message may be acknowledged: it is committed, is a committed dead letter, or is known
- * already. False: the bridge is stopping. */
+ * already. False: the bridge is stopping. `resumed`: the session had a filter for this topic before this connection. */
 bool ingest_message(struct bridge *bridge, const struct mosquitto_message *message,
-                    const mosquitto_property *properties);
+                    const mosquitto_property *properties, bool resumed);
 
 #endif

@@ -10,6 +10,7 @@
 
 #include "cli/bridge/event_time.h"
 #include "cli/bridge/topic.h"
+#include "core/base/clock.h"
 #include "core/base/text.h"
 
 #define NAME_BYTES_MAX  48
@@ -23,6 +24,7 @@ enum {
     OPTION_BROKER = 256,
     OPTION_PREFIX,
     OPTION_STATE,
+    OPTION_METRICS,
     OPTION_SUBSCRIBE,
     OPTION_TIME_FIELD,
     OPTION_TIME_PROPERTY,
@@ -43,6 +45,7 @@ static const struct argp_option table[] = {
     {"broker", OPTION_BROKER, "URL", 0, "mqtt://HOST[:PORT], or mqtts://HOST[:PORT] for TLS (required)", 1},
     {"prefix", OPTION_PREFIX, "PREFIX", 0, "A key is this prefix followed by the topic (required)", 1},
     {"state", OPTION_STATE, "PREFIX", 0, "Keep the cursor and dead letters here (default: bridges/NAME/)", 1},
+    {"metrics", OPTION_METRICS, "HOST:PORT", 0, "Serve /metrics for Prometheus at this address", 1},
     {NULL, 0, NULL, 0, "From the broker to the store:", 2},
     {"subscribe", OPTION_SUBSCRIBE, "FILTER", 0, "Store the messages of these topics; can be repeated", 2},
     {"time-field", OPTION_TIME_FIELD, "PATH", 0,
@@ -80,7 +83,7 @@ bool bridge_list_has(const struct bridge_list *list, const char *item)
 
 static void add(const struct argp_state *state, const char *option, const char *item, struct bridge_list *list)
 {
-    if (*item == '\0' || mosquitto_validate_utf8(item, (int)strlen(item)) != MOSQ_ERR_SUCCESS)
+    if (*item == '\0' || !topic_text_valid(item, strlen(item)))
         argp_error(state, "%s must be UTF-8 without control characters, and not empty", option);
     else if (list->count == BRIDGE_LIST_MAX)
         argp_error(state, "%s can be given at most %d times", option, BRIDGE_LIST_MAX);
@@ -212,9 +215,11 @@ static error_t parse_connection(int key, const char *arg, const struct argp_stat
             argp_error(state, "--protocol must be 5 or 3.1.1, not \"%s\"", arg);
         return 0;
     case OPTION_KEEPALIVE:
-        self->keepalive_s = (int)cli_number(state, "--keepalive", arg, KEEPALIVE_S_MIN, UINT16_MAX);
+        self->keepalive_s = (int)cli_duration(state, "--keepalive", arg, NS_PER_S, KEEPALIVE_S_MIN, UINT16_MAX);
         return 0;
     case OPTION_USERNAME:
+        if (!topic_text_valid(arg, strlen(arg)))
+            argp_error(state, "--username must be UTF-8 without control characters");
         self->username = arg;
         return 0;
     case OPTION_PASSWORD:
@@ -252,6 +257,9 @@ static error_t parse(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_PUBLISH:
         set_prefix(state, "--publish", arg, &self->publish);
+        return 0;
+    case OPTION_METRICS:
+        self->metrics_address = arg;
         return 0;
     case OPTION_RETAIN:
         self->retain = true;

@@ -18,6 +18,7 @@ struct bridge_options {
     struct bridge_list filters, time_fields;
     const char *time_property;
     bool retain;
+    const char *metrics_address;
 
     const char *broker, *host;
     int port, keepalive_s;

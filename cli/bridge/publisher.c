@@ -8,7 +8,8 @@
 #include "cli/bridge/topic.h"
 
 #define VALUE_MIB_MAX   64
-#define CONNECTIONS_MAX 5 /* closing the connection can be a broker's only way to refuse a message */
+#define CONNECTIONS_MAX 5              /* closing the connection can be a broker's only way to refuse a message */
+#define CLOSING_NS      (5 * NS_PER_S) /* it can also be its only way to limit the rate */
 
 struct publisher {
     struct broker broker;
@@ -80,8 +81,8 @@ static void add_properties(const char *bridge_name, const char *event, const jso
         if (json_object_get(version, copied[i].member) != NULL)
             add_user_property(copied[i].property, cli_member(version, copied[i].member, scratch), list);
     const char *type = json_string_value(json_object_get(version, "content_type"));
-    if (type != NULL && *type != '\0')
-        (void)mosquitto_property_add_string(list, MQTT_PROP_CONTENT_TYPE, type); /* left out unless it is valid text */
+    if (type != NULL && *type != '\0' && topic_text_valid(type, strlen(type)))
+        (void)mosquitto_property_add_string(list, MQTT_PROP_CONTENT_TYPE, type);
 }
 
 /* Returns true once the broker has accepted the message; otherwise as load_value. */
@@ -89,7 +90,9 @@ static bool publish(struct publisher *self, struct outgoing *message)
 {
     struct broker *broker = &self->broker;
     const char *refusal = NULL;
-    for (int connections = 1; refusal == NULL; connections++) {
+    unsigned closes = 0, pause_ms = 0;
+    uint64_t first_close_ns = 0;
+    while (refusal == NULL) {
         if (!broker_connect(broker))
             return false;
         self->puback = -1;
@@ -98,13 +101,22 @@ static bool publish(struct publisher *self, struct outgoing *message)
                                  message->value.data, 1, broker->bridge->options.retain, message->properties);
         while (code == MOSQ_ERR_SUCCESS && self->puback < 0 && broker_poll(broker, true))
             ;
+        if (code == MOSQ_ERR_SUCCESS && (self->puback < 0 ? broker->overloaded : broker_is_overload(self->puback))) {
+            broker->bridge->metrics.values[BRIDGE_THROTTLED]++;
+            LOG_WARN_ONCE(BRIDGE_LOG, "waiting for the broker's rate limit or quota");
+            if (!bridge_back_off(broker->bridge, &pause_ms))
+                return false;
+            continue;
+        }
         if (code != MOSQ_ERR_SUCCESS)
             refusal = mosquitto_strerror(code);
         else if (self->puback >= MQTT_RC_UNSPECIFIED)
             refusal = mosquitto_reason_string(self->puback);
         else if (self->puback >= 0)
             return true;
-        else if (connections == CONNECTIONS_MAX)
+        else if (++closes == 1)
+            first_close_ns = clock_monotonic_ns();
+        else if (closes >= CONNECTIONS_MAX && clock_monotonic_ns() - first_close_ns >= CLOSING_NS)
             refusal = "it closed the connection at every attempt";
     }
     (void)snprintf(message->error, sizeof(message->error), "the broker does not accept the message: %s", refusal);
@@ -131,6 +143,7 @@ static enum change_result on_change(void *arg, const char *event, const json_t *
         else if (publish(self, &message))
             result = CHANGE_DELIVERED;
     }
+    bridge->metrics.values[BRIDGE_PUBLISHED] += result == CHANGE_DELIVERED;
     if (message.error[0] != '\0') {
         json_t *record = json_pack("{s:s, s:s, s:O*}", "topic", cli_text(&message.topic), "key", message.key, "version",
                                    json_object_get(version, "version"));

@@ -66,8 +66,11 @@ static enum store_result classify_status(struct store_call *self)
         (void)snprintf(self->error, sizeof(self->error), "HTTP status %ld", status);
     for (size_t size = strlen(self->error); !text_utf8_valid(self->error, size);)
         self->error[--size] = '\0'; /* it was cut within a character */
-    /* Waiting for one prefix's quota would hold up the topics of all others. */
-    const bool transient = status == 408 || status == 429 || (status >= 500 && strcmp(code, "quota_exceeded") != 0);
+    /* Waiting for one prefix's quota, or for a value to fit a volatile pool, would hold up all other topics. */
+    const bool local =
+        strcmp(code, "quota_exceeded") == 0 || (status == 507 && strstr(detail, "--volatile-bytes") != NULL);
+    const bool proxy_denies = (status == 401 || status == 403) && self->answer.sender != HTTP_FROM_GATEWAY;
+    const bool transient = status == 408 || status == 429 || (status >= 500 && !local) || proxy_denies;
     json_decref(problem);
     return transient ? STORE_UNAVAILABLE : STORE_REFUSED;
 }
@@ -75,15 +78,17 @@ static enum store_result classify_status(struct store_call *self)
 static enum store_result classify_transfer(struct store_call *self, CURLcode code)
 {
     (void)snprintf(self->error, sizeof(self->error), "%s",
-                   code == CURLE_ABORTED_BY_CALLBACK ? "no response" : curl_easy_strerror(code));
-    const bool misconfigured =
-        code == CURLE_URL_MALFORMAT || code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE;
+                   code == CURLE_ABORTED_BY_CALLBACK ? "no response" : http_failure(code));
+    const bool misconfigured = code == HTTP_NOT_SENT || code == HTTP_WRONG_SIZE || code == CURLE_URL_MALFORMAT ||
+                               code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE;
     return misconfigured ? STORE_REFUSED : STORE_UNAVAILABLE;
 }
 
 enum store_result store_call_classify(struct store_call *self, CURLcode code)
 {
-    const enum store_result result = code == CURLE_OK ? classify_status(self) : classify_transfer(self, code);
+    /* A server that refuses a body may close the connection without reading it. */
+    const enum store_result result =
+        code == CURLE_OK || self->answer.status == 413 ? classify_status(self) : classify_transfer(self, code);
     if (result == STORE_UNAVAILABLE && !self->bridge->stopping)
         LOG_WARN_ONCE(BRIDGE_LOG, "waiting for the store at %s: %s", self->bridge->options.common.url, self->error);
     return result;
@@ -91,12 +96,15 @@ enum store_result store_call_classify(struct store_call *self, CURLcode code)
 
 enum store_result store_call_send(struct store_call *self)
 {
-    enum store_result result;
+    enum store_result result = store_call_classify(self, store_call_attempt(self));
+    if (result != STORE_UNAVAILABLE)
+        return result;
     unsigned pause_ms = 0;
-    do
+    self->bridge->metrics.values[BRIDGE_STORE_WAITING]++;
+    while (result == STORE_UNAVAILABLE && bridge_back_off(self->bridge, &pause_ms))
         result = store_call_classify(self, store_call_attempt(self));
-    while (result == STORE_UNAVAILABLE && bridge_back_off(self->bridge, &pause_ms));
-    if (result != STORE_UNAVAILABLE && pause_ms > 0 && repeat_is_new(clock_monotonic_ns(), "the store is back"))
+    self->bridge->metrics.values[BRIDGE_STORE_WAITING]--;
+    if (result != STORE_UNAVAILABLE && repeat_is_new(clock_monotonic_ns(), "the store is back"))
         LOG_INFO(BRIDGE_LOG, "the store is available again");
     return result;
 }
@@ -130,30 +138,78 @@ bool store_load_state(struct bridge *bridge, const char *name, json_t **out)
     return absent || *out != NULL;
 }
 
-bool store_save_state(struct bridge *bridge, const char *name, json_t *document)
+enum save_result { SAVED, TOO_LARGE, OVER_QUOTA, STOPPING };
+
+static enum save_result save(struct bridge *bridge, const char *name, const json_t *document)
 {
     char key[KEY_BYTES_MAX + 1];
     (void)snprintf(key, sizeof(key), "%s%s", bridge->options.state, name);
     char *text = cli_must(json_dumps(document, JSON_COMPACT));
-    json_decref(document);
     struct store_call call;
     store_call_init_put(&call, bridge, key, (struct slice){text, strlen(text)}, "application/json");
-    const enum store_result result = store_call_send(&call);
-    if (result == STORE_REFUSED)
+    const enum store_result sent = store_call_send(&call);
+    enum save_result result = sent == STORE_DONE ? SAVED : STOPPING;
+    if (sent == STORE_REFUSED && (call.answer.status == 413 || call.answer.status == 507))
+        result = call.answer.status == 413 ? TOO_LARGE : OVER_QUOTA;
+    else if (sent == STORE_REFUSED)
         bridge_fail(bridge, "cannot write %s to the store: %s", key, call.error);
     store_call_deinit(&call);
     free(text);
-    return result == STORE_DONE;
+    return result;
+}
+
+static enum save_result save_within_quota(struct bridge *bridge, const char *name, const json_t *document)
+{
+    enum save_result result = save(bridge, name, document);
+    for (unsigned pause_ms = 0; result == OVER_QUOTA;) {
+        LOG_WARN_ONCE(BRIDGE_LOG, "waiting for space in the quota of %s", bridge->options.state);
+        bridge->metrics.values[BRIDGE_STORE_WAITING]++;
+        const bool running = bridge_back_off(bridge, &pause_ms);
+        bridge->metrics.values[BRIDGE_STORE_WAITING]--;
+        result = running ? save(bridge, name, document) : STOPPING;
+    }
+    return result;
+}
+
+bool store_save_state(struct bridge *bridge, const char *name, json_t *document)
+{
+    const enum save_result result = save_within_quota(bridge, name, document);
+    json_decref(document);
+    if (result == TOO_LARGE)
+        bridge_fail(bridge, "cannot write %s%s: it exceeds the gateway's --value-limit", bridge->options.state, name);
+    return result == SAVED;
+}
+
+bool store_save_note(struct bridge *bridge, const char *name, json_t *document)
+{
+    const enum save_result result = save(bridge, name, document);
+    json_decref(document);
+    if (result == TOO_LARGE || result == OVER_QUOTA)
+        LOG_WARN(BRIDGE_LOG, "%s%s was not written: it exceeds a size limit or quota", bridge->options.state, name);
+    return result != STOPPING;
 }
 
 bool store_dead_letter(struct bridge *bridge, const char *kind, const char *error, json_t *document)
 {
+    json_auto_t *record = document;
     char name[64];
     (void)snprintf(name, sizeof(name), "dead-letters/%llu-%s", (unsigned long long)clock_realtime_ns(), kind);
-    if (json_object_update_new(document, json_pack("{s:s, s:s}", "kind", kind, "error", error)) != 0)
+    if (json_object_update_new(record, json_pack("{s:s, s:s}", "kind", kind, "error", error)) != 0)
         cli_must(NULL);
-    if (!store_save_state(bridge, name, document))
+    enum save_result result = save(bridge, name, record);
+    if (result == TOO_LARGE || result == OVER_QUOTA) {
+        json_object_del(record, "data");
+        if (json_string_length(json_object_get(record, "topic")) > KEY_BYTES_MAX)
+            json_object_del(record, "topic");
+        result = save_within_quota(bridge, name, record);
+    }
+    if (result == STOPPING)
         return false;
-    LOG_WARN(BRIDGE_LOG, "dead letter %s%s: %s", bridge->options.state, name, error);
+    const char *key = json_string_value(json_object_get(record, "key"));
+    bridge->metrics.values[BRIDGE_DEAD_LETTERS]++;
+    if (result == SAVED)
+        LOG_WARN(BRIDGE_LOG, "dead letter %s%s: %s", bridge->options.state, name, error);
+    else
+        LOG_WARN(BRIDGE_LOG, "dead letter for %.200s, too large to record: %s", key != NULL ? key : kind, error);
     return true;
 }

@@ -37,12 +37,14 @@ enum store_result store_call_classify(struct store_call *self, CURLcode code);
  * then it would refuse every message. False: the bridge is stopping. */
 bool store_await_labels(struct bridge *bridge);
 
-/* JSON documents under --state. A refusal fails the bridge, so false means that it is stopping. */
+/* JSON documents under --state. False means that the bridge is stopping, or has failed because of a refusal. */
 
 /* `*out` is the caller's, and NULL if there is no such document. */
 bool store_load_state(struct bridge *bridge, const char *name, json_t **out);
-/* These two take the document. */
+/* These take the document. */
 bool store_save_state(struct bridge *bridge, const char *name, json_t *document);
+/* These two concern one message, so a refusal because of their size fails nothing. */
+bool store_save_note(struct bridge *bridge, const char *name, json_t *document);
 bool store_dead_letter(struct bridge *bridge, const char *kind, const char *error, json_t *document);
 
 #endif

@@ -1,6 +1,5 @@
 #include "cli/bridge/topic.h"
 
-#include <mosquitto.h>
 #include <openssl/sha.h>
 #include <string.h>
 
@@ -16,6 +15,28 @@ enum side { IN_TOPIC, IN_KEY };
 static bool continues_character(uint8_t byte)
 {
     return (byte & 0xc0) == 0x80;
+}
+
+/* These two take the position of a byte in valid UTF-8. */
+static bool starts_control(const uint8_t *at)
+{
+    return at[0] < 0x20 || at[0] == 0x7f || (at[0] == 0xc2 && at[1] < 0xa0);
+}
+
+/* U+FDD0 to U+FDEF, and the last two code points of each plane. */
+static bool starts_noncharacter(const uint8_t *at)
+{
+    if (at[0] == 0xef)
+        return (at[1] == 0xb7 && at[2] >= 0x90 && at[2] <= 0xaf) || (at[1] == 0xbf && at[2] >= 0xbe);
+    return at[0] >= 0xf0 && (at[1] & 0x0f) == 0x0f && at[2] == 0xbf && at[3] >= 0xbe;
+}
+
+bool topic_text_valid(const char *text, size_t size)
+{
+    bool valid = size <= UINT16_MAX && text_utf8_valid(text, size);
+    for (size_t i = 0; valid && i < size; i++)
+        valid = !starts_control((const uint8_t *)text + i) && !starts_noncharacter((const uint8_t *)text + i);
+    return valid;
 }
 
 /* Appends the other side's spelling if this is one of the levels that a key cannot have. */
@@ -39,11 +60,9 @@ static size_t translate_character(const char *at, enum side side, struct bytes *
         return 3;
     }
     size_t size = 1;
-    while (continues_character((uint8_t)at[size]))
+    while ((uint8_t)*at >= 0x80 && continues_character((uint8_t)at[size]))
         size++;
-    const bool escaped = side == IN_TOPIC
-                             ? *at == '%'
-                             : *at == '+' || *at == '#' || mosquitto_validate_utf8(at, (int)size) != MOSQ_ERR_SUCCESS;
+    const bool escaped = *at == '+' || *at == '#' || (side == IN_TOPIC && *at == '%') || !topic_text_valid(at, size);
     for (size_t i = 0; i < size; i++)
         cli_must_status(escaped ? bytes_printf(out, "%%%02X", (uint8_t)at[i]) : bytes_append(out, at + i, 1));
     return size;
@@ -61,6 +80,14 @@ static void translate(const char *at, enum side side, struct bytes *out)
             return;
         cli_must_status(bytes_append(out, "/", 1));
     }
+}
+
+void topic_to_text(const char *topic, struct bytes *out)
+{
+    if (text_utf8_valid(topic, strlen(topic)))
+        cli_must_status(bytes_printf(out, "%s", topic));
+    else
+        translate(topic, IN_TOPIC, out);
 }
 
 bool topic_to_key(const char *prefix, const char *topic, struct bytes *out)

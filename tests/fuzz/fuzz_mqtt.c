@@ -24,11 +24,14 @@ static bool is_topic(const char *text)
 static void check_names(const char *text)
 {
     struct bytes key = {0}, back = {0}, topic = {0};
-    if (is_topic(text)) {
+    const size_t size = strlen(text);
+    ASSERT(size > UINT16_MAX ||
+           topic_text_valid(text, size) == (mosquitto_validate_utf8(text, (int)size) == MOSQ_ERR_SUCCESS));
+    if (size > 0) {
         const bool whole = topic_to_key(PREFIX, text, &key);
         ASSERT(text_key_error(cli_text(&key), key.size) == NULL);
         topic_from_key(cli_text(&key) + strlen(PREFIX), &back);
-        ASSERT(!whole || strcmp(cli_text(&back), text) == 0);
+        ASSERT(!whole || !is_topic(text) || strcmp(cli_text(&back), text) == 0);
     }
     if (text_key_error(text, strlen(text)) == NULL) {
         topic_from_key(text, &topic);
@@ -45,13 +48,12 @@ static void check_names(const char *text)
 
 static void check_payload(const char *path, struct slice payload)
 {
-    json_t *document = payload_parse(payload);
-    const json_t *value = payload_field(document, path);
+    json_t *value = payload_field(payload, path);
     uint64_t ns = 0;
     if (value != NULL && event_time_read(value, 0, &ns) == NULL)
         ASSERT(ns / NS_PER_S >= EVENT_TIME_S_MIN && ns / NS_PER_S < EVENT_TIME_S_END);
-    ASSERT(strpbrk(payload_type(payload, document, path), "\r\n") == NULL);
-    json_decref(document);
+    ASSERT(strpbrk(payload_type(payload, path), "\r\n") == NULL);
+    json_decref(value);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -27,6 +27,11 @@ TIMES = [
     (b'{"Time":1795401600000000001}', T + 1),
     (b'{"Time":1795401600123,"eui":18446744073709551615}', T + 123_000_000),
     (b'\xef\xbb\xbf{"Time":1795401600}\r\n\0', T),
+    (b'{"a":nan,"b":[-inf,NaN,Infinity,ovf,1e999,07],"c":,"Time":1795401600000000001,}', T + 1),
+    (b'{"unit":"\xb0C\n","note":"\\"Time\\":1}","in":{"Time":1},"T\\u0069me":1795401600}', T),
+    (b'{"wave":[' + b"{}," * 100_000 + b'0],"Time":1795401600}', T),
+    (b'{"Time":nan}', "invalid"),
+    (b'{"Time":1795401600', "missing"),  # the number may be cut short
     (b'{"Time":"1970-01-01T00:00:12"}', "invalid"),
     (b'{"Time":"2026-03-29T02:30:00"}', "invalid"),  # the clocks skip it
     (b'{"Time":"11/12/2026 03:40"}', "invalid"),

@@ -1,0 +1,33 @@
+/* The bridge's metrics, and the HTTP server of --metrics. Any thread. */
+#ifndef CLI_BRIDGE_METRICS_H
+#define CLI_BRIDGE_METRICS_H
+
+#include <stdint.h>
+
+enum bridge_metric {
+    BRIDGE_SUBSCRIBED,
+    BRIDGE_STORE_WAITING,
+    BRIDGE_BROKER_WAITING,
+    BRIDGE_STORED,
+    BRIDGE_STORED_BYTES,
+    BRIDGE_WITHOUT_TIME,
+    BRIDGE_RETAINED_SKIPPED,
+    BRIDGE_PUBLISHED,
+    BRIDGE_THROTTLED,
+    BRIDGE_DEAD_LETTERS,
+    BRIDGE_DISCONNECTS,
+    BRIDGE_SESSIONS_LOST,
+    BRIDGE_METRICS,
+};
+
+struct bridge_metrics {
+    _Atomic uint64_t values[BRIDGE_METRICS];
+    const char *bridge_name;
+    struct MHD_Daemon *server;
+};
+
+/* Serves /metrics at HOST:PORT. Returns NULL, or a static error. */
+const char *bridge_metrics_serve(struct bridge_metrics *self, const char *bridge_name, const char *address);
+void bridge_metrics_stop(struct bridge_metrics *self);
+
+#endif
