@@ -12,10 +12,10 @@ import uuid
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import timedelta
-from typing import IO, Any, Literal, Self, TypeAlias, TypeVar, overload
+from typing import IO, TYPE_CHECKING, Any, Literal, TypeAlias, TypeVar, overload
 
 from . import _http, _labels, _large, _objects, _query, _tensor, _time, _values
-from ._errors import Error, TooLarge, Unavailable
+from ._errors import Error, TooLarge, Unavailable, warn
 from ._http import Progress, Request, Transport
 from ._objects import Listing, Object, Snapshot
 from ._query import Query, Row
@@ -24,6 +24,9 @@ from ._source import portions
 from ._time import Clock, Time
 from ._watch import Watch
 from ._writes import Ack, Copy, Delete, Match, Patch, PatchFormat, Put, Write
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
 
 T = TypeVar("T")
 AtClock: TypeAlias = Literal["commit", "source"]
@@ -350,7 +353,10 @@ class Client:
                 body += f'--{boundary}\r\nContent-Disposition: form-data; name="{name}"{filename}\r\n\r\n'.encode() + _values.encode(value)[0] + b"\r\n"
         request = Request("POST", "/v1/lambdas", {}, {"Content-Type": f"multipart/form-data; boundary={boundary}"},
                           body + f"--{boundary}--\r\n".encode(), progress, writes=True, seconds=max(UPLOAD_SECONDS, self._transport.timeout))
-        return dict(self._transport.call(request, _http.read_json))
+        status = dict(self._transport.call(request, _http.read_json))
+        if "warning" in status:
+            warn(status["warning"])
+        return status
 
     def get_lambda(self, name: str) -> dict[str, Any]:
         """The lambda's state, counters and errors."""

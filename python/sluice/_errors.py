@@ -24,6 +24,11 @@ class InputWarning(UserWarning):
     """The gateway served a request, but may have misread it, such as an event time in seconds."""
 
 
+def add_note(error: BaseException, note: str) -> None:
+    """BaseException.add_note, which Python 3.10 lacks. That release keeps the note but does not print it."""
+    vars(error).setdefault("__notes__", []).append(note)
+
+
 def warn(message: str) -> None:
     """Attributes the warning to the caller of the package. It is shown once for each line, although its text varies."""
     frame, level = sys._getframe(), 1

@@ -3,6 +3,7 @@
 import base64
 import dataclasses
 import enum
+import re
 import sys
 import types
 import typing
@@ -89,6 +90,12 @@ def _collection(data: Any, origin: Any, arguments: tuple[Any, ...], where: str) 
 
 
 _CONTAINERS = (list, tuple, set, frozenset, dict, abc.Sequence, abc.Mapping)
+def _datetime(text: str) -> datetime:
+    """Python 3.10 reads neither Z, nor an offset without a colon, nor a fraction of other than three or six digits."""
+    text = re.sub(r"(:\d\d)[.,](\d+)", lambda found: f"{found[1]}.{found[2]:0<6.6}", text)
+    return datetime.fromisoformat(re.sub(r"(:[\d.]+[+-]\d\d)(\d\d)$", r"\1:\2", re.sub(r"(?<=\d)Z$", "+00:00", text)))
+
+
 # For each type: the JSON types that stand for it, their description, and the conversion.
 _SCALARS: dict[object, tuple[Any, str, abc.Callable[[Any], object]]] = {
     type(None): (type(None), "null", lambda data: None),
@@ -97,7 +104,7 @@ _SCALARS: dict[object, tuple[Any, str, abc.Callable[[Any], object]]] = {
     float: (int | float, "a number", float),
     str: (str, "a string", str),
     bytes: (str, "a base64 string", lambda data: base64.b64decode(data, validate=True)),
-    datetime: (str, "an ISO 8601 time", datetime.fromisoformat),
+    datetime: (str, "an ISO 8601 time", _datetime),
     date: (str, "an ISO 8601 date", date.fromisoformat),
     timedelta: (int | float, "a number of seconds", lambda data: timedelta(seconds=data)),
 }

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, overload
 
 from . import _time
-from ._errors import NotFound
+from ._errors import NotFound, add_note
 from ._frames import Frames, Identity, identity, numeric, own_copy
 from ._objects import Object
 from ._source import Cut, Source
@@ -167,7 +167,7 @@ class Tensor:
                 frame = step(frame)
             return numeric(frame, self._dtype)
         except Exception as error:
-            error.add_note(f"in {version.key} version {version.version}")
+            add_note(error, f"in {version.key} version {version.version}")
             raise
 
     def _frame(self, rows: Rows, position: int) -> Any:

@@ -6,7 +6,7 @@ import numbers
 import operator
 import re
 from collections.abc import Callable
-from datetime import UTC, date, datetime, timedelta
+from datetime import date, datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any, Literal, Protocol, SupportsIndex, TypeAlias
 
 if TYPE_CHECKING:
@@ -25,7 +25,7 @@ Form: TypeAlias = Literal["bare", "decimal", "unit", "calendar"]
 Duration: TypeAlias = "timedelta | numpy.timedelta64"
 Time: TypeAlias = "datetime | timedelta | str | float | SupportsIndex | Timed | numpy.datetime64 | numpy.timedelta64"
 
-EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 MICROSECOND = timedelta(microseconds=1)
 COMMIT_MIN = 10**16  # April 1970 in nanoseconds; today in seconds, milliseconds or microseconds is less
 LATEST = 2**63 - 1
@@ -96,7 +96,7 @@ def _from_datetime(value: datetime) -> int:
     if isinstance(value, _Exact) and value.exact_ns is not None:
         return value.exact_ns
     if value.tzinfo is None:
-        raise ValueError(f"the time {value} has no time zone; use datetime.now(UTC), or .astimezone() for local time")
+        raise ValueError(f"the time {value} has no time zone; use datetime.now(timezone.utc), or .astimezone() for local time")
     return (value - EPOCH) // MICROSECOND * 1000 + int(getattr(value, "nanosecond", 0))
 
 

@@ -9,12 +9,15 @@ import threading
 import time
 import weakref
 from collections.abc import Callable, Iterator
-from typing import Any, Self
+from typing import TYPE_CHECKING, Any
 
 from . import _errors, _http, _objects
 from ._http import Cancellation, Request, Transport
 from ._objects import Object
 from ._source import Source
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
 
 QUEUE_COUNT, QUEUE_BYTES = 1024, 16 << 20
 SILENCE_SECONDS = 5  # the gateway reports progress every second

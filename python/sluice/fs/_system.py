@@ -9,7 +9,7 @@ import os
 import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta, timezone
 from glob import has_magic
 from typing import IO, Any
 
@@ -117,7 +117,7 @@ class SluiceFileSystem(AbstractFileSystem):  # type: ignore[misc]
     def modified(self, path: Path) -> datetime:
         if (mtime := self.info(path).get("mtime")) is None:
             raise failure(errno.EISDIR, self._strip_protocol(path), "a folder that is only a prefix has no modification time")
-        return datetime.fromtimestamp(mtime, UTC)
+        return datetime.fromtimestamp(mtime, timezone.utc)
 
     def versions(self, path: Path) -> list[Info]:
         """The retained versions of a file, oldest first, without its deletions."""

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from .. import _http, _labels, _large, _values
-from .._errors import ConditionFailed, Error, NotFound, Unavailable
+from .._errors import ConditionFailed, Error, NotFound, Unavailable, add_note
 from .._http import Request
 from .._writes import Put
 from ._paths import failure, translated
@@ -27,8 +27,8 @@ def _failing_blocks() -> set[tuple[int, int]]:
     """The `with` statements of this thread that are calling `__exit__` because of an exception.
 
     pandas, `fsspec.open`, TextIOWrapper and gzip answer `__exit__` with a plain `close`, so only the stack can tell.
-    `sys.exception()` alone would also condemn a file that an `except` clause closes on purpose."""
-    error = sys.exception()
+    The current exception alone would also condemn a file that an `except` clause closes on purpose."""
+    error = sys.exc_info()[1]
     if error is None or isinstance(error, GeneratorExit) or (isinstance(error, SystemExit) and not error.code):
         return set()
     blocks, frame = set(), inspect.currentframe()
@@ -146,8 +146,8 @@ class Writer(io.BufferedIOBase):
             return
         try:
             if _failing_blocks() - self._failing_at_open:
-                if self._pending and (error := sys.exception()) is not None:
-                    error.add_note(f"sluice://{self.path} was not written")
+                if self._pending and (error := sys.exc_info()[1]) is not None:
+                    add_note(error, f"sluice://{self.path} was not written")
                 self.discard()
             elif self.autocommit:
                 self.commit()
