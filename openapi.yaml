@@ -2725,6 +2725,7 @@ components:
         batch: {description: "The most events that a batch handler gets in one run; 0 means 1.", type: integer, minimum: 0, maximum: 256, default: 0}
         batch_ms: {description: How long an event waits for its batch to fill., type: integer, minimum: 0, maximum: 10000, default: 0}
         max_hops: {description: "An event that a chain of this many lambda runs or more has caused is parked; 0 means no limit.", type: integer, minimum: 0, maximum: 1000000000, default: 0}
+        retry_ms: {description: "A failing event is retried with backoff for this long, and at least five times in all, before it is parked. Needs cluster level 5.", type: integer, minimum: 0, maximum: 86400000, default: 0}
         load_timeout_ms: {description: "Time limit for loading and initializing the lambda; 5,000 by default. Twice this time is added to the timeout of the request.", type: integer, minimum: 0, maximum: 600000, default: 0}
         deadline_ms: {description: "Time limit of one run; by default the node's `--lambda-deadline-ms`.", type: integer, minimum: 0, maximum: 600000, default: 0}
         memory_mib: {description: "Resident memory of each sandboxed process; 1,024 by default.", type: integer, minimum: 0, maximum: 1048576, default: 0}
@@ -2923,7 +2924,7 @@ components:
         state: {description: "`behind`: the lambda is too slow, so retention no longer waits for it and it skips removed versions. `error` says what to do. `waiting`: no node that its selector matches is running.", enum: [active, loading, failed, waiting, disabled, behind]}
         canary: {description: "The canary, if there is one.", allOf: [{$ref: "#/components/schemas/Trial"}]}
         beside_canary: {description: "The current version, for comparison with the canary.", allOf: [{$ref: "#/components/schemas/Trial"}]}
-        warning: {description: "Only if a node's kernel cannot provide the whole sandbox: what is missing.", type: string}
+        warning: {description: "Only if a node's kernel cannot provide the whole sandbox, or in the response to an upload that takes the lambda out of its sandbox.", type: string}
         signed_by: {description: The key that signed its file; absent if the cluster has no keys., type: string}
         stalled: {description: "Events that have been unable to proceed for over 3 seconds, for example because a target shard is unavailable. `last_error` names the cause.", type: integer}
         conflicts: {description: Runs that were repeated because another run changed their state., type: integer}

@@ -45,6 +45,12 @@ static bool is_stage_member(const char *name)
     return lambda_option_find(name) != NULL || strcmp(name, "order") == 0 || strcmp(name, "from") == 0;
 }
 
+static void note_option(struct graph *graph, const char *name)
+{
+    if (lambda_option_level(name) >= lambda_option_level(graph->needs_options))
+        graph->needs_options = name;
+}
+
 /* Says which member nobody knows: a typing mistake must not go unseen. `known` ends with NULL. */
 static enum sluice_status members_known(const struct reading *reading, const char *place, const json_t *object,
                                         const char *const *known, bool stage, const char *words)
@@ -57,7 +63,7 @@ static enum sluice_status members_known(const struct reading *reading, const cha
         while (known[i] != NULL && strcmp(known[i], name) != 0)
             i++;
         if (stage && is_stage_member(name))
-            reading->graph->needs_options = name;
+            note_option(reading->graph, name);
         else if (known[i] == NULL)
             return refuse(reading, "%s has no \"%.32s\"; known are %s", place, name, words);
     }
@@ -310,7 +316,7 @@ static enum sluice_status read_document(const struct reading *reading, const cha
     if (status == SLUICE_OK && !lambda_options_read(&(struct lambda_options){0}, document, error, sizeof(error)))
         status = refuse(reading, "%s", error);
     if (json_object_get(document, "cut") != NULL)
-        reading->graph->needs_options = "cut";
+        note_option(reading->graph, "cut");
     if (status == SLUICE_OK)
         status = read_vertices(reading, document);
     if (status == SLUICE_OK)

@@ -41,7 +41,7 @@ struct graph {
     size_t vertex_count;
     struct graph_edge edges[GRAPH_EDGES_MAX];
     size_t edge_count;
-    const char *needs_options; /* a member of the document that needs MAP_LEVEL_OPTIONS; NULL: none */
+    const char *needs_options; /* the option in the document that needs the highest cluster level; NULL: none */
 };
 
 /* INVALID with a sentence in `error` that begins with the place in the document. What an answer has besides it (name,

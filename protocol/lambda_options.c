@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "protocol/map.h"
+
 #define AT(member) offsetof(struct lambda_options, member)
 
 const struct lambda_option lambda_option_table[LAMBDA_OPTION_COUNT] = {
@@ -18,6 +20,9 @@ const struct lambda_option lambda_option_table[LAMBDA_OPTION_COUNT] = {
      "With --batch: let an event wait this long for its batch to fill (default: 0)", AT(batch_ms)},
     {"max_hops", "max-hops", LAMBDA_OPTION_NUMBER, 1000000000, "N",
      "Park an event that a chain of N or more lambda runs has caused (default: no limit)", AT(max_hops)},
+    {LAMBDA_RETRY_OPTION, "retry-ms", LAMBDA_OPTION_NUMBER, 86400000, "MS",
+     "Retry a failed event with backoff for this long before parking it (default: five attempts in 1.5 s)",
+     AT(retry_ms)},
     {"load_timeout_ms", "load-timeout-ms", LAMBDA_OPTION_NUMBER, LAMBDA_TIME_MS_MAX, "MS",
      "Time limit for loading and initializing the lambda (default: 5000)", AT(limits.load_timeout_ms)},
     {"deadline_ms", "deadline-ms", LAMBDA_OPTION_NUMBER, LAMBDA_TIME_MS_MAX, "MS",
@@ -180,6 +185,11 @@ const char *lambda_options_used(const struct lambda_options *self)
         if (value_of(self, &lambda_option_table[i]) != 0)
             return lambda_option_table[i].name;
     return NULL;
+}
+
+uint32_t lambda_option_level(const char *name)
+{
+    return name != NULL && strcmp(name, LAMBDA_RETRY_OPTION) == 0 ? LAMBDA_RETRY_LEVEL : MAP_LEVEL_OPTIONS;
 }
 
 uint64_t lambda_options_upload_ns(const struct lambda_options *self)

@@ -13,7 +13,9 @@
 
 struct json_t;
 
-#define LAMBDA_BATCH_MAX 256u
+#define LAMBDA_BATCH_MAX    256u
+#define LAMBDA_RETRY_OPTION "retry_ms"
+#define LAMBDA_RETRY_LEVEL  5u
 
 enum lambda_cut { LAMBDA_CUT_EVENT, LAMBDA_CUT_ORIGIN };
 
@@ -24,6 +26,7 @@ struct lambda_options {
     uint32_t batch;         /* the most events in one run; 0 means 1 */
     uint32_t batch_ms;      /* how long an event waits for its batch to fill */
     uint32_t max_hops;      /* an event with at least this many hops is parked; 0: no limit */
+    uint32_t retry_ms;      /* a failing event is not parked until this long after its first failure */
     struct lambda_limits limits;
     char selector[SELECTOR_BYTES]; /* of the nodes that run it; "": those that its placement names */
 };
@@ -50,8 +53,8 @@ struct lambda_option {
 extern const struct lambda_option lambda_option_table[LAMBDA_OPTION_COUNT];
 /* For messages that list what a document may contain. */
 #define LAMBDA_OPTION_NAMES                                                                                            \
-    "deterministic, cut, batch, batch_ms, max_hops, load_timeout_ms, deadline_ms, memory_mib, threads, processes, "    \
-    "subprocesses, scratch_mib, network, devices, selector"
+    "deterministic, cut, batch, batch_ms, max_hops, retry_ms, load_timeout_ms, deadline_ms, memory_mib, threads, "     \
+    "processes, subprocesses, scratch_mib, network, devices, selector"
 
 /* NULL if no option has this name. */
 const struct lambda_option *lambda_option_find(const char *name);
@@ -62,6 +65,8 @@ bool lambda_options_read(struct lambda_options *self, const struct json_t *objec
 bool lambda_options_write(const struct lambda_options *self, bool all, struct json_t *object);
 /* The name of the first option that differs from its default; NULL if none does. */
 const char *lambda_options_used(const struct lambda_options *self);
+/* The cluster level that a manifest field needs, at least MAP_LEVEL_OPTIONS. Accepts NULL. */
+uint32_t lambda_option_level(const char *name);
 /* What an upload adds to its timeout. A lambda is loaded twice: for validation, and for service. */
 uint64_t lambda_options_upload_ns(const struct lambda_options *self);
 

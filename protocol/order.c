@@ -23,10 +23,10 @@ void map_cursor_name(const char *lambda, uint64_t from_ns, uint64_t registered_n
 
 enum sluice_status map_option_admit(const struct map *self, const char *name, char *words, size_t size)
 {
-    if (name == NULL || self->level >= MAP_LEVEL_OPTIONS)
+    if (name == NULL || self->level >= lambda_option_level(name))
         return SLUICE_OK;
     snprintf(words, size, "%s needs cluster level %u, but the cluster works at level %u; upgrade all nodes first", name,
-             MAP_LEVEL_OPTIONS, self->level);
+             lambda_option_level(name), self->level);
     return SLUICE_UNPROCESSABLE;
 }
 

@@ -290,6 +290,7 @@ static void answered(struct lambda_host *host, struct lambda__event *event, enum
         lambda__run_again(host, event);
     } else if (status == SLUICE_GONE && selects && event->batch_end == 0) { /* another try would cost another thread */
         event->attempts = host->options.tries;
+        event->retry_end_ns = 0;
         lambda__run_failed(host, event, words);
     } else if (status == SLUICE_UNPROCESSABLE || (selects && (status == SLUICE_GONE || status == SLUICE_TOO_LARGE))) {
         event->attempts++;

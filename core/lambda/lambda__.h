@@ -290,6 +290,7 @@ struct lambda__event {
     uint64_t version, revision, time, object_time;
     struct run_origin origin;
     uint64_t due_ns;
+    uint64_t retry_end_ns; /* a failure before this time does not park it */
     uint64_t pause_ns;     /* before an effect is sent again */
     uint64_t stalled_ns;   /* since when it has been unable to go on; 0: it is not */
     uint64_t unsent_bytes; /* its part of the feed's */

@@ -16,6 +16,7 @@
 
 #define CONFLICT_PAUSE_NS  (250 * NS_PER_US) /* at most, before a run is repeated for the second time; doubling */
 #define CONFLICT_DOUBLINGS 7u
+#define RETRY_DOUBLINGS    7u /* up to 12.8 s */
 
 uint64_t lambda__mix(uint64_t hash)
 {
@@ -265,19 +266,31 @@ static void run_failed(const struct lambda_host *host, struct lambda__event *eve
     event->lambda->trial.failures++;
     snprintf(event->lambda->last_failure, sizeof(event->lambda->last_failure), "%s", error);
     snprintf(slot->last_failure, sizeof(slot->last_failure), "%s", error);
-    lambda__print(slot, "run on %s failed, try %u of %u: %s", lambda__event_label(event).text, event->attempts,
-                  host->options.tries, error);
+    const uint64_t now = clock_monotonic_ns();
+    if (event->attempts == 1)
+        event->retry_end_ns = now + event->lambda->options.retry_ms * NS_PER_MS;
+    const bool has_time = now < event->retry_end_ns;
+    if (has_time)
+        lambda__print(slot, "run on %s failed, try %u, retrying for another %.1f s: %s",
+                      lambda__event_label(event).text, event->attempts,
+                      (double)(event->retry_end_ns - now) / (double)NS_PER_S, error);
+    else
+        lambda__print(slot, "run on %s failed, try %u of %u: %s", lambda__event_label(event).text, event->attempts,
+                      event->attempts > host->options.tries ? event->attempts : host->options.tries, error);
     /* Where the version went out of service meanwhile, another one tries. */
-    if (!lambda__batch_split(event) && event->attempts >= host->options.tries && lambda__event_stays(event) &&
-        !atomic_load(&feed->stopped))
+    if (!lambda__batch_split(event) && event->attempts >= host->options.tries && !has_time &&
+        lambda__event_stays(event) && !atomic_load(&feed->stopped))
         event->parked = event->sending = lambda__park(event, error, &event->outbox);
 }
 
 /* Under the lock. */
 static void try_later(struct lambda_host *host, struct lambda__event *event)
 {
-    lambda__wait(host, event, clock_monotonic_ns() + (host->options.retry_first_ns << (event->attempts - 1)));
-    if (event->attempts >= host->options.tries)
+    const uint32_t doublings = event->attempts - 1 < RETRY_DOUBLINGS ? event->attempts - 1 : RETRY_DOUBLINGS;
+    const uint64_t now = clock_monotonic_ns(), due = now + (host->options.retry_first_ns << doublings);
+    const bool has_time = now < event->retry_end_ns;
+    lambda__wait(host, event, has_time && event->retry_end_ns < due ? event->retry_end_ns : due);
+    if (event->attempts >= host->options.tries && !has_time)
         event->attempts--; /* it was not parked */
 }
 
