@@ -2,6 +2,7 @@
  * collectors need no agreement. After any answer that is not certain, the record waits for the next pass. */
 #include "client/large/collect.h"
 
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +14,7 @@
 #define BATCH_CHUNKS  64u
 #define PASSES_A_KEEP 4u
 #define PAUSE_NS_MAX  (60 * NS_PER_S)
+#define HURRIED_NS    (10 * NS_PER_S)
 
 static const struct sluice_call admin = {.timeout_ms = 10000, .admin = true};
 
@@ -21,6 +23,8 @@ struct large_collector {
     struct timer timer;
     uint16_t node;
     uint64_t keep_ns;
+    atomic_bool hurried;
+    uint64_t paused_ns;          /* monotonic: the end of the last pass */
     char pool[LARGE_POOL_BYTES]; /* that is being listed; the map has them in this order */
     char *cursor;
     struct large__upload *due; /* PAGE_RECORDS, during a pass */
@@ -228,6 +232,13 @@ static void examine(struct large_collector *self)
 
 /* --- Passes --- */
 
+/* An upload that was never committed keeps its time, so that it can resume once there is space. */
+static uint64_t keep_of(const struct large_collector *self, const struct large_record *record)
+{
+    const bool hurried = record->until_ns != 0 && atomic_load(&self->hurried);
+    return hurried && HURRIED_NS < self->keep_ns ? HURRIED_NS : self->keep_ns;
+}
+
 static void on_page(void *arg, const struct sluice_answer *answer)
 {
     struct large_collector *self = arg;
@@ -238,8 +249,9 @@ static void on_page(void *arg, const struct sluice_answer *answer)
         const struct large_record *record = &self->due[self->count].value.record;
         if (large__upload_read(&answer->objects[i], &self->due[self->count]))
             self->count += record->state == LARGE_SEALED ? record->until_ns < answer->at_ns
-                           : record->state == LARGE_OPEN ? answer->objects[i].time_ns + self->keep_ns < answer->at_ns
-                                                         : true;
+                           : record->state == LARGE_OPEN
+                               ? answer->objects[i].time_ns + keep_of(self, record) < answer->at_ns
+                               : true;
     }
     examine(self);
 }
@@ -263,13 +275,26 @@ static bool next_pool(struct large_collector *self)
     return false;
 }
 
+static uint64_t next_pass_ns(const struct large_collector *self)
+{
+    const uint64_t ns = self->keep_ns / PASSES_A_KEEP, most = atomic_load(&self->hurried) ? HURRIED_NS : PAUSE_NS_MAX;
+    return self->paused_ns + (ns < most ? ns : most);
+}
+
+/* Wakes up in between, in case the disk fills. */
+static void await_pass(struct large_collector *self)
+{
+    const uint64_t due = next_pass_ns(self), look = clock_monotonic_ns() + HURRIED_NS;
+    timer__set(&self->client->timers, &self->timer, due < look ? due : look);
+}
+
 static void pause_passes(struct large_collector *self)
 {
-    uint64_t ns = self->keep_ns / PASSES_A_KEEP;
     free(self->due);
     self->due = NULL;
     self->pool[0] = '\0';
-    timer__set(&self->client->timers, &self->timer, clock_monotonic_ns() + (ns < PAUSE_NS_MAX ? ns : PAUSE_NS_MAX));
+    self->paused_ns = clock_monotonic_ns();
+    await_pass(self);
 }
 
 static void next_page(struct large_collector *self)
@@ -293,7 +318,16 @@ static void next_page(struct large_collector *self)
 
 static void begin_pass(struct timer *timer)
 {
-    next_page(LIST__OF(timer, struct large_collector, timer));
+    struct large_collector *self = LIST__OF(timer, struct large_collector, timer);
+    if (clock_monotonic_ns() >= next_pass_ns(self))
+        next_page(self);
+    else
+        await_pass(self);
+}
+
+void large_collector_hurry(struct large_collector *self, bool hurried)
+{
+    atomic_store(&self->hurried, hurried);
 }
 
 struct large_collector *large_collector_create(uint16_t node, uint64_t keep_ns)

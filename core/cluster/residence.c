@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/cluster/participant__.h"
+#include "core/shard/disk.h"
 #include "core/shard/mirrored.h"
 #include "core/shard/quota.h"
 #include "protocol/generation.h"
@@ -322,9 +323,23 @@ static uint64_t nodes_with_clocks(const struct map *map)
     return nodes;
 }
 
+/* The new replica has no vote until it has caught up, as after the loss of a disk. */
+static void rebuild_outdated(struct participant *self, const struct map *map)
+{
+    uint32_t group;
+    const struct map_shard *shard = disk_take_outdated(self->host, &group) ? map_shard_find(map, group) : NULL;
+    if (shard == NULL || map->epoch != self->map_epoch_seen || predates(self, map, group))
+        return;
+    LOG_WARN("cluster", "group=%u the disk is full of outdated data; erasing this replica to rebuild it", group);
+    host_group_remove(self->host, group, true);
+    follow_shard(self, map, shard);
+}
+
 void participant_follow(struct participant *self)
 {
     const struct map *map = participant_map(self);
+    if (map != NULL && !self->failed)
+        rebuild_outdated(self, map);
     if (map == NULL || self->failed || map->epoch <= self->map_epoch_seen)
         return;
     /* A new cluster reaches its level when its nodes have registered, and the first writes should find it there. */

@@ -142,6 +142,8 @@ static enum sluice_status write_identity(struct node *self, const char *path, ch
         if (directory >= 0)
             close(directory);
     }
+    if (status != SLUICE_OK && (errno == ENOSPC || errno == EDQUOT))
+        status = SLUICE_STORAGE_FULL;
     if (status != SLUICE_OK)
         snprintf(error, error_size, "cannot write %s: %s", path, strerror(errno));
 out:

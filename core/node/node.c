@@ -14,14 +14,12 @@
 #include "core/base/arena.h"
 #include "core/node/node__.h"
 #include "core/node/preflight.h"
-#include "core/versions/space.h"
 #include "protocol/generation.h"
 
-#define SLOW_ROUND_NS  NS_PER_MS
-#define POLL_BUDGET    512u
-#define TASKS_MAX      4096u
-#define SPACE_EVERY_NS NS_PER_S
-#define WAIT_LOOK_NS   100000
+#define SLOW_ROUND_NS NS_PER_MS
+#define POLL_BUDGET   512u
+#define TASKS_MAX     4096u
+#define WAIT_LOOK_NS  100000
 /* A clean stop waits so long for others to take the lead, and looks so often whether they have. */
 #define HAND_OVER_NS        (NS_PER_S / 2)
 #define HAND_OVER_LOOK_NS   (2 * NS_PER_MS)
@@ -251,12 +249,6 @@ static enum sluice_status env_persist_wait(void *arg)
     return error != SLUICE_OK || ticket <= wal_completed(self->wal, &error) ? error : SLUICE_STORAGE_FULL;
 }
 
-static bool env_storage_full(void *arg)
-{
-    const struct node *self = arg;
-    return self->storage_full;
-}
-
 void node__fail(void *arg, enum sluice_status status, const char *what)
 {
     struct node *self = arg;
@@ -267,6 +259,8 @@ void node__fail(void *arg, enum sluice_status status, const char *what)
              sluice_status_text(status));
     LOG_ERROR("node", "%s", self->error);
     (void)mend__unusable(self, status);
+    if (status == SLUICE_STORAGE_FULL) /* RocksDB must be reopened after a write that found no space */
+        atomic_store(&self->anew, true);
     atomic_store(&self->stopping, true);
 }
 
@@ -357,7 +351,6 @@ static enum sluice_status open_host(struct node *self)
         .persist_wait = env_persist_wait,
         .owns = groups__owns,
         .map = env_map,
-        .storage_full = env_storage_full,
         .map_apply = groups__map_apply,
         .code = codecs__patch,
         .control = control__request,
@@ -437,33 +430,6 @@ static enum sluice_status open_fabric(struct node *self, char *error, size_t err
     return status;
 }
 
-static void look_at_space(struct node *self, uint64_t now)
-{
-    const struct store_space space = store_space(self->store);
-    /* These take effect at once: by the next measurement, a fast writer could have filled the rest of the disk. */
-    const bool low = wal_full(self->wal) || store_full(self->store) || space.low;
-    if (now < self->space_at_ns && (self->storage_full || !low))
-        return;
-    self->space_at_ns = now + SPACE_EVERY_NS;
-    uint64_t total, free_bytes = store_free_bytes(self->options.data_path, &total);
-    if (total == 0)
-        return;
-    self->free_bytes = free_bytes;
-    self->total_bytes = total;
-    bool full = low || self->free_bytes < self->total_bytes / 100 * self->options.free_percent_min;
-    if (full && !self->storage_full)
-        LOG_WARN("node",
-                 "%llu MiB of the disk are free, and this node needs %u%% of it, %llu MiB for compaction, and room for "
-                 "its log: it is read-only until there is room",
-                 (unsigned long long)(free_bytes >> 20), self->options.free_percent_min,
-                 (unsigned long long)(space.reserve_bytes >> 20));
-    else if (!full && self->storage_full)
-        LOG_WARN("node", "more than %u%% of the disk is free again: this node takes writes",
-                 self->options.free_percent_min);
-    self->storage_full = full;
-    store_want_space(self->store, full);
-}
-
 enum sluice_status node_create(const struct node_options *options, struct node **out, char *error, size_t error_size)
 {
     struct node *self = calloc(1, sizeof(*self));
@@ -496,14 +462,14 @@ enum sluice_status node_create(const struct node_options *options, struct node *
         status = lambdas__create(self, error, error_size);
     if (status == SLUICE_OK) {
         self->started_ns = clock_monotonic_ns(); /* waiting for peers and replaying the log may have taken long */
-        look_at_space(self, self->started_ns);
+        node__measure_disk(self, self->started_ns);
         host_start(self->host);
         for (size_t i = 0; i < self->member_count; i++)
             host_peer_add(self->host, self->members[i].id);
         status = groups__open(self, error, error_size);
     }
     if (status != SLUICE_OK) {
-        if (mend__unusable(self, status))
+        if (mend__unusable(self, status) || (status == SLUICE_STORAGE_FULL && self->identity.incarnation > 1))
             status = SLUICE_AGAIN;
         node_destroy(self);
         return status;
@@ -564,7 +530,7 @@ void node__round(struct node *self)
     run_tasks(self);
     links__dial(self, now);
     lanes__dial(self, now);
-    look_at_space(self, now);
+    node__measure_disk(self, now);
     host_tick(self->host);
     clock_file_tick(&self->clock_file, self->host, now);
     bool damaged = store_damaged(self->store);

@@ -124,6 +124,7 @@ struct node {
     bool marker_made;
     uint64_t submitted, ticket; /* to the log, and of it what is on the disk */
     uint64_t free_bytes, total_bytes;
+    uint64_t space_early_ns; /* a busy node measures the disk again from then on */
     bool storage_full;
     bool damaged;                  /* there is something in the store that this node can't read */
     struct node__mending *mending; /* mend.c; NULL: there was nothing to mend */
@@ -309,6 +310,8 @@ void node__leave(struct node *self);
 /* One round of the reactor: what came, what is due, what goes out. For programs that drive nodes step by step instead
  * of starting them. */
 void node__round(struct node *self);
+/* disk.c */
+void node__measure_disk(struct node *self, uint64_t now);
 /* Before the threads start: pauses, then tells whether the process is asked to stop. */
 bool node__cancelled(unsigned pause_ms);
 /* The node can't go on. */

@@ -86,7 +86,6 @@ struct host_env {
     enum sluice_status (*persist_wait)(void *arg);
     /* Does the shard hold this key by the map in force? */
     bool (*owns)(void *arg, uint32_t shard, const char *key, size_t size);
-    bool (*storage_full)(void *arg);
     /* The map group applied an entry: `reply` becomes a heap string (or NULL). */
     enum sluice_status (*map_apply)(void *arg, const struct entry *entry, struct versions *versions,
                                     struct machine_outcome *outcome, char **reply);

@@ -9,6 +9,7 @@
 #include "core/base/panic.h"
 #include "core/base/pattern_index.h"
 #include "core/base/random.h"
+#include "core/shard/disk.h"
 #include "core/shard/host.h"
 #include "core/shard/orphans.h"
 #include "core/shard/peer.h"
@@ -159,6 +160,7 @@ struct replica {
     uint32_t waiting_count;       /* reads */
     struct host__repair *repairs; /* damaged entries that others are asked for */
     uint32_t repair_count;
+    struct disk__replica disk;
     struct host__sending *sendings; /* snapshots on their way to others */
     struct host__late *late;        /* pages for followers that wait for the disk */
     struct host__gift *gifts;       /* long entries that peers have asked for, to repair them */
@@ -287,6 +289,7 @@ struct host {
     uint64_t map_epoch;
     uint32_t level; /* see host_set_level */
     struct host__budget budget;
+    struct disk__host disk;
     struct host__quotas *quotas;     /* see quota.h */
     struct host__mirrored *mirrored; /* see mirrored.h */
     size_t mirrored_count;

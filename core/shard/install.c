@@ -379,7 +379,8 @@ void install__message(struct replica *self, uint16_t from, const void *data, siz
         return;
     }
     /* Who led before may have applied less than what the present leader's part goes by. */
-    if (snapshot.epoch != self->epoch || self->paxos.role != PAXOS_FOLLOWER || self->paxos.leader != from)
+    if (snapshot.epoch != self->epoch || self->paxos.role != PAXOS_FOLLOWER || self->paxos.leader != from ||
+        disk__declines_snapshot(self, &snapshot))
         return;
     uint64_t applied = versions_applied(self->versions, NULL);
     bool over = snapshot.type == PEER_SNAPSHOT_FINISH && snapshot.upto <= applied;

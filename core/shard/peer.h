@@ -22,6 +22,8 @@
 #define PEER_VERSION_CLOCK 4
 /* From this version on a snapshot may have PEER_SNAPSHOT_SURVIVORS. */
 #define PEER_VERSION_SURVIVORS 4
+/* From this version on there is PEER_DISK, and `upto` of a PEER_SNAPSHOT_BEGIN is disk__outdated_before. */
+#define PEER_VERSION_DISK 5
 /* From this version on a PEER_REPAIR without an entry means that the sender has no good copy, and a snapshot may have
  * placeholders, whose versions have the flag PEER_MADE_LOST. */
 #define PEER_VERSION_LOST 5
@@ -39,6 +41,7 @@ enum peer_kind {
     PEER_RELAY = 8,        /* struct peer_relay, then what is to be passed on */
     PEER_MEMORY = 9,       /* struct peer_memory; from cluster level 4 */
     PEER_QUOTA = 10,       /* one or more struct peer_quota; from cluster level 4 */
+    PEER_DISK = 30,        /* an enum disk_pressure in 8 bytes */
     PEER_KIND_NODE = 64,
     PEER_KIND_REACH = 96, /* core/node/ready.c; the kinds below it are core/cluster's */
 };

@@ -153,7 +153,8 @@ static void receive_paxos(struct host *self, uint16_t from, const struct peer_he
     } else if (status == SLUICE_OK) {
         struct paxos_event event = {.type = PAXOS_EVENT_MESSAGE, .message = &self->message, .direct = direct};
         self->figures.peer_messages++;
-        replica__step(replica, &event, self->received, NULL);
+        if (direct || self->message.type != PAXOS_ACCEPT || disk__trim_accept(replica, &self->message, self->received))
+            replica__step(replica, &event, self->received, NULL);
     } else if (direct && replica->paxos.granted == from) {
         /* Its sender counts on it. A process that can't take it in has lost what it accepted, so it ends. */
         self->env.fatal(self->env.arg, status, "entries that were placed by the direct path can't be taken in");
@@ -268,6 +269,8 @@ static void receive(struct host *self, uint16_t from, const void *data, size_t s
         receive_for_group(self, from, &header, bytes, size, payload);
     else if (header.kind == PEER_MEMORY)
         budget__heard(self, from, bytes, size);
+    else if (header.kind == PEER_DISK)
+        disk__heard(self, from, bytes, size);
     else if (header.kind == PEER_QUOTA)
         quota__heard(self, from, bytes, size);
     else if (header.kind == PEER_MAP_CHANGE)

@@ -346,11 +346,11 @@ uint64_t retain__time_before(const struct replica *self, uint64_t revision)
 {
     struct entry entry;
     uint64_t next = 0;
-    if (versions_next(self->versions, revision, &next) != SLUICE_OK ||
-        versions_entry(self->versions, next, &entry) != SLUICE_OK)
-        return UINT64_MAX;
-    buf_unref(entry.body);
-    return entry.time - 1;
+    /* The next entry's time stands in for that of a corrupt one. */
+    for (; versions_next(self->versions, revision, &next) == SLUICE_OK; revision = next + 1)
+        if (versions_header(self->versions, next, &entry) == SLUICE_OK)
+            return entry.time - 1;
+    return UINT64_MAX;
 }
 
 /* The earliest time to which a reader with these limits can hold retention back. */
@@ -363,7 +363,7 @@ static uint64_t time_of_limits(const struct replica *self, uint64_t age_ns, uint
 
 /* What a lambda is not done with is held back, within bounds. One that has no feed, since it is being loaded or since
  * this replica has only begun to lead, may need everything. */
-static uint64_t time_of_feeds(const struct replica *self, uint64_t now)
+static uint64_t time_of_feeds(struct replica *self, uint64_t now)
 {
     const struct host_options *options = &self->host->options;
     uint64_t least = now;
@@ -379,6 +379,8 @@ static uint64_t time_of_feeds(const struct replica *self, uint64_t now)
     }
     if (fed < self->retain->lambdas && missed__awaits_feed(self))
         least = 0;
+    if (disk__overrules_lambdas(self, least))
+        return now;
     return higher(least, time_of_limits(self, options->retain_lambda_ns, options->retain_lambda_bytes));
 }
 
@@ -514,7 +516,8 @@ uint64_t retain__compact_upto(const struct replica *self)
         return self->paxos.stable - tail;
     uint64_t many = self->paxos.stable > tail ? lower(whole - 1, self->paxos.stable - tail) : 0;
     bool by_bytes = self->retain != NULL && !self->memory_only;
-    uint64_t large = by_bytes ? lower(whole - 1, self->retain->tail_bytes.end) : 0;
+    uint64_t large =
+        by_bytes ? lower(whole - 1, disk__pressed(self) ? self->paxos.stable : self->retain->tail_bytes.end) : 0;
     uint64_t purged = self->retain == NULL ? 0 : self->retain->purge_upto;
     if (whole <= 1)
         return purged;
@@ -571,7 +574,7 @@ static void look_at_purges(struct replica *self)
     const struct floor *newest = floors_newest(self->versions);
     retain->purge_upto = retain->purge_seen;
     retain->purge_seen = newest == NULL ? 0 : newest->mark.revision;
-    if (retain->purge_upto > self->compacted)
+    if (retain__compact_upto(self) > self->compacted)
         host__busy(self);
 }
 

@@ -415,8 +415,9 @@ static const char *refusal(struct replica *self, const struct wire_header *heade
         return "the leader has not learnt the client's cluster map yet, or the cluster is below level 4; nothing was "
                "purged";
     *status = SLUICE_STORAGE_FULL;
-    if (machine_makes_versions(command) && host->env.storage_full(host->env.arg))
-        return "the leader's disk is nearly full, so that it takes no writes; free space or drop history";
+    why = disk__refusal(self, command);
+    if (why != NULL)
+        return why;
     *status = budget__admit(self, command);
     if (*status == SLUICE_STORAGE_FULL)
         return "the volatile pools' memory is used up on a node of this shard; delete objects or a pool, or raise "

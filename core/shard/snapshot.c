@@ -134,8 +134,10 @@ static void send_bare(struct replica *self, struct host__sending *sending, struc
 static void ask(struct replica *self, struct host__sending *sending, uint64_t now)
 {
     uint64_t alone = self->leading ? 0 : self->paxos.ballot;
+    uint64_t outdated = disk__outdated_before(self, sending->node);
     sending->revision = 0;
-    send_bare(self, sending, (struct peer_snapshot){.type = PEER_SNAPSHOT_BEGIN, .first = alone}, now);
+    send_bare(self, sending, (struct peer_snapshot){.type = PEER_SNAPSHOT_BEGIN, .first = alone, .upto = outdated},
+              now);
 }
 
 void snapshot__begin(struct replica *self, uint16_t node)

@@ -10,11 +10,15 @@
 struct store_space {
     uint64_t reserve_bytes;     /* free space that flushes and compactions need */
     uint64_t background_errors; /* flushes and compactions that failed since the start */
+    uint64_t compacting_bytes;  /* the part of the reserve that a running compaction is using */
+    uint64_t queued_bytes;      /* applied, and not yet written by the index thread */
     bool low;                   /* less than the reserve is free */
 };
 /* As of the last flush, and at most a few seconds old. */
 struct store_space store_space(const struct store *self);
 /* While space is wanted, the store frees dropped history without waiting for more to accumulate. */
 void store_want_space(struct store *self, bool wanted);
+/* Do the shard's stored versions take about this much, or more? The cost is in proportion to `bytes`. */
+bool versions_stores_at_least(const struct versions *self, uint64_t bytes);
 
 #endif

@@ -139,7 +139,6 @@ struct store {
     struct store_group *closing;    /* the index thread frees them when it reaches their ITEM_CLOSE */
     uint64_t waiters;               /* for room */
     uint64_t since_flush;           /* bytes written */
-    uint64_t flush_bytes;           /* that the flush covers which runs */
     struct sweep_mark *sweep_marks; /* store_retain.c */
     _Atomic uint64_t dropped_bytes; /* by sweeps, since space was given back last */
     uint64_t (*free_bytes)(const char *path, uint64_t *total);
@@ -155,7 +154,7 @@ struct store {
         space_mutex;         /* one measurement at a time, and the file of a pending reclaim; taken before `mutex` */
     bool compactions_paused; /* under that one */
     atomic_bool space_low;   /* see struct store_space, for these three */
-    atomic_uint_fast64_t reserve_bytes, background_errors;
+    atomic_uint_fast64_t reserve_bytes, compacting_bytes, background_errors;
     atomic_bool space_wanted;
     pthread_mutex_t rewrite_mutex; /* held while stored entries are replaced or deleted */
     pthread_t reclaim_thread;

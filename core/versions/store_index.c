@@ -48,7 +48,6 @@ static void flush_begin(struct store *self)
     }
     self->flush_asked = false;
     self->flush_runs = true;
-    self->flush_bytes = self->since_flush;
     self->since_flush = 0;
     for (struct store_group *group = self->groups; group != NULL; group = group->next)
         group->flushing = atomic_load(&group->indexed);
@@ -320,9 +319,9 @@ void *store__index_run(void *arg)
     return NULL;
 }
 
-/* Twice what is written, since the levels below are merged with it, and something for the rest. RocksDB takes a flush
- * that found no room for the end. */
-#define FLUSH_ROOM_BYTES (16u << 20)
+/* Beside what is in memory: the index thread goes on meanwhile. RocksDB takes a flush that found no room for the end.
+ */
+#define FLUSH_ROOM_BYTES (2 * (uint64_t)STORE_BATCH_BYTES_MAX)
 #define ROOM_AGAIN_NS    (200 * NS_PER_MS)
 
 /* False: the store closes before there is room. */
@@ -330,10 +329,8 @@ static bool await_room(struct store *self)
 {
     for (;;) {
         uint64_t total, free_bytes = self->free_bytes(self->path, &total);
-        pthread_mutex_lock(&self->mutex);
-        uint64_t needed = 2 * self->flush_bytes + FLUSH_ROOM_BYTES;
-        bool stop = self->stop;
-        pthread_mutex_unlock(&self->mutex);
+        uint64_t needed = store__property(self, "rocksdb.cur-size-all-mem-tables") + FLUSH_ROOM_BYTES;
+        bool stop = store__stopping(self);
         bool full = total != 0 && free_bytes < needed && !failed(self);
         if (full && stop)
             return false;

@@ -9,19 +9,43 @@
 #include "core/base/log.h"
 #include "core/versions/space.h"
 #include "core/versions/store__.h"
+#include "core/versions/versions__.h"
 
 #define FLUSH_RESERVE_BYTES (4 * (uint64_t)STORE_FLUSH_BYTES) /* what the flush thread waits for */
+#define VERSION_COST        256u /* of a version's entry and index record, beside its key and value */
 
 struct store_space store_space(const struct store *self)
 {
     return (struct store_space){.reserve_bytes = atomic_load(&self->reserve_bytes),
                                 .background_errors = atomic_load(&self->background_errors),
+                                .compacting_bytes = atomic_load(&self->compacting_bytes),
+                                .queued_bytes = atomic_load(&self->behind_bytes),
                                 .low = atomic_load(&self->space_low)};
 }
 
 void store_want_space(struct store *self, bool wanted)
 {
     atomic_store(&self->space_wanted, wanted);
+}
+
+bool versions_stores_at_least(const struct versions *self, uint64_t bytes)
+{
+    if (self->cold == NULL)
+        return false;
+    cold_key from;
+    struct slice key;
+    struct cold_record record;
+    const char *type = NULL;
+    uint64_t sum = 0, number = 0;
+    rocksdb_iterator_t *iterator = rocksdb_create_iterator(self->cold->db, self->cold->walk);
+    rocksdb_iter_seek(iterator, (const char *)from, cold__head(from, 'I', self->group));
+    while (sum < bytes && cold__stands_at(iterator, self->group, &key, &number) &&
+           cold__record_here(iterator, &record, &type) == SLUICE_OK) {
+        sum += VERSION_COST + key.size + record.value_size;
+        rocksdb_iter_next(iterator);
+    }
+    rocksdb_iter_destroy(iterator);
+    return sum >= bytes;
 }
 
 uint64_t store__property(const struct store *self, const char *name)
@@ -114,14 +138,17 @@ void store__measure_space(struct store *self)
     uint64_t tables = store__property(self, "rocksdb.live-sst-files-size");
     uint64_t blob = store__property(self, "rocksdb.live-blob-file-size");
     blob = blob < COLD_BLOB_FILE_BYTES ? blob : COLD_BLOB_FILE_BYTES;
+    uint64_t compacting = 0;
     if (room < tables + blob + FLUSH_RESERVE_BYTES) {
         /* The output of a running compaction is what the reserve is for: it counts as free. */
         uint64_t on_disk = sizes_of(self->path, ".sst").bytes;
-        room = store__room(self, &total) + (on_disk > tables ? on_disk - tables : 0);
+        compacting = on_disk > tables ? on_disk - tables : 0;
+        room = store__room(self, &total) + compacting;
         blob = sizes_of(self->path, ".blob").largest_bytes;
     }
     uint64_t reserve = tables + blob + FLUSH_RESERVE_BYTES;
     atomic_store(&self->reserve_bytes, reserve);
+    atomic_store(&self->compacting_bytes, compacting);
     if (atomic_exchange(&self->space_low, room < reserve) != (room < reserve))
         store__ring_news(self);
     pause_compactions(self, room < tables);

@@ -340,6 +340,14 @@ enum sluice_status wal_mend(struct wal *self, uint32_t group, uint64_t epoch)
     return record.ballot == 0 ? SLUICE_OK : wal_append(self, &record);
 }
 
+uint64_t wal_next_bytes(struct wal *self)
+{
+    pthread_mutex_lock(&self->mutex);
+    const bool ready = self->ready_count > 0 || self->spare != NULL;
+    pthread_mutex_unlock(&self->mutex);
+    return ready ? 0 : self->device.segment_bytes;
+}
+
 bool wal_full(const struct wal *self)
 {
     return atomic_load(&self->full) || atomic_load(&self->holds);

@@ -38,8 +38,8 @@ struct wal_record {
 };
 
 /* Segments by number on something that keeps bytes. create, recycle, remove and write return when their outcome is
- * durable, and what list and read show is durable too. STORAGE_FULL of create and of a write beyond a segment's end:
- * nothing was written, and it may be tried again; any other failure is final. read and write: 4 KiB multiples, aligned
+ * durable, and what list and read show is durable too. After STORAGE_FULL of create or write,
+ * the same call may be tried again; any other failure is final. read and write: 4 KiB multiples, aligned
  * memory. With wal_options.thread they are called from two threads, for different segments. Real:
  * wal_device_open_directory. */
 struct wal_device {
@@ -106,6 +106,8 @@ void wal_use_format(struct wal *self, uint32_t format);
 /* The disk has no room for the next segment. What was submitted waits and is written once there is room; the node
  * should take no further writes. */
 bool wal_full(const struct wal *self);
+/* The disk space that the next segment will take; 0 if one is ready. */
+uint64_t wal_next_bytes(struct wal *self);
 
 /* Queues a record (its body gets a further reference). Reactor only. Everything appended before a wal_submit is one
  * batch, later batches may be joined. */

@@ -131,6 +131,7 @@ struct wal {
     bool cut;                      /* what follows the damage found at the start is dropped; the next batch says so */
     struct wal__segment *spare;    /* to be recycled or removed */
     uint64_t ready[WAL_READY_MAX]; /* numbers of segments that may be written */
+    uint64_t unnoted; /* the persist thread's: the next segment + 1, while the note that names it waits for space */
     uint32_t ready_count;
     uint64_t next_number;
     struct wal__segment fresh;  /* the rows of the batch in the making, whose segment is not known yet */

@@ -3,11 +3,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <linux/fs.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -166,6 +168,17 @@ static bool fill_zero(int fd, uint64_t bytes)
     return fdatasync(fd) == 0;
 }
 
+/* Lets btrfs overwrite the empty file in place, so that a full disk can still log what frees it. Other file systems
+ * refuse or ignore the flag. */
+static void disable_copy_on_write(int fd)
+{
+    int flags = 0;
+    if (ioctl(fd, FS_IOC_GETFLAGS, &flags) != 0)
+        return;
+    flags |= FS_NOCOW_FL;
+    (void)ioctl(fd, FS_IOC_SETFLAGS, &flags);
+}
+
 static enum sluice_status device_create(void *context, uint64_t number)
 {
     struct directory *self = context;
@@ -174,6 +187,7 @@ static enum sluice_status device_create(void *context, uint64_t number)
     int fd = openat(self->fd, TEMPORARY, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0)
         return failure("creating", number);
+    disable_copy_on_write(fd);
     int reserved = posix_fallocate(fd, 0, (off_t)self->segment_bytes);
     if (reserved != 0)
         errno = reserved;
@@ -256,8 +270,10 @@ static enum sluice_status device_write(void *context, uint64_t number, uint64_t 
         ssize_t written = pwrite(fd, (const uint8_t *)data + done, size - done, (off_t)(offset + done));
         if (written < 0 && errno == EINTR)
             continue;
+        /* A copy-on-write file system needs space to overwrite. The retry writes and syncs all of the blocks again. */
+        if (written < 0 && (errno == ENOSPC || errno == EDQUOT))
+            return SLUICE_STORAGE_FULL;
         if (written < WAL_BLOCK_BYTES) {
-            /* Its room was reserved, so even "no space" is a failed write: it is not known what of it is there. */
             LOG_ERROR("wal", "writing segment %" PRIu64 ": %s", number, strerror(written < 0 ? errno : EIO));
             return SLUICE_IO;
         }

@@ -84,7 +84,7 @@ static enum sluice_status note_next(struct wal *self, uint64_t number)
         status = write_timed(self, segment, block.data, WAL_BLOCK_BYTES);
     wal_buffer_free(&block);
     if (status != SLUICE_OK)
-        return status == SLUICE_STORAGE_FULL ? SLUICE_IO : status;
+        return status;
     pthread_mutex_lock(&self->mutex);
     segment->last_sequence = ++self->sequence;
     segment->end += WAL_BLOCK_BYTES;
@@ -96,14 +96,15 @@ static enum sluice_status note_next(struct wal *self, uint64_t number)
 /* Makes a segment current that takes a batch of `size`. */
 static enum sluice_status place(struct wal *self, uint64_t size)
 {
-    uint64_t number = 0;
+    uint64_t number = self->unnoted - 1;
     pthread_mutex_lock(&self->mutex);
     bool stays = fits(self->current, size);
-    enum sluice_status status = stays ? SLUICE_OK : wal__next_segment(self, &number);
+    enum sluice_status status = stays || self->unnoted != 0 ? SLUICE_OK : wal__next_segment(self, &number);
     pthread_mutex_unlock(&self->mutex);
     if (stays || status != SLUICE_OK)
         return status;
     status = note_next(self, number);
+    self->unnoted = status == SLUICE_STORAGE_FULL ? number + 1 : 0;
     if (status != SLUICE_OK)
         return status;
     pthread_mutex_lock(&self->mutex);

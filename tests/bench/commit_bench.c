@@ -108,12 +108,6 @@ static bool env_owns(void *arg, uint32_t shard, const char *key, size_t size)
     return shard == 1;
 }
 
-static bool env_storage_full(void *arg)
-{
-    (void)arg;
-    return false;
-}
-
 static enum sluice_status env_map_apply(void *arg, const struct entry *entry, struct versions *versions,
                                         struct machine_outcome *outcome, char **reply)
 {
@@ -157,7 +151,6 @@ static void open_host(struct replica_process *self)
         .persist = env_persist,
         .persist_submit = env_persist_submit,
         .owns = env_owns,
-        .storage_full = env_storage_full,
         .map_apply = env_map_apply,
         .control = env_control,
         .role = env_role,

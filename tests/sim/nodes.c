@@ -34,12 +34,6 @@ static bool env_owns(void *arg, uint32_t shard, const char *key, size_t size)
     return participant_owns(node->participant, shard, key, size);
 }
 
-static bool env_storage_full(void *arg)
-{
-    const struct sim_node *node = arg;
-    return sim.now < node->full_until && !sim.healing;
-}
-
 static enum sluice_status env_map_apply(void *arg, const struct entry *entry, struct versions *versions,
                                         struct machine_outcome *outcome, char **reply)
 {
@@ -220,10 +214,12 @@ static void look_for_admitted(struct sim_node *node)
 
 void sim_node_round(struct sim_node *node)
 {
+    const bool full = sim.now < node->full_until && !sim.healing;
+    disk_report(node->host, full ? (enum disk_pressure)(1 + node->full_until % DISK_NO_DELETES) : DISK_FREE, 0);
     host_tick(node->host);
     participant_tick(node->participant, true,
                      host_unsound(node->host) ? PARTICIPANT_DAMAGED
-                     : env_storage_full(node) ? PARTICIPANT_FULL
+                     : full                   ? PARTICIPANT_FULL
                                               : PARTICIPANT_SOUND);
     host_flush(node->host);
     participant_follow(node->participant);
@@ -320,7 +316,6 @@ void sim_node_start(struct sim_node *node)
         .persist_submit = sim_disk_submit,
         .persist_wait = sim_disk_wait,
         .owns = env_owns,
-        .storage_full = env_storage_full,
         .map_apply = env_map_apply,
         .code = sim_code,
         .control = env_control,

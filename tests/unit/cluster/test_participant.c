@@ -66,12 +66,6 @@ static bool env_owns(void *arg, uint32_t shard, const char *key, size_t size)
     return participant_owns(participant, shard, key, size);
 }
 
-static bool env_storage_full(void *arg)
-{
-    (void)arg;
-    return false;
-}
-
 static enum sluice_status env_map_apply(void *arg, const struct entry *entry, struct versions *versions,
                                         struct machine_outcome *outcome, char **reply)
 {
@@ -176,7 +170,6 @@ static struct host *make_host(uint16_t node)
                                  .persist = env_persist,
                                  .persist_submit = env_persist_submit,
                                  .owns = env_owns,
-                                 .storage_full = env_storage_full,
                                  .map_apply = env_map_apply,
                                  .control = env_control,
                                  .role = env_role,

@@ -190,11 +190,6 @@ static bool env_owns(void *arg, uint32_t shard, const char *key, size_t size)
     return shard == 1 || shard == small.shard;
 }
 
-static bool env_storage_full(void *arg)
-{
-    return ((struct small_node *)arg)->full;
-}
-
 static enum sluice_status env_map_apply(void *arg, const struct entry *entry, struct versions *versions,
                                         struct machine_outcome *outcome, char **reply)
 {
@@ -277,7 +272,6 @@ void small_start(uint16_t id)
         .persist = env_persist,
         .persist_submit = env_persist_submit,
         .owns = env_owns,
-        .storage_full = env_storage_full,
         .map_apply = env_map_apply,
         .control = env_control,
         .role = env_role,

@@ -19,7 +19,6 @@ struct small_link {
 struct small_node {
     uint16_t id;
     bool up;
-    bool full;    /* its disk */
     bool stalled; /* its disk completes no group commit */
     uint64_t incarnation;
     struct host *host;

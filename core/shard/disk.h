@@ -1,0 +1,57 @@
+/* What a node's shards do as disks fill up. Each step leaves enough space for the work that frees more:
+ * leaders refuse clients first, then lambdas; followers then stop accepting values; deletes go on until the end. */
+#ifndef SHARD_DISK_H
+#define SHARD_DISK_H
+
+#include "core/shard/host.h"
+
+struct peer_snapshot;
+struct replica;
+
+/* Peers exchange these numbers, so they are frozen. */
+enum disk_pressure {
+    DISK_FREE = 0,
+    DISK_NO_PUTS = 1,
+    DISK_NO_LAMBDAS = 2,
+    DISK_NO_REPLICATION = 3,
+    DISK_NO_DELETES = 4,
+};
+
+/* The node calls this at least once a second. `free_bytes` bounds the size of a single write. */
+void disk_report(struct host *self, enum disk_pressure pressure, uint64_t free_bytes);
+/* A replica that should be erased and rebuilt, because it cannot catch up beside its outdated data. Told once. */
+bool disk_take_outdated(struct host *self, uint32_t *group);
+
+/* ---- Within core/shard ---- */
+
+struct disk__host {
+    uint8_t pressure[PAIRS_NODES_MAX]; /* by node, this one included */
+    uint64_t told_ns[PAIRS_NODES_MAX];
+    uint64_t full;       /* a mask of the nodes that are under pressure */
+    uint64_t free_bytes; /* 0: not known */
+    uint32_t outdated;   /* a group + 1; 0: none */
+};
+
+/* Times are monotonic, and 0 means never. */
+struct disk__replica {
+    uint64_t declined_ns;        /* when this follower last declined an entry */
+    uint64_t outdated_ns;        /* since when it has been declining snapshots that would replace its data */
+    uint64_t held_time, held_ns; /* where the lambdas hold retention while space is short, and since when */
+};
+
+void disk__heard(struct host *self, uint16_t from, const void *data, size_t size);
+/* Is the disk of this node or of a voter full? */
+bool disk__pressed(const struct replica *self);
+/* Why the leader refuses the command with STORAGE_FULL; NULL: it does not. */
+const char *disk__refusal(const struct replica *self, const struct wire_command *command);
+/* Shortens an ACCEPT to the entries that this follower has space for. False: ignore the message. */
+bool disk__trim_accept(struct replica *self, struct paxos_message *message, const struct entry *entries);
+/* True: ignore this part of a snapshot. */
+bool disk__declines_snapshot(struct replica *self, const struct peer_snapshot *snapshot);
+/* At the leader: the revision from which retention has removed nothing. 0 unless at least two other voters exist, and
+ * all of them are healthy and hold the log up to there. */
+uint64_t disk__outdated_before(const struct replica *self, uint16_t receiver);
+/* Should retention stop waiting for the lambdas, which hold it at `time` (0: one of them is not running)? */
+bool disk__overrules_lambdas(struct replica *self, uint64_t time);
+
+#endif
