@@ -27,7 +27,7 @@ struct service_call {
     json_t *arguments;                  /* checked, by parameter name; NULL: none */
     struct sluice_value *value;         /* of a PARAMETER_BYTES, borrowed; NULL: empty */
     size_t value_size;
-    sluice_done done; /* of service_run */
+    sluice_done done; /* of service_run, or of a write */
     void *arg;
     uint8_t charged[32];         /* a bit for each quota toward whose rate the call has counted */
     enum timestamp_form at_form; /* see times_at */

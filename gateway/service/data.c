@@ -6,6 +6,7 @@
 #include "gateway/service/mirrors.h"
 #include "gateway/service/quotas.h"
 #include "gateway/service/rules.h"
+#include "gateway/service/times.h"
 
 static bool valid(struct service_call *call, const char *error)
 {
@@ -62,19 +63,28 @@ static bool allow_write(struct service_call *call, const struct sluice_write *wr
     return true;
 }
 
+static void written(void *arg, const struct sluice_answer *answer)
+{
+    struct service_call *call = arg;
+    times_warn_if_late(call, answer);
+    call->done(call->arg, answer);
+}
+
 void service_write(struct service_call *call, struct sluice_write *write, const char *upload, sluice_done done,
                    void *arg)
 {
     if (!proceed(call, allow_write(call, write, upload), &write->call, done, arg))
         return;
     write->subject = auth_subject_name(call->subject);
+    call->done = done;
+    call->arg = arg;
     if (upload != NULL)
-        sluice_upload_commit(call->service->client, upload, write, done, arg);
+        sluice_upload_commit(call->service->client, upload, write, written, call);
     else if (call->operation->scope == SCOPE_TARGET && write->operations->kind == SLUICE_PATCH &&
              write->operations->codec == SLUICE_CODEC_APPEND)
-        sluice_append(call->service->client, write, call->service->object_bytes_max, done, arg);
+        sluice_append(call->service->client, write, call->service->object_bytes_max, written, call);
     else
-        sluice_write(call->service->client, write, done, arg);
+        sluice_write(call->service->client, write, written, call);
 }
 
 static bool allow_source(struct service_call *call, const struct sluice_copy *copy)
@@ -98,8 +108,10 @@ void service_copy(struct service_call *call, struct sluice_write *write, struct 
     if (!proceed(call, allow_write(call, write, NULL) && allow_source(call, copy), &write->call, done, arg))
         return;
     write->subject = auth_subject_name(call->subject);
+    call->done = done;
+    call->arg = arg;
     copy->bytes_max = call->service->object_bytes_max;
-    sluice_copy(call->service->client, write, copy, done, arg);
+    sluice_copy(call->service->client, write, copy, written, call);
 }
 
 void service_get(struct service_call *call, struct sluice_get *get, sluice_done done, void *arg)

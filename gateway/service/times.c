@@ -1,6 +1,7 @@
 #include "gateway/service/times.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "api/sluice_time.h"
 
@@ -92,4 +93,29 @@ bool times_convert_snapshot(struct service_call *call, struct timestamp time, st
         snapshot->at_ns = ns;
     }
     return true;
+}
+
+void times_warn_if_late(struct service_call *call, const struct sluice_answer *answer)
+{
+    uint64_t lag_ns = 0;
+    size_t count = 0;
+    for (size_t i = 0; answer->status == SLUICE_OK && i < answer->object_count; i++) {
+        const struct sluice_object *object = &answer->objects[i];
+        if (object->late && count++ == 0)
+            lag_ns = object->time_ns - object->object_time_ns;
+    }
+    if (count == 0)
+        return;
+    char which[96] = "the write is late: its", *warning;
+    if (answer->object_count > 1)
+        (void)snprintf(which, sizeof(which), "%zu of %zu writes came late: the first one's", count,
+                       answer->object_count);
+    if (asprintf(&warning,
+                 "%s%s%s event time is %.3f s old, which the pool's lateness does not allow; a late version is "
+                 "stored, but reads by event time and windows ignore it",
+                 call->warning == NULL ? "" : call->warning, call->warning == NULL ? "" : "; ", which,
+                 (double)lag_ns / 1e9) < 0)
+        return; /* the write has succeeded, and its result still says "late" */
+    free(call->warning);
+    call->warning = warning;
 }

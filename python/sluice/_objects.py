@@ -49,6 +49,8 @@ class Object(Timestamped):
     labels: dict[str, str] = dataclasses.field(default_factory=dict)
     durable: bool | None = dataclasses.field(default=None, compare=False)
     """From a write: whether it is on disk on a quorum. None from a read."""
+    late: bool = dataclasses.field(default=False, compare=False)
+    """From a write, listing or history: it came after the pool's lateness, so reads by event time ignore it."""
 
     @overload
     def decode(self, kind: None = None) -> Any: ...
@@ -64,7 +66,7 @@ class Object(Timestamped):
 
 def with_value(found: Object, value: Any) -> Object:
     return Object(found.key, found.version, found.time_ns, found.object_time_ns, found.size, found.content_type, value,
-                  found.deleted, found.revision, found.etag, found.content_encoding, found.labels)
+                  found.deleted, found.revision, found.etag, found.content_encoding, found.labels, late=found.late)
 
 
 def from_json(facts: dict[str, Any]) -> Object:
@@ -73,7 +75,7 @@ def from_json(facts: dict[str, Any]) -> Object:
     etag = f'"{facts["epoch"]}.{version}"' if "epoch" in facts else f'"{version}"'
     return Object(facts["key"], version, time_ns, int(facts.get("object_time_ns", time_ns)), facts.get("size", 0),
                   facts.get("content_type", ""), value, deleted, facts.get("revision", 0), etag, facts.get("content_encoding"),
-                  facts.get("labels", {}), facts.get("durable"))
+                  facts.get("labels", {}), facts.get("durable"), facts.get("late", False))
 
 
 class _AtCut:
