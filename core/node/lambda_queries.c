@@ -321,12 +321,30 @@ static enum sluice_status first_live(struct reading *self, struct lambda_read re
     return status;
 }
 
+/* As first_live, for a descending history whose start retention has passed. Only a removed version after the last kept
+ * one could be the result. */
+static enum sluice_status last_kept(struct reading *self, struct lambda_read read)
+{
+    read.from = 0;
+    enum sluice_status status = first_live(self, read);
+    if (status != SLUICE_OK || self->page.count == 0)
+        return status == SLUICE_OK ? SLUICE_GONE : status;
+    const uint64_t next = self->page.objects[0].object_time + 1;
+    struct reading check;
+    reading_init(&check, self->node, self->call, self->key, self->key_size);
+    status = first_live(&check, (struct lambda_read){.from = next, .to = next});
+    lambda_reads__free(&check.page);
+    return status;
+}
+
 /* Of two at the same distance the earlier wins, and of two with the same object time the newer version. */
 static enum sluice_status nearest(struct reading *self, uint64_t time, uint64_t tolerance, bool values)
 {
     struct lambda_read earlier = {
         .from = time > tolerance ? time - tolerance : 0, .to = time, .descending = true, .values = values};
     enum sluice_status status = first_live(self, earlier);
+    if (status == SLUICE_GONE)
+        status = last_kept(self, earlier);
     uint64_t reach = tolerance < UINT64_MAX - time ? tolerance : UINT64_MAX - time;
     if (status == SLUICE_OK && self->page.count == 1) {
         uint64_t distance = time - self->page.objects[0].object_time;

@@ -126,6 +126,8 @@ class Timeline:
 
     def _check_kept(self, time: int, cut: int) -> None:
         """Fails if retention has removed the version of that time, which would otherwise look like no value or an older one."""
+        if self.clock == "event" and (shown := self.edge(time, cut, last=True)):
+            time = min(shown.object_time_ns + 1, _time.LATEST)  # only a removed version after this one could replace it
         time = max(1, time if self.clock == "event" else min(time, cut))
         list(self.source.history(self.key, self.clock, time, time, limit=1))
 

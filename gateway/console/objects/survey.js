@@ -30,12 +30,18 @@ async function sample(ends, span, clock, withValues, signal) {
   const to = min(span.to, timeOf(last, clock));
   const values = withValues ? { data: true, truncate: true } : {};
   const read = (query) => stream(key, { ...query, ...values }, clock, signal);
+  // A start is refused if a removed version may have come after it, so the plot then begins a little later.
+  const readSpan = async (query, skipped = 0n) => read({ ...query, from: from + skipped, to }).catch((error) => {
+    const further = skipped * 4n + (to - from) / SAMPLES + 1n;
+    if (error.status !== 410 || from + further > to) throw error;
+    return readSpan(query, further);
+  });
   const whole = from === timeOf(first, clock) && to === timeOf(last, clock);
   const earlier = from > timeOf(first, clock) ? await read({ to: from - 1n, order: 'desc', limit: 1 }) : [];
   const many = whole && last.version - first.version >= EXACT_MAX;
-  const exact = from > to || many ? [] : await read({ from, to, limit: EXACT_MAX + 1 });
+  const exact = from > to || many ? [] : await (from > timeOf(first, clock) ? readSpan : read)({ to, limit: EXACT_MAX + 1 });
   const dense = many || exact?.length > EXACT_MAX;
-  const parts = dense ? [await read({ from, to, step: String((to - from) / SAMPLES + 1n) }), await read({ to, order: 'desc', limit: 1 })] : [earlier, exact];
+  const parts = dense ? [await readSpan({ step: String((to - from) / SAMPLES + 1n) }), await read({ to, order: 'desc', limit: 1 })] : [earlier, exact];
   if (parts.includes(null)) return sample(ends, span, clock, false, signal);
   return { dense, samples: parts.flat().filter((each, index, all) => each.version.version !== all[index - 1]?.version.version) };
 }
