@@ -124,6 +124,9 @@ typedef int (*sluice_visit)(void *arg, const struct sluice_lambda_object *object
 #define SLUICE_QUERY_AT      1u /* the version with the highest event time up to time_ns */
 #define SLUICE_QUERY_NEAREST 2u /* the version nearest to time_ns within tolerance_ns; of two, the earlier */
 #define SLUICE_QUERY_RANGE   3u /* the versions from from_ns to to_ns, the oldest first, deletions too */
+/* The pools that this run's listings and ranges have wholly or partly left out, because their past is lost: one object
+ * for each that begins with `key`, with the pool's prefix as its key. No limit, and no flag but SLUICE_QUERY_KEEP. */
+#define SLUICE_QUERY_LOST_POOLS 4u
 /* Their flags. */
 #define SLUICE_QUERY_EVENT_TIME 1u  /* by event time, without late versions; otherwise by commit timestamp */
 #define SLUICE_QUERY_PREFIX     2u  /* `key` is a prefix: for AT, and for an ascending RANGE by commit timestamp */

@@ -841,6 +841,16 @@ class context
         const uint32_t flags = SLUICE_QUERY_EVENT_TIME | SLUICE_QUERY_PREFIX;
         return make_query(pages("listing", prefix, SLUICE_QUERY_AT, flags, detail::ns_of(time)));
     }
+    /* The pools that this run's listings and ranges have wholly or partly left out, because their past is lost. */
+    std::vector<std::string> lost_pools() const
+    {
+        std::vector<std::string> pools;
+        auto next = pages("lost_pools", "", SLUICE_QUERY_LOST_POOLS, 0, 0);
+        next.wanted.flags = 0;
+        for (const object &each : make_query(next))
+            pools.emplace_back(each.key());
+        return pools;
+    }
     /* The version whose event time is nearest to `time`, and at most `tolerance` away. */
     std::optional<object> nearest(const std::string &key, instant time, std::chrono::nanoseconds tolerance) const
     {

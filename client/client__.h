@@ -557,6 +557,8 @@ struct scan {
      * any more. Or it has failed. Either may end the job. */
     void (*ready)(struct scan *self);
     void (*failed)(struct scan *self, const struct reply *reply);
+    /* The shard has lost that past. True: it counts as being at its end. May be NULL. */
+    bool (*survives)(struct scan *self, uint32_t shard);
 };
 /* Reads begin after `after` (empty: at the first). False: no memory. */
 bool scan__start(struct scan *self, struct job *job, const uint32_t *shards, size_t count, const struct slice *prefix,

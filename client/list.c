@@ -27,6 +27,7 @@ struct list_job {
     struct cut cut;
     struct scan scan;
     struct pages pages;
+    struct read_losses losses;
     char *prefix, *filter;
     size_t prefix_size;
     uint64_t search_until_ns; /* with a filter: from then on the page ends where the search is */
@@ -265,6 +266,17 @@ static void scan_failed(struct scan *scan, const struct reply *reply)
     go(&self->job);
 }
 
+static bool survives(struct scan *scan, uint32_t shard)
+{
+    const struct list_job *self = LIST__OF(scan, struct list_job, scan);
+    const struct map *map = self->job.client->map;
+    const struct map_shard *found = self->losses.note == NULL ? NULL : map_shard_find(map, shard);
+    if (found == NULL)
+        return false;
+    const char *pool = map->pools[found->pool].prefix;
+    return strlen(pool) > self->prefix_size && self->losses.note(self->losses.arg, pool);
+}
+
 static void read_on(struct list_job *self)
 {
     const struct slice prefix = {self->prefix, self->prefix_size}, after = {self->after, self->after_size};
@@ -279,6 +291,7 @@ static void read_on(struct list_job *self)
         self->known = self->at;
     self->scan.ready = merge;
     self->scan.failed = scan_failed;
+    self->scan.survives = survives;
     if (!scan__start(&self->scan, &self->job, self->shards, self->shard_count, &prefix, &after, self->at))
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");
 }
@@ -370,16 +383,17 @@ static void list_begin(struct list_job *self, const struct sluice_list *request)
 
 void sluice_list(struct sluice_client *client, const struct sluice_list *request, sluice_done done, void *arg)
 {
-    sluice__list_known(client, request, 0, done, arg);
+    sluice__list_known(client, request, 0, (struct read_losses){0}, done, arg);
 }
 
 void sluice__list_known(struct sluice_client *client, const struct sluice_list *request, uint64_t known,
-                        sluice_done done, void *arg)
+                        struct read_losses losses, sluice_done done, void *arg)
 {
     struct list_job *self = job__create(client, sizeof(*self), &request->call, done, arg, list_deinit);
     if (self == NULL)
         return;
     self->known = known;
+    self->losses = losses;
     list_begin(self, request);
 }
 

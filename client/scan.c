@@ -52,11 +52,12 @@ static void page_came(struct ask *ask, const struct reply *reply)
     shard->fetching = false;
     shard->has = shard->more = false;
     page_drop(shard);
-    if (reply->status != SLUICE_OK) {
+    bool lost = reply->status == SLUICE_GONE || reply->status == SLUICE_EPOCH_LOST;
+    if (reply->status != SLUICE_OK && !(lost && self->survives != NULL && self->survives(self, ask->shard))) {
         self->failed(self, reply);
         return;
     }
-    if (reply->body_size > 0) {
+    if (!lost && reply->body_size > 0) {
         shard->page = sluice_value_create((uint32_t)reply->body_size);
         if (shard->page == NULL) {
             fail(self, SLUICE_MEMORY, "no memory for the answer");

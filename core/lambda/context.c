@@ -8,6 +8,7 @@
 #include "core/base/text.h"
 #include "core/lambda/delivery__.h"
 #include "core/lambda/large__.h"
+#include "core/lambda/lost_pools__.h"
 #include "core/lambda/permit__.h"
 #include "core/lambda/query__.h"
 #include "core/lambda/resources/resources__.h"
@@ -268,9 +269,10 @@ static int context_list_at(struct sluice_context *self, const char *prefix, uint
         return SLUICE_LAMBDA_UNAVAILABLE;
     const struct lambda_env *env = &self->host->options.env;
     struct gathering gathering = {.context = self};
-    struct lambda_call call = self->call;
+    struct lambda_call call = lost_pools__call(self);
     call.at = time_ns;
     enum sluice_status status = env->list(env->arg, &call, prefix, strlen(prefix), gather, &gathering);
+    lost_pools__report(self);
     lambda__env_leave(self->host);
     return show(&gathering, status, visit, arg);
 }

@@ -71,6 +71,9 @@ struct lambda_call {
     /* Reads, if `cut_origin` is not 0: of the versions after `cut_time`, only those of that origin are there. */
     uint64_t cut_time, cut_origin;
     bool without_value; /* get: the metadata is enough */
+    /* Reads of a prefix: as struct read_losses in client/reads.h. Another thread calls it while the caller waits. */
+    bool (*note_lost)(void *arg, const char *pool);
+    void *lost_arg;
 };
 
 /* How far a query has come; all zero at first. */

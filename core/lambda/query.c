@@ -2,6 +2,7 @@
 
 #include "core/base/text.h"
 #include "core/lambda/effects__.h"
+#include "core/lambda/lost_pools__.h"
 #include "core/lambda/permit__.h"
 #include "core/lambda/query__.h"
 
@@ -92,6 +93,10 @@ int lambda__query_page(struct sluice_context *context, const struct sluice_query
     struct sluice_query query = *given;
     query.key += query.key[0] == '/';
     position->after[sizeof(position->after) - 1] = position->cursor[sizeof(position->cursor) - 1] = '\0';
+    if (query.kind == SLUICE_QUERY_LOST_POOLS && (query.flags & ~SLUICE_QUERY_KEEP) == 0 && query.limit == 0) {
+        position->ended = true;
+        return lost_pools__page(context, query.key, page);
+    }
     if (!flags_good(&query) || !key_good(&query) || (query.limit != 0 && position->visited >= query.limit))
         return SLUICE_LAMBDA_INVALID;
     if (!lambda__permit(context, PERMISSION_READ, query.key, strlen(query.key)))
@@ -106,7 +111,9 @@ int lambda__query_page(struct sluice_context *context, const struct sluice_query
         return SLUICE_LAMBDA_UNAVAILABLE;
     struct filling filling = {.context = context, .query = &query, .position = position, .page = page};
     const struct lambda_query valid = for_env(&query);
-    enum sluice_status status = env->query(env->arg, &context->call, &valid, position, fill, &filling);
+    const struct lambda_call call = lost_pools__call(context);
+    enum sluice_status status = env->query(env->arg, &call, &valid, position, fill, &filling);
+    lost_pools__report(context);
     lambda__env_leave(context->host);
     position->ended = position->cursor[0] == '\0';
     return filling.result != 0 ? filling.result : lambda__code_of(status);
@@ -151,7 +158,8 @@ int lambda__query_from(lambda__page_source source, struct sluice_context *contex
         if (result == 0 && !position.ended)
             return SLUICE_LAMBDA_MORE;
     }
-    bool single = query.kind != SLUICE_QUERY_RANGE && (query.flags & SLUICE_QUERY_PREFIX) == 0;
+    bool single = (query.kind == SLUICE_QUERY_AT || query.kind == SLUICE_QUERY_NEAREST) &&
+                  (query.flags & SLUICE_QUERY_PREFIX) == 0;
     return result == 0 && single && position.visited == 0 ? SLUICE_LAMBDA_NOT_FOUND : result;
 }
 

@@ -140,6 +140,7 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
     context->owned = NULL;
     context->event_value = event->owner;
     context->kept = NULL;
+    context->lost_pools = NULL;
     context->large = NULL;
     context->batch = NULL;
     context->event_count = 0;

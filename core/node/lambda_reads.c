@@ -9,6 +9,7 @@
 struct fetching {
     const struct lambda_read *read;
     struct read_cut cut;
+    struct read_losses losses;
     struct sluice_call options;
     struct lambda_page *page;
     enum sluice_status status;
@@ -127,7 +128,7 @@ static void start(struct sluice_client *client, struct inner_call *call)
                                          .values = read->values,
                                          .deleted = read->tombstones,
                                          .by_object_time = read->by_object_time};
-        sluice__list_known(client, &list, self->cut.time, fetched, self);
+        sluice__list_known(client, &list, self->cut.time, self->losses, fetched, self);
     } else if (read->kind == LAMBDA_READ_SNAPSHOT) {
         const struct sluice_snapshot snapshot = {.call = self->options,
                                                  .keys = read->keys,
@@ -146,6 +147,7 @@ enum sluice_status lambda_reads__fetch(struct node__lambdas *self, const struct 
     struct fetching fetching = {.read = read,
                                 .cut = lambda_reads__cut(call),
                                 .options = {.timeout_ms = lambda_env__timeout(call)},
+                                .losses = {call->note_lost, call->lost_arg},
                                 .page = page};
     if (clock_monotonic_ns() >= call->deadline_ns)
         return SLUICE_DEADLINE;

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 # As in api/sluice_lambda.h.
-AT, NEAREST, RANGE = 1, 2, 3
+AT, NEAREST, RANGE, LOST_POOLS = 1, 2, 3, 4
 EVENT_TIME, PREFIX, DESCENDING, VALUES = 1, 2, 4, 8
 WRONG_UNIT = range(10**9, 10**16)  # no commit is this early; event times can be, because sensors choose them
 
@@ -98,6 +98,11 @@ def versions(context: Any, key: str | None = None, start: int | None = None, end
     return _objects(context, "range", RANGE, flags, prefix if key is None else key, 0, 0, low, high, most)
 
 
+def lost_pools(context: Any) -> list[str]:
+    """The pools that this run's listings and ranges have wholly or partly left out, because their past is lost."""
+    return [each.key for each in _objects(context, "lost_pools", LOST_POOLS, 0, "", 0, 0, 0, 0, 0)]
+
+
 class _BuiltInPackage:
     """Imports the runtime's copy of `sluice`. It is the last finder, so an installed package of that name wins."""
 
@@ -135,4 +140,5 @@ def query(context: Any, prefix: str = "", kind: Any = None, **options: Any) -> A
 
 
 sys.meta_path.append(_BuiltInPackage())  # type: ignore[arg-type]
-METHODS = {"tensor": tensor, "query": query, "nearest": nearest, "range": versions, "_get": get, "_list": listing, "_snapshot": snapshot}
+METHODS = {"tensor": tensor, "query": query, "nearest": nearest, "range": versions, "lost_pools": lost_pools,
+           "_get": get, "_list": listing, "_snapshot": snapshot}

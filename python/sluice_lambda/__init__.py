@@ -93,6 +93,9 @@ class Context(Protocol):
     def snapshot(self, keys: Iterable[str], *, at: int = ..., event_time: int = ...) -> builtins.list[Object | None]:
         """An object or None for each key."""
 
+    def lost_pools(self) -> builtins.list[str]:
+        """The pools that this run's listings and ranges have wholly or partly left out, because their past is lost."""
+
     def nearest(self, key: str, event_time: int, tolerance: int | timedelta) -> Object | None:
         """The version whose event time is nearest, within the tolerance in nanoseconds."""
 
