@@ -396,6 +396,13 @@ static void add_part(curl_mime *mime, const char *name, const char *type, const 
         cli_must(NULL);
 }
 
+static void show_warning(const struct lambda *self, const json_t *json)
+{
+    const char *warning = json_string_value(json_object_get(json, "warning"));
+    if (warning != NULL)
+        cli_complain(&self->common, "warning: %s", warning);
+}
+
 /* What came of an upload; NULL: nothing that can be read. Returns an exit code. */
 static int show_upload(const struct lambda *self, const char *name, const json_t *json)
 {
@@ -404,8 +411,7 @@ static int show_upload(const struct lambda *self, const char *name, const json_t
         cli_print_json(json);
     else if (json != NULL)
         printf("%s: version %s, %s\n", name, cli_member(json, "version", version), cli_member(json, "state", scratch));
-    if (json_is_string(json_object_get(json, "warning")))
-        cli_complain(&self->common, "warning: %s", cli_member(json, "warning", scratch));
+    show_warning(self, json);
     if (json != NULL && !self->common.json && self->object != NULL)
         printf("from version %s of the object, SHA-256 %s\n",
                cli_member(json_object_get(json, "object"), "version", version), cli_member(json, "sha256", scratch));
@@ -675,7 +681,16 @@ static int act(const struct argp *argp, int argc, char **argv, const char *actio
                                    .body = "",
                                    .repeatable =
                                        strcmp(action, "rollback") != 0}; /* to enable twice is to enable once */
-    int code = http_do(&self.common, &request, self.argument, done);
+    struct http_answer answer = {0};
+    int code = http_call(&self.common, &request, &answer);
+    json_t *json = code == CLI_OK ? json_loads(cli_text(&answer.body), 0, NULL) : NULL;
+    if (code == CLI_OK && self.common.json)
+        printf("%s\n", cli_text(&answer.body));
+    else if (code == CLI_OK)
+        printf("%s: %s\n", self.argument, done);
+    show_warning(&self, json);
+    json_decref(json);
+    http_answer_free(&answer);
     bytes_free(&path);
     return code;
 }
@@ -743,7 +758,7 @@ static int lambda_parked(int argc, char **argv)
         .children = cli_common_child,
         .args_doc = "NAME",
         .doc = "Lists a lambda's parked events (its dead-letter queue), with the last error of each. An event is "
-               "parked after five failed attempts, until you replay or skip it.\v"
+               "parked after five failed attempts or --retry-ms, until you replay or skip it.\v"
                "Example:\n"
                "  sluice lambda parked shapes\n" CLI_EXIT_DOC};
     struct lambda self = {.expected = "NAME"};
