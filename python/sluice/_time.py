@@ -228,7 +228,7 @@ def for_gateway(value: Time, clock: Clock, now: Callable[[], int] | None = None)
 
 def to_datetime(nanoseconds: int) -> datetime:
     """Rounds up, so that a read at a version's time sees that version even after a trip through text."""
-    result = _Exact(1970, 1, 1, tzinfo=UTC) + -(-nanoseconds // 1000) * MICROSECOND
+    result = _Exact(1970, 1, 1, tzinfo=timezone.utc) + -(-nanoseconds // 1000) * MICROSECOND
     result.exact_ns = nanoseconds
     return result
 
