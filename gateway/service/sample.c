@@ -50,6 +50,10 @@ const char *sample_init(struct sample *self, const struct sluice_history *histor
         /* No version has the time 0, which to a query means that there is no bound. */
         .seeking = step_ns != 0 && history->time_from_ns == 0,
     };
+    if (step_ns != 0 && self->event_time && !self->seeking) {
+        self->check = SAMPLE_FINDING;
+        self->seeking = true;
+    }
     if (!sample_active(self))
         return NULL;
     if (history->descending || history->cursor != NULL)
@@ -76,6 +80,19 @@ void sample_narrow(const struct sample *self, struct sluice_history *query)
         query->time_from_ns = self->seeking ? self->instant_ns + self->found : 0;
         query->time_to_ns = self->seeking ? self->to_ns : self->instant_ns;
     }
+    if (self->check != SAMPLE_CHECKED) {
+        query->descending = true;
+        query->time_from_ns = self->check_ns;
+        query->time_to_ns = self->instant_ns;
+    }
+}
+
+static void advance_check(struct sample *self, const struct sluice_answer *answer)
+{
+    self->seeking = self->check == SAMPLE_FINDING && answer->object_count > 0 &&
+                    answer->objects[0].object_time_ns < self->instant_ns;
+    self->check = self->seeking ? SAMPLE_CHECKING : SAMPLE_CHECKED;
+    self->check_ns = self->seeking ? answer->objects[0].object_time_ns + 1 : 0;
 }
 
 /* A grid costs two queries for each version that is sent, however many instants or versions lie between them. */
@@ -101,6 +118,10 @@ static bool advance_grid(struct sample *self, const struct sluice_answer *answer
 
 bool sample_advance(struct sample *self, const struct sluice_answer *answer)
 {
+    if (self->check != SAMPLE_CHECKED) {
+        advance_check(self, answer);
+        return true;
+    }
     if (self->step_ns != 0)
         return advance_grid(self, answer);
     if (self->versions == NULL)

@@ -13,6 +13,10 @@ struct sample {
     bool event_time;
     bool found;   /* a version was current at instant_ns */
     bool seeking; /* the query looks for the first change after instant_ns, which is not sent */
+    /* By event time, a removed version can lie between the first instant and the last kept version before it. Two
+     * queries rule that out first: one finds that version, and one starts just after it. */
+    enum { SAMPLE_CHECKED, SAMPLE_FINDING, SAMPLE_CHECKING } check;
+    uint64_t check_ns;
 };
 
 /* `history` holds the other parameters; `versions` is borrowed, and NULL if there are none. `has_from`: a start was

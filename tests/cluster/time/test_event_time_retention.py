@@ -62,6 +62,15 @@ def test_a_tensor_fails_only_where_a_removed_version_could_be_the_result(cluster
         len(mixed[START + 6 * SECOND:START + 9 * SECOND:datetime.timedelta(seconds=1)])
 
 
+def test_a_sample_never_shows_an_older_version_in_place_of_a_removed_one(cluster):
+    def sample(second):
+        query = f"clock=object&from={START + second * SECOND}&to={START + 20 * SECOND}&step={60 * SECOND}"
+        return cluster.http().call("GET", "/v1/history/two/mixed?" + query, Accept="application/x-ndjson")
+
+    assert sample(6).status == 410
+    assert sample(9).json["version"] == 4
+
+
 def json_number(found):
     return int(found.value)
 
