@@ -176,30 +176,57 @@ static json_t *manifest_make(const struct cli_common *common, const struct cli_b
     return manifest;
 }
 
-/* Closes the archive. */
-static bool finish(struct packer *self, zip_source_t *source, struct bytes *out)
+static int is_over_limit(zip_t *zip, void *source)
 {
-    char size[CLI_NUMBER_BYTES];
-    zip_stat_t facts;
-    if (zip_close(self->zip) != 0) {
+    (void)zip;
+    return zip_source_tell_write(source) > ARCHIVE_BYTES_MAX;
+}
+
+/* Compresses the added files and closes the archive. It stops at the limit. */
+static bool write_archive(struct packer *self, zip_source_t *source, zip_stat_t *facts)
+{
+    if (zip_register_cancel_callback_with_state(self->zip, is_over_limit, NULL, source) != 0)
+        cli_must(NULL);
+    if (zip_close(self->zip) == 0) {
+        self->zip = NULL;
+        if (zip_source_stat(source, facts) != 0)
+            cli_must(NULL);
+        if (facts->size <= ARCHIVE_BYTES_MAX)
+            return true;
+    } else if (zip_error_code_zip(zip_get_error(self->zip)) != ZIP_ER_CANCELLED) {
         cli_complain(self->common, "%s cannot be packed: %s", self->folder, zip_strerror(self->zip));
         return false;
     }
-    self->zip = NULL;
-    if (zip_source_stat(source, &facts) != 0 || zip_source_open(source) != 0)
+    cli_complain(self->common, "%s packs to more than a bundle's limit of 64 MiB; its largest file is %s", self->folder,
+                 self->largest);
+    return false;
+}
+
+/* Finds out whether large files fit before packages are resolved and stored. The archive stays open if they do. */
+static bool check_size(struct packer *self, zip_source_t *source)
+{
+    zip_stat_t facts;
+    if (self->bytes <= ARCHIVE_BYTES_MAX)
+        return true;
+    if (!write_archive(self, source, &facts))
+        return false;
+    self->zip = cli_must(zip_open_from_source(source, 0, NULL));
+    zip_source_keep(source);
+    return true;
+}
+
+/* Closes the archive. */
+static bool finish(struct packer *self, zip_source_t *source, struct bytes *out)
+{
+    zip_stat_t facts;
+    if (!write_archive(self, source, &facts))
+        return false;
+    cli_must_status(bytes_reserve(out, facts.size));
+    if (zip_source_open(source) != 0 || zip_source_read(source, out->data, facts.size) != (zip_int64_t)facts.size)
         cli_must(NULL);
-    if (facts.size <= ARCHIVE_BYTES_MAX) {
-        cli_must_status(bytes_reserve(out, facts.size));
-        if (zip_source_read(source, out->data, facts.size) != (zip_int64_t)facts.size)
-            cli_must(NULL);
-        out->size = facts.size;
-    } else {
-        cli_size_text(facts.size, size);
-        cli_complain(self->common, "%s packs to %s, more than a bundle's limit of 64 MiB; its largest file is %s",
-                     self->folder, size, self->largest);
-    }
+    out->size = facts.size;
     (void)zip_source_close(source);
-    return out->size > 0;
+    return true;
 }
 
 int cli_bundle_pack(const struct cli_common *common, const struct cli_bundle *bundle, struct bytes *archive)
@@ -220,7 +247,8 @@ int cli_bundle_pack(const struct cli_common *common, const struct cli_bundle *bu
     self.zip = cli_must(zip_open_from_source(source, ZIP_TRUNCATE, NULL));
     zip_source_keep(source);
     bool good = add_document(&self, BUNDLE_MANIFEST, self.manifest) &&
-                (entry == NULL ? add_folder(&self, "", 0) : add_file(&self, entry, bundle->path, &facts));
+                (entry == NULL ? add_folder(&self, "", 0) : add_file(&self, entry, bundle->path, &facts)) &&
+                check_size(&self, source);
     int code = good ? CLI_OK : CLI_ERROR;
     if (good && json_object_get(self.manifest, "environment") == NULL)
         code = cli_wheels_provide(common, bundle->path, self.manifest, &lock);
