@@ -144,5 +144,7 @@ def test_a_folder_that_cannot_be_packed_is_refused(cluster, tmp_path):
 @pytest.mark.deep
 def test_size_limits(cluster, tmp_path):
     assert "limit of 20000 files" in post(cluster, "bad", archive({**GOOD, **{f"f{i}": "" for i in range(20_000)}})).json["detail"]
-    path = folder(tmp_path / "bad", {**GOOD, "model.bin": random.Random(1).randbytes(65 << 20)})
+    path = folder(tmp_path / "bad", {**GOOD, "model.bin": random.Random(1).randbytes(65 << 20), "requirements.txt": "--not-an-option\n"})
     assert "limit of 64 MiB; its largest file is model.bin" in refused(cluster, "lambda", "put", path)
+    works(cluster, "lambda", "put", folder(tmp_path / "sparse", {**lambda_files("sparse"), "model.bin": bytes(65 << 20), "pyproject.toml": ""}))
+    assert ask(cluster, "sparse", "(HERE / 'model.bin').stat().st_size >> 20, (HERE / 'sluice.lock').exists()") == "(65, True)"

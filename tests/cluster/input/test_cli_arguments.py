@@ -1,0 +1,115 @@
+"""Pool settings, durations, relative times and oversized files, as people give them to the CLI."""
+
+import concurrent.futures
+import json
+import subprocess
+import time
+from datetime import timedelta
+
+import pytest
+import sluice
+from fake_clock import FakeClock
+from harness import BUILD, Cluster
+from nginx import Nginx
+from sluice_cli import run_cli
+
+POLICY = {"shards": 1, "lateness": "3s", "event_time_unit": "ms", "deltas": {"codecs": ["append"], "chain": 8},
+          "retention": {"age": "7d", "count": 5, "bytes": "1G", "ttl": "30d", "max_bytes": "2G"}}
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(nodes=1) as started:
+        yield started
+
+
+@pytest.fixture
+def client(cluster):
+    with sluice.Client(cluster.url, timeout=60) as connected:
+        yield connected
+
+
+def test_set_changes_only_what_is_named(cluster, client):
+    pool = client.put_pool("set", **POLICY)
+    assert pool["lateness"] == "3000000000"
+    pool["lateness"] = "2000000000"
+    assert json.loads(cluster.cli("pool", "set", "set", "--lateness", "2s", "--json").stdout) == pool
+    del pool["retention"]["ttl"]
+    pool["retention"]["age"] = "5400000000000"
+    assert json.loads(cluster.cli("pool", "set", "set", "--ttl", 0, "--history-age", "1.5h", "--json").stdout) == pool
+    del pool["retention"]["count"], pool["deltas"]["chain"], pool["event_time_unit"]
+    assert client.set_pool("set", retention={"count": None}, deltas={"chain": None}, event_time_unit=None) == pool
+    del pool["deltas"]
+    assert client.set_pool("set", retention=None, deltas=None, lateness=timedelta(0)) == pool | {"retention": {}, "lateness": "0"}
+
+
+def test_a_refused_set_changes_nothing(cluster, client):
+    pool = client.put_pool("refused", **POLICY)
+    for error, patch in (sluice.Conflict, {"shards": 2}), (sluice.Invalid, {"retension": None}), (sluice.Invalid, {"retention": {"tll": None}}):
+        with pytest.raises(error):
+            client.set_pool("refused", lateness="1s", **patch)
+    assert client.set_pool("refused") == pool
+    cluster.cli("pool", "set", "refused", status=2)
+    cluster.cli("pool", "set", "misspelled", "--lateness", 1, status=3)
+
+
+def test_concurrent_sets_keep_each_others_changes(client):
+    client.put_pool("raced", shards=1)
+    wanted = dict.fromkeys(("count", "age", "bytes", "ttl", "max_bytes"), "900000000000")
+    with concurrent.futures.ThreadPoolExecutor(len(wanted)) as threads:
+        list(threads.map(lambda name: client.set_pool("raced", retention={name: wanted[name]}), wanted))
+    assert client.request("GET", "/v1/pools/raced")["retention"] == wanted
+
+
+def test_set_is_refused_below_level_5(released_4):
+    old = Cluster(nodes=1)
+    old.nodes[1].command[0] = str(released_4 / "sluiced")
+    with old:
+        assert "level 5" in old.cli("pool", "set", "/", "--lateness", "2s", status=1).stderr
+
+
+def test_put_says_what_it_resets(cluster):
+    assert cluster.cli("pool", "put", "reset", "--policy", json.dumps(POLICY)).stderr == ""
+    warning = cluster.cli("pool", "put", "reset", "--lateness", 5, "--ttl", "1d").stderr
+    assert all(text in warning for text in ("retention.age (was 7d)", "retention.count (was 5)", "deltas.chain (was 8)", "sluice pool set"))
+    assert "lateness" not in warning and "ttl" not in warning
+
+
+def test_options_take_the_same_durations(cluster, tmp_path):
+    assert "after 90m" in cluster.cli("pool", "put", "typed", "--shards", 1, "--ttl", "1.5 h", "--timeout", "0.5min").stdout
+    added = cluster.cli("mirror", "add", "typed", "--prefix", "typed/", "--into", "copy/", "--to", cluster.url, "--every", "1.5m", "--json")
+    assert json.loads(added.stdout)["options"]["every"] == "90s"
+    cluster.cli("mirror", "rm", "typed")
+    assert "cannot be read" in cluster.cli("lambda", "put", tmp_path / "none.py", "--deadline-ms", "2s", status=1).stderr
+    assert "whole units of 1ms" in cluster.cli("lambda", "put", "none.py", "--deadline-ms", "1.5", status=2).stderr
+    node = subprocess.run([BUILD / "sluiced", "--id", "1", "--data", tmp_path, "--listen", "shm:unused", "--check-config", "--peer-timeout-ms", "1.5s",
+                           "--peer-timeout-max-ms", "1s"], capture_output=True, text=True, timeout=60, check=False)
+    assert "(1000) is less than peer-timeout-ms (1500)" in node.stderr
+
+
+@pytest.mark.parametrize("offset", [-3600, 3600, 600 - int(time.time())], ids=["behind", "ahead", "1970"])
+def test_now_and_ages_use_the_stores_time(cluster, client, tmp_path, offset):
+    key, env = f"clock{offset}", FakeClock(tmp_path / "clock", offset).env
+
+    def versions(*arguments, url=cluster.url):
+        lines = [json.loads(line) for line in run_cli(*arguments, "--json", url=url, env=env).stdout.splitlines()]
+        return [each["version"] for line in lines for each in line.get("objects", [line])]
+
+    client.put(key, b"first")
+    assert versions("snapshot", key, "--at", "now") == [1]
+    assert versions("snapshot", key, "--at", "now", "--clock", "object") == [1]
+    assert versions("history", key, "--from", "-30m", "--to", "now") == [1]
+    assert versions("replay", key, "--from", "-30m", "--until", "-0s", "--speed", "max") == [1]
+    with Nginx(cluster.url, directives="location /v1/cluster { return 404; }") as without_status:
+        assert versions("snapshot", key, "--at", "now", url=without_status.url) == [1]
+    written = json.loads(cluster.cli("put", key, "--object-time", "-5m", "--json", env=env).stdout)
+    assert 300 <= (int(written["time_ns"]) - int(written["object_time_ns"])) / 1e9 < 400
+
+
+def test_an_oversized_file_is_refused_unread(cluster, client, tmp_path):
+    with (tmp_path / "model.zip").open("wb") as file:
+        file.truncate(8 << 30)
+    for command in ("lambda", "put", file.name), ("patch", "k", file.name), ("patch", "k", "/dev/zero"):
+        assert "64 MiB" in cluster.cli(*command, before=("prlimit", f"--data={400 << 20}"), status=1).stderr
+    with pytest.raises(sluice.TooLarge, match="64 MiB"):
+        client.put_lambda(file.name)
