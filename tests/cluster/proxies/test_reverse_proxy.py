@@ -74,7 +74,7 @@ def test_the_mount(cluster, under_a_path, key, tmp_path):
 
 def test_the_bridge(cluster, under_a_path, tmp_path):
     with Site(cluster, tmp_path) as site:
-        site.bridge("--subscribe", "in/#", "--publish", "out/", SLUICE_URL=under_a_path.url, SLUICE_TOKEN=SAVED_TOKEN).up()
+        site.bridge("--subscribe", "in/#", "--publish", f"{site.name}/out/", SLUICE_URL=under_a_path.url, SLUICE_TOKEN=SAVED_TOKEN).up()
         device = site.device("out/#")
         site.flush(device)
         site.write("out/gate", b"open")
