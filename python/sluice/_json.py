@@ -42,10 +42,30 @@ def _expect(data: object, kinds: Any, what: str, where: str) -> None:
         raise ValueError(f"{where} must be {what}, not {data!r:.60}")
 
 
+def _unquote(hint: Any, names: dict[str, Any]) -> Any:
+    if isinstance(hint, str):
+        hint = eval(hint, names)
+    origin = typing.get_origin(hint)
+    if origin not in (*_CONTAINERS, typing.Union, types.UnionType) or not typing.get_args(hint):
+        return hint
+    generic: Any = typing.Union if origin is types.UnionType else origin
+    return generic[tuple(_unquote(each, names) for each in typing.get_args(hint))]
+
+
+def _hints(kind: type) -> dict[str, Any]:
+    """Python 3.10 does not resolve a quoted name inside a built-in container, as in list["Cow"]."""
+    hints = typing.get_type_hints(kind)
+    if sys.version_info < (3, 11):
+        for name, hint in hints.items():
+            owner = next(each for each in kind.__mro__ if name in vars(each).get("__annotations__", ()))
+            hints[name] = _unquote(hint, getattr(sys.modules.get(owner.__module__), "__dict__", {}))
+    return hints
+
+
 def _dataclass(data: Any, kind: Any, where: str) -> object:
     """Ignores unknown members, so that writers can add fields before readers know them."""
     _expect(data, dict, "a JSON object", where)
-    hints = typing.get_type_hints(kind)
+    hints = _hints(kind)
     given, later = {}, {}
     for field in dataclasses.fields(kind):
         if field.name in data:
