@@ -163,7 +163,7 @@ def resolution_record(folder: pathlib.Path, command: list[str], requirements: li
     settings = ["/etc/pip.conf", "~/.pip/pip.conf", f"{os.environ.get('XDG_CONFIG_HOME') or '~/.config'}/pip/pip.conf",
                 f"{sys.prefix}/pip.conf", os.environ.get("PIP_CONFIG_FILE", "")]
     try:
-        files = [file_hash(pathlib.Path(each)) for each in map(os.path.expanduser, settings) if os.path.isfile(each)]
+        files = [file_hash(path) for each in settings if (path := pathlib.Path(os.path.expanduser(each))).is_file()]
         key = [command, platform.machine(), platform.libc_ver(), variables, files, *inputs(lines, folder, folder)]
     except (UncacheableError, OSError, ValueError, RecursionError):  # pip reports what is wrong with the files
         return None

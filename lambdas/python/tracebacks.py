@@ -45,7 +45,7 @@ def shorten(error: BaseException, is_own: Callable[[str], bool], tidy: Callable[
     for count in 6, 3, 2, 1:
         text = "Traceback (most recent call last):\n" + _frames(error, is_own, count) + notes
         for cause in _related(error)[1:]:
-            text += "Caused by " + clip("".join(traceback.format_exception_only(cause)), 200) + _frames(cause, is_own, count)
+            text += "Caused by " + clip("".join(traceback.format_exception_only(type(cause), cause)), 200) + _frames(cause, is_own, count)
         text = tidy(text)
         if len(text.encode(errors="backslashreplace")) <= size:
             break
