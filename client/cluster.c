@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "client/client__.h"
+#include "client/grants__.h"
 #include "protocol/hex.h"
 #include "protocol/permissions.h"
 
@@ -149,6 +150,29 @@ static void explain_absence(json_t *document, const struct peer *peer)
         json_object_set_new(document, "error", json_string(peer->contact.error));
 }
 
+/* A caller with grants sees the activities of its own lambdas and pools. */
+static bool may_see(const struct job *job, const json_t *activity)
+{
+    const struct map *map = job->client->map;
+    const char *lambda = json_string_value(json_object_get(activity, "lambda"));
+    if (job->grants == NULL)
+        return true;
+    if (lambda != NULL)
+        return grants__lambda(job, lambda) != NULL;
+    const struct map_shard *shard = map_shard_find(map, (uint32_t)number_of(activity, "shard"));
+    return shard == NULL || shard->pool >= map->pool_count ||
+           permissions_allow_pool(job->grants, map->pools[shard->pool].prefix, true);
+}
+
+static json_t *activities_json(const struct job *job, const json_t *all)
+{
+    json_t *shown = json_array();
+    for (size_t i = 0; i < json_array_size(all); i++)
+        if (may_see(job, json_array_get(all, i)))
+            json_array_append(shown, json_array_get(all, i));
+    return shown;
+}
+
 static json_t *node_json(const struct map_node *node, const struct cluster_job *self)
 {
     static const char *const kept[] = {"uptime_ms",  "storage",   "peers", "figures", "log",    "generation",
@@ -175,6 +199,9 @@ static json_t *node_json(const struct map_node *node, const struct cluster_job *
         if (value != NULL)
             json_object_set(document, kept[i], value);
     }
+    const json_t *activities = json_object_get(told, "activities");
+    if (activities != NULL)
+        json_object_set_new(document, "activities", activities_json(&self->job, activities));
     if (told == NULL)
         explain_absence(document, link__peer(self->job.client, node->id));
     return document;

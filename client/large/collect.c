@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "client/large/large__.h"
+#include "core/base/activity.h"
 #include "core/base/log.h"
 
 #define PAGE_RECORDS  32u
@@ -32,6 +33,11 @@ struct large_collector {
     uint64_t holds[MAP_HOLDS_MAX];
     size_t hold_count;
     uint64_t needed; /* bytes of the current upload that its forks share */
+    /* For large_collector_sample. */
+    bool failed;               /* this pass has had to leave a record */
+    atomic_uint failed_passes; /* in a row */
+    atomic_int failure;        /* the status of the last request that failed */
+    _Atomic uint64_t writes;
 };
 
 static void next_page(struct large_collector *self);
@@ -48,6 +54,24 @@ static void next_record(struct large_collector *self)
     examine(self);
 }
 
+static void note_failure(struct large_collector *self, enum sluice_status status)
+{
+    /* The last three mean that another node's collector was faster. */
+    if (status == SLUICE_OK || status == SLUICE_CONDITION_FAILED || status == SLUICE_NOT_FOUND ||
+        status == SLUICE_DELETED)
+        return;
+    atomic_store(&self->failure, (int)status);
+    if (!self->failed)
+        atomic_fetch_add(&self->failed_passes, 1);
+    self->failed = true;
+}
+
+static void leave_record(struct large_collector *self, enum sluice_status status)
+{
+    note_failure(self, status);
+    next_record(self);
+}
+
 /* --- Deleting --- */
 
 static void find_forks(struct large_collector *self);
@@ -56,10 +80,11 @@ static void on_written(void *arg, const struct sluice_answer *answer)
 {
     struct large_collector *self = arg;
     struct large__upload *upload = current(self);
+    atomic_fetch_add(&self->writes, answer->status == SLUICE_OK);
     if (answer->status == SLUICE_OK && answer->objects[0].deleted)
         LOG_INFO("large", "collected upload %s, which no version has", upload->id);
     if (answer->status != SLUICE_OK || answer->objects[0].deleted || upload->value.record.state != LARGE_DEAD) {
-        next_record(self);
+        leave_record(self, answer->status);
         return;
     }
     upload->version = answer->objects[0].version;
@@ -106,7 +131,7 @@ static void on_family(void *arg, const struct sluice_answer *answer)
             self->needed = fork.shared;
     }
     if (!certain)
-        next_record(self);
+        leave_record(self, answer->status);
     else if (answer->cursor != NULL)
         list_family(self, answer->cursor);
     else
@@ -168,7 +193,7 @@ static bool decides(struct large_collector *self, const struct sluice_answer *an
         conclude(self, true);
     else if (status != SLUICE_OK && status != SLUICE_NOT_FOUND && status != SLUICE_DELETED && status != SLUICE_GONE &&
              status != SLUICE_EPOCH_LOST && status != SLUICE_TRIGGER_POOL)
-        next_record(self);
+        leave_record(self, status);
     else
         return false;
     return true;
@@ -198,7 +223,7 @@ static void on_history(void *arg, const struct sluice_answer *answer)
     if (answer->status == SLUICE_OK) {
         conclude(self, true);
     } else if (answer->status != SLUICE_NOT_FOUND || map == NULL) {
-        next_record(self);
+        leave_record(self, answer->status);
     } else {
         self->hold_count = 0;
         for (size_t i = 0; i < map->hold_count && self->hold_count < MAP_HOLDS_MAX; i++)
@@ -245,6 +270,7 @@ static void on_page(void *arg, const struct sluice_answer *answer)
     free(self->cursor);
     self->cursor = answer->cursor != NULL ? strdup(answer->cursor) : NULL;
     self->count = self->at = 0;
+    note_failure(self, answer->status);
     for (size_t i = 0; answer->status == SLUICE_OK && i < answer->object_count && self->count < PAGE_RECORDS; i++) {
         const struct large_record *record = &self->due[self->count].value.record;
         if (large__upload_read(&answer->objects[i], &self->due[self->count]))
@@ -293,6 +319,9 @@ static void pause_passes(struct large_collector *self)
     free(self->due);
     self->due = NULL;
     self->pool[0] = '\0';
+    if (!self->failed)
+        atomic_store(&self->failed_passes, 0);
+    self->failed = false;
     self->paused_ns = clock_monotonic_ns();
     await_pass(self);
 }
@@ -342,6 +371,18 @@ void large_collector_start(struct large_collector *self, struct sluice_client *c
 {
     self->client = client;
     pause_passes(self);
+}
+
+void large_collector_sample(const struct large_collector *self, struct activities *out)
+{
+    const unsigned failed = atomic_load(&self->failed_passes);
+    const struct activity_sample sample = {.kind = ACTIVITY_COLLECTION,
+                                           .shard = ACTIVITY_NO_SHARD,
+                                           .position = atomic_load(&self->writes),
+                                           .patience_ns = failed < 2 ? ACTIVITY_PATIENT : 0};
+    if (failed > 0)
+        activities_note(out, sample, "a retry: unused chunks cannot be found or deleted: %s",
+                        sluice_status_text((enum sluice_status)atomic_load(&self->failure)));
 }
 
 void large_collector_destroy(struct large_collector *self)

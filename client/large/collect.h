@@ -4,6 +4,7 @@
 
 #include "api/sluice.h"
 
+struct activities;
 struct large_collector;
 
 /* Chunks that no version has are deleted once they have been left alone for `keep_ns`. NULL: no memory. */
@@ -12,6 +13,8 @@ struct large_collector *large_collector_create(uint16_t node, uint64_t keep_ns);
 void large_collector_start(struct large_collector *self, struct sluice_client *client);
 /* Any thread. While the disk is full, the chunks of a removed version are kept for ten seconds at most. */
 void large_collector_hurry(struct large_collector *self, bool hurried);
+/* Any thread; see core/base/activity.h. */
+void large_collector_sample(const struct large_collector *self, struct activities *out);
 /* After the client has been closed. NULL is ignored. */
 void large_collector_destroy(struct large_collector *self);
 

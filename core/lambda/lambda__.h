@@ -174,6 +174,13 @@ struct lambda__branching {
     uint64_t lengths; /* bit n: one of them came from a chain of n runs, modulo 64 */
 };
 
+/* The earliest timer that the scheduler has recently failed to fire. */
+struct lambda__unfired {
+    uint64_t due;      /* 0: the timers could not be listed */
+    uint64_t until_ns; /* monotonic: without another failure by then, it is over */
+    enum sluice_status status;
+};
+
 /* What belongs to a name over all its versions. Lives as long as the host. */
 struct lambda__slot {
     struct lambda__slot *next;
@@ -199,6 +206,7 @@ struct lambda__slot {
     atomic_bool cycles;    /* it is a stage in a marked cycle; read without the lock */
     uint64_t throttled_ns; /* when the event that was throttled last may begin */
     struct lambda__branching branching;
+    struct lambda__unfired unfired;
     uint32_t graph_crc;                     /* of the document that they follow */
     char last_failure[LAMBDA__ERROR_BYTES]; /* of a run */
     /* host->report_lock */

@@ -16,6 +16,7 @@
 #define RETRY_NS       (20 * NS_PER_MS)
 #define RETRY_MAX_NS   (250 * NS_PER_MS)
 #define SLEEP_MAX_NS   (1 * NS_PER_S) /* while timers are pending: the wall clock may step */
+#define UNFIRED_NS     (4 * NS_PER_S) /* a timer that cannot be fired is tried again within this time */
 #define CATCH_UP_NS    (60 * NS_PER_S)
 #define CATCH_UP_TICKS 100u
 #define SWEEP_AFTER_NS (3 * NS_PER_S) /* the last runs of a removed lambda have committed by then */
@@ -145,6 +146,16 @@ static struct lambda_call call_of(const struct lambda__slot *slot, uint64_t with
     return (struct lambda_call){.lambda = slot->name, .deadline_ns = clock_monotonic_ns() + within_ns};
 }
 
+/* `call_ns` is how long the next attempt may take. */
+static void note_unfired(struct lambda__slot *slot, uint64_t due, enum sluice_status status, uint64_t call_ns)
+{
+    const uint64_t now = clock_monotonic_ns();
+    pthread_mutex_lock(&slot->host->lock);
+    if (due <= slot->unfired.due || now >= slot->unfired.until_ns)
+        slot->unfired = (struct lambda__unfired){.due = due, .until_ns = now + call_ns + UNFIRED_NS, .status = status};
+    pthread_mutex_unlock(&slot->host->lock);
+}
+
 /* A timer that has fired is fired again, in case no feed will offer that version. This voids the earlier event. */
 static bool listed(void *arg, const struct lambda_object *object)
 {
@@ -178,7 +189,9 @@ static void list(const struct lambda_env *env, struct lambda__schedule *self)
     lambda__state_prefix(lambda_name(self->lambda), self->lambda->identity, &prefix);
     prefix.text[prefix.size++] = LAMBDA__STATE_TIMER;
     self->list_ns = 0;
-    if (env->state_list(env->arg, &call, prefix.text, prefix.size, true, listed, self) != SLUICE_OK) {
+    enum sluice_status status = env->state_list(env->arg, &call, prefix.text, prefix.size, true, listed, self);
+    if (status != SLUICE_OK) {
+        note_unfired(self->lambda->slot, 0, status, LIST_NS);
         self->list_ns = clock_realtime_ns() + RETRY_MAX_NS;
         return;
     }
@@ -244,10 +257,12 @@ static void fire(struct lambda__scheduler *scheduler, struct lambda__schedule *s
         pending->wake_ns = now + (pause < RETRY_MAX_NS ? pause : RETRY_MAX_NS);
         /* The feed offers the version that has taken its place. */
         if (write->status == SLUICE_OK || write->status == SLUICE_CONDITION_FAILED ||
-            write->status == SLUICE_NOT_FOUND || write->status == SLUICE_DELETED)
+            write->status == SLUICE_NOT_FOUND || write->status == SLUICE_DELETED) {
             free(pending);
-        else
+        } else {
+            note_unfired(self->lambda->slot, write->after, write->status, CALL_NS);
             learn(self, pending);
+        }
     }
 }
 

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "api/sluice_version.h"
+#include "core/node/activities.h"
 #include "core/node/node__.h"
 #include "core/versions/space.h"
 #include "protocol/generation.h"
@@ -183,6 +184,7 @@ static void reply_status(struct node *self, struct fabric_link *link, const stru
     json_object_set_new(document, "rebuilding", json_boolean(participant_rebuilding(self->participant)));
     json_object_set_new(document, "not_ready", json_string(atomic_load(&self->unready)));
     json_object_set_new(document, "version", json_string(SLUICE_RELEASE));
+    json_object_set_new(document, "activities", node_activities_json(self));
     json_object_set_new(document, "clock", clock_json(self));
     json_object_set_new(document, "devices", lambda_resources__devices(self));
     char *text = document == NULL ? NULL : json_dumps(document, JSON_COMPACT);

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "api/sluice_version.h"
+#include "core/node/activities.h"
 #include "core/node/node__.h"
 #include "core/versions/space.h"
 #include "protocol/release.h"
@@ -47,6 +48,8 @@ void node_metrics_publish(struct node *node, uint64_t now_ns)
         .damaged = node->damaged,
         .clock_skewed = steady->state == STEADY_SKEWED};
     survey_take(node->host, &next.survey);
+    node_activities_sample(node, now_ns);
+    memcpy(next.stalled, self->activities.stalled, sizeof(next.stalled));
     host_figures(node->host, &next.host);
     wal_figures(node->wal, &next.log);
     next.peers = expected_nodes(node) & ~paxos_mask(node->options.id);
@@ -222,6 +225,16 @@ static void write_memory(struct page *page, const struct node_metrics_snapshot *
         sample(page, "", budgets[i].labels, (double)budgets[i].budget.limit_bytes);
 }
 
+static void write_activities(struct page *page, const struct node_metrics_snapshot *snapshot)
+{
+    char labels[32];
+    begin(page, "sluiced_stalled_activities", "gauge", "Background activities that have work and make no progress.");
+    for (enum activity_kind kind = 0; kind < ACTIVITY_KINDS; kind++) {
+        (void)snprintf(labels, sizeof(labels), ",kind=\"%s\"", activity_kind_name(kind));
+        sample(page, "", labels, snapshot->stalled[kind]);
+    }
+}
+
 enum sluice_status node_metrics_write(struct node *node, struct bytes *out)
 {
     struct page page = {.out = out, .node = node->options.id};
@@ -240,6 +253,7 @@ enum sluice_status node_metrics_write(struct node *node, struct bytes *out)
     write_requests(&page, &snapshot.host);
     write_disk(&page, &snapshot);
     write_memory(&page, &snapshot);
+    write_activities(&page, &snapshot);
     gauge(&page, "sluiced_clock_offset_seconds", (double)snapshot.clock_offset_ns / NS_PER_S,
           "The node's wall clock minus the cluster's.");
     gauge(&page, "sluiced_clock_skewed", snapshot.clock_skewed, "1 while its wall clock disagrees with the cluster's.");

@@ -5,6 +5,7 @@
 
 #include <pthread.h>
 
+#include "core/base/activity.h"
 #include "core/base/buf.h"
 #include "core/shard/survey.h"
 
@@ -20,12 +21,14 @@ struct node_metrics_snapshot {
     uint64_t disk_free_bytes, disk_total_bytes, disk_min_free_bytes;
     int64_t clock_offset_ns;
     uint32_t level;
+    uint32_t stalled[ACTIVITY_KINDS];
     bool disk_full, damaged, clock_skewed;
 };
 
 struct node_metrics {
-    uint64_t created_ns; /* monotonic; constant */
-    uint64_t due_ns;     /* the reactor's */
+    uint64_t created_ns;          /* monotonic; constant */
+    uint64_t due_ns;              /* the reactor's */
+    struct activities activities; /* the reactor's */
     pthread_mutex_t mutex;
     struct node_metrics_snapshot snapshot;
 };

@@ -727,6 +727,7 @@ void node_destroy(struct node *self)
         close(self->failed_fd);
     data__close(self);
     members__free(self);
+    activities_deinit(&self->metrics.activities);
     free_options(&self->options);
     free(self);
 }

@@ -68,6 +68,7 @@ struct node_options {
     uint64_t wheel_keep_ms;
     bool compute;              /* it joins as a node that holds no replica */
     char labels[LABELS_BYTES]; /* as labels_add makes them */
+    uint64_t stall_ms;         /* without progress, until background work counts as stalled; 0: 30 s */
     uint64_t upload_keep_ms;   /* until chunks that no version has are collected; 0: one hour */
     uint32_t root_shards;      /* of a cluster that this node founds; 0: 8 */
 };

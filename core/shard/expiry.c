@@ -242,6 +242,7 @@ static uint64_t take_step(struct expiry *self, struct replica *replica)
     if (self->ttl_ns != 0 && !clock__skewed(host))
         step.cutoff = clock__before(host, self->ttl_ns);
     enum sluice_status status = walk(&step);
+    self->stopped = status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
     propose(&step);
     bytes_free(&step.command);
     if (step.lost)
@@ -268,4 +269,19 @@ void expiry__turn(struct expiry *self, struct replica *replica, bool current, ui
         self->due_ns = now + (counting && self->proposed == 0 ? FETCH_NS : pause);
     }
     host__due(replica->host, self->due_ns);
+}
+
+void expiry__sample(const struct expiry *self, const struct replica *replica, struct activities *out)
+{
+    const struct activity_sample sample = {
+        .kind = ACTIVITY_EXPIRY, .shard = replica->group, .position = self->revision};
+    if (self->ttl_ns == 0 && self->max_bytes == 0)
+        return;
+    if (self->ttl_ns != 0 && clock__skewed(replica->host))
+        activities_note(out, sample, "this node's clock to agree with the cluster's");
+    else if (self->stopped == SLUICE_BUSY || self->proposed > 0)
+        activities_note(out, sample, "the shard to commit its deletes");
+    else if (self->stopped != SLUICE_OK)
+        activities_note(out, sample, "revision %llu to be read from storage: %s", (unsigned long long)self->revision,
+                        sluice_status_text(self->stopped));
 }

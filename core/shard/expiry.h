@@ -3,6 +3,7 @@
 #ifndef SHARD_EXPIRY_H
 #define SHARD_EXPIRY_H
 
+#include "core/base/activity.h"
 #include "core/shard/host__.h"
 
 /* Only the leader's memory has this: a new leader starts again at the oldest entry. */
@@ -18,6 +19,7 @@ struct expiry {
     uint64_t spared;              /* the size limit spared that object when this revision was applied; 0: it did not */
     uint32_t proposed;            /* commands that are not applied yet */
     struct versions_fetch *fetch; /* the entry that is being read from disk */
+    enum sluice_status stopped;   /* why the last step left work; OK: it left none */
 };
 
 void expiry__set(struct expiry *self, uint64_t ttl_ns, uint64_t max_bytes);
@@ -25,5 +27,6 @@ void expiry__deinit(struct expiry *self);
 void expiry__applied(struct expiry *self, struct replica *replica, const struct entry *entry);
 /* Takes a bounded step if one is due. `current`: no earlier leader has known a later cluster map than the limits'. */
 void expiry__turn(struct expiry *self, struct replica *replica, bool current, uint64_t now);
+void expiry__sample(const struct expiry *self, const struct replica *replica, struct activities *out);
 
 #endif

@@ -144,7 +144,7 @@ struct peer_fact {
 _Static_assert(sizeof(struct peer_fact) == 8, "frozen layout");
 
 /* More than any group has: answers, sessions and cursors are bounded. */
-#define PEER_FACTS_BYTES_MAX (128u << 20)
+#define PEER_FACTS_BYTES_MAX (UINT64_C(16) << 30) /* each stalled feed of a lambda can hold an outbox of 64 MiB */
 
 enum peer_snapshot_state {
     PEER_SNAPSHOT_GOING = 0,

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/shard/activities.h"
 #include "core/versions/corruption/placeholder.h"
 
 #define ASK_AGAIN_NS   (200 * NS_PER_MS)
@@ -296,6 +297,16 @@ void repair__pump(struct replica *self, uint64_t now)
         }
     }
     stop_replicating(self, last_lost);
+}
+
+void repair__sample(const struct replica *self, struct activities *out)
+{
+    for (const struct host__repair *repair = self->repairs; repair != NULL; repair = repair->next)
+        if (!repair->lost || repair->search != NULL)
+            activities_note(
+                out, (struct activity_sample){.kind = ACTIVITY_REPAIR, .shard = self->group, .part = repair->revision},
+                "%s of the corrupt revision %llu", repair->lost ? "a search for the keys" : "another replica's copy",
+                (unsigned long long)repair->revision);
 }
 
 uint64_t repair__next_ns(const struct replica *self)

@@ -1,26 +1,41 @@
 // Keeps the cluster's status current, for the header of every page and for the Cluster page.
-import { get, session } from '../base/api.js';
+import { get, orError, session } from '../base/api.js';
 import { sentence } from '../base/format.js';
 import { loop } from '../base/loop.js';
+import { activities, stallFindings } from './activities.js';
 import { findings } from './findings.js';
 
 const POLL_MS = 1500;
+const MIRRORS_MS = 2000;
 
 class Health extends EventTarget {
   cluster = null; // the latest status that arrived
+  mirroring = { mirrors: [] };
+  activities = [];
   findings = [];
   failure = null;
 
   start() {
     const update = (changes) => {
       Object.assign(this, changes);
+      if (this.cluster) {
+        this.activities = activities(this.cluster, this.mirroring.mirrors);
+        this.findings = [...findings(this.cluster), ...stallFindings(this.activities)];
+      }
       this.dispatchEvent(new Event('change'));
     };
     loop(new AbortController().signal, async (signal) => {
       const cluster = await get('v1/cluster', {}, signal);
-      update({ cluster, findings: findings(cluster), failure: null });
+      update({ cluster, failure: null });
       return POLL_MS;
     }, (failure) => update({ failure }));
+    // A token for a prefix may not list mirrors. Asking again would fill the audit log with denials.
+    loop(new AbortController().signal, async (signal) => {
+      const { mirrors = [], error } = await get('v1/mirrors', {}, signal).catch(orError);
+      if (error?.status >= 500) throw error;
+      update({ mirroring: { mirrors } });
+      return error ? Infinity : MIRRORS_MS;
+    }, (failure) => update({ mirroring: { ...this.mirroring, failure } }));
   }
 
   // `headline` is set if requests fail.

@@ -1,16 +1,16 @@
 // The Cluster page: what is wrong, the nodes, and the pools with their shards.
-import { get, orError } from '../base/api.js';
+import { get } from '../base/api.js';
 import { h, render } from '../base/dom.js';
 import { count, duration, plural, sentence, size, visible } from '../base/format.js';
 import { loop } from '../base/loop.js';
 import { badge, card, facts, keyName, note, table } from '../base/parts.js';
 import { href, route } from '../base/route.js';
+import { activitiesCard } from './activities.js';
 import { diskTone, isDown, members, offset, poolName } from './findings.js';
 import { health } from './health.js';
 import { mirrorsCard } from './mirrors.js';
 
 const POOLS_MS = 5000;
-const MIRRORS_MS = 2000;
 const SHARD_STATES = { ok: ['good', 'ok'], under_replicated: ['warn', 'lacks a replica'], no_leader: ['bad', 'no leader'], no_quorum: ['bad', 'no quorum'] };
 
 const stateOf = (shard) => SHARD_STATES[shard.state] ?? SHARD_STATES[shard.leader ? 'ok' : 'no_leader'];
@@ -97,7 +97,6 @@ function shardsCard(cluster) {
 
 export function mount(root, life) {
   let policies = [];
-  let mirroring = { mirrors: [] };
 
   function draw() {
     const { cluster, failure } = health;
@@ -106,7 +105,8 @@ export function mount(root, life) {
       cluster && [
         !failure && summary(cluster),
         h('div.nodes', {}, members(cluster).map((node) => nodeCard(node, cluster))),
-        mirrorsCard(mirroring),
+        activitiesCard(health.activities),
+        mirrorsCard(health.mirroring),
         poolsCard(cluster, policies),
         shardsCard(cluster),
         note(`Cluster level ${cluster.level}. `, cluster.map_group.leader > 0 && `Node ${cluster.map_group.leader} leads the cluster map.`),
@@ -119,17 +119,6 @@ export function mount(root, life) {
     draw();
     return POOLS_MS;
   }, () => {});
-  // A token for a prefix may not list mirrors. Asking again would fill the audit log with denials.
-  loop(life, async (signal) => {
-    const { mirrors = [], error } = await get('v1/mirrors', {}, signal).catch(orError);
-    if (error?.status >= 500) throw error;
-    mirroring = { mirrors };
-    draw();
-    return error ? Infinity : MIRRORS_MS;
-  }, (failure) => {
-    mirroring = { ...mirroring, failure };
-    draw();
-  });
   health.addEventListener('change', draw, { signal: life });
   route.addEventListener('change', draw, { signal: life });
   draw();

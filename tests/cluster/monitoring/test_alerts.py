@@ -52,6 +52,7 @@ SYNTHETIC = [
     ({"sluiced_disk_free_bytes": "14x40", "sluiced_disk_min_free_bytes": "5x40", "sluiced_disk_size_bytes": "100x40"}, ["SluiceDiskLow"]),
     ({'sluiced_fsync_seconds_bucket{le="0.5"}': "0+9x40", 'sluiced_fsync_seconds_bucket{le="1"}': "0+10x40",
       'sluiced_fsync_seconds_bucket{le="+Inf"}': "0+10x40"}, ["SluiceDiskSlow"]),
+    ({'sluiced_stalled_activities{node="1",kind="lambda"}': "0x20 2x20"}, ["SluiceWorkStalled"]),
     ({"sluiced_disk_damaged": "1x40"}, ["SluiceDiskDamaged"]),
     ({'sluice_node_background_errors_total{node="1"}': "0x30 1x10"}, ["SluiceCompactionFailing"]),
     ({'sluiced_memory_used_bytes{budget="volatile"}': "95x40", 'sluiced_memory_limit_bytes{budget="volatile"}': "100x40"}, ["SluiceVolatileMemoryLow"]),

@@ -77,6 +77,14 @@ groups:
           summary: Node {{ $labels.peer }} lacks {{ $value }} committed entries.
           description: Check its disk and network, or raise --catch-up-rate.
 
+      - alert: SluiceWorkStalled
+        expr: sum by (cluster, namespace, kind) (sluiced_stalled_activities) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Background work of the kind {{ $labels.kind }} makes no progress.
+          description: Run `sluice doctor`, which says what it waits for.
+
       - alert: SluiceRequestsFailing
         expr: |
           sum by (cluster, namespace) (rate(sluice_http_requests_total{route=~"/v1/.*", status=~"429|5.."}[5m]))

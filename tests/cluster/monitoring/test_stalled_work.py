@@ -1,0 +1,105 @@
+"""Background work that makes no progress says what it waits for, until the cause is gone."""
+
+import subprocess
+
+import pytest
+from doctor_kit import until
+from harness import ROOT, Empty
+from lambda_upload import install_lambda
+from large_kit import begin
+from ledger import make_pool
+from monitoring_kit import Monitored
+from quota_kit import put, put_json, set_quota
+from waiting import wait_for
+
+OPTIONS = ("--stall-ms", 1000)
+COPY = """
+from sluice_lambda import on_prefix
+
+@on_prefix("in/")
+def copy(event, context):
+    context.put("full/" + event.key, event.value)
+"""
+TICK = """
+from sluice_lambda import every
+
+@every(1)
+def tick(event, context):
+    context.put("full/tick", "1")
+"""
+
+
+def activities(site):
+    return [each for node in site.status()["nodes"] for each in node.get("activities", [])]
+
+
+def reported(site, kind, words, stalled=True):
+    def find():
+        return next((each for each in activities(site) if (each["kind"], each["stalled"]) == (kind, stalled) and words in each["waits_for"]), None)
+
+    return wait_for(find, 60, f"no {kind} waits for {words!r}", show=lambda: activities(site), interval=0.2)
+
+
+def recovers(site):
+    wait_for(lambda: not any(each["stalled"] for each in activities(site)), show=lambda: activities(site), interval=0.2)
+
+
+def test_lambdas_backfills_timers_and_retention_report_what_they_wait_for(tmp_path):
+    with Monitored(1, (*OPTIONS, "--history-ms-min", 1000)) as site:
+        make_pool(site, "in", shards=1, retention={"count": 1})
+        set_quota(site.http(), "full", bytes=0)
+        install_lambda(site, "copy", COPY)
+        install_lambda(site, "tick", TICK)
+        put(site.http(), "in/%C3%A4")
+        shard = site.http().put("in/%C3%A4", b"2").json["shard"]
+        (tmp_path / "past.py").write_text(COPY)
+        site.cli("lambda", "put", tmp_path / "past.py", "--from", 0)
+
+        stall = reported(site, "lambda", "full/in/ä cannot be written")
+        assert (stall["lambda"], stall["shard"]) == ("copy", shard) and stall["no_progress_ms"] >= 1000
+        assert reported(site, "backfill", "quota")["lambda"] == "past"
+        assert reported(site, "timers", "quota")["lambda"] == "tick"
+        assert reported(site, "retention", "a lambda", stalled=False)["shard"] == shard
+        wait_for(lambda: site.node_metrics(1)("sluiced_stalled_activities", kind="lambda") == 1)
+        until(site, lambda report: report.says("progress", "warning", f"lambda copy in shard {shard} has made no progress"))
+
+        set_quota(site.http(), "full", bytes=1 << 20)
+        recovers(site)
+        until(site, lambda report: report.says("progress", "ok"))
+
+
+@pytest.mark.deep
+def test_a_mirror_reports_the_time_since_its_last_progress():
+    with Empty(nodes=1) as edge, Empty(nodes=1) as centre:
+        def activity():
+            return edge.http().call("GET", "/v1/mirrors/north").json.get("activity")
+
+        set_quota(centre.http(), "north", bytes=0)
+        put(edge.http(), "barn/gate")
+        assert put_json(edge.http(), "mirrors/north", {"prefix": "barn/", "into": "north/", "to": centre.url, "heartbeat": "100ms"}).status < 300
+        wait_for(lambda: activity()["no_progress_ms"] > 3000 and "quota" in activity()["waits_for"], show=activity, interval=0.2)
+        set_quota(centre.http(), "north", bytes=1 << 20)
+        wait_for(lambda: activity() is None, show=activity, interval=0.2)
+
+
+@pytest.mark.deep
+def test_catch_up_behind_a_hung_disk_and_collection_without_a_quorum_stall(tmp_path):
+    library, hang = tmp_path / "stalled_disk.so", tmp_path / "hang"
+    subprocess.run(["cc", "-D_GNU_SOURCE", "-shared", "-fPIC", "-o", library, ROOT / "tests/cluster/delivered/stalled_disk.c"], check=True)
+    site = Monitored(3, (*OPTIONS, "--upload-keep-ms", 1000))
+    site.nodes[3].env = {"LD_PRELOAD": str(library), "STALL_FILE": str(hang)}
+    with site:
+        begin(site.http(), "clip")
+        site.wait_for_preferred_leaders()
+        key = next(key for key in map(str, range(100)) if site.leader_of(key) != 3)
+        hang.touch()
+        try:
+            put(site.http(), key)
+            reported(site, "catch_up", "node 3 to store revision")
+        finally:
+            hang.unlink()
+        recovers(site)
+        site.halt(2, 3)
+        reported(site, "collection", "unused chunks cannot be found or deleted")
+        site.resume(2, 3)
+        recovers(site)
