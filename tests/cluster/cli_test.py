@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The command line against a scripted server: what it sends, what it shows, how it ends. No cluster is needed."""
 
 import base64
@@ -12,13 +11,15 @@ import signal
 import socket
 import stat
 import subprocess
-import sys
 import tempfile
 import threading
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from harness import BUILD, free_ports, run_tests
+import pytest
+from harness import BUILD, free_ports
+from sluice_cli import run_cli
+from waiting import wait_for
 
 WRITTEN = {"key": "farm/cow", "version": 3, "revision": 17, "shard": 5, "time": "2026-11-23T02:40:00.000000001Z", "time_ns": "1795401600000000001",
            "object_time": "2026-11-23T02:40:00Z", "object_time_ns": "1795401600000000000", "size": 4}
@@ -118,12 +119,8 @@ def event(kind, data, cursor=None):
 
 
 def sluice(*arguments, url=None, stdin=b"", env=None, timeout=20, cwd=None):
-    environment = {name: value for name, value in os.environ.items() if not name.startswith("SLUICE_")}
-    environment.update({"http_proxy": "http://127.0.0.1:1", "LC_ALL": "C.UTF-8"})
-    if url:
-        environment["SLUICE_URL"] = url
-    environment.update(env or {})
-    return subprocess.run([BUILD / "sluice", *map(str, arguments)], input=stdin, capture_output=True, env=environment, timeout=timeout, check=False, cwd=cwd)
+    env = {"http_proxy": "http://127.0.0.1:1", "LC_ALL": "C.UTF-8", **(env or {})}
+    return run_cli(*arguments, url=url, input=stdin, env=env, timeout=timeout, cwd=cwd, status=None, text=False)
 
 
 def check(result, code, out=None, err=None):
@@ -205,6 +202,7 @@ def test_each_kind_of_failure_has_its_exit_code_and_the_servers_own_words():
     check(sluice("get", "x", url=f"http://127.0.0.1:{free_ports(1)[0]}"), 5, err='"sluice up" starts a store here')
 
 
+@pytest.mark.alone
 def test_what_was_not_applied_is_sent_again_and_a_lost_answer_is_asked_for_again():
     for first in [problem(503, "unavailable", "no quorum"), problem(429, "busy", "busy"), problem(504, "outcome_unknown", "?"), (502, {}, b"<html>"), drop]:
         with Server(first, written) as server:
@@ -629,10 +627,7 @@ class Up:
         return self.started()
 
     def wait(self, condition, what):
-        ends = time.monotonic() + 15
-        while not condition():
-            assert time.monotonic() < ends, f"{what}; so far: {self.output()}"
-            time.sleep(0.02)
+        wait_for(condition, 15, what, ignore=(), show=self.output)
 
     def __enter__(self):
         return self
@@ -733,7 +728,3 @@ def test_up_that_cannot_start_says_why():
         check(sluice("up", "--data", f"{directory}/d", "--http", f"127.0.0.1:{free_ports(1)[0]}", "--grpc", f"127.0.0.1:{free_ports(1)[0]}"), 1, err="cannot be understood")
         pathlib.Path(directory, "file").write_text("")
         check(sluice("up", "--data", f"{directory}/file/d", "--http", f"127.0.0.1:{free_ports(1)[0]}", "--grpc", f"127.0.0.1:{free_ports(1)[0]}"), 1, err="cannot be made")
-
-
-if __name__ == "__main__":
-    run_tests(globals())

@@ -44,7 +44,7 @@ def test_a_bad_upload_is_refused_in_words_and_the_version_before_goes_on():
             (good[:len(good) // 2], None, "cut off"),
             (module("motion"), {"threshold": 7}, "\"threshold\" is a number from 0 to 1"),
         ]:
-            answer = upload_lambda(cluster, "hello", file, config=config)
+            answer = upload_lambda(cluster, "hello", file, **({"config": config} if config else {}))
             assert answer.status == 422, f"{words}: {answer.status} {answer.body}"
             assert words in answer.json["detail"], f"{words}: {answer.json}"
         seen = status(cluster)

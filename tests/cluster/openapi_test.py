@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Drives every operation and response of openapi.yaml against a running gateway with libcurl.
 
 Fails where an operation or response of the document was not seen, where the gateway answers something that the document does not have, and where a body does not fit its schema."""
@@ -14,7 +13,6 @@ import pathlib
 import re
 import socket
 import subprocess
-import sys
 import tempfile
 import time
 
@@ -23,12 +21,13 @@ import pycurl
 import yaml
 
 from harness import BUILD, ROOT, Cluster, Empty, Http, Process, free_ports
+from lambda_upload import lambda_form
 
 DOCUMENT = yaml.safe_load((ROOT / "openapi.yaml").read_text())
 # What a healthy node cannot be made to answer; the unit tests of the gateway provoke each of them with a store in memory.
 ELSEWHERE = {410, 429, 503, 504, 507}
 PROVOKED_IN = ROOT / "tests/unit/gateway/test_http_errors.c"
-seen, problems, count = set(), [], 0
+seen, problems = set(), []
 
 
 def resolve(node):
@@ -71,7 +70,6 @@ def check(operation, status, headers, body, what):
 
 def call(port, method, path, expected, body=None, headers=(), form=None, seconds=10, stream=False):
     """One request through libcurl; a stream is cut off after its first bytes."""
-    global count
     handle, out, lines = pycurl.Curl(), io.BytesIO(), []
     handle.setopt(pycurl.URL, f"http://127.0.0.1:{port}{path}")
     handle.setopt(pycurl.CUSTOMREQUEST, method)
@@ -97,7 +95,6 @@ def call(port, method, path, expected, body=None, headers=(), form=None, seconds
     status = handle.getinfo(pycurl.RESPONSE_CODE)
     received = {name.strip().lower(): value.strip() for name, value in (line.split(":", 1) for line in lines if ":" in line)}
     handle.close()
-    count += 1
     what = f"{method} {path.split('?')[0][:60]}"
     found = operation_of(method, path.split("?")[0])
     if found is None:
@@ -550,10 +547,8 @@ def canary(port):
     path, file = "/v1/lambdas/hello", (BUILD / "lambdas/hello.so").read_bytes()
 
     def upload(name, share, expected):
-        mark = "xyz"
-        parts = [('name="file"; filename="a.so"', file), ('name="manifest"', json.dumps({"name": name, "canary": share}).encode())]
-        body = b"".join(f"--{mark}\r\nContent-Disposition: form-data; {head}\r\n\r\n".encode() + data + b"\r\n" for head, data in parts) + f"--{mark}--\r\n".encode()
-        call(port, "POST", "/v1/lambdas", expected, body, (f"Content-Type: multipart/form-data; boundary={mark}",), seconds=30)
+        body, content_type = lambda_form(file, "a.so", {"name": name, "canary": share})
+        call(port, "POST", "/v1/lambdas", expected, body, (f"Content-Type: {content_type}",), seconds=30)
 
     upload("none", 0.5, 409)
     upload("hello", 1.5, 400)
@@ -783,7 +778,7 @@ def missing():
                     problems.append(f"{PROVOKED_IN.name} does not provoke {status}")
 
 
-def main():
+def test_the_gateway_gives_every_documented_response_and_no_other():
     with Cluster(nodes=1) as cluster:
         for part in (objects, patches, sensors, many, backups, uploads, pools, triggers, holds, removal, reservations, keys, lambdas, graphs, members, service, mirrors, quotas, long_targets):
             part(cluster.http_port)
@@ -793,11 +788,4 @@ def main():
             refused_mirror(cluster.http_port, port)
     recovery()
     missing()
-    for problem in problems:
-        print("FAIL ", problem)
-    print(f"{count - len(problems) if count > len(problems) else 0} passed, {len(problems)} failed")
-    return 1 if problems else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    assert not problems, "\n".join(problems)

@@ -4,33 +4,22 @@ import asyncio
 import http.server
 import json
 import os
-import subprocess
-import sys
 import threading
 import time
 
 import grpc
 import pytest
-from grpc_test import pb, rpc
-from harness import BUILD, ROOT, Empty
-
-sys.path.insert(0, str(ROOT / "python"))
+from grpc_stubs import pb, rpc
+from harness import Empty
 
 import sluice
+from sluice_cli import run_cli
 
 KEYS = ["a/1", "a/2", "b", "c/d/1", "c/e", "gate"]
 STATUS = {"name": "north", "role": "source", "prefix": "barn/", "into": "sites/north/", "state": "failing",
           "closed": "2026-11-23T02:40:00Z", "lag_seconds": 10800.0, "versions": 7, "bytes": 1536, "gap_count": 1,
           "gaps": [{"from": "2026-11-21T00:00:00Z", "to": "2026-11-22T00:00:00Z"}],
           "error": "refusé\x1b[2J\x9b\nsouth", "options": {"label": ["cow", "!old"], "every": "10s"}}
-
-
-def run(server, *arguments, status=0, stdin=""):
-    """Standard output, or standard error if the command is expected to fail."""
-    done = subprocess.run([BUILD / "sluice", *map(str, arguments), "--url", server.url], input=stdin, capture_output=True,
-                          encoding="utf-8", timeout=120, check=False)
-    assert done.returncode == status, done.stderr
-    return done.stderr if status else done.stdout
 
 
 class Recorder(http.server.BaseHTTPRequestHandler):
@@ -59,19 +48,18 @@ def store():
     """barn/ is mirrored into sites/north/. At the source time `then`, it had KEYS, each with the value "closed"."""
     with Empty(nodes=1) as cluster:
         cluster.wait_for(lambda: cluster.status()["level"] >= 4, 20, "the cluster level does not rise")
-        cluster.url = f"http://127.0.0.1:{cluster.http_port}"
         with sluice.Client(cluster.url, timeout=60) as cluster.client:
             cluster.then = max(cluster.client.put(f"barn/{key}", "closed").time_ns for key in KEYS)
             cluster.client.delete("barn/b")
             cluster.client.put("barn/later", "new")
             last = cluster.client.put("barn/gate", "open")
-            run(cluster, "mirror", "add", "north", "--prefix", "barn/", "--into", "sites/north/", "--to", cluster.url, "--heartbeat", "100ms")
+            cluster.cli("mirror", "add", "north", "--prefix", "barn/", "--into", "sites/north/", "--to", cluster.url, "--heartbeat", "100ms")
             cluster.client.get("sites/north/gate", at=last, clock="source")
             yield cluster
 
 
 def add(server, *arguments, **options):
-    return run(server, "mirror", "add", "new", "--prefix", "yard/", "--from", server.url, *arguments, **options)
+    return run_cli("mirror", "add", "new", "--prefix", "yard/", "--from", server.url, *arguments, url=server.url, **options)
 
 
 OPTIONS = ["--into", "copy/", "--resume", "--no-history", "--glob", "yard/*", "--label", "cow=1,2", "--label", "!old",
@@ -81,7 +69,7 @@ OPTIONS = ["--into", "copy/", "--resume", "--no-history", "--glob", "yard/*", "-
 
 def test_add_sends_every_option(stub, tmp_path):
     (tmp_path / "ca.pem").write_bytes(b"\xef\xbb\xbfone\ntwo\n")
-    add(stub, *OPTIONS, "--every", "10s", "--remote-ca", tmp_path / "ca.pem", "--remote-token-file", "-", stdin="secret\n")
+    add(stub, *OPTIONS, "--every", "10s", "--remote-ca", tmp_path / "ca.pem", "--remote-token-file", "-", input="secret\n")
     assert stub.requests == [{"path": "/v1/mirrors/new", "timeout": "30000ms", "body": {
         "prefix": "yard/", "into": "copy/", "from": stub.url, "resume": True, "history": False, "glob": "yard/*",
         "label": ["cow=1,2", "!old"], "content_type": "image/jpeg", "max_size": "1MB", "events": "put", "every": "10s", "one_in": 30,
@@ -102,58 +90,58 @@ def test_a_token_file_is_read_as_editors_save_it(stub, tmp_path, content):
 def test_a_wrong_token_file_is_refused_without_showing_it(stub, tmp_path, content, cause):
     if content is not None:
         (tmp_path / "secret").write_bytes(content)
-    error = add(stub, "--remote-token-file", tmp_path / "secret", status=1)
+    error = add(stub, "--remote-token-file", tmp_path / "secret", status=1).stderr
     assert cause in error and "secret" not in error and not stub.requests
 
 
 def test_wrong_usage_names_the_cause(stub):
-    assert "either --to or --from" in add(stub, "--to", stub.url, status=2)
-    assert "only one --prefix" in add(stub, "--prefix", "other/", status=2)
-    assert "must be UTF-8" in add(stub, "--into", os.fsdecode(b"caf\xe9/"), status=2)
-    assert "--prefix is missing" in run(stub, "mirror", "add", "new", "--to", stub.url, status=2)
-    assert "NAME" in run(stub, "mirror", "rm", "", status=2)
-    assert "platform or object" in run(stub, "history", "key", "--clock", "source", status=2)
+    assert "either --to or --from" in add(stub, "--to", stub.url, status=2).stderr
+    assert "only one --prefix" in add(stub, "--prefix", "other/", status=2).stderr
+    assert "must be UTF-8" in add(stub, "--into", os.fsdecode(b"caf\xe9/"), status=2).stderr
+    assert "--prefix is missing" in run_cli("mirror", "add", "new", "--to", stub.url, url=stub.url, status=2).stderr
+    assert "NAME" in run_cli("mirror", "rm", "", url=stub.url, status=2).stderr
+    assert "platform or object" in run_cli("history", "key", "--clock", "source", url=stub.url, status=2).stderr
     assert not stub.requests
 
 
 def test_the_status_shows_gaps_and_remote_text_cannot_drive_the_terminal(stub):
-    listed, shown = ({" ".join(line.split()) for line in run(stub, "mirror", *words).splitlines()} for words in (["ls"], ["show", "north"]))
+    listed, shown = ({" ".join(line.split()) for line in run_cli("mirror", *words, url=stub.url).stdout.splitlines()} for words in (["ls"], ["show", "north"]))
     assert {"north source barn/ sites/north/ failing 3.0 h 7 1.5 KiB 1 -", "north refusé?[2J? south"} <= listed
     assert {"error refusé?[2J? south", "gap 2026-11-21T00:00:00Z to 2026-11-22T00:00:00Z", "label !old", "every 10s"} <= shown
-    assert json.loads(run(stub, "mirror", "ls", "--json")) == json.loads(run(stub, "mirror", "show", "north", "--json")) == STATUS
+    assert json.loads(run_cli("mirror", "ls", "--json", url=stub.url).stdout) == json.loads(run_cli("mirror", "show", "north", "--json", url=stub.url).stdout) == STATUS
 
 
 def test_a_mirror_is_added_changed_and_removed(store):
     def ends():
-        listed = map(json.loads, run(store, "mirror", "ls", "--json").splitlines())
+        listed = map(json.loads, store.cli("mirror", "ls", "--json").stdout.splitlines())
         return {each["role"]: each["name"] for each in listed if each["prefix"] == "yard/"}
 
-    assert json.loads(add(store, *OPTIONS, "--json"))["options"]["glob"] == "yard/*"
-    changed = json.loads(add(store, "--into", "copy/", "--every", "10s", "--json"))["options"]
+    assert json.loads(add(store, *OPTIONS, "--json").stdout)["options"]["glob"] == "yard/*"
+    changed = json.loads(add(store, "--into", "copy/", "--every", "10s", "--json").stdout)["options"]
     assert "every" in changed and "glob" not in changed
-    assert "heartbeat" in add(store, "--into", "copy/", "--heartbeat", "soon", status=1)
+    assert "heartbeat" in add(store, "--into", "copy/", "--heartbeat", "soon", status=1).stderr
     assert ends()["target"] == "new"
-    assert "new@" in run(store, "mirror", "show", ends()["source"])
-    assert run(store, "mirror", "rm", "new", "--force") == "new: mirror removed\n"
+    assert "new@" in store.cli("mirror", "show", ends()["source"]).stdout
+    assert store.cli("mirror", "rm", "new", "--force").stdout == "new: mirror removed\n"
     assert ends() == {}
-    run(store, "mirror", "show", "new", status=3)
+    store.cli("mirror", "show", "new", status=3)
 
 
 def test_the_cli_reads_by_source_time(store):
     then = ("--clock", "source", "--at", store.then)
-    assert run(store, "get", "sites/north/gate", *then) == "closed"
-    assert run(store, "get", "sites/north/gate", "--clock", "source") == "open"
-    assert run(store, "get", "sites/north/gate", "--clock", "source", "--at", "now", "--timeout", 60) == "open"
-    run(store, "get", "sites/north/later", *then, status=3)
-    snapshot = json.loads(run(store, "snapshot", "--prefix", "sites/", "--json", *then))
+    assert store.cli("get", "sites/north/gate", *then).stdout == "closed"
+    assert store.cli("get", "sites/north/gate", "--clock", "source").stdout == "open"
+    assert store.cli("get", "sites/north/gate", "--clock", "source", "--at", "now", "--timeout", 60).stdout == "open"
+    store.cli("get", "sites/north/later", *then, status=3)
+    snapshot = json.loads(store.cli("snapshot", "--prefix", "sites/", "--json", *then).stdout)
     assert snapshot["at_ns"] == str(store.then)
-    assert [each["key"] for each in snapshot["objects"]] == run(store, "ls", "sites/", *then).split() == [f"sites/north/{key}" for key in KEYS]
+    assert [each["key"] for each in snapshot["objects"]] == store.cli("ls", "sites/", *then).stdout.split() == [f"sites/north/{key}" for key in KEYS]
 
 
 @pytest.mark.parametrize("options", ["", "--limit 3", "--start-after {}a/", "--start-after {}a", "--start-after /{}c/d"])
 def test_ls_groups_keys_as_it_does_at_the_source(store, options):
     def listed(prefix, clock):
-        return run(store, "ls", prefix, "--delimiter", "/", "--at", store.then, "--clock", clock, *options.format(prefix).split()).replace(prefix, "")
+        return store.cli("ls", prefix, "--delimiter", "/", "--at", store.then, "--clock", clock, *options.format(prefix).split()).stdout.replace(prefix, "")
 
     assert listed("sites/north/", "source") == listed("barn/", "platform") != ""
 
@@ -169,12 +157,12 @@ def test_a_read_that_times_out_names_the_mirror(store):
 
     store.wait_for(lambda: "mirror north" in python_error(), 30, "Python does not name the mirror")
     for command in ("get", "sites/north/gate"), ("ls", "sites/"), ("snapshot", "--prefix", "sites/"):
-        store.wait_for(lambda command=command: "mirror north" in run(store, *command, "--clock", "source", "--at", future, "--timeout", 0.3, status=5),
+        store.wait_for(lambda command=command: "mirror north" in store.cli(*command, "--clock", "source", "--at", future, "--timeout", 0.3, status=5).stderr,
                        30, f"{command[0]} does not name the mirror")
 
 
 def test_replay_copies_a_mirrored_delete(store):
-    run(store, "replay", "sites/north/b", "--prefix-to", "replayed", "--speed", "max")
+    store.cli("replay", "sites/north/b", "--prefix-to", "replayed", "--speed", "max")
     assert [each.deleted for each in store.client.history("replayed")] == [False, True]
 
 
@@ -217,6 +205,6 @@ def test_a_large_object_is_read_by_source_time(store, tmp_path):
     (tmp_path / "film").write_bytes(value)
     then = store.client.put("barn/film", tmp_path / "film").time_ns
     store.client.get("sites/north/film", at=store.client.put("barn/film", "replaced"), clock="source")
-    run(store, "get", "sites/north/film", "--clock", "source", "--at", then, "-o", tmp_path / "cli")
+    store.cli("get", "sites/north/film", "--clock", "source", "--at", then, "-o", tmp_path / "cli")
     store.client.download("sites/north/film", tmp_path / "python", at=then, clock="source")
     assert all((tmp_path / name).read_bytes() == value for name in ("cli", "python"))
