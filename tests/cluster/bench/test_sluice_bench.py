@@ -214,7 +214,7 @@ def test_an_address_without_a_node_is_unreachable(single):
     ("--size=1,2,3,4,5,6,7,8,9", "1 to 8 values"),
     ("--in-flight=0", "4096"),
     ("--duration=nan", "from 10ms to 60m"),
-    ("--duration=1h", "from 10ms to 60m"),
+    ("--duration=1.1h", "from 10ms to 60m"),
     ("--kind=trigger", "volatile, persistent or both"),
     ("--verbs-traffic-class=256", "255"),
 ])

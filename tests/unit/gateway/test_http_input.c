@@ -206,7 +206,7 @@ Test(http_input, wrong_methods_are_told_which_there_are)
         {"HEAD", "/v1/watch", "GET"},
         {"GET", "/v1/batch", "POST"},
         {"GET", "/v1/snapshot", "POST"},
-        {"POST", "/v1/pools/farm", "GET, HEAD, PUT, DELETE"},
+        {"POST", "/v1/pools/farm", "GET, HEAD, PUT, PATCH, DELETE"},
         {"PUT", "/v1/lambdas", "GET, HEAD, POST"},
         {"GET", "/v1/lambdas/a/enable", "POST"},
         {"POST", "/healthz", "GET, HEAD"},
