@@ -96,19 +96,22 @@ def test_a_backlog_passes_a_body_limit_under_a_sub_path(mirror):
     mirror.check()
 
 
-@pytest.mark.parametrize(("code", "status", "words"), [(200, 422, "captive portal"), (404, 422, "proxy"), (409, 422, "proxy"), (502, 503, "a proxy responded")])
-def test_a_proxy_does_not_speak_for_the_other_cluster(mirror, code, status, words):
-    mirror.add()
-    gateway = mirror.link.upstream
-    with Nginx(server=f"""return {code} '{{"detail": "sign in"}}';""") as portal:
-        mirror.link.upstream = ("127.0.0.1", portal.port)
-        mirror.link.break_all()
-        mirror.put("k")
-        refused = mirror.owner.ask("DELETE", f"mirrors/{mirror.name}")
-        assert refused.status == status and words in refused.json["detail"]
-        if code == 200:
-            mirror.fails_with(words)
-        mirror.link.upstream = gateway
+def test_a_proxy_does_not_speak_for_the_other_cluster(mirror):
+    locations = "".join(f"""location /{code}/ {{ return {code} '{{"detail": "no"}}'; }}""" for code in (404, 409, 502))
+    with Nginx(server=locations + "location / { return 200 'sign in'; }") as portal:
+        for code, status, words in [(200, 422, "captive portal"), (404, 422, "proxy"), (409, 422, "proxy"), (502, 503, "a proxy responded")]:
+            refused = mirror.try_add(**{mirror.direction: f"{portal.url}/{code}"})
+            assert refused.status == status and words in refused.json["detail"]
+        mirror.add()
+        gateway = mirror.link.upstream
+        try:
+            with mirror.disconnected():
+                mirror.link.upstream = ("127.0.0.1", portal.port)
+                mirror.put("k")
+            mirror.fails_with("captive portal")
+            assert mirror.owner.ask("DELETE", f"mirrors/{mirror.name}").status == 422
+        finally:
+            mirror.link.upstream = gateway
     mirror.check()
 
 
