@@ -74,6 +74,8 @@ int cli_up(int argc, char **argv)
     if (!up_read_options(&self, argc, argv))
         return CLI_USAGE;
     if (self.check_only) {
+        if (!self.syntax_only && !up_check(&self))
+            return CLI_ERROR;
         puts("the options are well-formed");
         return CLI_OK;
     }

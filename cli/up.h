@@ -26,7 +26,7 @@ struct up {
     char *path;               /* absolute */
     const char *http, *grpc;  /* ADDR:PORT */
     const char *program;      /* as this program was called, for examples */
-    bool verbose, check_only;
+    bool verbose, check_only, syntax_only;
     uint32_t nodes; /* 0: as the directory says */
     bool tcp, fabric_set;
     uint32_t restart_after_s;
@@ -53,6 +53,9 @@ bool up_is_given(const struct up_given *given, const char *name);
 
 /* Makes the directory, locks it, reads or writes its up.ini, picks ports. Complains and returns an exit code. */
 int up_layout_open(struct up *self);
+/* These two change no file, and complain if the start would fail: the first reads up.ini, the second checks all. */
+bool up_layout_check(struct up *self);
+bool up_check(struct up *self);
 void up_layout_close(struct up *self);
 /* DATA/NAME; free it. */
 char *up_path(const struct up *self, const char *format, ...) __attribute__((format(printf, 2, 3)));

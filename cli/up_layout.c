@@ -245,9 +245,28 @@ static bool make_directory(const char *path)
     return good;
 }
 
-int up_layout_open(struct up *self)
+static bool read_layout(struct up *self, const char *path)
 {
     struct layout layout = {0};
+    int line = access(path, F_OK) == 0 ? ini_parse(path, from_file, &layout) : 0;
+    bool good = line == 0;
+    if (!good)
+        cli_complain(&self->common, "%s cannot be understood%s; move it away, or name another directory with --data",
+                     path, line < 0 ? "" : " (a line of it is damaged)");
+    return good && settle(self, &layout);
+}
+
+bool up_layout_check(struct up *self)
+{
+    struct bytes path = {0};
+    cli_must_status(bytes_printf(&path, "%s/up.ini", self->data));
+    bool good = read_layout(self, cli_text(&path));
+    bytes_free(&path);
+    return good;
+}
+
+int up_layout_open(struct up *self)
+{
     self->lock_fd = -1;
     if (*self->data == '\0' || !make_directory(self->data) || (self->path = realpath(self->data, NULL)) == NULL) {
         cli_complain(&self->common, "the data directory \"%s\" cannot be made: %s", self->data, strerror(errno));
@@ -256,12 +275,7 @@ int up_layout_open(struct up *self)
     if (!lock(self))
         return CLI_ERROR;
     char *path = up_path(self, "up.ini");
-    int line = access(path, F_OK) == 0 ? ini_parse(path, from_file, &layout) : 0;
-    bool good = line == 0;
-    if (!good)
-        cli_complain(&self->common, "%s cannot be understood%s; move it away, or name another directory with --data",
-                     path, line < 0 ? "" : " (a line of it is damaged)");
-    good = good && settle(self, &layout) && (!self->tcp || pick_ports(self)) && write_file(self, path);
+    bool good = read_layout(self, path) && (!self->tcp || pick_ports(self)) && write_file(self, path);
     free(path);
     return good ? CLI_OK : CLI_ERROR;
 }

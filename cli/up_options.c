@@ -179,6 +179,7 @@ bool up_read_options(struct up *self, int argc, char **argv)
     option_read_arguments(&reader, doc, argc, argv);
     free(table);
     self->check_only = reader.check_only;
+    self->syntax_only = reader.syntax_only;
 
     char error[OPTION_ERROR_BYTES] = "--tls-cert and --tls-key belong together";
     const struct gateway_options *gateway = &self->gateway.options;

@@ -18,6 +18,7 @@
 #include "core/base/clock.h"
 #include "core/base/files.h"
 #include "core/base/log.h"
+#include "core/base/precheck.h"
 #include "core/base/reload.h"
 #include "gateway/grpc/grpc.h"
 #include "gateway/http/http.h"
@@ -265,6 +266,41 @@ enum sluice_status gateway_create(const struct gateway_options *options, struct 
              self->options.node_count, auth_is_open(self->auth) ? "no" : "yes", self->options.threads);
     *out = self;
     return SLUICE_OK;
+}
+
+static bool check_log(const char *option, const char *path, char *error, size_t error_size)
+{
+    return (path != NULL && strcmp(path, "-") == 0) || precheck_output(option, path, error, error_size);
+}
+
+static bool check_service(struct gateway *self, char *error, size_t error_size)
+{
+    struct service *service = &self->workers[0].loop.service;
+    bool good = service_init(service, &self->options, self->object_bytes_max, self->auth, error, error_size) == SLUICE_OK;
+    service->shared = &self->shared;
+    good = good && listener_check(service, error, error_size) && gateway_grpc_check(service, error, error_size);
+    service_close(service);
+    service_deinit(service);
+    return good;
+}
+
+bool gateway_check(const struct gateway_options *options, char *error, size_t error_size)
+{
+    struct gateway_options without_logs = *options;
+    without_logs.audit_log_path = without_logs.access_log_path = NULL;
+    struct gateway *self = calloc(1, sizeof(*self));
+    snprintf(error, error_size, "no memory");
+    if (self == NULL)
+        return false;
+    self->stop_fd = -1;
+    bool good = take_options(self, &without_logs, error, error_size) == SLUICE_OK &&
+                start_shared(self, error, error_size) == SLUICE_OK && check_service(self, error, error_size) &&
+                precheck_listen("--listen", self->options.listen, error, error_size) &&
+                precheck_listen("--grpc", options->grpc_listen, error, error_size) &&
+                check_log("--audit-log", options->audit_log_path, error, error_size) &&
+                check_log("--access-log", options->access_log_path, error, error_size);
+    gateway_destroy(self);
+    return good;
 }
 
 uint16_t gateway_port(const struct gateway *self)

@@ -17,6 +17,8 @@ struct gateway;
  * was expected, what came and what to do. */
 enum sluice_status gateway_create(const struct gateway_options *options, struct gateway **out, char *error,
                                   size_t error_size) SLUICE_MUST_CHECK;
+/* For --check-config: makes the checks of gateway_create, but takes no port and writes no file. */
+bool gateway_check(const struct gateway_options *options, char *error, size_t error_size);
 /* Serves until gateway_stop. Then it ends watches, lets other requests finish for up to drain_ms, logs those that it
  * cuts off, and returns. The calling thread runs the first loop, which also calls reload_poll. */
 void gateway_run(struct gateway *self);

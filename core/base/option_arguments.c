@@ -12,7 +12,7 @@ enum { KEY_CONFIG = 'c', KEY_CHECK = 256, KEY_FIRST_ROW };
 static const struct argp_option built_in[] = {
     {"config", KEY_CONFIG, "FILE", 0,
      "Read options from an INI file, one per line without the leading dashes (log-level = warn)", -1},
-    {"check-config", KEY_CHECK, NULL, 0, "Validate the options and exit", -1},
+    {"check-config", KEY_CHECK, "syntax", OPTION_ARG_OPTIONAL, "Check the options and the files that they name, and exit. With =syntax, check only their form", -1},
     {0},
 };
 
@@ -69,7 +69,10 @@ static error_t parse(int key, char *text, struct argp_state *state)
             argp_error(state, "%s", error);
         return 0;
     case KEY_CHECK:
+        if (text != NULL && strcmp(text, "syntax") != 0)
+            argp_error(state, "--check-config takes no value, or =syntax");
         self->check_only = true;
+        self->syntax_only = text != NULL;
         return 0;
     case ARGP_KEY_ARG:
         argp_error(state, "no argument was expected; came: %s", text);

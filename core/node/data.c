@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "core/base/crc.h"
+#include "core/node/check__.h"
 #include "core/node/node__.h"
 #include "protocol/hex.h"
 
@@ -285,11 +286,8 @@ static bool founding_allowed(const struct node *self)
     return self->options.bootstrap != NODE_BOOTSTRAP_NEVER && !marked && !self->identity.abandoned;
 }
 
-/* An empty directory of an initial member: it founds the cluster with the others, unless they have one. */
-static enum sluice_status found_or_join(struct node *self, char *error, size_t error_size)
+static enum sluice_status check_founding(const struct node *self, bool allowed, char *error, size_t error_size)
 {
-    bool allowed = founding_allowed(self), founded = true;
-    enum sluice_status status = SLUICE_OK;
     if (self->options.compute) {
         snprintf(error, error_size,
                  "a compute node cannot be an initial member: leave it out of --peer, and name a running member with "
@@ -311,6 +309,30 @@ static enum sluice_status found_or_join(struct node *self, char *error, size_t e
             self->options.data_path);
         return SLUICE_CONFLICT;
     }
+    return SLUICE_OK;
+}
+
+enum sluice_status data__check(struct node *self, char *error, size_t error_size)
+{
+    char *path = data__path(self, "node.json");
+    if (path == NULL)
+        return SLUICE_MEMORY;
+    enum sluice_status status = SLUICE_OK;
+    if (access(path, F_OK) == 0)
+        status = read_identity(self, path, error, error_size);
+    else if (self->options.join_count == 0)
+        status = check_founding(self, founding_allowed(self), error, error_size);
+    free(path);
+    return status;
+}
+
+/* An empty directory of an initial member: it founds the cluster with the others, unless they have one. */
+static enum sluice_status found_or_join(struct node *self, char *error, size_t error_size)
+{
+    bool allowed = founding_allowed(self), founded = true;
+    enum sluice_status status = check_founding(self, allowed, error, error_size);
+    if (status != SLUICE_OK)
+        return status;
     if (allowed && (self->member_count == 1 || self->options.bootstrap == NODE_BOOTSTRAP_AT_ONCE))
         discover__found_alone(self);
     else

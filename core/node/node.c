@@ -12,6 +12,7 @@
 
 #include "core/base/address.h"
 #include "core/base/arena.h"
+#include "core/node/check__.h"
 #include "core/node/node__.h"
 #include "core/node/preflight.h"
 #include "protocol/generation.h"
@@ -211,6 +212,19 @@ static enum sluice_status check_options(struct node *self, char *error, size_t e
         return SLUICE_INVALID;
     }
     return parse_peers(self, error, error_size);
+}
+
+bool node_check(const struct node_options *options, char *error, size_t error_size)
+{
+    struct node *self = calloc(1, sizeof(*self));
+    snprintf(error, error_size, "out of memory");
+    if (self == NULL)
+        return false;
+    self->failed_fd = self->identity.lock_fd = -1;
+    bool good = copy_options(self, options) == SLUICE_OK && check_options(self, error, error_size) == SLUICE_OK &&
+                check__host(self, error, error_size) && data__check(self, error, error_size) == SLUICE_OK;
+    node_destroy(self);
+    return good;
 }
 
 /* ---- What the host asks for ---- */

@@ -9,6 +9,9 @@ void preflight_fill_defaults(struct node_options *options);
 /* Resident memory when the budgets are full, by the formula of docs/memory.md. */
 uint64_t preflight_memory_bytes(const struct node_options *options);
 
+/* For --check-config: makes the checks of node_create that need no port, lock or write. */
+bool node_check(const struct node_options *options, char *error, size_t error_size);
+
 bool preflight_has_seccomp(void);
 /* What else the kernel lacks for a complete sandbox; NULL: nothing. */
 const char *preflight_sandbox_warning(void);

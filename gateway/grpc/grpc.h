@@ -16,6 +16,8 @@ struct gateway_grpc;
  * calls. INVALID, MEMORY or IO with a sentence in `error`. */
 enum sluice_status gateway_grpc_start(struct service_shared *services, struct gateway_grpc **out, char *error,
                                       size_t error_size) SLUICE_MUST_CHECK;
+/* Checks that option, if it is set, without listening. */
+bool gateway_grpc_check(const struct service *service, char *error, size_t error_size);
 /* The port listened on. */
 uint16_t gateway_grpc_port(const struct gateway_grpc *self);
 

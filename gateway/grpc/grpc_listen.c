@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "gateway/grpc/grpc.h"
 #include "gateway/grpc/grpc__.h"
 #include "gateway/text/parse.h"
 
@@ -43,4 +44,18 @@ enum sluice_status rpc__listen(const struct service *service, const char *addres
              "--insecure",
              address, auth_is_open(service->auth) ? "--tokens FILE" : "--tls-certificate and --tls-key");
     return SLUICE_INVALID;
+}
+
+bool gateway_grpc_check(const struct service *service, char *error, size_t error_size)
+{
+    const char *address = service->options->grpc_listen;
+    struct rpc_listen how;
+    if (address == NULL)
+        return true;
+    if (rpc__listen(service, address, &how, error, error_size) != SLUICE_OK)
+        return false;
+    if (strcmp(address, service->options->listen) != 0 || strcmp(strrchr(how.address, ':'), ":0") == 0)
+        return true;
+    snprintf(error, error_size, "HTTP and gRPC cannot both listen on %s", address);
+    return false;
 }

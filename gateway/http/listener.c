@@ -205,6 +205,16 @@ static enum sluice_status listen_on(struct listener *self, const struct addrinfo
     return SLUICE_OK;
 }
 
+bool listener_check(struct service *service, char *error, size_t error_size)
+{
+    struct listener self = {.service = service};
+    struct addrinfo *where;
+    if (resolve(&self, &where, error, error_size) != SLUICE_OK)
+        return false;
+    freeaddrinfo(where);
+    return check_exposure(&self, error, error_size) == SLUICE_OK;
+}
+
 enum sluice_status listener_create(struct service *service, int epoll_fd, struct listener **out, char *error,
                                    size_t error_size)
 {

@@ -12,6 +12,8 @@ struct listener;
  * marked with the listener. On failure `error` names the cause. */
 enum sluice_status listener_create(struct service *service, int epoll_fd, struct listener **out, char *error,
                                    size_t error_size) SLUICE_MUST_CHECK;
+/* Checks that option without listening. */
+bool listener_check(struct service *service, char *error, size_t error_size);
 /* After its servers are destroyed. NULL is ignored. */
 void listener_destroy(struct listener *self);
 uint16_t listener_port(const struct listener *self);

@@ -61,6 +61,10 @@ int main(int argc, char **argv)
         return argp_err_exit_status;
     }
     if (reader.check_only) {
+        if (!reader.syntax_only && !gateway_check(&settings.options, error, sizeof(error))) {
+            log_failure("sluice-gateway", error);
+            return EXIT_FAILURE;
+        }
         puts("the options are well-formed");
         return EXIT_SUCCESS;
     }

@@ -16,6 +16,7 @@
 #include "core/base/log_capture.h"
 #include "core/base/reload.h"
 #include "core/node/options.h"
+#include "core/node/preflight.h"
 
 #define AGAIN_S 5
 #define ANEW    (-1) /* instead of an exit status: the process begins anew */
@@ -119,6 +120,10 @@ int main(int argc, char **argv)
         return argp_err_exit_status;
     }
     if (reader.check_only) {
+        if (!reader.syntax_only && !node_check(&settings.options, error, sizeof(error))) {
+            log_failure("sluiced", error);
+            return 1;
+        }
         puts("the options are well-formed");
         return 0;
     }
