@@ -11,6 +11,7 @@
 #include "core/shard/host__.h"
 #include "core/shard/repair.h"
 #include "core/versions/dedup.h"
+#include "core/versions/space.h"
 #include "core/versions/survivors.h"
 
 #define CHUNKS_IN_FLIGHT 4u
@@ -273,6 +274,19 @@ static enum sluice_status read_entry(struct replica *self, const struct host__se
     return status == SLUICE_CORRUPT ? SLUICE_BUSY : status;
 }
 
+/* The cache outlasts retention, and the receiver may have no space for what retention removed. Deletes are still sent,
+ * since the versions before them may have been. */
+static bool is_freed(const struct replica *self, const struct entry *entry)
+{
+    const struct wire_command *command = watch__command(entry);
+    struct wire_operation_view view;
+    size_t offset = 0;
+    while (command != NULL && wire_operation_next(command, &offset, &view))
+        if (view.operation->kind == WIRE_DELETE)
+            return false;
+    return command != NULL && versions_entry_freed(self->versions, entry->index);
+}
+
 /* What is kept of the entries from sending->revision on, up to the end or a chunk's size. */
 static enum sluice_status send_entries(struct replica *self, struct host__sending *sending, uint64_t now)
 {
@@ -302,7 +316,7 @@ static enum sluice_status send_entries(struct replica *self, struct host__sendin
             status = read_entry(self, sending, found, &entry);
         if (status != SLUICE_OK)
             break;
-        status = append_entry(self, &entry, &message);
+        status = is_freed(self, &entry) ? SLUICE_GONE : append_entry(self, &entry, &message);
         buf_unref(entry.body);
         if (status != SLUICE_OK && status != SLUICE_GONE)
             break;

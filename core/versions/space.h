@@ -18,6 +18,8 @@ struct store_space {
 struct store_space store_space(const struct store *self);
 /* While space is wanted, the store frees dropped history without waiting for more to accumulate. */
 void store_want_space(struct store *self, bool wanted);
+/* Is this entry only in the cache, because the storage engine has already freed it? */
+bool versions_entry_freed(const struct versions *self, uint64_t revision);
 /* Do the shard's stored versions take about this much, or more? The cost is in proportion to `bytes`. */
 bool versions_stores_at_least(const struct versions *self, uint64_t bytes);
 
