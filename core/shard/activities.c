@@ -12,7 +12,7 @@ static void sample_followers(const struct replica *self, uint64_t now, struct ac
         const struct paxos_follower *follower = &paxos->followers[node];
         if (follower->match >= paxos->stable || !pairs_alive(&self->host->pairs, node, 0, now))
             continue;
-        const uint64_t sent = self->host->figures.snapshot_bytes;
+        const uint64_t sent = snapshot__position(self, node);
         /* Each stored entry begins a new part. Within one, only a snapshot can advance. */
         const struct activity_sample sample = {.kind = ACTIVITY_CATCH_UP,
                                                .shard = self->group,

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/shard/activities.h"
 #include "core/shard/host__.h"
 #include "core/shard/repair.h"
 #include "core/versions/dedup.h"
@@ -95,6 +96,12 @@ void snapshot__drop_all(struct replica *self)
 {
     while (self->sendings != NULL)
         sending_free(self, self->sendings);
+}
+
+uint64_t snapshot__position(const struct replica *self, uint16_t node)
+{
+    const struct host__sending *sending = sending_to(self, node);
+    return sending == NULL ? 0 : sending->acked + sending->listing.sent;
 }
 
 uint64_t snapshot__receivers(const struct replica *self)
