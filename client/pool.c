@@ -8,6 +8,7 @@
 
 #include "client/grants__.h"
 #include "core/base/text.h"
+#include "protocol/close_prefix.h"
 #include "protocol/duration.h"
 #include "protocol/pool_patch.h"
 #include "protocol/time_unit.h"
@@ -23,6 +24,7 @@ struct pool_job {
     uint64_t held;                          /* versions that stand in the way */
     void (*ordered)(struct pool_job *self); /* all shards have done as told */
     bool aborted;
+    enum close_prefix_mode mode;
 };
 
 static void pool_deinit(struct job *job)
@@ -115,10 +117,15 @@ static void order_done(struct ask *ask, const struct reply *reply)
 static bool order(struct pool_job *self, enum wire_command_kind kind, const char *prefix, const struct map_pool *pool)
 {
     for (size_t i = 0; i < pool->shard_count; i++)
-        if (!orders__add(&self->orders, &self->job, write__command(kind, prefix, strlen(prefix), 0), pool->shards[i],
-                         order_done))
+        if (!orders__add(&self->orders, &self->job, write__command(kind, prefix, strlen(prefix), self->mode),
+                         pool->shards[i], order_done))
             return false;
     return true;
+}
+
+static void set_mode(struct pool_job *self, enum close_prefix_mode mode)
+{
+    self->mode = self->job.client->map->level >= CLOSE_PREFIX_MODES_LEVEL ? mode : CLOSE_PREFIX_PLAIN;
 }
 
 static void orders_go(struct pool_job *self, void (*ordered)(struct pool_job *self))
@@ -133,7 +140,8 @@ static void orders_go(struct pool_job *self, void (*ordered)(struct pool_job *se
 static void send_change(struct pool_job *self, const char *name,
                         void (*done)(struct ask *ask, const struct reply *reply))
 {
-    json_t *document = json_pack("{s:s, s:s}", "change", name, "prefix", self->prefix);
+    json_t *document = json_pack("{s:s, s:s, s:o*}", "change", name, "prefix", self->prefix, "over_purged",
+                                 self->mode == CLOSE_PREFIX_OVER_PURGED ? json_true() : NULL);
     if (!change__send(&self->change, &self->job, document, done))
         no_memory(self);
 }
@@ -167,11 +175,10 @@ static void aborted(struct ask *ask, const struct reply *reply)
         job__fail_reply(&self->job, reply);
         return;
     }
-    snprintf(
-        detail, sizeof(detail),
-        "the enclosing pool holds %s%llu versions under %s, history included; a pool can be made only where nothing "
-        "was: choose another prefix",
-        self->held >= WIRE_PREFIX_COUNT_MAX ? "at least " : "", (unsigned long long)self->held, self->prefix);
+    snprintf(detail, sizeof(detail),
+             "the enclosing pool holds %s%llu versions under %s, history included; %schoose another prefix",
+             self->held >= WIRE_PREFIX_COUNT_MAX ? "at least " : "", (unsigned long long)self->held, self->prefix,
+             self->mode != CLOSE_PREFIX_PLAIN ? "purge those keys (sluice purge), or " : "");
     job__fail(&self->job, SLUICE_CONFLICT, detail);
 }
 
@@ -192,6 +199,15 @@ static void closed(struct pool_job *self)
         return;
     }
     const struct map_pool *around = enclosing(self);
+    if (around != NULL && self->mode == CLOSE_PREFIX_RECOUNT) {
+        self->mode = CLOSE_PREFIX_OVER_PURGED;
+        self->held = 0;
+        if (order(self, WIRE_COMMAND_CLOSE_PREFIX, self->prefix, around))
+            orders_go(self, closed);
+        else
+            no_memory(self);
+        return;
+    }
     if (around == NULL)
         reopened(self);
     else if (!order(self, WIRE_COMMAND_OPEN_PREFIX, self->prefix, around))
@@ -204,6 +220,7 @@ static void begun_shows(struct job *job)
 {
     struct pool_job *self = (struct pool_job *)job;
     const struct map_pool *pool = pool_of(self), *around = enclosing(self);
+    set_mode(self, CLOSE_PREFIX_RECOUNT);
     if (pool == NULL) {
         job__fail(job, SLUICE_CONFLICT, "the pool was deleted by somebody else meanwhile");
     } else if (pool->state == MAP_POOL_LIVE) {
@@ -299,6 +316,7 @@ static void deleted_shows(struct job *job)
     struct pool_job *self = (struct pool_job *)job;
     const struct map *map = job->client->map;
     const struct map_pool *around = enclosing(self);
+    set_mode(self, CLOSE_PREFIX_OVER_PURGED);
     for (size_t i = 0; around != NULL && i < map->pool_count; i++)
         if (below(self->prefix, &map->pools[i]) && map->pools[i].state == MAP_POOL_LIVE &&
             !order(self, WIRE_COMMAND_CLOSE_PREFIX, map->pools[i].prefix, around)) {

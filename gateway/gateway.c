@@ -276,7 +276,8 @@ static bool check_log(const char *option, const char *path, char *error, size_t 
 static bool check_service(struct gateway *self, char *error, size_t error_size)
 {
     struct service *service = &self->workers[0].loop.service;
-    bool good = service_init(service, &self->options, self->object_bytes_max, self->auth, error, error_size) == SLUICE_OK;
+    bool good =
+        service_init(service, &self->options, self->object_bytes_max, self->auth, error, error_size) == SLUICE_OK;
     service->shared = &self->shared;
     good = good && listener_check(service, error, error_size) && gateway_grpc_check(service, error, error_size);
     service_close(service);

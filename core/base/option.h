@@ -61,7 +61,7 @@ struct option_reader {
     const char *variable_prefix; /* if set, --help ends with the names of the variables */
     bool any_word_is_yes;        /* in a switch's variable, unless the word means no */
     bool check_only;             /* result: --check-config was given */
-    bool syntax_only; /* result: as --check-config=syntax */
+    bool syntax_only;            /* result: as --check-config=syntax */
 };
 
 /* Reads the command line, and the file of each --config at its position. `doc` is argp's. --help and errors end the

@@ -12,7 +12,8 @@ enum { KEY_CONFIG = 'c', KEY_CHECK = 256, KEY_FIRST_ROW };
 static const struct argp_option built_in[] = {
     {"config", KEY_CONFIG, "FILE", 0,
      "Read options from an INI file, one per line without the leading dashes (log-level = warn)", -1},
-    {"check-config", KEY_CHECK, "syntax", OPTION_ARG_OPTIONAL, "Check the options and the files that they name, and exit. With =syntax, check only their form", -1},
+    {"check-config", KEY_CHECK, "syntax", OPTION_ARG_OPTIONAL,
+     "Check the options and the files that they name, and exit. With =syntax, check only their form", -1},
     {0},
 };
 

@@ -460,6 +460,13 @@ enum sluice_status change__pool_live(struct edit *edit)
     struct map_pool *pool = pool_named(edit);
     if (pool == NULL)
         return SLUICE_OK;
+    /* The purged keys lose their tombstones and restart at version 1, as if a pool had been removed here. */
+    if (pool->state != MAP_POOL_LIVE && json_is_true(json_object_get(edit->document, "over_purged"))) {
+        const struct map_pool former = {.prefix = pool->prefix, .state = MAP_POOL_LIVE, .kind = MAP_POOL_PERSISTENT};
+        enum sluice_status status = change__history_pool_removed(edit, &former);
+        if (status != SLUICE_OK)
+            return status;
+    }
     change__history_pool_live(edit, pool);
     pool->state = MAP_POOL_LIVE;
     return pool_reply(edit, pool, false);

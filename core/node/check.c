@@ -19,8 +19,8 @@ static bool check_form(const char *option, const char *address, char *error, siz
         good = size > 0 && size <= (strchr(address, '/') != NULL ? SHM_PATH_BYTES_MAX : SHM_NAME_BYTES_MAX);
     }
     if (!good)
-        (void)snprintf(error, error_size, "%s: expected " ADDRESS_FORMS ", with a NAME of 1 to %u bytes; got %s", option,
-                       SHM_NAME_BYTES_MAX, address);
+        (void)snprintf(error, error_size, "%s: expected " ADDRESS_FORMS ", with a NAME of 1 to %u bytes; got %s",
+                       option, SHM_NAME_BYTES_MAX, address);
     return good;
 }
 
@@ -36,7 +36,8 @@ bool check__host(const struct node *self, char *error, size_t error_size)
 {
     const struct node_options *options = &self->options;
     struct fabric_tls *tls = NULL;
-    if (fabric_tls_create(options->tls_ca, options->tls_certificate, options->tls_key, &tls, error, error_size) != SLUICE_OK)
+    if (fabric_tls_create(options->tls_ca, options->tls_certificate, options->tls_key, &tls, error, error_size) !=
+        SLUICE_OK)
         return false;
     fabric_tls_destroy(tls);
     for (size_t i = 0; i < options->listen_count; i++)

@@ -5,6 +5,8 @@
 
 #include "core/base/text.h"
 #include "core/shard/machine_order.h"
+#include "core/shard/purged.h"
+#include "protocol/close_prefix.h"
 #include "protocol/stored_type.h"
 
 bool machine_prefix_closed(const struct machine *self, const char *key, size_t size)
@@ -216,9 +218,10 @@ static enum sluice_status apply_prefix(struct machine *self, const struct wire_c
         return SLUICE_OK;
     size_t at = closed_find(self, view.key, view.operation->key_size);
     enum sluice_status status = SLUICE_OK;
-    if (command->kind == WIRE_COMMAND_CLOSE_PREFIX && at == SIZE_MAX) {
+    if (command->kind == WIRE_COMMAND_CLOSE_PREFIX &&
+        (at == SIZE_MAX || view.operation->if_version == CLOSE_PREFIX_RECOUNT)) {
         uint64_t count = 0;
-        status = versions_count(self->versions, (struct slice){view.key, view.operation->key_size}, UINT64_MAX, &count);
+        status = purged__count_blockers(self->versions, &view, UINT64_MAX, &count);
         if (status != SLUICE_OK)
             return status;
         if (count != 0) {
@@ -227,6 +230,8 @@ static enum sluice_status apply_prefix(struct machine *self, const struct wire_c
             outcome->detail = "the enclosing pool holds versions under that prefix";
             return SLUICE_OK;
         }
+        if (at != SIZE_MAX)
+            return SLUICE_OK;
         status = machine__closed_add(self, view.key, view.operation->key_size);
     } else if (command->kind == WIRE_COMMAND_OPEN_PREFIX && at != SIZE_MAX) {
         free(self->closed[at]);

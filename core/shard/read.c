@@ -4,6 +4,7 @@
 
 #include "core/shard/delivered.h"
 #include "core/shard/host__.h"
+#include "core/shard/purged.h"
 #include "core/shard/read_author.h"
 #include "core/shard/read_cut.h"
 #include "core/shard/repair.h"
@@ -322,10 +323,17 @@ static void page_rest(struct page *page, struct slice key)
     page->rest->after_size = (uint16_t)key.size;
 }
 
+static bool page_omits(const struct page *page, const struct version *version)
+{
+    return (!page->internal && wire_key_internal(version->key, version->key_size)) ||
+           ((version->flags & VERSION_TOMBSTONE) != 0 &&
+            purged__left_behind(page->replica, version->key, version->key_size));
+}
+
 static bool page_visit(void *arg, const struct version *version)
 {
     struct page *page = arg;
-    if (!page->internal && wire_key_internal(version->key, version->key_size))
+    if (page_omits(page, version))
         return true;
     size_t size =
         wire_record_bytes(version->key_size, version->content_type_size, page->with_values ? version->value_size : 0);
@@ -376,7 +384,7 @@ static bool sparse_visit(void *arg, const struct version *version)
     struct replica *replica = page->replica;
     struct version whole;
     bool seen = stored_type_matches(page->query, version->content_type, version->content_type_size);
-    if (!page->internal && wire_key_internal(version->key, version->key_size))
+    if (page_omits(page, version))
         return true;
     if (page->left == 0) {
         page->more = true;

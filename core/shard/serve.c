@@ -11,6 +11,7 @@
 #include "core/shard/idempotency.h"
 #include "core/shard/machine_runs.h"
 #include "core/shard/mirrored.h"
+#include "core/shard/purged.h"
 #include "core/shard/quota.h"
 #include "core/versions/delta.h"
 #include "protocol/quota.h"
@@ -447,8 +448,7 @@ static bool refuse_crowded_prefix(struct replica *self, void *link, const struct
     size_t offset = 0;
     struct machine_outcome outcome = {.status = SLUICE_CONFLICT};
     if (command->kind != WIRE_COMMAND_CLOSE_PREFIX || !wire_operation_next(command, &offset, &view) ||
-        versions_count(self->versions, (struct slice){view.key, view.operation->key_size}, WIRE_PREFIX_COUNT_MAX,
-                       &outcome.version) != SLUICE_OK ||
+        purged__count_blockers(self->versions, &view, WIRE_PREFIX_COUNT_MAX, &outcome.version) != SLUICE_OK ||
         outcome.version < WIRE_PREFIX_COUNT_MAX)
         return false;
     const struct host__pending who = {.link = link, .request_id = header->request_id, .type = WIRE_WRITE};
