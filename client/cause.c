@@ -6,6 +6,7 @@
 
 #include "api/sluice_cause.h"
 #include "client/cause__.h"
+#include "client/pipeline.h"
 #include "core/base/text.h"
 #include "protocol/permissions.h"
 
@@ -137,13 +138,19 @@ static void event_found(struct cause_job *self, const struct sluice_object *even
         cause__set(self, "event", cause__object(event));
     else
         cause__explain(self, "This token may not read the event.");
-    cause__cut_of_event(self, event->time_ns);
+    if (self->brief)
+        cause__finish(self);
+    else
+        cause__cut_of_event(self, event->time_ns);
 }
 
 static void timer_found(struct cause_job *self)
 {
     cause__explain(self, "The run handled a timer, the end of a window or the timeout of a fan-in, not a change.");
-    cause__cut_of_timer(self);
+    if (self->brief)
+        cause__finish(self);
+    else
+        cause__cut_of_timer(self);
 }
 
 static void replayed_came(struct ask *ask, const struct reply *reply)
@@ -214,6 +221,11 @@ static void event_came(struct ask *ask, const struct reply *reply)
         finish_because(self, "The event was lost in a forced recovery.");
         return;
     }
+    if (self->timer) {
+        cause__set(self, "timer", cause__object(&event));
+        cause__finish(self);
+        return;
+    }
     if (wire_key_internal(event.key, event.key_size)) {
         replay_found(self, &event);
         return;
@@ -273,7 +285,12 @@ static void find_lambda(struct job *job)
     if (job->grants == NULL ||
         (grants_own_lambda(job->grants, source.lambda) && self->time > source.lambda->registered_ns))
         cause__set(self, "lambda", json_string(self->lambda));
-    if (strcmp(map->pools[source.shard->pool].prefix, RUN_STATE_POOL) == 0) {
+    self->timer = strcmp(map->pools[source.shard->pool].prefix, RUN_STATE_POOL) == 0;
+    if (self->brief && !self->timer && self->author.origin.hops <= 1) {
+        cause__finish(self);
+        return;
+    }
+    if (self->timer && !self->brief) {
         timer_found(self);
         return;
     }
@@ -351,8 +368,8 @@ static void cause_deinit(struct job *job)
     json_decref(self->document);
 }
 
-void sluice_cause(struct sluice_client *client, const struct sluice_call *call, const char *key, size_t key_size,
-                  uint64_t version, sluice_done done, void *arg)
+static void start(struct sluice_client *client, const struct sluice_call *call, const char *key, size_t key_size,
+                  uint64_t version, bool brief, sluice_done done, void *arg)
 {
     struct cause_job *self = job__create(client, sizeof(*self), call, done, arg, cause_deinit);
     if (self == NULL)
@@ -365,9 +382,22 @@ void sluice_cause(struct sluice_client *client, const struct sluice_call *call, 
     }
     self->job.name = text__dup(key, key_size);
     self->version = version;
+    self->brief = brief;
     self->document = json_object();
     if (self->job.name == NULL || self->document == NULL)
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");
     else
         job__later(&self->job, begin);
+}
+
+void sluice_cause(struct sluice_client *client, const struct sluice_call *call, const char *key, size_t key_size,
+                  uint64_t version, sluice_done done, void *arg)
+{
+    start(client, call, key, key_size, version, false, done, arg);
+}
+
+void sluice__writer(struct sluice_client *client, const struct sluice_call *call, const char *key, uint64_t version,
+                    sluice_done done, void *arg)
+{
+    start(client, call, key, strlen(key), version, true, done, arg);
 }

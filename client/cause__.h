@@ -22,6 +22,8 @@ struct cause_job {
     char lambda[MAP_LAMBDA_NAME_BYTES_MAX + 1];
     uint64_t replayed_time; /* of the event that a replay's note names */
     bool batch;
+    bool brief; /* of sluice__writer */
+    bool timer; /* the event is a timer's record */
 
     struct read_cut cut;
     bool presumed;     /* an upload with other options may have made the run */

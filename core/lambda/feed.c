@@ -172,6 +172,7 @@ static bool offer(struct lambda_feed *feed, const struct version *version, const
     if (event->replays)
         lambda__origin_of_replay(event);
     event->superseded = superseded;
+    event->late = (version->flags & (VERSION_DELAYED | VERSION_TOMBSTONE)) == VERSION_LATE;
     atomic_fetch_add(&feed->queued_events, 1);
     atomic_fetch_add(&feed->queued_bytes, version->value_size);
     intake_push(feed->host, &event->item);
@@ -217,6 +218,11 @@ uint64_t lambda_feed_settled(struct lambda_feed *feed)
     if (atomic_load(&feed->passed) > durable && !atomic_exchange(&feed->settle, true))
         lambda__keeper_wake(feed->host);
     return durable;
+}
+
+void lambda_feed_reading(struct lambda_feed *feed, bool reading)
+{
+    atomic_store(&feed->reading, reading);
 }
 
 void lambda_feed_behind(struct lambda_feed *feed, uint64_t from, uint64_t upto)
@@ -343,6 +349,8 @@ static void take_event(struct lambda__event *event)
     if (feed->guest == NULL) {
         feed->slot->statistics.events++;
         event->lambda->trial.events++;
+        if (event->late)
+            lambda__windows_count_late(event);
     }
     bool batches = event->lambda->options.batch > 1;
     event->entered_ns = batches ? clock_monotonic_ns() : 0;

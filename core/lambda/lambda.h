@@ -112,6 +112,20 @@ struct lambda_state_write {
     enum sluice_status status;
 };
 
+/* The run that wrote a version. */
+struct lambda_writer {
+    char lambda[LAMBDA_NAME_BYTES_MAX + 1]; /* empty: unknown, or no lambda */
+    char key[WIRE_KEY_BYTES_MAX + 1];       /* of its event */
+    uint64_t version;                       /* of its event; 0: unknown, or no lambda's result */
+    struct lambda_object timer;             /* the record of the timer that it handled, or all zero */
+};
+
+/* As struct pipeline_progress in client/pipeline.h. */
+struct lambda_progress {
+    uint64_t identity, oldest, now;
+    bool stopped;
+};
+
 /* A run that another node is asked for. */
 struct lambda_errand {
     uint16_t node;
@@ -159,6 +173,11 @@ struct lambda_env {
                                      bool values, lambda_visit visit, void *visit_arg);
     /* Sends them concurrently, and sets the status of each. */
     void (*state_write)(void *arg, const struct lambda_call *call, struct lambda_state_write *writes, size_t count);
+    /* Both NULL: windows do not wait for the lambdas that feed them. */
+    enum sluice_status (*writer)(void *arg, const struct lambda_call *call, const char *key, uint64_t version,
+                                 struct lambda_writer *out);
+    enum sluice_status (*progress)(void *arg, const struct lambda_call *call, const char *name,
+                                   struct lambda_progress *out);
     /* Of the key's pool; 0: it has none. */
     enum sluice_status (*lateness)(void *arg, const char *key, uint64_t *out);
     /* OK: it is durable in the shard that the feed's events up to `feed->settled` were handled. */
@@ -334,6 +353,8 @@ void lambda_feed_backfill(struct lambda_feed *feed, const struct lambda_backfill
 void lambda_feed_passed(struct lambda_feed *feed, uint64_t revision);
 /* Up to which revision all is done and the shard's cursor says so; asks that the cursor follow what is done by now. */
 uint64_t lambda_feed_settled(struct lambda_feed *feed);
+/* For the next status: may the shard hold events that have not been offered yet? */
+void lambda_feed_reading(struct lambda_feed *feed, bool reading);
 /* Of these revisions retention has left a part at most, which is all that will be offered: the lambda was too far
  * behind, and its status says so. */
 void lambda_feed_behind(struct lambda_feed *feed, uint64_t from, uint64_t upto);

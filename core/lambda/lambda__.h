@@ -309,6 +309,7 @@ struct lambda__event {
     uint32_t attempts;
     uint32_t conflicts;
     bool deleted;
+    bool late;       /* it belongs to no window */
     bool superseded; /* by a newer event of its key: it has no value, and does not run */
     bool lost;       /* its value is corrupt on all replicas: it has none, and no handler gets it */
     bool oldest;     /* all earlier events of its feed are finished; its worker may read this without the lock */
@@ -380,6 +381,7 @@ struct lambda_feed {
     struct lambda__schedule *schedule; /* of the lambda's timers, the reactor's; NULL: none */
     /* Between the reactor and the workers. */
     _Atomic uint64_t passed;
+    atomic_bool reading; /* see lambda_feed_reading */
     _Atomic uint64_t queued_bytes, queued_bytes_max;
     _Atomic uint64_t fresh; /* as in struct run_commit; 0: not known yet */
     atomic_uint queued_events;

@@ -196,6 +196,9 @@ static json_t *cursors_json(const struct lambda__slot *slot, uint64_t *queued, u
         json_object_set_new(each, "revision", number(feed->durable));
         json_object_set_new(each, "handled", number(lambda__feed_cursor(feed, feed->passed_seen)));
         json_object_set_new(each, "queued", number(events));
+        if (feed->oldest != NULL || atomic_load(&feed->reading))
+            json_object_set_new(each, "oldest_ns",
+                                json_sprintf("%llu", feed->oldest == NULL ? 0ull : feed->oldest->time));
         lambda__backfill_show(feed, each);
         if (feed->behind_upto > 0) {
             json_object_set_new(each, "skipped_from", number(feed->behind_from));

@@ -6,7 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/lambda/timed__.h"
+#include "core/lambda/upstream__.h"
+#include "protocol/window_origin.h"
 
 #include <uthash.h>
 
@@ -45,6 +46,7 @@ struct lambda__schedule {
     struct lambda *lambda, *canary; /* references */
     uint64_t list_ns;               /* when to list the timers; 0: they are complete */
     struct pending *table, **heap;
+    struct upstream *upstreams;
     size_t count, capacity;
 };
 
@@ -239,22 +241,46 @@ static struct lambda_state_write write_of(const struct lambda__schedule *self, s
     return write;
 }
 
+/* Must a window still wait for the lambdas that feed it? If not, it fires after `*after`, which covers their results.
+ */
+static bool waits(struct lambda__schedule *self, const struct pending *pending, uint64_t *after)
+{
+    struct lambda__timer timer;
+    return lambda__timer_read(&timer, pending->bytes + pending->key_size, pending->value_size) &&
+           timer.upstream[0] != '\0' && !timer.head.fired &&
+           !upstream__passed(&self->upstreams, self->lambda->slot, &timer, after);
+}
+
+static uint64_t retry_time(uint64_t due, uint64_t now)
+{
+    uint64_t pause = RETRY_NS + (now > due ? now - due : 0) / 4;
+    return now + (pause < RETRY_MAX_NS ? pause : RETRY_MAX_NS);
+}
+
 static void fire(struct lambda__scheduler *scheduler, struct lambda__schedule *self, uint64_t now)
 {
     const struct lambda_env *env = &scheduler->host->options.env;
-    const struct lambda_call call = call_of(self->lambda->slot, CALL_NS);
     size_t count = 0;
-    for (; count < BATCH_MAX && self->count > 0 && self->heap[0]->wake_ns <= now; count++) {
-        scheduler->firings[count].pending = take_out(self, self->heap[0]);
-        scheduler->writes[count] = write_of(self, &scheduler->firings[count], now);
+    for (size_t seen = 0; seen < BATCH_MAX && self->count > 0 && self->heap[0]->wake_ns <= now; seen++) {
+        struct pending *pending = scheduler->firings[count].pending = take_out(self, self->heap[0]);
+        struct lambda_state_write *write = &scheduler->writes[count];
+        *write = write_of(self, &scheduler->firings[count], now);
+        if (waits(self, pending, &write->after)) {
+            pending->wake_ns = retry_time(write->after, clock_realtime_ns());
+            learn(self, pending);
+        } else {
+            count++;
+        }
     }
+    if (count == 0)
+        return;
+    const struct lambda_call call = call_of(self->lambda->slot, CALL_NS);
     env->state_write(env->arg, &call, scheduler->writes, count);
     now = clock_realtime_ns();
     for (size_t i = 0; i < count; i++) {
         const struct lambda_state_write *write = &scheduler->writes[i];
         struct pending *pending = scheduler->firings[i].pending;
-        uint64_t pause = RETRY_NS + (now > write->after ? now - write->after : 0) / 4;
-        pending->wake_ns = now + (pause < RETRY_MAX_NS ? pause : RETRY_MAX_NS);
+        pending->wake_ns = retry_time(write->after, now);
         /* The feed offers the version that has taken its place. */
         if (write->status == SLUICE_OK || write->status == SLUICE_CONDITION_FAILED ||
             write->status == SLUICE_NOT_FOUND || write->status == SLUICE_DELETED) {
@@ -276,6 +302,7 @@ static void schedule_free(struct lambda__scheduler *scheduler, struct lambda__sc
     for (size_t i = 0; i < self->count; i++)
         free(self->heap[i]);
     free(self->heap);
+    upstream__free(self->upstreams);
     lambda_unref(self->lambda);
     lambda_unref(self->canary);
     free(self);
@@ -501,6 +528,8 @@ static void event_of(const struct lambda_feed *feed, const struct lambda__timer 
         out->origin.object_time = timer->head.since + timer->timed.span - 1;
     else
         out->origin.time = out->origin.object_time = timer->head.due;
+    if (timer->timed.kind == LAMBDA__WINDOW && atomic_load(&feed->host->level) >= WINDOW_ORIGIN_LEVEL)
+        out->origin.id |= WINDOW_ORIGIN_MARK;
 }
 
 bool lambda__schedule_offer(struct lambda_feed *feed, const struct version *version, const struct run_origin *origin,

@@ -45,7 +45,8 @@ const char *lambda__timed_error(const struct lambda *lambda);
 #define LAMBDA__STATE_TIMER 't'
 #define LAMBDA__TIMER_TYPE  "application/vnd.sluice.timer"
 
-/* The frozen start of its value, which goes on with the registration's text and the key. */
+/* The frozen start of its value, which goes on with the registration's text, the key and, from cluster level 5, a
+ * window's upstream (see upstream__.h). */
 struct lambda__timer_head {
     uint64_t due;
     uint64_t since;           /* the time of the run that set it; of a window, the window's start */
@@ -56,13 +57,16 @@ struct lambda__timer_head {
     uint8_t fired; /* this version is an event */
 };
 _Static_assert(sizeof(struct lambda__timer_head) == 56, "frozen layout");
-#define LAMBDA__TIMER_BYTES (sizeof(struct lambda__timer_head) + LAMBDA__TIMED_BYTES + WIRE_KEY_BYTES_MAX)
+#define LAMBDA__UPSTREAM_BYTES 1024u /* with its NUL */
+#define LAMBDA__TIMER_BYTES                                                                                            \
+    (sizeof(struct lambda__timer_head) + LAMBDA__TIMED_BYTES + WIRE_KEY_BYTES_MAX + LAMBDA__UPSTREAM_BYTES)
 
 struct lambda__timer {
     struct lambda__timer_head head;
     struct lambda__timed timed;
     char text[LAMBDA__TIMED_BYTES];
     char key[WIRE_KEY_BYTES_MAX + 1];
+    char upstream[LAMBDA__UPSTREAM_BYTES];
 };
 /* With its namespace. */
 struct lambda__timer_name {
@@ -107,7 +111,9 @@ bool lambda__timer_label(const struct lambda__event *event, struct lambda__label
 
 /* --- windows.c, fan_in.c: the parts of lambda__timed_begin, for the registration at `index` -----------------------*/
 
-enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t index);
+enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t index, const struct run_origin *origin);
+/* For a late event that its feed takes. */
+void lambda__windows_count_late(const struct lambda__event *event);
 enum lambda__begun lambda__window_close(struct sluice_context *context, const struct lambda__timer *timer);
 /* `timeout` is NULL for a change. */
 enum lambda__begun lambda__fan_in(struct sluice_context *context, size_t index, const struct run_origin *origin,

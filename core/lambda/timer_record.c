@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "core/base/text.h"
-#include "core/lambda/timed__.h"
+#include "core/lambda/upstream__.h"
 
 static bool valid(struct lambda__timer *self)
 {
@@ -19,6 +19,7 @@ bool lambda__timer_init(struct lambda__timer *self, const char *text, const char
     self->head = (struct lambda__timer_head){.text_size = (uint8_t)text_size, .key_size = (uint16_t)key_size};
     memcpy(self->text, text, text_size + 1);
     memcpy(self->key, key, key_size + 1);
+    self->upstream[0] = '\0';
     return valid(self);
 }
 
@@ -28,14 +29,18 @@ bool lambda__timer_read(struct lambda__timer *self, const void *value, uint64_t 
     if (value == NULL || size < sizeof(*head))
         return false;
     memcpy(&self->head, value, sizeof(*head));
-    if (head->text_size >= sizeof(self->text) || head->key_size >= sizeof(self->key) ||
-        size != sizeof(*head) + head->text_size + head->key_size)
+    const uint64_t fixed = sizeof(*head) + head->text_size + head->key_size;
+    if (head->text_size >= sizeof(self->text) || head->key_size >= sizeof(self->key) || size < fixed ||
+        size - fixed >= sizeof(self->upstream))
         return false;
     const char *text = (const char *)value + sizeof(*head);
     memcpy(self->text, text, head->text_size);
     memcpy(self->key, text + head->text_size, head->key_size);
     self->text[head->text_size] = self->key[head->key_size] = '\0';
-    return valid(self);
+    memcpy(self->upstream, (const char *)value + fixed, size - fixed);
+    self->upstream[size - fixed] = '\0';
+    return valid(self) &&
+           (size == fixed || (self->timed.kind == LAMBDA__WINDOW && upstream__valid(self->upstream, size - fixed)));
 }
 
 size_t lambda__timer_write(const struct lambda__timer *self, uint8_t out[LAMBDA__TIMER_BYTES])
@@ -44,7 +49,9 @@ size_t lambda__timer_write(const struct lambda__timer *self, uint8_t out[LAMBDA_
     memcpy(out, head, sizeof(*head));
     memcpy(out + sizeof(*head), self->text, head->text_size);
     memcpy(out + sizeof(*head) + head->text_size, self->key, head->key_size);
-    return sizeof(*head) + head->text_size + head->key_size;
+    const size_t fixed = sizeof(*head) + head->text_size + head->key_size, more = strlen(self->upstream);
+    memcpy(out + fixed, self->upstream, more);
+    return fixed + more;
 }
 
 /* Frozen: nodes of different releases must agree on it. */

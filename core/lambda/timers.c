@@ -230,7 +230,7 @@ static enum lambda__begun change_begin(struct sluice_context *context, const str
         if (lambda->wanted[i].kind != MAP_WATCH_TIMED || lambda__timed_parse(lambda->wanted[i].text, &timed) != NULL)
             continue;
         if (timed.kind == LAMBDA__WINDOW)
-            begun = lambda__windows_open(context, i);
+            begun = lambda__windows_open(context, i, &event->origin);
         else if (timed.kind == LAMBDA__FAN_IN)
             begun = lambda__fan_in(context, i, &event->origin, NULL, view);
     }

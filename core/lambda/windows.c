@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "core/lambda/timed__.h"
+#include "core/lambda/upstream__.h"
 
 #define SLOTS_MAX 65536u
 
@@ -73,13 +73,18 @@ static int require_lateness(struct sluice_context *context, uint64_t *out)
 }
 
 /* Without this count, input with a wrong clock or unit would give no windows and no sign of the cause. */
-static void count_if_late(struct sluice_context *context)
+void lambda__windows_count_late(const struct lambda__event *event)
 {
-    const struct sluice_lambda_object *event = &context->event->object;
-    uint64_t lateness;
-    if (event->time_ns > event->object_time_ns && lateness_of(context, &lateness) == 0 && lateness != 0 &&
-        event->time_ns - event->object_time_ns > lateness)
-        lambda__count(context->feed->slot, "late_versions", 1);
+    const struct lambda *lambda = event->lambda;
+    for (size_t i = 1; i < lambda->wanted_count; i++) {
+        const struct lambda__watch *watch = &lambda->wanted[i];
+        struct lambda__timed timed;
+        if (watch->kind == MAP_WATCH_TIMED && lambda__timed_parse(watch->text, &timed) == NULL &&
+            timed.kind == LAMBDA__WINDOW && pattern_match(watch[-1].pattern, event->text, event->key_size)) {
+            lambda__count(lambda->slot, "late_versions", 1);
+            return;
+        }
+    }
 }
 
 static uint64_t closing_time(const struct lambda__timer *timer, uint64_t lateness)
@@ -118,7 +123,7 @@ static int new_windows(struct sluice_context *context, const struct lambda__time
     return result;
 }
 
-enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t index)
+enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t index, const struct run_origin *origin)
 {
     const struct lambda__watch *watch = &context->lambda->wanted[index];
     const struct sluice_lambda_object *event = &context->event->object;
@@ -132,11 +137,12 @@ enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t i
     int result = event->version == 0 ? SLUICE_LAMBDA_INVALID : new_windows(context, &timer.timed, &first, &last, &any);
     if (result != 0)
         return lambda__timed_fail(context, "opening a window", result);
-    if (!any) {
-        count_if_late(context);
+    if (!any)
         return LAMBDA__CALL;
-    }
     result = require_lateness(context, &lateness);
+    /* Results without an event time of their own are never late, so their windows need not wait. */
+    if (result == 0 && origin->hops > 0 && event->object_time_ns != event->time_ns)
+        result = upstream__trace(context, timer.upstream);
     uint64_t open = timer.timed.span / timer.timed.step + lateness / timer.timed.step + 8;
     for (uint64_t start = first; result == 0 && start <= last; start += timer.timed.step) {
         timer.head.since = start;

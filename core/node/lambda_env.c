@@ -231,6 +231,7 @@ struct lambda_env lambda_env__make(struct node__lambdas *self)
     };
     lambda_writes__offer(&env);
     lambda_timers__offer(&env);
+    lambda_pipeline__offer(&env);
     lambda_wheels__offer(&env);
     return env;
 }

@@ -111,6 +111,8 @@ void lambda_env__release(void *arg, void *owner);
 void lambda_writes__offer(struct lambda_env *env);
 /* lambda_timers.c: fills in state_list, state_write and lateness. */
 void lambda_timers__offer(struct lambda_env *env);
+/* lambda_pipeline.c */
+void lambda_pipeline__offer(struct lambda_env *env);
 /* lambda_wheels.c: fills in wheel_claim, wheel_chunk and wheels_collect. */
 void lambda_wheels__offer(struct lambda_env *env);
 /* After the host has stopped. */

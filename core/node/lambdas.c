@@ -711,6 +711,8 @@ void lambdas__request(struct node *node, struct fabric_link *link, const struct 
         snprintf(name, sizeof(name), "%.*s",
                  (int)(header->body_size < sizeof(name) ? header->body_size : sizeof(name) - 1),
                  header->body_size == 0 ? "" : (const char *)body);
+        for (const struct node__feed *feed = self->feeds; feed != NULL; feed = feed->next)
+            lambda_feed_reading(feed->sink, !feed->triggers && host_feed_reading(feed->source));
         char *text = lambda_host_status(self->host, header->body_size == 0 ? NULL : name);
         /* Whoever hears that a version is active may put what only that one watches: by the end of this round it is
          * fed.

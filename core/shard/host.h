@@ -340,6 +340,8 @@ enum sluice_status host_feed_start(struct host *self, const struct host_feed_opt
 enum sluice_status host_feed_rewatch(struct host_feed *feed) SLUICE_MUST_CHECK;
 void host_feed_stop(struct host_feed *feed);
 void host_feed_kick(struct host_feed *feed);
+/* May the log hold events that the feed has yet to offer? */
+bool host_feed_reading(const struct host_feed *feed);
 uint64_t host_cursor(const struct host *self, uint32_t group, const char *lambda);
 
 struct host_group_status {

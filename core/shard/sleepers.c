@@ -270,3 +270,9 @@ uint64_t sleepers__next_ns(const struct replica *replica)
     uint64_t due = (self->turned + (unsigned)__builtin_ctzll(from_first) + 1) * SLOT_NS;
     return due < next ? due : next;
 }
+
+bool host_feed_reading(const struct host_feed *feed)
+{
+    const struct host__reader *reader = (const struct host__reader *)(const void *)feed;
+    return !reader->asleep && reader->next_revision <= versions_applied(reader->replica->versions, NULL);
+}

@@ -1,0 +1,22 @@
+/* What a window needs to know about the lambdas that feed it. The rules of api/sluice.h hold. */
+#ifndef CLIENT_PIPELINE_H
+#define CLIENT_PIPELINE_H
+
+#include "api/sluice.h"
+
+/* sluice_cause without the cut. If the run handled a timer, "timer" is the version of its record, where that is kept.
+ * "event" is null if a client wrote the event. */
+void sluice__writer(struct sluice_client *client, const struct sluice_call *call, const char *key, uint64_t version,
+                    sluice_done done, void *arg);
+
+struct pipeline_progress {
+    uint64_t identity; /* of the lambda */
+    uint64_t oldest;   /* its events before this timestamp are finished; UINT64_MAX: all are */
+    uint64_t now;      /* no write of those runs has a later timestamp */
+    bool stopped;      /* it is disabled or has failed to load */
+};
+/* Fills `out` before it answers OK. NOT_FOUND: there is no such lambda. */
+void sluice__progress(struct sluice_client *client, const struct sluice_call *call, const char *name,
+                      struct pipeline_progress *out, sluice_done done, void *arg);
+
+#endif

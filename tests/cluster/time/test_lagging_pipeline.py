@@ -1,0 +1,113 @@
+"""Windows over the results of a pipeline that has fallen behind by more than the lateness."""
+
+import collections
+import time
+
+import pytest
+from harness import Cluster
+from lambda_upload import install_lambda, lambda_status
+from ledger import make_pool
+from reads_kit import act, put
+from timed_kit import MS, REPORT, expect, reports, state_keys
+from waiting import wait_for
+
+LATENESS = 500 * MS
+STAGE = """
+import time
+from sluice_lambda import on_prefix
+@on_prefix("{}/")
+def copy(event, context):
+    time.sleep({})
+    context.put("{}/a", event.value)
+"""
+WINDOWS = REPORT + """
+def total(window):
+    return sum(int(bytes(each.value)) for each in window.versions())
+
+@on_window("scores/", size=0.1)
+def short(window, context):
+    report(context, "short", window.start_ns, total(window))
+    context.put("sums/a", str(total(window)))
+
+@on_window("sums/", size=0.4)
+def long(window, context):
+    report(context, "long", window.start_ns, total(window))
+"""
+
+
+def start_pipeline(cluster, **manifest):
+    for pool in "in", "middle", "scores", "sums":
+        make_pool(cluster, pool, shards=2, lateness=str(LATENESS))
+    install_lambda(cluster, "first", STAGE.format("in", 0.04, "middle"), cut="origin")
+    act(cluster, "first", "disable")
+    install_lambda(cluster, "second", STAGE.format("middle", 0.03, "scores"), cut="origin")
+    install_lambda(cluster, "timed", WINDOWS, cut="origin", **manifest)
+
+
+def write_backlog(cluster, count):
+    """Returns the event times of the readings that were on time, once their lateness has passed."""
+    http, times = cluster.http(), []
+    put(http, "in/0", b"1", time.time_ns() - 10 * LATENESS)
+    while len(times) < count:
+        event_time = time.time_ns()
+        if not put(http, f"in/{len(times) % 3}", b"1", event_time).get("late"):
+            times.append(event_time)
+        time.sleep(0.02)
+    wait_for(lambda: final_read(cluster, times[-1]) == (404, "true"))
+    return times
+
+
+def final_read(cluster, event_time):
+    response = cluster.http().call("GET", f"/v1/objects/scores/a?clock=object&at={event_time}")
+    return response.status, response.headers["Sluice-Closed"]
+
+
+def expect_windows(cluster, times):
+    for kind, size in ("long", 400 * MS), ("short", 100 * MS):
+        expect(cluster, kind, collections.Counter(each - each % size for each in times).items())
+
+
+def test_each_window_runs_once_with_all_results_of_events_that_were_on_time():
+    with Cluster(nodes=1) as cluster:
+        start_pipeline(cluster)
+        times = write_backlog(cluster, 20)
+        act(cluster, "first", "enable")
+        expect_windows(cluster, times)
+        assert final_read(cluster, times[-1]) == (404, "true")
+        late = lambda_status(cluster, "first")["events"] - len(times)
+        assert lambda_status(cluster, "timed")["counters"] == {"late_versions": late}
+
+
+@pytest.mark.deep
+def test_windows_keep_waiting_after_a_restart_that_one_node_misses():
+    with Cluster() as cluster:
+        start_pipeline(cluster, placement="spread")
+        times = write_backlog(cluster, 50)
+        act(cluster, "first", "enable")
+        wait_for(lambda: state_keys(cluster))
+        for node in cluster.nodes.values():
+            node.kill()
+        for number in 1, 2:
+            cluster.nodes[number].start()
+        wait_for(lambda: all(cluster.http().call("GET", f"/v1/objects?prefix={each}").status == 200 for each in ("", "_sluice/state/")))
+        expect_windows(cluster, times)
+
+
+@pytest.mark.deep
+def test_windows_stop_waiting_for_a_lambda_that_is_removed():
+    with Cluster(nodes=1) as cluster:
+        start_pipeline(cluster)
+        act(cluster, "timed", "disable")
+        times = write_backlog(cluster, 1)
+        act(cluster, "first", "enable")
+        wait_for(lambda: cluster.http().call("GET", "/v1/objects/scores/a").headers["Sluice-Object-Time"] and idle(cluster))
+        act(cluster, "first", "disable")
+        act(cluster, "timed", "enable")
+        wait_for(lambda: "timed wait for the lambda first" in cluster.nodes[1].log.read_text())
+        assert reports(cluster, "short") == []
+        cluster.cli("lambda", "rm", "first")
+        expect_windows(cluster, times)
+
+
+def idle(cluster):
+    return all(lambda_status(cluster, name)["queued"] == 0 for name in ("first", "second"))
