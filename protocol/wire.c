@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "protocol/author.h"
+#include "protocol/retained.h"
 #include "protocol/run.h"
 #include "protocol/stored_type.h"
 
@@ -17,7 +18,8 @@ _Static_assert(WIRE_OPERATIONS_MAX <= UINT16_MAX, "operation_count is 16 bits");
 #define QUERY_FLAGS                                                                                                    \
     (WIRE_QUERY_VERSION | WIRE_QUERY_AT | WIRE_QUERY_VALUES | WIRE_QUERY_DESCENDING | WIRE_QUERY_TOMBSTONES |          \
      WIRE_QUERY_NO_VALUE | WIRE_QUERY_FROM_TIME | WIRE_QUERY_OBJECT_CLOCK | WIRE_QUERY_RANGE | WIRE_QUERY_RESTORED |   \
-     WIRE_QUERY_CUT | WIRE_QUERY_SKIP_PURGED | WIRE_QUERY_SKIP_PURGED_LATER | WIRE_QUERY_AUTHOR)
+     WIRE_QUERY_CUT | WIRE_QUERY_SKIP_PURGED | WIRE_QUERY_SKIP_PURGED_LATER | WIRE_QUERY_RETAINED |                    \
+     WIRE_QUERY_UNORDERED | WIRE_QUERY_AUTHOR)
 
 static enum sluice_status refuse(enum sluice_status status, const char *sentence, const char **why)
 {
@@ -211,11 +213,12 @@ enum sluice_status wire_restore_read(const struct wire_command *command, const c
         if (operation->kind != WIRE_PUT || operation->value_size < sizeof(*head) || operation->if_version == 0)
             return refuse(SLUICE_INVALID, "a restored version has a number, and a value that begins with its times",
                           why);
-        if ((head->flags & ~(WIRE_RESTORED_TOMBSTONE | WIRE_RESTORED_LATE)) != 0 || head->reserved != 0)
+        if ((head->flags & ~(WIRE_RESTORED_TOMBSTONE | WIRE_RESTORED_LATE | WIRE_RESTORED_ORDERED)) != 0 ||
+            head->reserved != 0)
             return refuse(SLUICE_INVALID, "a restored version has a flag that is not known here", why);
         if ((head->flags & WIRE_RESTORED_TOMBSTONE) != 0 && operation->value_size != sizeof(*head))
             return refuse(SLUICE_INVALID, "a tombstone carries no value", why);
-        if (head->time == 0 || operation->object_time == 0 || (head->cut != 0 && head->time > head->cut))
+        if (head->time == 0 || operation->object_time == 0 || (!wire_restored_in_order(head) && head->time > head->cut))
             return refuse(SLUICE_INVALID, "a restored version has two times, and none after the cut that it is of",
                           why);
     }

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/wire.h"
+#include "protocol/retained.h"
 
 #define KEY "retention" /* an operation has one */
 
@@ -42,13 +42,13 @@ enum sluice_status wire_retain_read(const void *data, size_t size, struct wire_r
         return SLUICE_INVALID;
     memcpy(out, data, sizeof(*out));
     *why = "retention is of a version or a kind that is not known here";
-    if (out->version != 1 || (out->kind != WIRE_RETAIN_RULES && out->kind != WIRE_RETAIN_HOLD))
+    if (out->version != 1 || out->kind < WIRE_RETAIN_RULES || out->kind > WIRE_RETAIN_UNPIN)
         return SLUICE_INVALID;
     *why = "retention has at most 8 rules and 64 holds, and is as long as they are";
     size_t rules_size = out->rule_count * sizeof(*rules), holds_size = out->hold_count * sizeof(*holds);
     if (out->rule_count > WIRE_RETAIN_RULES_MAX || out->hold_count > WIRE_RETAIN_HOLDS_MAX ||
         size != sizeof(*out) + rules_size + holds_size ||
-        (out->kind == WIRE_RETAIN_HOLD && (out->hold_count != 1 || out->rule_count != 0)))
+        (out->kind != WIRE_RETAIN_RULES && (out->hold_count != 1 || out->rule_count != 0)))
         return SLUICE_INVALID;
     memcpy(rules, (const uint8_t *)data + sizeof(*out), rules_size);
     memcpy(holds, (const uint8_t *)data + sizeof(*out) + rules_size, holds_size);

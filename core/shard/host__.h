@@ -88,7 +88,9 @@ struct host__reader {
     uint64_t progress_ns; /* monotonic: when the next progress is due */
     uint64_t progress_every_ns;
     uint64_t closed_sent;
-    uint64_t purges_checked; /* purges up to this revision have removed none of its events */
+    bool takes_gaps;
+    uint64_t retention_checked; /* the versions_retained at which its gaps were last looked for */
+    uint64_t purges_checked;    /* purges up to this revision have removed none of its events */
     /* A feed. */
     bool is_feed;
     uint64_t behind_upto; /* retention has passed it up to there, and it was said; 0: never */

@@ -108,6 +108,12 @@ uint64_t machine_cursor(const struct machine *self, const char *lambda, size_t s
 /* What retention has decided, and the latest map whose holds it knows. */
 struct versions_retention machine_retention(const struct machine *self, uint64_t *map_epoch);
 uint64_t machine_retention_epoch(const struct machine *self);
+/* The holds that are pins (protocol/retained.h). Returns their number. */
+struct machine_pin {
+    uint64_t time;
+    bool history;
+};
+uint32_t machine_pins(const struct machine *self, struct machine_pin out[VERSIONS_HOLDS_MAX]);
 /* Bytes of versions that others took the place of, and how it came to so many: samples, the oldest first, few enough to
  * be kept with the shard. */
 uint64_t machine_superseded(const struct machine *self);

@@ -52,13 +52,16 @@ _Static_assert(sizeof(struct machine_lateness) == 24, "frozen layout");
 /* The frozen value of the fact that keeps what retention has decided. */
 struct retention_fact {
     struct versions_retention state;
-    uint64_t since[VERSIONS_HOLDS_MAX]; /* of each hold: the map that named it */
+    uint64_t since[VERSIONS_HOLDS_MAX]; /* of each hold: the map that named it, if any, and the SINCE_PIN flags */
     uint64_t map_epoch;                 /* of the latest map whose holds were taken */
     uint64_t closing_time, closing_version;
 };
 _Static_assert(sizeof(struct versions_retention) == 8 * 16 + 8 + 64 * 8 + 24 &&
                    sizeof(struct retention_fact) == sizeof(struct versions_retention) + 64 * 8 + 24,
                "frozen layout");
+#define SINCE_PIN         (UINT64_C(1) << 63)
+#define SINCE_PIN_HISTORY (UINT64_C(1) << 62)
+#define SINCE_MAP         (SINCE_PIN_HISTORY - 1)
 
 /* The frozen value of the fact that keeps how many bytes were superseded by when. */
 struct samples_fact {

@@ -56,6 +56,8 @@ static enum sluice_status is_held(struct machine *self, struct slice key, bool *
     *out = false;
     for (uint32_t i = 0; i < state->hold_count && !*out; i++) {
         struct version version;
+        if ((self->retention.since[i] & (SINCE_PIN | SINCE_MAP)) == SINCE_PIN)
+            continue; /* a backup does not delay a purge */
         enum sluice_status status = versions_by_time(self->versions, key, state->holds[i], false, &version);
         if (status == SLUICE_NOT_FOUND || status == SLUICE_GONE)
             continue;

@@ -7,6 +7,7 @@
 #include "core/shard/machine__.h"
 #include "core/shard/machine_order.h"
 #include "core/versions/floors.h"
+#include "protocol/retained.h"
 
 struct version machine_version_restored(const struct wire_operation_view *view, const struct entry *entry,
                                         uint32_t operation)
@@ -88,6 +89,13 @@ static bool same(const struct version *a, const struct version *b)
            a->value_size == b->value_size && ((a->flags ^ b->flags) & VERSION_TOMBSTONE) == 0;
 }
 
+/* Has a later part of the restore replaced the version? A purge's floor is later than the restored cut. */
+static bool below_gap(const struct machine *self, const struct version *version)
+{
+    const struct floor *floor = floors_find(self->versions, (struct slice){version->key, version->key_size});
+    return floor != NULL && floor->mark.time <= self->restored.cut && version->time < floor->mark.time;
+}
+
 /* Is this very version there already? */
 static enum sluice_status there_already(struct machine *self, const struct version *wanted, bool *out)
 {
@@ -95,7 +103,7 @@ static enum sluice_status there_already(struct machine *self, const struct versi
     *out = false;
     enum sluice_status status = versions_by_version(self->versions, (struct slice){wanted->key, wanted->key_size},
                                                     wanted->version, false, &found);
-    if (status == SLUICE_GONE && self->retention.state.rule_count == 0)
+    if (status == SLUICE_GONE && self->retention.state.rule_count == 0 && !below_gap(self, wanted))
         return SLUICE_OK; /* it never was here: the key was restored from a later version on */
     if (status == SLUICE_GONE) {
         /* It was there, and retention has passed it. */
@@ -129,10 +137,19 @@ enum sluice_status machine_restored_all(struct machine *self, const struct wire_
     return SLUICE_OK;
 }
 
+/* Did retention remove the versions between these two while the backup was made? */
+static bool follows_gap(const struct version *latest, const struct version *version, const struct wire_restored *head)
+{
+    return wire_restored_in_order(head) && version->time <= head->cut && latest->version != 0 &&
+           version->version > latest->version + 1;
+}
+
 /* NULL, or why the version can't follow the key's latest one (number 0: there is none). */
 static const char *refusal(const struct machine *self, const struct entry *entry, const struct version *version,
-                           uint64_t cut, const struct version *latest)
+                           const struct wire_restored *head, const struct version *latest)
 {
+    const bool ordered = wire_restored_in_order(head);
+    const bool follows = latest->version + 1 == version->version || follows_gap(latest, version, head);
     if (version->time >= entry->time)
         return "the backup is of a time that this cluster's clocks have not reached; set them";
     const struct floor *floor = floors_find(self->versions, (struct slice){version->key, version->key_size});
@@ -140,32 +157,54 @@ static const char *refusal(const struct machine *self, const struct entry *entry
         return "the key holds another version of that number; restore into an empty cluster";
     if (latest->version != 0 && (latest->flags & VERSION_RESTORED) == 0)
         return "the key was written since it was restored; restore into an empty cluster";
-    if (latest->version != 0 && (cut != 0 || latest->version + 1 != version->version || latest->time >= version->time))
+    if (latest->version != 0 && (!ordered || !follows || latest->time >= version->time))
         return "versions between what is here and the backup are missing; restore the backups of a chain in their "
                "order";
-    if (cut == 0 && (version->time < self->restored.time || version->time <= self->restored.cut))
+    if (ordered && (version->time < self->restored.time || (head->cut == 0 && version->time <= self->restored.cut)))
         return "this cluster holds a later backup already; restore the earlier one first, into an empty cluster";
     return NULL;
 }
 
 /* The object was deleted, retention forgot of it, and it came again: then its numbers went on from a higher one. */
-static bool came_again(const struct version *latest, const struct version *version, uint64_t cut)
+static bool came_again(const struct version *latest, const struct version *version, const struct wire_restored *head)
 {
     const uint32_t deleted = VERSION_RESTORED | VERSION_TOMBSTONE;
-    return cut == 0 && (latest->flags & deleted) == deleted && version->version > latest->version + 1 &&
-           version->time > latest->time;
+    return version->time > head->cut && (latest->flags & deleted) == deleted &&
+           version->version > latest->version + 1 && version->time > latest->time;
 }
 
-static enum sluice_status take(struct machine *self, const struct entry *entry, struct version *version, uint64_t cut,
-                               struct facts *facts, bool *there, const char **why, int64_t *live_change)
+/* One operation of a restore. */
+struct taking {
+    const struct wire_restored *head;
+    bool alone;      /* in its command */
+    bool there;      /* already */
+    bool after_gap;  /* the version before it is missing */
+    bool crowded;    /* it must come again in a command of its own */
+    const char *why; /* not NULL: it is refused */
+};
+
+/* A key's history has no gaps, so its earlier versions go, as they did where the backup was made. If the shard has no
+ * room for another floor, a rule takes its place. */
+static enum sluice_status drop_earlier(struct machine *self, const struct version *latest,
+                                       const struct version *version, struct facts *facts)
+{
+    struct machine_outcome outcome = {.status = SLUICE_OK};
+    enum sluice_status status = machine__purge_key(self, latest, version, facts, &outcome);
+    if (status == SLUICE_OK && outcome.status != SLUICE_OK)
+        machine__purge(self, version->time, facts);
+    return status;
+}
+
+static enum sluice_status take(struct machine *self, const struct entry *entry, struct version *version,
+                               struct taking *taking, struct facts *facts, int64_t *live_change)
 {
     struct version latest = {0};
     const struct slice key = {version->key, version->key_size};
-    enum sluice_status status = there_already(self, version, there);
-    if (status != SLUICE_OK || *there)
+    enum sluice_status status = there_already(self, version, &taking->there);
+    if (status != SLUICE_OK || taking->there)
         return status;
     status = versions_latest(self->versions, key, false, &latest);
-    if (status == SLUICE_OK && came_again(&latest, version, cut)) {
+    if (status == SLUICE_OK && came_again(&latest, version, taking->head)) {
         machine__purge(self, latest.time, facts);
         version_release(&latest);
         status = versions_latest(self->versions, key, false, &latest);
@@ -174,13 +213,20 @@ static enum sluice_status take(struct machine *self, const struct entry *entry, 
         return status;
     if (status == SLUICE_NOT_FOUND)
         latest = (struct version){0};
-    *why = refusal(self, entry, version, cut, &latest);
+    taking->why = refusal(self, entry, version, taking->head, &latest);
+    const bool skips = taking->why == NULL && follows_gap(&latest, version, taking->head);
+    /* A history that begins with a delete is that of a purged key. */
+    taking->after_gap =
+        skips || (latest.version == 0 && version->version > 1 && (version->flags & VERSION_TOMBSTONE) == 0);
+    taking->crowded = skips && !taking->alone;
+    status = skips && taking->alone ? drop_earlier(self, &latest, version, facts) : SLUICE_OK;
     version->flags |= latest.flags & VERSION_OBJECT_TIME;
     version->flags |= machine__ahead_flags(self, &latest, version);
-    if (*why == NULL)
+    if (taking->why == NULL && !taking->crowded)
         machine__superseded(self, &latest);
     *live_change += machine__live_change(self, &latest, version);
-    status = machine__mark_order(self, NULL, &latest, version);
+    if (status == SLUICE_OK)
+        status = machine__mark_order(self, NULL, &latest, version);
     version_release(&latest);
     return status;
 }
@@ -206,29 +252,34 @@ enum sluice_status restore__apply(struct machine *self, const struct entry *entr
     }
     for (uint32_t number = 0; wire_operation_next(command, &offset, &view); number++) {
         struct version version = machine_version_restored(&view, entry, number);
-        uint64_t cut = wire_restored(&view)->cut;
-        const char *why = NULL;
-        bool there = false;
+        struct taking taking = {.head = wire_restored(&view), .alone = command->operation_count == 1};
+        const bool ordered = wire_restored_in_order(taking.head);
         if (machine_prefix_closed(self, view.key, view.operation->key_size)) {
             outcome->status = SLUICE_STALE_MAP;
             outcome->detail = "the key belongs to another pool by now; fetch the cluster map";
             return SLUICE_OK;
         }
-        enum sluice_status status = take(self, entry, &version, cut, facts, &there, &why, &live_change);
+        enum sluice_status status = take(self, entry, &version, &taking, facts, &live_change);
         if (status != SLUICE_OK)
             return status;
-        if (why != NULL || (!there && cut == 0 && version.time < restored.time)) {
-            outcome->status = SLUICE_CONFLICT;
-            outcome->operation = number;
-            outcome->detail = why != NULL ? why : "versions of a restore come in the order of their times";
+        if (taking.crowded) {
+            outcome->status = SLUICE_UNPROCESSABLE;
+            outcome->detail = "a version that follows a gap needs a command of its own";
             return SLUICE_OK;
         }
-        if (there)
+        if (taking.why != NULL || (!taking.there && ordered && version.time < restored.time)) {
+            outcome->status = SLUICE_CONFLICT;
+            outcome->operation = number;
+            outcome->detail =
+                taking.why != NULL ? taking.why : "versions of a restore come in the order of their times";
+            return SLUICE_OK;
+        }
+        if (taking.there)
             continue;
         made[count++] = version;
-        if (cut > restored.cut)
-            restored.cut = cut;
-        if (cut == 0) {
+        if (taking.head->cut > restored.cut && (!ordered || taking.after_gap))
+            restored.cut = taking.head->cut;
+        if (ordered) {
             restored.first = restored.first == 0 ? entry->index : restored.first;
             restored.last = entry->index;
             restored.time = version.time;

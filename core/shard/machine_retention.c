@@ -1,9 +1,11 @@
 /* What the log says of retention: rules that only ever drop more, holds, and the numbers of tombstones that have gone.
  * The versions carry it out; what is decided here is the same on every replica. */
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/shard/machine__.h"
 #include "protocol/large.h"
+#include "protocol/retained.h"
 
 #define RETENTION_FACT      "R"
 #define TOMBSTONE_FACT      "r"
@@ -147,10 +149,12 @@ static enum sluice_status hold_add(struct machine *self, uint64_t time, uint64_t
     while (at < state->hold_count && state->holds[at] < time)
         at++;
     if (at < state->hold_count && state->holds[at] == time) {
-        fact->since[at] = since > fact->since[at] ? since : fact->since[at];
+        fact->since[at] =
+            MAX(since & SINCE_MAP, fact->since[at] & SINCE_MAP) | ((since | fact->since[at]) & ~SINCE_MAP);
         return SLUICE_OK;
     }
-    if ((state->rule_count > 0 && time < state->rules[state->rule_count - 1].time) || machine__purged_at(self, time))
+    if ((state->rule_count > 0 && time < state->rules[state->rule_count - 1].time) ||
+        ((since & SINCE_PIN) == 0 && machine__purged_at(self, time)))
         return SLUICE_GONE;
     if (state->hold_count == VERSIONS_HOLDS_MAX)
         return SLUICE_CONFLICT;
@@ -159,6 +163,44 @@ static enum sluice_status hold_add(struct machine *self, uint64_t time, uint64_t
     state->holds[at] = time;
     fact->since[at] = since;
     state->hold_count++;
+    return SLUICE_OK;
+}
+
+/* The hold goes once neither a map nor a pin needs it. */
+static void hold_release(struct retention_fact *fact, uint32_t at, uint64_t part)
+{
+    fact->since[at] &= ~part;
+    if (fact->since[at] == 0)
+        hold_remove(fact, at);
+}
+
+uint32_t machine_pins(const struct machine *self, struct machine_pin out[VERSIONS_HOLDS_MAX])
+{
+    const struct retention_fact *fact = &self->retention;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < fact->state.hold_count; i++)
+        if ((fact->since[i] & SINCE_PIN) != 0)
+            out[count++] = (struct machine_pin){fact->state.holds[i], (fact->since[i] & SINCE_PIN_HISTORY) != 0};
+    return count;
+}
+
+static enum sluice_status apply_pin(struct machine *self, const struct wire_retain *retain, uint64_t time,
+                                    struct facts *facts)
+{
+    struct retention_fact *fact = &self->retention;
+    uint32_t at = 0;
+    while (at < fact->state.hold_count && (fact->state.holds[at] != time || (fact->since[at] & SINCE_PIN) == 0))
+        at++;
+    if (retain->kind == WIRE_RETAIN_PIN && (retain->flags & WIRE_PIN_RENEW) == 0) {
+        keep_decision(self, facts);
+        return hold_add(self, time, SINCE_PIN | ((retain->flags & WIRE_PIN_HISTORY) != 0 ? SINCE_PIN_HISTORY : 0));
+    }
+    if (at == fact->state.hold_count)
+        return SLUICE_GONE;
+    if (retain->kind == WIRE_RETAIN_UNPIN) {
+        keep_decision(self, facts);
+        hold_release(fact, at, ~SINCE_MAP);
+    }
     return SLUICE_OK;
 }
 
@@ -178,8 +220,9 @@ static void take_holds(struct machine *self, const struct wire_retain *retain, c
         return;
     fact->map_epoch = retain->map_epoch;
     for (uint32_t i = fact->state.hold_count; i-- > 0;)
-        if (!names(holds, retain->hold_count, fact->state.holds[i]) && fact->since[i] <= retain->map_epoch)
-            hold_remove(fact, i);
+        if (!names(holds, retain->hold_count, fact->state.holds[i]) &&
+            (fact->since[i] & SINCE_MAP) <= retain->map_epoch)
+            hold_release(fact, i, SINCE_MAP);
     for (uint32_t i = 0; i < retain->hold_count; i++)
         if (hold_add(self, holds[i], retain->map_epoch) != SLUICE_OK)
             continue; /* whoever made it was told so */
@@ -191,6 +234,10 @@ static void close_tombstones(struct machine *self, struct retention_fact *fact, 
 {
     struct versions_retention *state = &fact->state;
     uint64_t passed = state->rule_count > 0 && state->rules[0].keep == 1 ? state->rules[0].time : 0;
+    /* A backup that has read a key's versions must still find its delete. */
+    for (uint32_t i = 0; i < state->hold_count; i++)
+        if ((fact->since[i] & SINCE_PIN_HISTORY) != 0)
+            passed = 0;
     if (fact->closing_time != 0 && fact->closing_time <= passed) {
         state->purged_time = fact->closing_time;
         state->purged_version = fact->closing_version;
@@ -218,6 +265,11 @@ enum sluice_status machine__apply_retain(struct machine *self, const struct entr
         return SLUICE_OK;
     outcome->detail = "success";
     struct retention_fact *fact = &self->retention;
+    if (retain.kind == WIRE_RETAIN_PIN || retain.kind == WIRE_RETAIN_UNPIN) {
+        outcome->status = apply_pin(self, &retain, holds[0], facts);
+        outcome->detail = sluice_status_text(outcome->status);
+        return SLUICE_OK;
+    }
     if (retain.kind == WIRE_RETAIN_HOLD) {
         outcome->status = hold_add(self, holds[0], retain.map_epoch);
         if (outcome->status != SLUICE_OK) {

@@ -5,7 +5,9 @@
  * anything there or not, so that a rare prefix holds up nobody's put. */
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "core/shard/gaps.h"
 #include "core/shard/host__.h"
 #include "core/shard/purged.h"
 #include "core/shard/read_cut.h"
@@ -20,12 +22,14 @@ struct range {
     struct replica *replica;
     const struct wire_query *query;
     struct bytes body;
-    uint64_t next;     /* the revision to go on at */
-    uint32_t skip;     /* operations of it that were seen */
-    uint32_t left;     /* records */
-    uint64_t until_ns; /* monotonic */
-    uint32_t flags;    /* of the request */
-    bool internal, values, restored;
+    uint64_t next;       /* the revision to go on at */
+    uint32_t skip;       /* operations of it that were seen */
+    uint32_t left;       /* records */
+    uint64_t until_ns;   /* monotonic */
+    uint32_t flags;      /* of the request */
+    size_t head;         /* bytes of the body that report a gap */
+    uint64_t held_until; /* a backup leaves out the versions up to this time that only other holds keep */
+    bool internal, values, restored, unordered;
     bool full, end;             /* the page; the run, within the times that were asked for */
     uint64_t corrupt;           /* the revision whose repair it waits for */
     char lost[LOST_TEXT_BYTES]; /* the error message, if it stopped at a lost value */
@@ -58,11 +62,29 @@ static const struct wire_command *command_of(const struct range *self, const str
     return self->restored && wire_restore_read(command, &why) != SLUICE_OK ? NULL : command;
 }
 
-static enum sluice_status take_version(struct range *self, const struct version *version, uint32_t number)
+/* Is the version outside its key's history, and not the key's state at the end of the range? */
+static bool is_stray(const struct range *self, const struct version *version)
 {
+    struct versions *versions = self->replica->versions;
+    struct version last;
+    if (version->time > self->held_until || !gaps__only_held(versions, version))
+        return false;
+    if (versions_by_time(versions, (struct slice){version->key, version->key_size}, self->query->time_to, false,
+                         &last) != SLUICE_OK)
+        return true;
+    const bool stray = last.version != version->version;
+    version_release(&last);
+    return stray;
+}
+
+static enum sluice_status take_version(struct range *self, const struct version *version, uint32_t number, bool ordered)
+{
+    const size_t at = self->body.size;
+    if (is_stray(self, version))
+        return SLUICE_OK;
     size_t size =
         wire_record_bytes(version->key_size, version->content_type_size, self->values ? version->value_size : 0);
-    if (self->left == 0 || (self->body.size > 0 && self->body.size + size > WIRE_PAGE_BYTES)) {
+    if (self->left == 0 || (self->body.size > self->head && self->body.size + size > WIRE_PAGE_BYTES)) {
         self->full = true;
         self->skip = number;
         return SLUICE_OK;
@@ -72,7 +94,10 @@ static enum sluice_status take_version(struct range *self, const struct version 
         return SLUICE_CORRUPT;
     }
     self->left = host__now(self->replica->host) < self->until_ns ? self->left - 1 : 0;
-    return serve__append(&self->body, self->replica, version, self->flags, self->values);
+    enum sluice_status status = serve__append(&self->body, self->replica, version, self->flags, self->values);
+    if (status == SLUICE_OK && !ordered)
+        ((struct wire_record *)(void *)(self->body.data + at))->flags |= WIRE_RECORD_UNORDERED;
+    return status;
 }
 
 static enum sluice_status take_entry(struct range *self, const struct entry *entry)
@@ -86,9 +111,10 @@ static enum sluice_status take_entry(struct range *self, const struct entry *ent
     for (uint32_t number = 0; status == SLUICE_OK && !self->full && wire_operation_next(command, &offset, &view);
          number++) {
         uint64_t time = self->restored ? wire_restored(&view)->time : entry->time;
+        const bool ordered = !self->restored || wire_restored_in_order(wire_restored(&view));
         struct version version;
         if (number < self->skip || time < self->query->time_from || !wanted(self, view.key, view.operation->key_size) ||
-            (self->restored && wire_restored(&view)->cut != 0))
+            (!ordered && (!self->unordered || time > self->query->time_to)))
             continue;
         if (time > self->query->time_to) {
             self->end = true;
@@ -103,7 +129,7 @@ static enum sluice_status take_entry(struct range *self, const struct entry *ent
             /* The value is at hand: it need not be read a second time. */
             if (self->values && !patched && !entry->lost)
                 version.value = self->restored ? (const void *)(wire_restored(&view) + 1) : view.value;
-            status = take_version(self, &version, number);
+            status = take_version(self, &version, number, ordered);
             version_release(&version);
         } else if (status == SLUICE_NOT_FOUND || status == SLUICE_GONE) {
             status = SLUICE_OK;
@@ -134,7 +160,7 @@ static enum sluice_status restored_at(struct range *self, uint64_t revision, uin
         bool found = false;
         for (uint32_t number = 0; !found && command != NULL && wire_operation_next(command, &offset, &view); number++) {
             struct version version;
-            if (wire_restored(&view)->cut != 0 ||
+            if (!wire_restored_in_order(wire_restored(&view)) ||
                 machine_made(versions, &entry, command, &view, number, false, &version) != SLUICE_OK)
                 continue;
             *at = revision;
@@ -181,6 +207,12 @@ static enum sluice_status begin(struct range *self, uint64_t *last)
     const struct wire_query *query = self->query;
     const struct machine_restored *restored = machine_restored(self->replica->machine);
     *last = self->restored ? restored->last : versions_applied(self->replica->versions, NULL);
+    if (self->unordered && restored->last == 0 && restored->cut != 0) {
+        enum sluice_status status = versions_revision_after(self->replica->versions, query->offset, last);
+        if (status != SLUICE_OK)
+            return status;
+        --*last;
+    }
     self->next = query->from;
     self->skip = query->operation;
     if (query->from != 0)
@@ -188,7 +220,8 @@ static enum sluice_status begin(struct range *self, uint64_t *last)
     self->skip = 0;
     self->next = 1;
     if (self->restored)
-        return restored->first == 0 ? SLUICE_OK : restored_search(self, query->time_from, &self->next);
+        return restored->first == 0 || self->unordered ? SLUICE_OK
+                                                       : restored_search(self, query->time_from, &self->next);
     return versions_revision_after(self->replica->versions, query->time_from == 0 ? 0 : query->time_from - 1,
                                    &self->next);
 }
@@ -262,7 +295,7 @@ static enum sluice_status restored_whole_after(struct range *self, uint64_t *who
         struct wire_operation_view view;
         size_t offset = 0;
         while (oldest == 0 && command != NULL && wire_operation_next(command, &offset, &view))
-            oldest = wire_restored(&view)->cut == 0 ? wire_restored(&view)->time : 0;
+            oldest = wire_restored_in_order(wire_restored(&view)) ? wire_restored(&view)->time : 0;
         buf_unref(entry.body);
     } else if (status != SLUICE_GONE) {
         return status;
@@ -270,6 +303,47 @@ static enum sluice_status restored_whole_after(struct range *self, uint64_t *who
     if (oldest <= cutoff)
         *whole = cutoff;
     return SLUICE_OK;
+}
+
+/* What retention, or a restore of less than the whole history, has taken from the range. */
+static enum sluice_status find_gap(struct range *self, struct gap *out)
+{
+    const struct wire_query *query = self->query;
+    const struct machine_restored *restored = machine_restored(self->replica->machine);
+    const struct gap_scope scope = {.prefix = {wire_query_key(query), query->key_size}, .time = query->time_from};
+    uint64_t whole = MAX(restored->cut, versions_whole_after(self->replica->versions));
+    if (self->restored && restored->first == 0 && restored->cut == 0)
+        return SLUICE_OK; /* the run is empty, and the other one reports the gap */
+    enum sluice_status status = self->restored ? restored_whole_after(self, &whole) : SLUICE_OK;
+    if (restored->cut != 0 && query->time_from <= restored->cut)
+        gaps__add(out, whole, WIRE_GAP_KEYS);
+    else if (whole != 0 && query->time_from <= whole)
+        gaps__add_retention(out, self->replica, &scope, whole);
+    return status;
+}
+
+/* Begins the page of a range that continues past gaps. */
+static enum sluice_status report_gap(struct range *self, struct gap gap, uint64_t purged)
+{
+    const struct wire_query *query = self->query;
+    const bool backup =
+        (query->flags & (WIRE_QUERY_SKIP_PURGED | WIRE_QUERY_SKIP_PURGED_LATER)) == WIRE_QUERY_SKIP_PURGED;
+    uint64_t map_epoch, began = machine_began(self->replica->machine);
+    const struct versions_retention state = machine_retention(self->replica->machine, &map_epoch);
+    gap.flags |= WIRE_GAP_UNHELD;
+    for (uint32_t i = 0; i < state.hold_count; i++) {
+        if (state.holds[i] == query->time_to && began <= query->time_to)
+            gap.flags &= ~WIRE_GAP_UNHELD;
+        else if (backup && state.holds[i] < MIN(query->time_to, gap.until))
+            self->held_until = state.holds[i];
+    }
+    if (query->time_from < began)
+        gaps__add(&gap, began, WIRE_GAP_MEMORY | WIRE_GAP_KEYS);
+    if (purged > machine_restored(self->replica->machine)->cut)
+        gaps__add(&gap, purged, WIRE_GAP_PURGED);
+    enum sluice_status status = gaps__append(&gap, self->replica, &self->body);
+    self->head = self->body.size;
+    return status;
 }
 
 uint64_t range__serve(struct replica *self, void *link, const struct wire_header *header,
@@ -281,24 +355,27 @@ uint64_t range__serve(struct replica *self, void *link, const struct wire_header
                           .internal = (header->flags & WIRE_FLAG_ADMIN) != 0,
                           .values = (query->flags & WIRE_QUERY_VALUES) != 0,
                           .flags = header->flags,
+                          .unordered = (query->flags & WIRE_QUERY_UNORDERED) != 0,
                           .restored = (query->flags & WIRE_QUERY_RESTORED) != 0};
-    uint64_t last = 0, whole = machine_restored(self->machine)->cut;
-    if (versions_whole_after(self->versions) > whole)
-        whole = versions_whole_after(self->versions);
-    enum sluice_status status = range.restored ? restored_whole_after(&range, &whole) : SLUICE_OK;
-    if (query->time_from <= whole && whole != 0) {
+    const bool retained = (query->flags & WIRE_QUERY_RETAINED) != 0;
+    uint64_t last = 0;
+    struct gap gap = {0};
+    enum sluice_status status = find_gap(&range, &gap);
+    if (gap.until != 0 && !retained) {
         static const char text[] =
             "the history before that time is not kept here: retention has dropped it, or a restored cut had none";
-        reply(&range, link, header, SLUICE_GONE, whole, text, sizeof(text) - 1);
+        reply(&range, link, header, SLUICE_GONE, gap.until, text, sizeof(text) - 1);
         return 0;
     }
     uint64_t purged = purged__from_range(self, query);
-    if (purged != 0) {
+    if (purged != 0 && (!retained || (query->flags & WIRE_QUERY_SKIP_PURGED) != 0)) {
         static const char text[] = "a purge has removed versions from this part of the history; begin after the purge, "
                                    "or choose a prefix without that key";
         reply(&range, link, header, SLUICE_GONE, purged, text, sizeof(text) - 1);
         return 0;
     }
+    if (status == SLUICE_OK && retained)
+        status = report_gap(&range, gap, purged);
     if (status == SLUICE_OK)
         status = begin(&range, &last);
     uint64_t began = range.next;
@@ -308,7 +385,7 @@ uint64_t range__serve(struct replica *self, void *link, const struct wire_header
     if (status == SLUICE_CORRUPT && damaged == 0)
         damaged = range.next;
     /* What was read before a damaged entry is an answer; the next page begins at it. */
-    if (damaged != 0 && (range.body.size > 0 || range.next > began)) {
+    if (damaged != 0 && (range.body.size > range.head || range.next > began)) {
         status = SLUICE_OK;
         damaged = 0;
     }

@@ -7,6 +7,7 @@
 #include "core/shard/host__.h"
 #include "core/shard/idempotency.h"
 #include "core/shard/missed.h"
+#include "core/shard/pins.h"
 #include "core/versions/floors.h"
 #include "protocol/mirror.h"
 
@@ -18,6 +19,7 @@
 /* Beyond its limits, a volatile shard keeps this much of the minimum history, or all of the last RECENT_NS. */
 #define SPARE_BYTES_MAX (UINT64_C(32) << 20)
 #define RECENT_NS       (250 * NS_PER_MS)
+#define PIN_NS_MAX      (NS_PER_S * 86400 * 7)
 #define COUNT_ON_NS     (200 * NS_PER_US) /* pause between two steps of counting missed events */
 
 /* The latest entries, by size: those beyond `end` have options.retain_tail_bytes at most, and a third of that at least,
@@ -35,6 +37,7 @@ struct sample {
 struct host__retain {
     uint64_t count, age_ns, bytes; /* the pool's, as one shard has them; 0: no limit */
     struct expiry expiry;
+    struct pins pins;
     /* The map that last changed its limits. The log names it, so that a leader which has restarted with an older map
      * does not delete objects by limits that were lifted. */
     uint64_t expiry_epoch;
@@ -253,6 +256,7 @@ void retain__applied(struct replica *self, const struct entry *entry)
          ((!self->memory_only && floors_newest(self->versions) == NULL) || state_of(self) == NULL)))
         return;
     expiry__applied(&self->retain->expiry, self, entry);
+    pins__applied(&self->retain->pins, entry, self);
     take_sample(self, entry->time);
     measure_tail(&self->retain->tail_bytes, entry, self->host->options.retain_tail_bytes);
     self->retain->unseen_bytes += entry->body == NULL ? 0 : entry->body->size;
@@ -432,6 +436,7 @@ static uint32_t choose_rules(struct replica *self, const struct versions_retenti
     if (!passes(state, all, 1) && (retain->count == 0 || !passes(state, limit, retain->count)))
         return 0;
     uint64_t feeds = lower(time_of_feeds(self, now), time_of_mirrors(self));
+    feeds = lower(feeds, pins__cutoff(self, time_of_limits(self, PIN_NS_MAX, self->host->options.retain_lambda_bytes)));
     all = lower(all, feeds);
     limit = lower(limit, feeds);
     if (passes(state, all, 1))
@@ -588,6 +593,7 @@ void retain__turn(struct replica *self, uint64_t now)
         if (self->memory_only)
             look_at_budget(self);
         look_at_purges(self);
+        pins__expire(&retain->pins, self, now);
         retain->sweep_ns = lower(retain->sweep_ns, now);
         if (self->leading)
             decide(self);

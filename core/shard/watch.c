@@ -4,11 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/shard/gaps.h"
 #include "core/shard/host__.h"
 #include "core/shard/missed.h"
 #include "core/shard/purged.h"
 #include "core/shard/repair.h"
 #include "core/shard/unfinished.h"
+#include "core/versions/floors.h"
 #include "protocol/stored_type.h"
 
 #define READER_BATCH_BYTES     (128u << 10)
@@ -258,6 +260,51 @@ static const char gone_text[] =
 static const char purged_text[] =
     "a purge has removed versions that come after this cursor; list again and watch from there";
 
+static void add_purge(struct host__reader *reader, struct gap *gap)
+{
+    const struct floor_mark *newest = &floors_newest(reader->replica->versions)->mark;
+    gaps__add(gap, newest->time, WIRE_GAP_PURGED);
+    reader->purges_checked = newest->revision;
+}
+
+/* `revision` 0: the watch starts at its time. */
+static void add_retention(struct host__reader *reader, uint64_t revision, struct gap *gap)
+{
+    const struct versions *versions = reader->replica->versions;
+    struct gap_scope scope = {.pattern = reader->pattern, .time = reader->after_time + 1, .revision = revision};
+    scope.prefix.data = pattern_prefix(reader->pattern, &scope.prefix.size);
+    gaps__add_retention(gap, reader->replica, &scope, versions_whole_after(versions));
+    reader->retention_checked = versions_retained(versions);
+}
+
+/* Tells the client of the gap, if there is one. False: that has ended the watch. */
+static bool pass_gap(struct host__reader *reader, const struct gap *gap)
+{
+    struct bytes body = {0};
+    if (gap->until == 0)
+        return true;
+    if (!reader->takes_gaps || gaps__append(gap, reader->replica, &body) != SLUICE_OK) {
+        reader_end(reader, SLUICE_GONE, (gap->flags & WIRE_GAP_PURGED) != 0 ? purged_text : gone_text);
+        return false;
+    }
+    send_event(reader, 0, reader->replica->host->clock.last, &body);
+    bytes_free(&body);
+    return true;
+}
+
+/* Has retention or a purge overtaken the client's watch? False: that has ended it. */
+static bool check_gaps(struct host__reader *reader)
+{
+    const struct versions *versions = reader->replica->versions;
+    struct gap gap = {0};
+    if (reader->next_revision < versions_whole_from(versions) &&
+        reader->retention_checked != versions_retained(versions))
+        add_retention(reader, reader->next_revision, &gap);
+    if (purged__from_watch(reader))
+        add_purge(reader, &gap);
+    return pass_gap(reader, &gap);
+}
+
 /* Retention has passed a feed: it gets what is left. Said again where that goes on while the feed stands still. */
 static void feed_behind(struct host__reader *reader, uint64_t upto)
 {
@@ -299,15 +346,10 @@ static void pump_reader(struct host__reader *reader, uint64_t now)
     struct effort effort = {0};
     bool full = sink_blocked(reader) || !versions_fetch_done(reader->fetch);
     uint64_t whole_from = versions_whole_from(replica->versions);
-    if (reader->next_revision < whole_from && !reader->is_feed) {
-        reader_end(reader, SLUICE_GONE, gone_text);
+    /* A blocked client hears of a gap once, when it reads on. */
+    if (!reader->is_feed && !(full && reader->takes_gaps) && !check_gaps(reader))
         return;
-    }
-    if (!reader->is_feed && purged__from_watch(reader)) {
-        reader_end(reader, SLUICE_GONE, purged_text);
-        return;
-    }
-    if (reader->next_revision < whole_from)
+    if (reader->is_feed && reader->next_revision < whole_from)
         feed_behind(reader, whole_from - 1);
     while (!full && !reader->dead && reader->next_revision <= applied && read++ < READER_ENTRIES_MAX) {
         uint64_t next = 0;
@@ -487,6 +529,38 @@ static enum sluice_status take_filter(struct host__reader *reader, const struct 
     return filter.labels_size > 0 && filter.labels == NULL ? SLUICE_MEMORY : SLUICE_OK;
 }
 
+/* Finds where the watch starts in the log, and what it has missed already. */
+static enum sluice_status place(struct host__reader *reader, const struct wire_query *query, struct gap *gap,
+                                char *error, size_t error_size)
+{
+    struct replica *self = reader->replica;
+    const bool by_time = (query->flags & WIRE_QUERY_FROM_TIME) != 0,
+               other_epoch = query->epoch != 0 && query->epoch != self->epoch;
+    const uint64_t began = machine_began(self->machine);
+    if (other_epoch || (by_time && query->from < began)) {
+        snprintf(error, error_size,
+                 "the shard's memory was lost after this cursor, and events with it; list again and watch from there");
+        if (!reader->takes_gaps)
+            return SLUICE_EPOCH_LOST;
+        gaps__add(gap, began != 0 ? began : host_time(self->host), WIRE_GAP_MEMORY | WIRE_GAP_KEYS);
+    }
+    if (!by_time) {
+        reader->next_revision = other_epoch        ? 1
+                                : query->from == 0 ? versions_applied(self->versions, NULL) + 1
+                                                   : query->from;
+        reader->next_operation = other_epoch ? 0 : query->operation;
+        return SLUICE_OK;
+    }
+    /* The time may be one that is not closed yet: what was on its way then has an earlier one. */
+    reader->after_time = query->from;
+    if (query->from < versions_whole_after(self->versions))
+        add_retention(reader, 0, gap);
+    if (purged__after_time(reader))
+        add_purge(reader, gap);
+    snprintf(error, error_size, "the shard no longer keeps its log back to that time; list again and watch from there");
+    return versions_revision_after(self->versions, query->from, &reader->next_revision);
+}
+
 void watch__start(struct replica *self, void *link, const struct wire_header *header, const struct wire_query *query)
 {
     struct host *host = self->host;
@@ -508,48 +582,17 @@ void watch__start(struct replica *self, void *link, const struct wire_header *he
     reader->flags = header->flags;
     reader->admin = (header->flags & WIRE_FLAG_ADMIN) != 0;
     reader->progress_every_ns = progress_every(host, query->limit);
-    uint64_t applied = versions_applied(self->versions, NULL);
-    if (query->epoch != 0 && query->epoch != self->epoch) {
-        status = SLUICE_EPOCH_LOST;
-        snprintf(error, sizeof(error),
-                 "the cursor is of epoch %llu, the shard is in epoch %llu: its memory was lost; list again and watch "
-                 "from there",
-                 (unsigned long long)query->epoch, (unsigned long long)self->epoch);
+    reader->takes_gaps = (query->flags & WIRE_QUERY_RETAINED) != 0;
+    reader->replica = self;
+    struct gap gap = {0};
+    status = place(reader, query, &gap, error, sizeof(error));
+    if (status != SLUICE_OK)
         goto fail;
-    }
-    if ((query->flags & WIRE_QUERY_FROM_TIME) && query->from < machine_began(self->machine)) {
-        status = SLUICE_EPOCH_LOST;
-        snprintf(error, sizeof(error),
-                 "the shard's memory was lost since that time, and events with it; list again and watch from there");
-        goto fail;
-    }
-    if ((query->flags & WIRE_QUERY_FROM_TIME) && query->from < versions_whole_after(self->versions)) {
-        status = SLUICE_GONE;
-        snprintf(error, sizeof(error), "%s", gone_text);
-        goto fail;
-    }
-    if (query->flags & WIRE_QUERY_FROM_TIME) {
-        status = versions_revision_after(self->versions, query->from, &reader->next_revision);
-        if (status != SLUICE_OK) {
-            snprintf(error, sizeof(error),
-                     "the shard no longer keeps its log back to that time; list again and watch from there");
-            goto fail;
-        }
-        /* The time may be one that is not closed yet: what was on its way then has an earlier one. */
-        reader->after_time = query->from;
-        reader->replica = self;
-        if (purged__after_time(reader)) {
-            status = SLUICE_GONE;
-            snprintf(error, sizeof(error), "%s", purged_text);
-            goto fail;
-        }
-    } else {
-        reader->next_revision = query->from == 0 ? applied + 1 : query->from;
-        reader->next_operation = query->operation;
-    }
     status = add(self, reader);
-    if (status == SLUICE_OK)
+    if (status == SLUICE_OK) {
+        (void)pass_gap(reader, &gap);
         return;
+    }
     snprintf(error, sizeof(error), "no memory for a watch");
 
 fail:

@@ -84,6 +84,7 @@ enum sluice_status floors_put(struct versions *self, struct slice key, const str
     append(&self->floors, &item->floor);
     self->retained++;
     self->view.aside = true;
+    self->hot.jumps = true; /* a restore can continue a key at its floor */
     return SLUICE_OK;
 }
 

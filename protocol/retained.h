@@ -1,0 +1,44 @@
+/* Reads of all that is retained, and the pins that keep it for a backup. Frozen; they extend wire.h. */
+#ifndef SLUICE_RETAINED_H
+#define SLUICE_RETAINED_H
+
+#include "protocol/wire.h"
+
+#define RETAINED_LEVEL 5U
+
+/* Range or watch: where versions have been removed, the shard sends a WIRE_RECORD_GAP and the remaining versions,
+ * instead of GONE or EPOCH_LOST. */
+#define WIRE_QUERY_RETAINED 16384U
+/* With RETAINED and RESTORED: the run begins with the versions that were restored from a cut. They are in log entries
+ * up to the time `offset`. */
+#define WIRE_QUERY_UNORDERED 32768U
+
+/* The first record of a range's page, or the only one of a watch's event. It has no key. Versions up to its `time` may
+ * be missing, and `operation` has the WIRE_GAP flags. */
+#define WIRE_RECORD_GAP       1024U
+#define WIRE_RECORD_UNORDERED 2048U /* restored from a cut, and therefore not in the order of time */
+
+#define WIRE_GAP_KEYS   1U /* a key may have vanished together with its delete */
+#define WIRE_GAP_PURGED 2U /* a purge has removed versions */
+#define WIRE_GAP_MEMORY 4U /* the shard has lost its memory */
+#define WIRE_GAP_UNHELD 8U /* neither a hold nor a pin keeps the end of the range */
+
+/* Kinds of wire_retain, each with one time. A pin is a hold in one shard, which the leader removes unless it is
+ * repeated. */
+#define WIRE_RETAIN_PIN   3U
+#define WIRE_RETAIN_UNPIN 4U
+/* Flags of a pin. */
+#define WIRE_PIN_HISTORY 2U /* retention also waits with the earlier versions, and keeps all tombstones */
+#define WIRE_PIN_RENEW   4U /* GONE if the pin has expired */
+#define PIN_RENEW_MS     2000U
+
+/* A flag of wire_restored: the version comes in the order of time, and versions up to `cut` may be missing. One that
+ * skips numbers of its key must be alone in its command, which is UNPROCESSABLE otherwise. */
+#define WIRE_RESTORED_ORDERED 4U
+
+static inline bool wire_restored_in_order(const struct wire_restored *head)
+{
+    return head->cut == 0 || (head->flags & WIRE_RESTORED_ORDERED) != 0;
+}
+
+#endif
