@@ -93,14 +93,26 @@ struct sluice_object {
     uint32_t shard;
     uint32_t operation;
     bool deleted;
-    bool created;  /* a write's answer: nothing, or a tombstone, was there before */
-    bool restored; /* it came from a backup */
-    bool late;     /* its object time was older than the pool's lateness allows: it is not on the object clock */
-    bool patch;    /* the data leads from sluice_get.since to this version; the content type is that of a PATCH */
+    bool created;   /* a write's answer: nothing, or a tombstone, was there before */
+    bool restored;  /* it came from a backup */
+    bool late;      /* its object time was older than the pool's lateness allows: it is not on the object clock */
+    bool patch;     /* the data leads from sluice_get.since to this version; the content type is that of a PATCH */
+    bool lost;      /* values were asked for, but this one is corrupt on all replicas and comes without data */
+    uint8_t ranged; /* private, for sluice_range_position */
     /* Not NULL: the value exceeds 64 MiB, and only ranges of it come as data. See sluice_large.h. */
     const struct sluice_large *large;
     const char *labels; /* see sluice_labels.h; NULL: none */
     size_t labels_size;
+};
+
+/* A part of one pool's history that a range or a watch cannot deliver in full. */
+enum sluice_gap_cause { SLUICE_GAP_RETENTION, SLUICE_GAP_MEMORY, SLUICE_GAP_PURGE, SLUICE_GAP_REMOVAL };
+struct sluice_gap {
+    const char *pool;            /* its prefix; empty: the root pool */
+    uint64_t until_ns;           /* versions up to this time may be missing */
+    enum sluice_gap_cause cause; /* RETENTION also stands for history that a restored backup lacked */
+    bool deletes;                /* keys may have vanished, and no delete says so */
+    bool unheld;                 /* no hold keeps the end of the range in this pool */
 };
 
 struct sluice_answer {
@@ -111,16 +123,18 @@ struct sluice_answer {
     const char *const *prefixes; /* list with a delimiter */
     const size_t *prefix_sizes;
     size_t prefix_count;
-    uint64_t at_ns;           /* of the cut: list, snapshot, range; else the answering shard's HLC */
-    uint64_t from_ns;         /* range: from here on nothing is missing */
-    const char *cursor;       /* list, history, range: next page; NULL: the end */
-    const char *watch_cursor; /* list, snapshot: a watch from here has no hole */
-    const char *json;         /* control calls: the answer as the REST contract spells it */
-    uint32_t retry_after_ms;  /* BUSY, UNAVAILABLE */
-    bool replayed;            /* an Idempotency-Key's first answer again */
-    bool durable;             /* writes: on the disks of a quorum; never in a volatile or trigger pool */
-    bool fixed;               /* reads by_object_time: nothing that is still to come can change this answer */
-    uint64_t known_ns;        /* lists and snapshots by_object_time: of what had come by this platform time */
+    uint64_t at_ns;                /* of the cut: list, snapshot, range; else the answering shard's HLC */
+    uint64_t from_ns;              /* range: from here on nothing is missing */
+    const char *cursor;            /* list, history, range: next page; NULL: the end */
+    const char *watch_cursor;      /* list, snapshot: a watch from here has no hole */
+    const char *json;              /* control calls: the answer as the REST contract spells it */
+    uint32_t retry_after_ms;       /* BUSY, UNAVAILABLE */
+    bool replayed;                 /* an Idempotency-Key's first answer again */
+    bool durable;                  /* writes: on the disks of a quorum; never in a volatile or trigger pool */
+    bool fixed;                    /* reads by_object_time: nothing that is still to come can change this answer */
+    uint64_t known_ns;             /* lists and snapshots by_object_time: of what had come by this platform time */
+    const struct sluice_gap *gaps; /* range: one for each pool that lacks versions from this page on */
+    size_t gap_count;
 };
 typedef void (*sluice_done)(void *arg, const struct sluice_answer *answer);
 
@@ -264,12 +278,15 @@ struct sluice_range {
     struct sluice_call call;
     const char *prefix;
     size_t prefix_size;
-    uint64_t time_from_ns; /* inclusive; 0: from where nothing is missing. GONE: something is missing from there on */
+    uint64_t time_from_ns; /* inclusive; 0: all that is retained. GONE: something is missing from there on */
     uint64_t time_to_ns;   /* inclusive; 0: up to now */
     uint32_t limit;        /* 0: 1,000; at most 10,000 */
     const char *cursor;
     bool values;
-    bool truncate;            /* as in a history */
+    bool truncate; /* as in a history */
+    /* Instead of GONE, all retained versions and the answer's `gaps`. Like `truncate`, it also lets `lost` versions
+     * through. Below cluster level 5 it has no effect, and a range from 0 begins where no pool lacks a version. */
+    bool gaps;
     uint32_t pool;            /* as in a list */
     const char *label_filter; /* only versions whose labels match, see sluice_labels.h */
     size_t label_filter_size;
@@ -296,7 +313,8 @@ struct sluice_version {
     uint64_t time_ns, object_time_ns;
     uint64_t cut_ns; /* not 0: the key's newest version at that time; 0: one of a history without gaps, in its order */
     bool deleted;
-    bool late;                        /* as in sluice_object */
+    bool late;    /* as in sluice_object */
+    bool ordered; /* it is not of a cut: it comes in its order, and versions up to cut_ns may be missing */
     const struct sluice_trace *trace; /* as in sluice_write */
     const char *labels;               /* as in sluice_operation */
     size_t labels_size;
@@ -331,6 +349,7 @@ struct sluice_watch_options {
         *cursor; /* resume, or a time (RFC 3339, or nanoseconds since 1970): what came after it; NULL: from now */
     bool values;
     bool admin;                  /* see _sluice/ too */
+    bool gaps;                   /* where a pool lacks versions, report that and continue; needs cluster level 5 */
     uint32_t progress_ms;        /* progress so often, from 10 to 60,000; 0: 1,000 */
     uint64_t buffer_bytes_max;   /* what may wait while paused before upstream is stopped (and resumed from the cursor
                                     later); 0: 1 MiB */
@@ -352,6 +371,7 @@ struct sluice_watch_event {
     uint64_t closed_ns;
     enum sluice_status status; /* END */
     const char *detail;
+    const struct sluice_gap *gap; /* of a PROGRESS event, if the options ask for gaps; usually NULL */
 };
 typedef void (*sluice_watch_handler)(void *arg, const struct sluice_watch_event *event);
 /* INVALID: bad pattern or cursor; `error` (256 bytes) says where. GONE, here or as the END event: the store was

@@ -11,7 +11,8 @@
 extern "C" {
 #endif
 
-/* As sluice_list, but a key whose version at that time was purged is left out, instead of making the page GONE. */
+/* As sluice_list, but a key whose version at that time was purged is left out, instead of making the page GONE, and
+ * a version whose value is corrupt on all replicas comes as `lost`. */
 void sluice_backup_list(struct sluice_client *client, const struct sluice_list *request, sluice_done done, void *arg);
 /* As sluice_range, but versions that were purged by the end of the range are left out. */
 void sluice_backup_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done, void *arg);

@@ -71,6 +71,13 @@ static void place_answer(struct space *space, const struct sluice_answer *from)
         if (prefixes != NULL)
             prefixes[i] = prefix;
     }
+    struct sluice_gap *gaps = place(space, from->gaps, from->gap_count * sizeof(*gaps));
+    for (size_t i = 0; i < from->gap_count; i++) {
+        const char *pool = place_text(space, from->gaps[i].pool);
+        if (gaps != NULL)
+            gaps[i].pool = pool;
+    }
+    copy.gaps = gaps;
     copy.objects = objects;
     copy.prefixes = prefixes;
     copy.prefix_sizes = place(space, from->prefix_sizes, from->prefix_count * sizeof(*from->prefix_sizes));

@@ -34,7 +34,9 @@ static void enqueue(struct sluice_stream *self, const struct sluice_watch_event 
 {
     struct sluice_answer *answer = blocking__copy(&(struct sluice_answer){.detail = sluice_status_text(SLUICE_OK),
                                                                           .objects = event->object,
-                                                                          .object_count = 1,
+                                                                          .object_count = event->object != NULL,
+                                                                          .gaps = event->gap,
+                                                                          .gap_count = event->gap != NULL,
                                                                           .watch_cursor = event->cursor});
     struct queued *queued = blocking__failed(answer) ? NULL : calloc(1, sizeof(*queued));
     if (queued == NULL) {
@@ -48,7 +50,7 @@ static void enqueue(struct sluice_stream *self, const struct sluice_watch_event 
     self->last = &queued->next;
     self->pending = true;
     self->count++;
-    self->bytes += event->object->data_size;
+    self->bytes += event->object != NULL ? event->object->data_size : 0;
     /* A resumed watch may deliver events before it is established, and must go on until then. */
     if (self->established && (self->count >= QUEUE_EVENTS_MAX || self->bytes >= QUEUE_BYTES_MAX)) {
         sluice_watch_pause(self->watch);
@@ -59,7 +61,7 @@ static void enqueue(struct sluice_stream *self, const struct sluice_watch_event 
 static void on_event(void *arg, const struct sluice_watch_event *event)
 {
     struct sluice_stream *self = arg;
-    if (event->type == SLUICE_WATCH_PUT || event->type == SLUICE_WATCH_DELETE)
+    if (event->type == SLUICE_WATCH_PUT || event->type == SLUICE_WATCH_DELETE || event->gap != NULL)
         enqueue(self, event);
     else if (event->type == SLUICE_WATCH_READY)
         self->established = true;

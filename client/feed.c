@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/gaps__.h"
 #include "client/watch__.h"
 
 #define RESTART_PAUSE_NS (200 * NS_PER_MS)
@@ -18,6 +19,7 @@ static void prepare(struct ask *ask)
     bool by_position = self->received_revision != 0 && self->received_time > self->received_closed;
     query->flags =
         (uint16_t)((self->watch->values ? WIRE_QUERY_VALUES : 0u) | (by_position ? 0u : WIRE_QUERY_FROM_TIME));
+    query->flags |= watch__takes_gaps(self->watch) ? WIRE_QUERY_RETAINED : 0;
     query->from = by_position ? self->received_revision : self->received_closed;
     query->operation = by_position ? (uint16_t)self->received_next : 0;
     /* The map may be late with an epoch when a stream begins; once it stands, another epoch means that events are lost.
@@ -233,6 +235,23 @@ static bool is_of_trigger(const struct reply *reply)
            view.record->version == 0 && offset == reply->body_size;
 }
 
+/* It is never put off, because a new epoch changes the meaning of the positions that wait. */
+static bool gap_came(struct feed *self, const struct reply *reply, const struct sluice_gap *gap)
+{
+    struct wire_record record;
+    if (self->watch->paused || !list__empty(&self->watch->chunks)) {
+        halt(self);
+        return false;
+    }
+    memcpy(&record, reply->body, sizeof(record));
+    if (record.epoch != self->epoch) {
+        self->epoch = record.epoch;
+        self->received_revision = self->revision = self->received_time = self->time = 0;
+        self->received_next = self->next = 0;
+    }
+    return watch__say_gap(self->watch, gap);
+}
+
 /* False: the watch is gone, or the stream was stopped. */
 static bool take_event(struct feed *self, const struct reply *reply)
 {
@@ -240,6 +259,9 @@ static bool take_event(struct feed *self, const struct reply *reply)
     size_t offset = 0;
     if (watch->log)
         return line_came(self, reply);
+    struct sluice_gap gap;
+    if (gaps__read(watch->client, reply, &gap))
+        return gap_came(self, reply, &gap);
     if (is_of_trigger(reply))
         return event_of_trigger_came(self, reply);
     if (reply->body_size > 0) {
@@ -291,7 +313,15 @@ static void stream_ended(struct ask *ask, const struct reply *reply)
 {
     struct feed *self = ask->owner;
     struct sluice_watch *watch = self->watch;
+    char detail[CLIENT_DETAIL_BYTES];
     switch (reply->status) {
+    case SLUICE_GONE:
+    case SLUICE_EPOCH_LOST:
+        if (watch__takes_gaps(watch))
+            restart_soon(self); /* the shard then reports the gap */
+        else
+            watch__end(watch, reply->status, gaps__refusal(ask, reply, detail));
+        return;
     case SLUICE_STALE_MAP:
         /* Its pool was deleted. */
         feed__remove(self);

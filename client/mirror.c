@@ -2,7 +2,7 @@
 
 #include <jansson.h>
 
-#include "client/client__.h"
+#include "client/gaps__.h"
 
 struct mirror_job {
     struct job job;
@@ -70,13 +70,7 @@ static void on_released(struct ask *ask, const struct reply *reply)
         succeed(&self->job);
 }
 
-/* Other pools never compact their logs, so cursors would pile up there. */
-static bool removes_history(const struct map_pool *pool)
-{
-    return pool->kind == MAP_POOL_VOLATILE || pool->retention_count != 0 || pool->retention_age_ns != 0 ||
-           pool->retention_bytes != 0 || pool->ttl_ns != 0 || pool->max_bytes != 0;
-}
-
+/* Pools that keep everything never compact their logs, so cursors would pile up there. */
 static void send_cursors(struct job *job)
 {
     struct mirror_job *self = (struct mirror_job *)job;
@@ -85,7 +79,7 @@ static void send_cursors(struct job *job)
     size_t size = mirror_cursor_name(self->end.id, name);
     for (size_t i = 0; i < map->shard_count; i++) {
         const struct map_pool *pool = &map->pools[map->shards[i].pool];
-        if (pool->state == MAP_POOL_LIVE && removes_history(pool) && mirror_has_pool(map, &self->end, pool) &&
+        if (pool->state == MAP_POOL_LIVE && gaps__possible(pool) && mirror_has_pool(map, &self->end, pool) &&
             !orders__add(&self->orders, job, write__command(WIRE_COMMAND_CURSOR, name, size, self->time_ns),
                          map->shards[i].id, on_released)) {
             job__fail(job, SLUICE_MEMORY, "no memory for the request");

@@ -4,9 +4,10 @@
 #include <string.h>
 
 #include "api/sluice_backup.h"
-#include "client/client__.h"
+#include "client/gaps__.h"
 #include "client/mirror.h"
 #include "client/reads.h"
+#include "client/retained.h"
 #include "protocol/stored_type.h"
 
 #define LIMIT_DEFAULT 1000u
@@ -25,6 +26,7 @@ struct range_token {
 _Static_assert(sizeof(struct range_token) == 32, "users keep it");
 _Static_assert(TOKEN_TEXT_BYTES(sizeof(struct range_token)) <= SLUICE_RANGE_CURSOR_BYTES, "a cursor has room");
 #define UNCHECKED 2u /* in a cursor's `restored`: its maker could not know the history */
+#define WITH_GAPS 4u /* there, and in an object's `ranged`: the range continues past gaps */
 
 struct range_cursor {
     struct range_token place;
@@ -58,6 +60,8 @@ struct range_job {
     struct range_token last; /* what was given before; time 0: nothing */
     uint32_t limit, pool;
     struct read_cut seen; /* until 0: everything */
+    struct gaps gaps;
+    bool with_gaps, with_lost;
     bool open, values, skips_purged_later;
     bool checked;                 /* it resumes from a cursor whose history must still hold */
     struct history_stamp history; /* of that cursor */
@@ -81,6 +85,7 @@ static void range_deinit(struct job *job)
     cut__deinit(&self->cut);
     runs_free(self);
     pages__free(&self->pages);
+    gaps__free(&self->gaps);
     free(self->shards);
     free(self->prefix);
     free(self->filter);
@@ -91,7 +96,8 @@ static void range_deinit(struct job *job)
 static struct range_token place(const struct wire_record *record, uint64_t to)
 {
     return (struct range_token){.to = to,
-                                .time = record->time,
+                                .time =
+                                    (record->flags & WIRE_RECORD_UNORDERED) != 0 ? RANGE_UNORDERED_TIME : record->time,
                                 .revision = record->revision,
                                 .shard = record->shard,
                                 .operation = (uint16_t)record->operation,
@@ -114,11 +120,12 @@ static int compare(const struct range_token *a, const struct range_token *b)
 static struct range_token place_of(const struct sluice_object *object, uint64_t to)
 {
     return (struct range_token){.to = to,
-                                .time = object->time_ns,
+                                .time =
+                                    (object->ranged & RANGE_UNORDERED) != 0 ? RANGE_UNORDERED_TIME : object->time_ns,
                                 .revision = object->revision,
                                 .shard = object->shard,
                                 .operation = (uint16_t)object->operation,
-                                .restored = object->restored};
+                                .restored = (uint16_t)(object->restored | (object->ranged & WITH_GAPS))};
 }
 
 void sluice_range_position(const struct sluice_client *client, const struct sluice_object *object, uint64_t to_ns,
@@ -143,6 +150,7 @@ static bool read_cursor(struct range_job *self, const char *text)
         (size != sizeof(cursor) && size != sizeof(cursor.place)))
         return false;
     self->checked = (cursor.place.restored & UNCHECKED) == 0;
+    self->with_gaps |= (cursor.place.restored & WITH_GAPS) != 0;
     self->history = cursor.history;
     self->last = cursor.place;
     self->last.restored &= 1;
@@ -195,7 +203,8 @@ static void page_came(struct ask *ask, const struct reply *reply)
     run->fetching = false;
     sluice_value_unref(run->page);
     run->page = NULL;
-    if (reply->status == SLUICE_GONE && reply->header != NULL && self->open && reply->header->after >= self->from) {
+    if (reply->status == SLUICE_GONE && reply->header != NULL && self->open && !self->with_gaps &&
+        reply->header->after >= self->from) {
         /* Nobody said from where on: from where nothing is missing. */
         self->from = reply->header->after + 1;
         runs_free(self);
@@ -203,22 +212,28 @@ static void page_came(struct ask *ask, const struct reply *reply)
         start(self);
         return;
     }
+    if (reply->status == SLUICE_GONE) {
+        job__fail(&self->job, SLUICE_GONE, gaps__refusal(ask, reply, self->job.detail));
+        return;
+    }
     if (reply->status != SLUICE_OK) {
         job__fail_reply(&self->job, reply);
         return;
     }
+    struct sluice_gap gap;
+    const bool has_gap = gaps__read(self->job.client, reply, &gap);
     run->more = (reply->flags & WIRE_FLAG_MORE) != 0;
     run->query->from = reply->header->after;
     run->query->operation = 0;
     if (reply->body_size > 0) {
         run->page = sluice_value_create((uint32_t)reply->body_size);
-        if (run->page == NULL) {
+        if (run->page == NULL || (has_gap && !gaps__merge(&self->gaps, &gap))) {
             job__fail(&self->job, SLUICE_MEMORY, "no memory for the answer");
             return;
         }
         memcpy(sluice_value_data(run->page), reply->body, reply->body_size);
         run->page_size = reply->body_size;
-        run->offset = 0;
+        run->offset = has_gap ? sizeof(struct wire_record) : 0;
         if (!read_record(run)) {
             job__fail(&self->job, SLUICE_INTERNAL, "the node's answer cannot be read");
             return;
@@ -252,6 +267,9 @@ static struct run *first_run(struct range_job *self)
 static void answer(struct range_job *self, bool more)
 {
     char cursor[SLUICE_RANGE_POSITION_BYTES];
+    uint64_t from = self->from;
+    for (size_t i = 0; i < self->gaps.count; i++)
+        from = self->gaps.items[i].until_ns < from ? from : self->gaps.items[i].until_ns + 1;
     if (more)
         sluice_range_position(self->job.client, &self->pages.objects[self->pages.object_count - 1], self->to, cursor);
     const struct sluice_answer answer = {
@@ -260,7 +278,9 @@ static void answer(struct range_job *self, bool more)
         .objects = self->pages.objects,
         .object_count = self->pages.object_count,
         .at_ns = self->to,
-        .from_ns = self->from,
+        .from_ns = from,
+        .gaps = self->gaps.items,
+        .gap_count = self->gaps.count,
         .cursor = more ? cursor : NULL,
         .durable = true,
     };
@@ -278,6 +298,8 @@ static void merge(struct range_job *self)
         }
         struct sluice_object object;
         record__object(&run->view, self->values, run->page, &object);
+        object.ranged = (uint8_t)((self->with_gaps ? WITH_GAPS : 0) |
+                                  ((run->view.record->flags & WIRE_RECORD_UNORDERED) != 0 ? RANGE_UNORDERED : 0));
         if ((!pages__holds(&self->pages, run->page) && !pages__hold(&self->pages, run->page)) ||
             !pages__add(&self->pages, &object)) {
             job__fail(&self->job, SLUICE_MEMORY, "no memory for the answer");
@@ -294,6 +316,18 @@ static void merge(struct range_job *self)
 
 /* --- Starting --- */
 
+/* Versions from a restored cut are ordered by shard and revision. The end of the restore bounds the search for them. */
+static void include_unordered(const struct range_job *self, struct wire_query *query, uint32_t shard)
+{
+    const struct map_history *history = &self->job.client->map->history;
+    if (query->time_from > RANGE_UNORDERED_TIME || shard < self->last.shard)
+        return;
+    query->flags |= WIRE_QUERY_UNORDERED;
+    query->offset =
+        history->cause == MAP_HISTORY_RESTORED && history->restore.current[0] == '\0' ? history->id : UINT64_MAX;
+    query->from = shard == self->last.shard ? self->last.revision : 0;
+}
+
 static bool run_init(struct range_job *self, struct run *run, uint32_t shard, bool restored)
 {
     size_t size;
@@ -308,9 +342,14 @@ static bool run_init(struct range_job *self, struct run *run, uint32_t shard, bo
     run->query->at = run->query->time_to = self->to;
     run->query->time_from = self->last.time > self->from ? self->last.time : self->from;
     run->query->limit = self->limit + 1;
+    if (self->with_gaps)
+        run->query->flags |= WIRE_QUERY_RETAINED;
+    if (self->with_gaps && restored && self->job.skips_purged)
+        include_unordered(self, run->query, shard);
     if (self->seen.until != 0)
         query__cut(run->query, &self->seen);
     job__ask(&self->job, &run->ask, WIRE_HISTORY, page_came);
+    run->ask.flags |= self->with_lost ? WIRE_FLAG_LOST : 0;
     run->ask.owner = run;
     run->ask.target = ASK_SHARD;
     run->ask.shard = shard;
@@ -357,6 +396,7 @@ static void go(struct job *job)
     struct range_job *self = (struct range_job *)job;
     char detail[HISTORY_DETAIL_BYTES];
     const struct history_scope scope = {.text = self->pool == 0 ? self->prefix : NULL, .size = self->prefix_size};
+    self->with_gaps = self->with_gaps && sluice__retains(job->client);
     if (self->filter != NULL && !client__labels(job->client))
         job__refuse(job, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
     else if (self->checked && !history__continues(job->client->map, self->history, self->to, scope, detail))
@@ -394,6 +434,8 @@ static void range_begin(struct range_job *self, const struct sluice_range *reque
     self->from = request->time_from_ns;
     self->to = request->time_to_ns;
     self->open = request->time_from_ns == 0 && request->cursor == NULL;
+    self->with_gaps = request->gaps || (self->open && !self->job.skips_purged && cut->until == 0);
+    self->with_lost = request->gaps || request->truncate;
     self->values = request->values;
     self->job.whole_values = request->values && !request->truncate;
     self->pool = request->pool;

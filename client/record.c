@@ -36,6 +36,7 @@ void record__object(const struct wire_record_view *view, bool values, struct slu
         .restored = (record->flags & WIRE_RECORD_RESTORED) != 0,
         .late = (record->flags & WIRE_RECORD_LATE) != 0,
         .patch = (record->flags & WIRE_RECORD_PATCH) != 0,
+        .lost = values && (record->flags & WIRE_RECORD_LOST) != 0,
         .large = large,
         .labels = type.labels,
         .labels_size = type.labels_size,

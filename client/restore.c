@@ -4,15 +4,18 @@
 #include <string.h>
 
 #include "client/large/large__.h"
+#include "client/retained.h"
 #include "core/base/crc.h"
 #include "core/base/text.h"
+#include "protocol/retained.h"
 #include "protocol/stored_type.h"
 
-#define COMMAND_BYTES (1u << 20)     /* that a command takes, or one version */
-#define LEAD_MAX_NS   (3 * NS_PER_S) /* a backup that is no further ahead of the cluster's clocks is waited for */
-#define LEAD_SLACK_NS NS_PER_S       /* the latest timestamp seen can be this far ahead of a shard's clock */
-#define RETRY_NS      (250 * NS_PER_MS)
-#define RETRIES_MAX   ((LEAD_MAX_NS + LEAD_SLACK_NS) / RETRY_NS)
+#define COMMAND_BYTES    (1u << 20) /* that a command takes, or one version */
+#define COMMAND_VERSIONS (WIRE_OPERATIONS_MAX / 4)
+#define LEAD_MAX_NS      (3 * NS_PER_S) /* a backup that is no further ahead of the cluster's clocks is waited for */
+#define LEAD_SLACK_NS    NS_PER_S       /* the latest timestamp seen can be this far ahead of a shard's clock */
+#define RETRY_NS         (250 * NS_PER_MS)
+#define RETRIES_MAX      ((LEAD_MAX_NS + LEAD_SLACK_NS) / RETRY_NS)
 
 struct part {
     struct restore_job *restore;
@@ -21,6 +24,7 @@ struct part {
     struct wire_command *command; /* under way */
     size_t next, *items;          /* of this shard, in order */
     size_t count, first;          /* first: of the command under way */
+    size_t most;                  /* versions in the next command */
     struct timer again;
     uint32_t retries; /* of the command under way */
 };
@@ -90,10 +94,12 @@ static uint8_t *put(const struct part *part, uint8_t *at, const struct sluice_ve
         .if_version = version->version,
         .object_time = version->object_time_ns,
     };
+    const uint64_t cut = version->ordered && !sluice__retains(part->restore->job.client) ? 0 : version->cut_ns;
     const struct wire_restored head = {.time = version->time_ns,
-                                       .cut = version->cut_ns,
+                                       .cut = cut,
                                        .flags = (version->deleted ? WIRE_RESTORED_TOMBSTONE : 0) |
-                                                (version->late ? WIRE_RESTORED_LATE : 0)};
+                                                (version->late ? WIRE_RESTORED_LATE : 0) |
+                                                (version->ordered && cut != 0 ? WIRE_RESTORED_ORDERED : 0)};
     uint8_t *value = at + wire_operation_value_offset(version->key_size, type_size);
     memcpy(at, &operation, sizeof(operation));
     memcpy(at + sizeof(operation), version->key, version->key_size);
@@ -115,7 +121,7 @@ static bool build(struct part *part)
     const struct sluice_version *versions = part->restore->versions;
     size_t size = sizeof(struct wire_command), end = part->next;
     /* The comparison of each key with all before it is what the bound on their number is for. */
-    while (end < part->count && end - part->next < WIRE_OPERATIONS_MAX / 4 &&
+    while (end < part->count && end - part->next < part->most &&
            (end == part->next || size + operation_bytes(part, &versions[part->items[end]]) <= COMMAND_BYTES) &&
            !named_before(part, versions, part->next, end))
         size += operation_bytes(part, &versions[part->items[end++]]);
@@ -169,7 +175,13 @@ static void came(struct ask *ask, const struct reply *reply)
         ask->client->restored_time = ask->client->seen_time;
         group__publish_times(ask->client);
         part->retries = 0;
+        part->most = part->most < COMMAND_VERSIONS / 2 ? part->most * 2 : COMMAND_VERSIONS;
         send_next(part);
+        return;
+    }
+    if (reply->status == SLUICE_UNPROCESSABLE && part->next - part->first > 1) { /* see WIRE_RESTORED_ORDERED */
+        part->most = (part->next - part->first) / 2;
+        send_again(&part->again);
         return;
     }
     if (reply->status == SLUICE_CONFLICT && waits_for_clock(part))
@@ -220,7 +232,8 @@ static struct part *part_of(struct restore_job *self, uint32_t shard)
         if (self->parts[i].shard == shard)
             return &self->parts[i];
     struct part *part = &self->parts[self->part_count];
-    *part = (struct part){.restore = self, .shard = shard, .items = malloc(self->count * sizeof(size_t))};
+    *part = (struct part){
+        .restore = self, .shard = shard, .most = COMMAND_VERSIONS, .items = malloc(self->count * sizeof(size_t))};
     if (part->items == NULL)
         return NULL;
     self->part_count++;

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/retained.h"
 #include "client/watch__.h"
 #include "core/base/panic.h"
 #include "core/base/timestamp.h"
@@ -48,6 +49,21 @@ bool watch__say(struct sluice_watch *self, const struct sluice_watch_event *even
         return true;
     watch_free(self);
     return false;
+}
+
+bool watch__say_gap(struct sluice_watch *self, const struct sluice_gap *gap)
+{
+    const struct sluice_watch_event event = {.type = SLUICE_WATCH_PROGRESS,
+                                             .cursor = watch__cursor(self),
+                                             .closed_ns = self->closed,
+                                             .detail = "",
+                                             .gap = gap};
+    return watch__say(self, &event);
+}
+
+bool watch__takes_gaps(const struct sluice_watch *self)
+{
+    return self->gaps && sluice__retains(self->client);
 }
 
 void watch__end(struct sluice_watch *self, enum sluice_status status, const char *detail)
@@ -217,7 +233,9 @@ static bool history_holds(struct sluice_watch *self, char detail[HISTORY_DETAIL_
     /* A watch without a stamp that has run up to now has seen none of the changes that the map records. */
     uint64_t time = !self->begun ? self->from.time : map->history.cause == MAP_HISTORY_FOUNDED ? map->history.id : 0;
     if (self->in_history && !history__continues(map, self->history, time, scope, detail))
-        return false;
+        /* The watch keeps its stamp until say_removals has reported the pools. */
+        return watch__takes_gaps(self) &&
+               history__continues(map, self->history, time, (struct history_scope){0}, detail);
     self->history = history__stamp(map);
     self->in_history = self->from.time != 0;
     return true;
@@ -283,6 +301,31 @@ static void begin(struct sluice_watch *self)
     free(shards);
 }
 
+/* Reports the pools that were removed since the watch's stamp. False: the watch is gone. */
+static bool say_removals(struct sluice_watch *self)
+{
+    const struct map *map = self->client->map;
+    if (!watch__takes_gaps(self) || self->history.changed == map_history_changed(map))
+        return true;
+    const uint64_t since = self->history.changed != 0 ? self->history.changed : self->from.time;
+    struct sluice_gap gap = {
+        .pool = "", .until_ns = map->history.forgotten_ns, .cause = SLUICE_GAP_REMOVAL, .deletes = true};
+    if (gap.until_ns > since && !watch__say_gap(self, &gap))
+        return false;
+    for (size_t i = 0; i < map->history.removal_count; i++) {
+        char folder[WIRE_KEY_BYTES_MAX + 2];
+        gap.pool = map->history.removals[i].prefix;
+        gap.until_ns = map->history.removals[i].time_ns;
+        size_t size = (size_t)snprintf(folder, sizeof(folder), "%s/", gap.pool);
+        size = size < self->prefix.size ? size : self->prefix.size;
+        if (gap.until_ns > since && (size == 0 || memcmp(folder, self->prefix.data, size) == 0) &&
+            !watch__say_gap(self, &gap))
+            return false;
+    }
+    self->history = history__stamp(map);
+    return true;
+}
+
 bool watch__acknowledged(struct sluice_watch *self)
 {
     if (self->ready || !self->begun || self->paused || !list__empty(&self->chunks))
@@ -297,6 +340,8 @@ bool watch__acknowledged(struct sluice_watch *self)
      * the map says; a node that knows of none has the last word where the map has none either. */
     if (self->log ? !any || !watch__lambda_known(self) : !all)
         return true;
+    if (!say_removals(self))
+        return false;
     self->ready = true;
     const struct sluice_watch_event event = {
         .type = SLUICE_WATCH_READY, .cursor = watch__cursor(self), .closed_ns = self->closed, .detail = ""};
@@ -310,6 +355,8 @@ static void progress_due(struct timer *timer)
     struct sluice_watch *self = LIST__OF(timer, struct sluice_watch, progress);
     timer__set(&self->client->timers, timer, clock_monotonic_ns() + self->progress_ms * NS_PER_MS);
     if (!self->ready || self->paused || !list__empty(&self->chunks))
+        return;
+    if (!say_removals(self))
         return;
     watch__closed_moved(self);
     const struct sluice_watch_event event = {
@@ -347,7 +394,8 @@ static bool drop_lost(struct sluice_watch *self)
     for (size_t i = 0; i < self->feed_count;) {
         struct feed *feed = self->feeds[i];
         const struct map_shard *shard = map_shard_find(map, feed->shard);
-        if (shard != NULL && shard->epoch > feed->epoch && feed->epoch != 0 && feed->acknowledged) {
+        if (shard != NULL && shard->epoch > feed->epoch && feed->epoch != 0 && feed->acknowledged &&
+            !watch__takes_gaps(self)) {
             watch__end(self, SLUICE_EPOCH_LOST,
                        "the pool lost its memory and began a new epoch; list again and watch from there");
             return false;
@@ -488,6 +536,7 @@ enum sluice_status sluice_watch_start(struct sluice_client *client, const struct
     self->kind = options->kind;
     self->values = options->values;
     self->admin = options->admin;
+    self->gaps = options->gaps;
     self->from = from;
     self->history = from.history;
     self->in_history = is_cursor;

@@ -70,7 +70,7 @@ struct sluice_watch {
     struct pattern *compiled;
     bool log;              /* of a lambda, whose name is `pattern` */
     struct json_t *grants; /* of who follows a log, see sluice_act_for */
-    bool values, admin;
+    bool values, admin, gaps;
     struct sluice_filter filter; /* its content type is the watch's own */
     uint32_t progress_ms;
     uint64_t buffer_bytes_max;
@@ -95,6 +95,9 @@ struct sluice_watch {
 /* All that call the handler return false when the watch is gone by then. */
 bool watch__say(struct sluice_watch *self, const struct sluice_watch_event *event) SLUICE_MUST_CHECK;
 void watch__end(struct sluice_watch *self, enum sluice_status status, const char *detail);
+bool watch__say_gap(struct sluice_watch *self, const struct sluice_gap *gap) SLUICE_MUST_CHECK;
+/* Does it continue past gaps? */
+bool watch__takes_gaps(const struct sluice_watch *self);
 /* The cursor after all that was handed over; NULL where it cannot be said. */
 const char *watch__cursor(struct sluice_watch *self);
 /* A feed has been acknowledged: perhaps the last one. */

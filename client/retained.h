@@ -1,0 +1,32 @@
+/* What the gateway's backups and mirrors need from RETAINED_LEVEL on. The rules of api/sluice.h hold here too. */
+#ifndef CLIENT_RETAINED_H
+#define CLIENT_RETAINED_H
+
+#include "api/sluice.h"
+
+/* With `gaps` and from the beginning, the range of a backup or a mirror starts with the versions that were restored
+ * from a cut. They have this flag in `ranged`, and a cursor has RANGE_UNORDERED_TIME in place of their time. */
+#define RANGE_UNORDERED      1U
+#define RANGE_UNORDERED_TIME 1U
+
+/* Has the cluster reached that level? */
+bool sluice__retains(const struct sluice_client *client);
+/* As sluice_pool_after, in the order of a backup: volatile pools come first, since they cannot wait long. */
+uint32_t sluice__backup_pool_after(const struct sluice_client *client, uint32_t pool);
+/* The prefix of that pool, borrowed until the client is next processed. Empty if the pool is gone. */
+const char *sluice__pool_prefix(const struct sluice_client *client, uint32_t pool);
+
+/* Keeps one time readable in the pools that remove history. The client renews it until it is destroyed, and the shards
+ * let it expire afterwards. */
+struct sluice__pin;
+/* `history`: retention also waits with the earlier versions. NULL: the client is busy or has no memory. */
+struct sluice__pin *sluice__pin_create(struct sluice_client *client, uint64_t time_ns, bool history);
+void sluice__pin_destroy(struct sluice__pin *self);
+
+/* Places a new pin in all pools. GONE: retention has passed its time in at least one. A pin that is not placed only
+ * renews what an earlier one of the same time has placed. */
+void sluice__pin_place(struct sluice__pin *self, const struct sluice_call *call, sluice_done done, void *arg);
+/* Releases the pools before `pool` in the order of a backup, or with 0 all of them. NULL is allowed. */
+void sluice__pin_advance(struct sluice__pin *self, uint32_t pool);
+
+#endif
