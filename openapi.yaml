@@ -696,7 +696,8 @@ paths:
         another request can resume.
       parameters:
         - {name: prefix, in: query, description: Only keys that start with these bytes., schema: {type: string, maxLength: 1024}}
-        - {name: from, in: query, description: "Inclusive start time. The default is the earliest time with a complete history, which the response reports.", schema: {type: string}}
+        - {name: from, in: query, description: "Inclusive start time. Without it, the result has all retained versions, and a page's `gaps` name the pools that lack some.", schema: {type: string}}
+        - {name: gaps, in: query, description: "If a pool lacks versions after `from`, report that and continue, instead of 410. A stream then has lines with the single member `gap`, which can repeat. A corrupt value comes as a version with `lost`, as it does with `truncate`. Not for multipart.", schema: {type: boolean, default: false}}
         - {name: to, in: query, description: Inclusive end time; the default is now., schema: {type: string}}
         - {name: limit, in: query, description: "Maximum number of versions in a page, or in a stream (which has no limit by default).", schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
         - $ref: "#/components/parameters/Cursor"
@@ -738,6 +739,7 @@ paths:
         - {name: history, in: query, description: "Include all retained versions, not only the latest.", schema: {type: boolean, default: false}}
         - {name: since, in: query, description: The `next` field of the previous backup's END block. Makes an incremental backup., schema: {type: string}}
         - {name: lambdas, in: query, description: "Include lambdas, graphs and signing keys. Needs the admin role.", schema: {type: boolean, default: false}}
+        - {name: notes, in: query, description: "Continue past corrupt values and missing history, and report them in NOTE blocks. The reader must act on those; see docs/backup.md.", schema: {type: boolean, default: false}}
         - {name: cursor, in: query, description: "A mark from an interrupted stream, after which to resume.", schema: {type: string}}
         - $ref: "#/components/parameters/Timeout"
       responses:
@@ -895,6 +897,8 @@ paths:
           `data=true` they include the value in base64; a value over 1 MiB has `truncated: true` and a `url` instead.
         - A `progress` event arrives at least once a second. Every change with a timestamp up to its `closed_ns` has
           been sent.
+        - A value that is corrupt on all replicas is left out too, and its event has `lost: true`.
+        - With `gaps=true`, a `gap` event carries a Gap.
         - An `error` event carries a problem document and ends the stream.
 
         An event from a trigger pool is a `put` without `id`, `version` or `revision`. It cannot be replayed, and a slow
@@ -912,6 +916,7 @@ paths:
         - {name: regex, in: query, description: An RE2 expression that must match the whole key., schema: {type: string}}
         - {name: from, in: query, description: "Start after this cursor or time. The default is now.", schema: {type: string, maxLength: 512}}
         - {name: data, in: query, description: Include the values., schema: {type: boolean, default: false}}
+        - {name: gaps, in: query, description: "If a pool no longer has all changes, send a `gap` event and continue, instead of 410.", schema: {type: boolean, default: false}}
         - {name: events, in: query, description: Send only puts or only deletes. The default is both., schema: {type: string, enum: [put, delete]}}
         - {name: min_size, in: query, description: "Skip puts of smaller values. Like `max_size` and `content_type`, this does not filter deletes.", schema: {type: integer, format: int64, minimum: 0, maximum: 17179869184}}
         - {name: max_size, in: query, description: Skip puts of larger values., schema: {type: integer, format: int64, minimum: 0, maximum: 17179869184}}
@@ -2437,6 +2442,16 @@ components:
               from_ns: {type: string, pattern: "^[0-9]+$"}
               to: {type: string, format: date-time}
               to_ns: {type: string, pattern: "^[0-9]+$"}
+              pools: {description: The source's pools that lack versions. Without it any pool may., type: array, items: {type: string}}
+              lost: {description: The key of the gap's last version whose value was corrupt., type: string}
+        start:
+          description: The history that the source already lacked when the mirror began. It does not count as a gap.
+          type: object
+          required: [to, to_ns]
+          properties:
+            to: {type: string, format: date-time}
+            to_ns: {type: string, pattern: "^[0-9]+$"}
+            pools: {description: As in a gap., type: array, items: {type: string}}
         error: {description: Why it is failing; only in the cluster that runs it., type: string}
         options: {description: "The options of its definition, without `token` and `ca`.", type: object}
     NodeId: {description: A node ID., type: integer, minimum: 1, maximum: 63}
@@ -2562,6 +2577,15 @@ components:
         closed: {description: The same as the Sluice-Closed header., type: boolean}
         cursor: {description: The cursor for the next page; absent on the last page., type: string}
         watch_cursor: {description: A cursor from which a watch continues without a gap., type: string}
+    Gap:
+      description: A pool whose versions up to a time may be missing from the result. Gaps need cluster level 5.
+      type: object
+      required: [pool, cause, until, until_ns]
+      properties:
+        pool: {description: Its prefix; empty for the root pool., type: string}
+        cause: {enum: [retention, memory, purge, removal]}
+        until: {$ref: "#/components/schemas/Time"}
+        until_ns: {$ref: "#/components/schemas/Nanoseconds"}
     History:
       type: object
       required: [versions]
@@ -2569,6 +2593,7 @@ components:
         versions: {type: array, items: {$ref: "#/components/schemas/Facts", required: [deleted]}}
         from: {description: "For a prefix, the time from which the history is complete.", type: string}
         from_ns: {type: string}
+        gaps: {type: array, items: {$ref: "#/components/schemas/Gap"}}
         cursor: {type: string}
         closed: {description: The same as the Sluice-Closed header., type: boolean}
     Cause:

@@ -9,6 +9,7 @@
 
 #include "cli/backup_chain.h"
 #include "cli/backup_lambdas.h"
+#include "cli/backup_notes.h"
 #include "cli/http.h"
 #include "cli/partial.h"
 #include "core/base/clock.h"
@@ -44,6 +45,8 @@ struct backup {
     struct backup_reader marked;
     json_t *begin, *end;
     struct backup_lambdas lambdas;
+    struct backup_notes notes;
+    json_t *held_notes; /* of `held` */
     struct backup_progress progress;
     bool failed;
     bool gone; /* what was asked for is kept no longer */
@@ -98,7 +101,7 @@ static error_t parse_backup(int key, char *arg, struct argp_state *state)
             argp_error(state, "a folder for the backup was expected, or - for standard output");
         if (!self->verify && self->path_count > 1)
             argp_error(state, "one place for the backup was expected; came another: %s", self->paths[1]);
-        if (self->history && self->since != NULL)
+        if (self->history && self->since != NULL && !self->or_full)
             argp_error(state, "--history and --since exclude each other: what came since holds all versions");
         if (self->or_full && self->since == NULL)
             argp_error(state, "--or-full needs --since");
@@ -117,6 +120,9 @@ static bool write_held(struct backup *self)
         self->failed = true;
         return false;
     }
+    for (size_t i = 0; i < json_array_size(self->held_notes); i++)
+        backup_notes_take(&self->notes, &self->common, json_array_get(self->held_notes, i), 0);
+    json_array_clear(self->held_notes);
     self->progress.bytes += self->held.size;
     self->progress.versions += self->held_versions;
     self->held.size = 0;
@@ -134,8 +140,14 @@ static bool take_block(struct backup *self, const struct backup_block *block, co
     self->held_versions += block->count;
     if (block->kind == BACKUP_BEGIN) {
         self->begin = json_loadb((const char *)body, block->body_size, 0, &error);
+        self->held_notes = cli_must(json_array());
         backup_lambdas_start(&self->lambdas, self->begin);
+        if (self->history && backup_time(self->begin, "cut_ns") != 0 && !backup_has_notes(self->begin))
+            cli_complain(&self->common,
+                         "below cluster level 5, pools with retention are backed up without their older versions");
     }
+    if (block->kind == BACKUP_NOTE)
+        json_array_append_new(self->held_notes, json_loadb((const char *)body, block->body_size, 0, &error));
     if (block->kind == BACKUP_LAMBDAS)
         backup_lambdas_take(&self->lambdas, body, block->body_size, 0);
     if (block->kind == BACKUP_END)
@@ -145,7 +157,8 @@ static bool take_block(struct backup *self, const struct backup_block *block, co
         self->mark[block->body_size] = '\0';
         self->marked = self->reader;
     }
-    return block->kind == BACKUP_RECORDS || block->kind == BACKUP_CHUNK || write_held(self);
+    return block->kind == BACKUP_RECORDS || block->kind == BACKUP_CHUNK || block->kind == BACKUP_NOTE ||
+           write_held(self);
 }
 
 static bool on_data(void *arg, const char *data, size_t size)
@@ -178,7 +191,7 @@ static bool on_data(void *arg, const char *data, size_t size)
 static int transfer(struct backup *self, const char *since)
 {
     int code = CLI_OK;
-    bool lambdas = !self->no_lambdas;
+    bool lambdas = !self->no_lambdas, notes = true;
     uint64_t heard_ns = clock_monotonic_ns(), patience_ns = 2 * self->common.timeout_ms * NS_PER_MS;
     while (self->end == NULL && !self->failed) {
         struct bytes path = {0};
@@ -189,15 +202,17 @@ static int transfer(struct backup *self, const char *since)
             cli_query(&path, "cursor", self->mark);
         } else {
             cli_query(&path, "at", self->at[0] != '\0' ? self->at : NULL);
-            cli_query(&path, "history", self->history ? "true" : NULL);
+            cli_query(&path, "history", self->history && since == NULL ? "true" : NULL);
             cli_query(&path, "since", since);
             cli_query(&path, "lambdas", lambdas ? "true" : NULL);
+            cli_query(&path, "notes", notes ? "true" : NULL);
         }
         struct http_request request = {
             .method = "GET", .path = cli_text(&path), .silence_s = SILENCE_SECONDS, .sink = on_data, .arg = self};
         /* A token without the admin role, or a gateway of an earlier release, still gives a backup of the objects. */
         bool asks_lambdas = lambdas && self->mark[0] == '\0';
-        request.quiet[0] = asks_lambdas ? 400 : 0;
+        bool asks_notes = notes && self->mark[0] == '\0';
+        request.quiet[0] = asks_lambdas || asks_notes ? 400 : 0;
         request.quiet[1] = asks_lambdas ? 403 : 0;
         code = http_call(&self->common, &request, &answer);
         long status = answer.status;
@@ -205,6 +220,10 @@ static int transfer(struct backup *self, const char *since)
         self->gone = status == 410;
         http_answer_free(&answer);
         bytes_free(&path);
+        if (asks_notes && status == 400) {
+            notes = false;
+            continue;
+        }
         if (asks_lambdas && (status == 400 || status == 403)) {
             lambdas = false;
             continue;
@@ -212,6 +231,7 @@ static int transfer(struct backup *self, const char *since)
         if (self->end != NULL || self->failed || refused || self->mark[0] == '\0')
             break;
         self->reader = self->marked;
+        json_array_clear(self->held_notes);
         self->pending.size = self->held.size = 0;
         self->held_versions = 0;
         if (self->progress.bytes > before)
@@ -308,6 +328,8 @@ static bool write_manifest(const struct backup *self, const char *path, const ch
     json_object_del(manifest, "content");
     json_object_update(manifest, self->end);
     json_object_set_new(manifest, "bytes", json_sprintf("%llu", (unsigned long long)self->progress.bytes));
+    if (self->notes.unreadable > 0)
+        json_object_set_new(manifest, "unreadable", json_sprintf("%llu", (unsigned long long)self->notes.unreadable));
     if (file != NULL)
         json_object_set_new(manifest, "file", json_string(file));
     bool good = path == NULL || write_private_json(manifest, path);
@@ -385,12 +407,14 @@ static int make(struct backup *self, const char *since)
     if (code == CLI_OK && !backup_lambdas_complete(&self->common, &self->lambdas, "the backup has every object, but"))
         code = CLI_ERROR;
     bytes_free(&partial);
-    return code;
+    return code == CLI_OK ? backup_notes_verdict(&self->notes, &self->common, "the backup") : code;
 }
 
 static void free_attempt(struct backup *self)
 {
     backup_lambdas_free(&self->lambdas);
+    backup_notes_free(&self->notes);
+    json_decref(self->held_notes);
     json_decref(self->begin);
     json_decref(self->end);
     bytes_free(&self->pending);
@@ -436,13 +460,17 @@ static bool verify_chains(const struct backup *self, const struct backup_link *l
     for (size_t i = 0; good && i < count; i++) {
         if (i < count - 1 && is_continued(links, count, i))
             continue;
-        const struct backup_chain checked = {
+        struct backup_notes notes = {0};
+        struct backup_chain checked = {
             .common = &self->common, .links = chain, .length = backup_links_follow(links, count, i, chain)};
         if (checked.length == 0)
             cli_complain(&self->common, "%s cannot be restored: an earlier backup of its chain is missing",
                          links[i].path);
         else
-            good = backup_chain_check(&checked, !self->no_lambdas) != 0;
+            good = backup_chain_check(&checked, !self->no_lambdas, &notes) != 0 &&
+                   (backup_notes_verdict(&notes, &self->common, links[i].path) == CLI_OK || i < count - 1);
+        backup_notes_free(&notes);
+        backup_chain_close(&checked);
     }
     free(chain);
     return good;

@@ -63,16 +63,73 @@ bool backup_chain_removes(const struct backup_chain *self, size_t index, const j
     return false;
 }
 
-/* The innermost pool decides. */
+size_t backup_chain_replaces(const struct backup_chain *self, const char *prefix)
+{
+    return (size_t)json_integer_value(json_object_get(self->replaced, prefix));
+}
+
+/* The member for the innermost pool that holds the key. */
+static const json_t *of_pool(const json_t *pools, const char *key, size_t size)
+{
+    for (size_t end = size; pools != NULL && end-- > 0;) {
+        const json_t *found = end == 0 || key[end] == '/' ? json_object_getn(pools, key, end) : NULL;
+        if (found != NULL)
+            return found;
+    }
+    return NULL;
+}
+
 static bool in_removed_pool(const struct backup_chain *self, const struct backup_view *view)
 {
-    for (size_t end = view->record.key_size; self->removed != NULL && end-- > 1;) {
-        const json_t *removed = view->key[end] == '/' ? json_object_getn(self->removed, view->key, end) : NULL;
-        if (removed != NULL)
-            return json_is_true(removed);
-    }
-    return false;
+    return json_is_true(of_pool(self->removed, view->key, view->record.key_size));
 }
+
+/* --- Notes --- */
+
+static void forget_notes(struct backup_chain *self)
+{
+    const json_t *pool;
+    size_t i;
+    json_decref(self->gaps);
+    json_decref(self->renewed);
+    self->gaps = cli_must(json_object());
+    json_array_foreach(backup_pools(self->file.begin), i, pool)
+    {
+        if (stores_versions(pool))
+            json_object_set_new(self->gaps, backup_text(pool, "prefix"), json_null());
+    }
+    self->renewed = cli_must(json_copy(self->gaps));
+}
+
+static void take_note(struct backup_chain *self)
+{
+    const json_t *note = self->file.note;
+    if (json_object_get(note, "pool") == NULL)
+        return;
+    json_object_set_new(self->gaps, backup_text(note, "pool"), json_integer((json_int_t)backup_time(note, "until_ns")));
+    if (backup_note_is(note, "replaced"))
+        json_object_set_new(self->renewed, backup_text(note, "pool"), json_true());
+}
+
+const json_t *backup_chain_note(const struct backup_chain *self)
+{
+    const json_t *note = self->file.note;
+    const char *key = backup_text(note, "key");
+    const json_t *removed = key[0] != '\0' ? of_pool(self->removed, key, strlen(key))
+                                           : json_object_get(self->removed, backup_text(note, "pool"));
+    return json_is_true(removed) ? NULL : note;
+}
+
+/* In a history with notes, each pool has a cut of its own, and a block has versions of one pool. */
+static uint64_t cut_of(const struct backup_chain *self, const struct backup_view *view)
+{
+    const json_t *begin = self->file.begin;
+    if (!backup_has_notes(begin) || strcmp(backup_text(begin, "kind"), "cut") == 0)
+        return backup_time(begin, "cut_ns");
+    return (uint64_t)json_integer_value(of_pool(self->gaps, view->key, view->record.key_size));
+}
+
+/* --- Pools that are left out --- */
 
 static void find_removed_pools(struct backup_chain *self)
 {
@@ -83,7 +140,8 @@ static void find_removed_pools(struct backup_chain *self)
     self->removed = cli_must(json_object());
     json_array_foreach(backup_pools(self->file.begin), i, pool)
     {
-        bool removed = self->links != NULL && backup_chain_removes(self, self->next - 1, pool);
+        bool removed = self->links != NULL && (backup_chain_removes(self, self->next - 1, pool) ||
+                                               backup_chain_replaces(self, backup_text(pool, "prefix")) >= self->next);
         if (stores_versions(pool))
             json_object_set_new(self->removed, backup_text(pool, "prefix"), json_boolean(removed));
         any = any || removed;
@@ -124,17 +182,18 @@ static bool take_begin(struct backup_chain *self, bool first_of_file)
                      backup_text(begin, "at"), backup_text(self->previous, "at"));
         return false;
     }
-    if (self->previous == NULL && self->at != 0 && self->at < backup_time(begin, "cut_ns")) {
+    if (self->previous == NULL && self->at != 0 && self->at < backup_earliest(begin)) {
         cli_complain(self->common, "%s: no backup here reaches that time; the first is of %s", path,
                      backup_text(begin, "at"));
         return false;
     }
     find_removed_pools(self);
+    forget_notes(self);
     bool needed = self->at == 0 || self->at > backup_time(self->previous, "at_ns");
     return !needed || pools_continue(self, first_of_file);
 }
 
-/* The rule of the shards: a key's versions have no gaps, except after a delete that retention has purged. */
+/* The rule of the shards: a key's versions have no gaps, except where retention has removed them. */
 static bool continues_key(const struct backup_chain *self, const struct backup_view *view)
 {
     const struct backup_record *record = &view->record;
@@ -143,8 +202,10 @@ static bool continues_key(const struct backup_chain *self, const struct backup_v
     HASH_FIND(hh, self->keys, view->key, record->key_size, key);
     if (key == NULL)
         return true;
-    bool follows = record->version == key->version + 1 || (key->deleted && record->version > key->version);
-    if (key->version != 0 && (!follows || record->time <= key->time)) {
+    bool follows = record->version == key->version + 1 ||
+                   ((key->deleted || record->time <= self->cut) && record->version > key->version);
+    if (key->version != 0 && !json_is_true(of_pool(self->renewed, view->key, record->key_size)) &&
+        (!follows || record->time <= key->time)) {
         clock_format_rfc3339(record->time, time);
         cli_complain(self->common,
                      "%s belongs to another history than the backups before it: version %llu of \"%.*s\", written at "
@@ -170,6 +231,7 @@ static void take_chunk(struct backup_chain *self)
     size_t offset = 0;
     (void)backup_record_next(self->file.body.data, self->file.body.size, &offset, &view); /* the body was checked */
     self->chunk_wanted = wanted(self, &view);
+    self->cut = cut_of(self, &view);
     self->chunk_bytes += view.record.value_size;
     self->chunk_crc = crc32c_extend(self->chunk_crc, view.value, view.record.value_size);
 }
@@ -196,6 +258,8 @@ static bool take_records(struct backup_chain *self)
             return false;
         if (!wanted(self, &view))
             continue;
+        if (count == 0)
+            self->cut = cut_of(self, &view);
         if (!continues_key(self, &view))
             return false;
         count++;
@@ -228,6 +292,8 @@ int backup_chain_next(struct backup_chain *self)
         more = backup_file_next(self->common, file);
     }
     self->chunk_wanted = false;
+    if (more == 1 && file->note != NULL)
+        take_note(self);
     if (more == 1 && file->block.kind == BACKUP_CHUNK)
         take_chunk(self);
     if (more == 1 && file->block.kind == BACKUP_BEGIN)
@@ -249,6 +315,9 @@ void backup_chain_close(struct backup_chain *self)
     backup_file_close(&self->file);
     json_decref(self->previous);
     json_decref(self->removed);
+    json_decref(self->replaced);
+    json_decref(self->gaps);
+    json_decref(self->renewed);
 }
 
 /* --- Checking --- */
@@ -266,33 +335,42 @@ static void follow_key(struct backup_chain *self, const struct backup_view *view
 }
 
 /* Memory then depends on the keys that changed, not on the size of the full backup. */
-static bool follow_keys(struct backup_chain *self, const char *path)
+static bool follow_keys(struct backup_chain *self, size_t index)
 {
     struct backup_file file;
     struct backup_view view;
     int more = -1;
-    if (!backup_file_open(self->common, &file, path))
+    if (!backup_file_open(self->common, &file, self->links[index]->path))
         return false;
-    while ((more = backup_file_next(self->common, &file)) == 1)
+    while ((more = backup_file_next(self->common, &file)) == 1) {
+        if (backup_note_is(file.note, "replaced") && json_equal(file.begin, self->links[index]->begin))
+            json_object_set_new(self->replaced, backup_text(file.note, "pool"), json_integer((json_int_t)index));
         for (size_t offset = 0;
              file.block.kind == BACKUP_RECORDS && backup_record_next(file.body.data, file.body.size, &offset, &view);)
             follow_key(self, &view);
+    }
     backup_file_close(&file);
     return more == 0;
 }
 
-uint64_t backup_chain_check(const struct backup_chain *chain, bool lambdas)
+uint64_t backup_chain_check(struct backup_chain *chain, bool lambdas, struct backup_notes *notes)
 {
-    struct backup_chain self = {
-        .common = chain->common, .links = chain->links, .length = chain->length, .at = chain->at};
+    chain->replaced = cli_must(json_object());
+    struct backup_chain self = {.common = chain->common,
+                                .links = chain->links,
+                                .length = chain->length,
+                                .at = chain->at,
+                                .replaced = json_incref(chain->replaced)};
     struct backup_lambdas found = {0};
     const struct backup_file *file = &self.file;
     int more = 1;
     for (size_t i = 1; more == 1 && i < self.length; i++)
-        more = follow_keys(&self, self.links[i]->path) ? 1 : -1;
+        more = follow_keys(&self, i) ? 1 : -1;
     while (more == 1 && (more = backup_chain_next(&self)) == 1) {
         if (file->block.kind == BACKUP_BEGIN)
             backup_lambdas_start(&found, file->begin);
+        else if (notes != NULL && backup_chain_note(&self) != NULL)
+            backup_notes_take(notes, self.common, file->note, 0);
         else if (file->block.kind == BACKUP_LAMBDAS && lambdas)
             backup_lambdas_take(&found, file->body.data, file->body.size, 0);
     }

@@ -3,7 +3,7 @@
 #ifndef CLI_BACKUP_CHAIN_H
 #define CLI_BACKUP_CHAIN_H
 
-#include "cli/backup_file.h"
+#include "cli/backup_notes.h"
 
 struct backup_chain_key;
 
@@ -17,7 +17,11 @@ struct backup_chain {
     struct backup_file file; /* has the current block */
     size_t next;             /* the link to open next */
     json_t *previous;        /* the BEGIN document of the backup before the current one; NULL: none */
-    json_t *removed;         /* the current backup's pools that a later one lacks, by prefix */
+    json_t *removed;         /* the current backup's pools that a later one lacks or replaces, by prefix */
+    json_t *replaced;        /* by prefix, the last link that has the whole pool; from backup_chain_check */
+    json_t *gaps;            /* the current backup's pools, by prefix: up to when versions may be missing */
+    json_t *renewed;         /* the same: does this backup replace the pool? */
+    uint64_t cut;            /* the parameter with which the current block is restored */
     struct backup_chain_key *keys;
     uint64_t chunk_bytes; /* of the CHUNK blocks since the last version */
     uint32_t chunk_crc;
@@ -28,9 +32,13 @@ struct backup_chain {
 int backup_chain_next(struct backup_chain *self);
 void backup_chain_close(struct backup_chain *self);
 
-/* Reads all of a chain of files. With `lambdas`, their files must be complete. Returns the time of the last
- * backup, or 0 after a complaint. */
-uint64_t backup_chain_check(const struct backup_chain *chain, bool lambdas);
+/* Reads all of a chain of files. With `lambdas`, their files must be complete. `notes` may be NULL. Returns
+ * the time of the last backup, or 0 after a complaint. */
+uint64_t backup_chain_check(struct backup_chain *chain, bool lambdas, struct backup_notes *notes);
+/* The current block's note, if it concerns what is restored; else NULL. */
+const json_t *backup_chain_note(const struct backup_chain *self);
+/* The last link that replaces the pool; 0: none does. */
+size_t backup_chain_replaces(const struct backup_chain *self, const char *prefix);
 
 /* The pools in a BEGIN document, borrowed. */
 json_t *backup_pools(const json_t *begin);

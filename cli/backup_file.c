@@ -24,6 +24,7 @@ void backup_file_close(struct backup_file *self)
     if (self->file != NULL && self->file != stdin)
         fclose(self->file);
     json_decref(self->begin);
+    json_decref(self->note);
     bytes_free(&self->body);
     *self = (struct backup_file){0};
 }
@@ -59,6 +60,11 @@ int backup_file_next(const struct cli_common *common, struct backup_file *self)
         if (!json_is_object(self->begin))
             return damaged(common, self, "its first block is no JSON document");
     }
+    json_decref(self->note);
+    self->note =
+        self->block.kind == BACKUP_NOTE ? json_loadb((const char *)self->body.data, self->body.size, 0, &error) : NULL;
+    if (self->block.kind == BACKUP_NOTE && !json_is_object(self->note))
+        return damaged(common, self, "a note is no JSON document");
     self->offset += sizeof(head) + self->block.body_size;
     return 1;
 }
@@ -88,6 +94,17 @@ const char *backup_text(const json_t *document, const char *name)
 uint64_t backup_time(const json_t *document, const char *name)
 {
     return strtoull(backup_text(document, name), NULL, 10);
+}
+
+bool backup_has_notes(const json_t *begin)
+{
+    return json_is_true(json_object_get(begin, "notes"));
+}
+
+uint64_t backup_earliest(const json_t *begin)
+{
+    return backup_has_notes(begin) && strcmp(backup_text(begin, "kind"), "history") == 0 ? 0
+                                                                                         : backup_time(begin, "cut_ns");
 }
 
 static bool read_link(const struct cli_common *common, const char *path, struct backup_link *out)
@@ -211,7 +228,7 @@ size_t backup_links_follow(const struct backup_link *links, size_t count, size_t
 size_t backup_links_choose(const struct cli_common *common, const struct backup_link *links, size_t count, uint64_t at,
                            const struct backup_link ***out)
 {
-    size_t broken = count;
+    size_t broken = count, partial = count;
     *out = cli_must(calloc(count + 1, sizeof(struct backup_link *)));
     for (size_t last = at == 0 ? count - 1 : 0; last < count; last++) {
         if (links[last].at < at)
@@ -219,7 +236,11 @@ size_t backup_links_choose(const struct cli_common *common, const struct backup_
         size_t length = follow(links, count, last, *out, &broken);
         if (length > 0 && (at == 0 || (*out)[0]->cut <= at))
             return length;
+        if (length > 0 && partial == count && backup_earliest((*out)[0]->begin) <= at)
+            partial = last;
     }
+    if (partial < count)
+        return follow(links, count, partial, *out, &broken);
     if (broken < count && find(links, count, links[broken].since) == count)
         cli_complain(common,
                      "%s goes on from the backup %s, which is not here: without it nothing after it can be "

@@ -14,6 +14,7 @@ struct backup_file {
     struct bytes body;         /* … and its body, checked */
     uint64_t offset;           /* of the next block */
     json_t *begin;             /* the document of the backup that is being read */
+    json_t *note;              /* that of the current block, if it is a NOTE */
 };
 /* False after a complaint. */
 bool backup_file_open(const struct cli_common *common, struct backup_file *self, const char *path);
@@ -24,6 +25,10 @@ void backup_file_close(struct backup_file *self);
 /* Members of a backup's documents: "" and 0 where they are missing. Times are nanoseconds, written as text. */
 const char *backup_text(const json_t *document, const char *name);
 uint64_t backup_time(const json_t *document, const char *name);
+/* Do NOTE blocks say what each pool of this backup lacks? */
+bool backup_has_notes(const json_t *begin);
+/* The earliest time to which a chain that starts with this backup can be restored, at least in part. */
+uint64_t backup_earliest(const json_t *begin);
 
 struct backup_link {
     char *path;

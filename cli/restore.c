@@ -26,6 +26,8 @@ struct restore {
     char run[BACKUP_ID_TEXT_BYTES];
     bool unannounced;                       /* the gateway is of a release that knows no runs */
     struct backup_lambdas lambdas, earlier; /* of the latest backup and of the one before */
+    struct backup_notes notes;
+    bool known; /* the current backup is a link of the chain, not one of a stream */
     struct backup_progress progress;
 };
 
@@ -107,10 +109,10 @@ static int send_step(struct restore *self, const char *step, uint64_t until_ns, 
     return code;
 }
 
-static int begin_run(struct restore *self, const json_t *begin, uint64_t last_at, bool final)
+static int begin_run(struct restore *self, const json_t *begin, const char *since, uint64_t last_at, bool final)
 {
     snprintf(self->run, sizeof(self->run), "%s", backup_text(begin, "id"));
-    return send_step(self, "begin", until(self, last_at), final, "since", backup_text(begin, "since"));
+    return send_step(self, "begin", until(self, last_at), final, "since", since);
 }
 
 static int end_run(struct restore *self, bool final)
@@ -134,8 +136,7 @@ static int send_versions(struct restore *self, const struct backup_file *file)
 {
     struct http_answer answer = {0};
     struct bytes path = {0}, whole = {0};
-    cli_must_status(bytes_printf(&path, "/v1/restore"));
-    cli_query(&path, "cut", json_string_value(json_object_get(file->begin, "cut_ns")));
+    cli_must_status(bytes_printf(&path, "/v1/restore?cut=%llu", (unsigned long long)self->chain.cut));
     cli_query(&path, "backup", self->unannounced ? NULL : self->run);
     cli_must_status(bytes_reserve(&whole, sizeof(file->block) + file->body.size));
     cli_must_status(bytes_append(&whole, &file->block, sizeof(file->block)));
@@ -161,7 +162,8 @@ static int send_versions(struct restore *self, const struct backup_file *file)
 static int begin_files(struct restore *self)
 {
     const struct backup_chain *chain = &self->chain;
-    int code = begin_run(self, chain->links[0]->begin, self->last_at, true);
+    /* The root pool cannot be emptied. Under this name, a store that has what came before its replacement refuses. */
+    int code = begin_run(self, chain->links[backup_chain_replaces(chain, "")]->begin, "", self->last_at, true);
     for (size_t i = 0; code == CLI_OK && i < chain->length; i++) {
         json_t *begin = restore_begin_dup(chain->links[i]->begin, !self->no_selectors);
         code = restore_pools_create(chain, i, begin);
@@ -175,22 +177,36 @@ static int begin_streamed(struct restore *self, const json_t *begin)
 {
     int code = self->run[0] != '\0' ? end_run(self, false) : CLI_OK;
     if (code == CLI_OK)
-        code = begin_run(self, begin, backup_time(begin, "at_ns"), false);
+        code = begin_run(self, begin, backup_text(begin, "since"), backup_time(begin, "at_ns"), false);
     return code == CLI_OK ? restore_pools_create(&self->chain, self->chain.length, begin) : code;
 }
 
 static int take_begin(struct restore *self, const json_t *original)
 {
     const struct backup_chain *chain = &self->chain;
-    bool known = chain->links != NULL && json_equal(original, chain->links[chain->next - 1]->begin);
+    self->known = chain->links != NULL && json_equal(original, chain->links[chain->next - 1]->begin);
     json_t *begin = restore_begin_dup(original, !self->no_selectors);
-    int code = known || self->only_lambdas ? CLI_OK : begin_streamed(self, begin);
+    int code = self->known || self->only_lambdas ? CLI_OK : begin_streamed(self, begin);
     json_array_append_new(self->begins, begin);
     backup_lambdas_free(&self->earlier);
     self->earlier = self->lambdas;
     self->lambdas = (struct backup_lambdas){.keep = true};
     backup_lambdas_start(&self->lambdas, begin);
     return code;
+}
+
+static int take_note(struct restore *self, const json_t *note)
+{
+    const char *pool = backup_text(note, "pool");
+    backup_notes_take(&self->notes, &self->common, note, self->at);
+    if (!backup_note_is(note, "replaced") || (pool[0] == '\0' && self->known))
+        return CLI_OK;
+    if (pool[0] != '\0')
+        return restore_pools_clear(&self->common, pool);
+    cli_complain(&self->common,
+                 "the backup of %s replaces the root pool; restore its chain from separate files into an empty store",
+                 backup_text(self->chain.file.begin, "at"));
+    return CLI_ERROR;
 }
 
 static int take_blocks(struct restore *self)
@@ -202,6 +218,8 @@ static int take_blocks(struct restore *self)
             continue; /* the rest of a stream is later than --at */
         if (file->block.kind == BACKUP_BEGIN)
             code = take_begin(self, file->begin);
+        else if (backup_chain_note(&self->chain) != NULL && !self->only_lambdas)
+            code = take_note(self, file->note);
         else if (file->block.kind == BACKUP_LAMBDAS && !self->no_lambdas)
             backup_lambdas_take(&self->lambdas, file->body.data, file->body.size, self->at);
         else if ((file->block.count > 0 || self->chain.chunk_wanted) && !self->only_lambdas)
@@ -267,7 +285,8 @@ static int restore(struct restore *self)
     }
     if (!self->only_lambdas)
         printf("%llu versions are restored\n", (unsigned long long)self->progress.versions);
-    return self->no_lambdas ? CLI_OK : install_lambdas(self);
+    code = self->no_lambdas ? CLI_OK : install_lambdas(self);
+    return code == CLI_OK ? backup_notes_verdict(&self->notes, &self->common, "the restored store") : code;
 }
 
 /* Every file is checked before the first version is sent. */
@@ -280,7 +299,7 @@ static int restore_files(struct restore *self)
     if (backup_links_read(&self->common, self->paths, self->path_count, &links, &count))
         self->chain.length = backup_links_choose(&self->common, links, count, self->at, &chain);
     self->chain.links = chain;
-    self->last_at = self->chain.length > 0 ? backup_chain_check(&self->chain, false) : 0;
+    self->last_at = self->chain.length > 0 ? backup_chain_check(&self->chain, false, NULL) : 0;
     if (self->last_at != 0)
         code = restore(self);
     else
@@ -320,6 +339,7 @@ int cli_restore(int argc, char **argv)
     backup_chain_close(&self.chain);
     backup_lambdas_free(&self.lambdas);
     backup_lambdas_free(&self.earlier);
+    backup_notes_free(&self.notes);
     json_decref(self.begins);
     return code;
 }

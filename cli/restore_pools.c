@@ -95,6 +95,28 @@ int restore_pools_create(const struct backup_chain *chain, size_t index, const j
     return code;
 }
 
+int restore_pools_clear(const struct cli_common *common, const char *prefix)
+{
+    static const char *const members[] = {"kind",     "shards", "replicas",        "affinity",  "selector",
+                                          "lateness", "deltas", "event_time_unit", "retention", NULL};
+    struct http_answer answer = {0};
+    struct bytes path = {0};
+    json_t *here;
+    int code = get_pools(common, &here);
+    const json_t *pool = backup_pool(here, prefix);
+    cli_key_path(&path, "/v1/pools/", prefix);
+    cli_query(&path, "force", "true");
+    struct http_request request = {.method = "DELETE", .path = cli_text(&path), .what = prefix, .repeatable = true};
+    if (code == CLI_OK && pool != NULL)
+        code = http_call(common, &request, &answer);
+    if (code == CLI_OK && pool != NULL)
+        code = put_pool(common, pool, members);
+    http_answer_free(&answer);
+    bytes_free(&path);
+    json_decref(here);
+    return code;
+}
+
 static bool same_member(const json_t *pool, const json_t *other, const char *name)
 {
     const json_t *ours = json_object_get(pool, name), *theirs = json_object_get(other, name);

@@ -29,11 +29,12 @@ enum sluice_status backup_block_read(struct backup_reader *self, const void *dat
                       "no block of a backup begins here", why);
     if (out->crc != header_crc(out))
         return refuse(SLUICE_CORRUPT, "the header of a block is damaged", why);
-    if (out->version < BACKUP_VERSION || out->version > BACKUP_VERSION_LABELS)
+    if (out->version < BACKUP_VERSION || out->version > BACKUP_VERSION_NOTES)
         return refuse(SLUICE_VERSION, "the backup is of a later format; a later release of sluice reads it", why);
     unsigned kind_max = out->version < BACKUP_VERSION_LAMBDAS  ? BACKUP_END
                         : out->version < BACKUP_VERSION_CHUNKS ? BACKUP_LAMBDAS
-                                                               : BACKUP_CHUNK;
+                        : out->version < BACKUP_VERSION_NOTES  ? BACKUP_CHUNK
+                                                               : BACKUP_NOTE;
     if (out->kind < BACKUP_BEGIN || out->kind > kind_max || memcmp(out->reserved, none, sizeof(none)) != 0 ||
         out->body_size > BACKUP_BODY_BYTES_MAX)
         return refuse(SLUICE_CORRUPT, "a block is of a kind or size that no backup has", why);
@@ -120,7 +121,8 @@ enum sluice_status backup_body_read(struct backup_reader *self, const struct bac
 {
     if (crc32c(body, block->body_size) != block->body_crc)
         return refuse(SLUICE_CORRUPT, "the contents of a block are damaged", why);
-    if (block->kind == BACKUP_RECORDS || (block->kind >= BACKUP_LAMBDAS && block->count == 0)) {
+    if (block->kind == BACKUP_RECORDS ||
+        ((block->kind == BACKUP_LAMBDAS || block->kind == BACKUP_CHUNK) && block->count == 0)) {
         enum sluice_status status = check_records(block, body, why);
         if (status != SLUICE_OK)
             return status;
@@ -185,6 +187,7 @@ static uint16_t version_of(enum backup_kind kind, const void *body, size_t size)
     while ((kind == BACKUP_RECORDS || kind == BACKUP_CHUNK) && backup_record_next(body, size, &offset, &view))
         flags |= view.record.flags;
     return (flags & BACKUP_LABELED) != 0  ? BACKUP_VERSION_LABELS
+           : kind == BACKUP_NOTE          ? BACKUP_VERSION_NOTES
            : kind == BACKUP_CHUNK         ? BACKUP_VERSION_CHUNKS
            : kind == BACKUP_LAMBDAS       ? BACKUP_VERSION_LAMBDAS
            : (flags & BACKUP_TRACED) != 0 ? BACKUP_VERSION_TRACES

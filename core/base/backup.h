@@ -21,6 +21,7 @@
 #define BACKUP_VERSION_LAMBDAS 3u /* of a LAMBDAS block, for the same reason */
 #define BACKUP_VERSION_CHUNKS  4u /* of a CHUNK block, for the same reason */
 #define BACKUP_VERSION_LABELS  5u /* of a block with a LABELED record, for the same reason */
+#define BACKUP_VERSION_NOTES   6u /* of a NOTE block, for the same reason */
 #define BACKUP_ID_BYTES        16u
 #define BACKUP_BODY_BYTES_MAX  (96u << 20) /* a page of versions with the largest value behind it */
 
@@ -36,6 +37,7 @@ enum backup_kind {
      * value is one chunk, and its `version` that chunk's number, from 1. `count` is 0. All chunks of a version come in
      * order, directly before the RECORDS block that begins with it. */
     BACKUP_CHUNK = 6,
+    BACKUP_NOTE = 7, /* body: a JSON document that says what the following blocks lack, see docs/backup.md */
 };
 
 struct backup_block {

@@ -6,6 +6,7 @@
 #include "gateway/grpc/labels.h"
 #include "gateway/grpc/protowire.h"
 #include "gateway/service/rules.h"
+#include "gateway/text/emit.h"
 #include "gateway/text/media.h"
 
 #define CONTENT_TYPE_BYTES_MAX 255
@@ -211,8 +212,10 @@ const char *convert_history(const Sluice__V1__HistoryRequest *in, struct sluice_
 
 const char *convert_range(const Sluice__V1__RangeRequest *in, struct sluice_range *out)
 {
-    *out = (struct sluice_range){
-        .cursor = in->cursor[0] != '\0' ? in->cursor : NULL, .values = in->data, .truncate = in->truncate};
+    *out = (struct sluice_range){.cursor = in->cursor[0] != '\0' ? in->cursor : NULL,
+                                 .values = in->data,
+                                 .truncate = in->truncate,
+                                 .gaps = in->gaps};
     out->prefix = name_of(in->prefix, &out->prefix_size);
     const char *error = time_of(in->time_from_ns, &out->time_from_ns);
     return error != NULL ? error : time_of(in->time_to_ns, &out->time_to_ns);
@@ -254,8 +257,10 @@ static const char *convert_filter(const Sluice__V1__WatchRequest *in, struct slu
 
 const char *convert_watch(const Sluice__V1__WatchRequest *in, struct sluice_watch_options *out)
 {
-    *out = (struct sluice_watch_options){
-        .kind = (int)in->pattern_case, .cursor = in->from[0] != '\0' ? in->from : NULL, .values = in->data};
+    *out = (struct sluice_watch_options){.kind = (int)in->pattern_case,
+                                         .cursor = in->from[0] != '\0' ? in->from : NULL,
+                                         .values = in->data,
+                                         .gaps = in->gaps};
     switch (in->pattern_case) {
     case SLUICE__V1__WATCH_REQUEST__PATTERN_KEY:
     case SLUICE__V1__WATCH_REQUEST__PATTERN_PREFIX:
@@ -328,7 +333,8 @@ static Sluice__V1__Object facts_of(const struct sluice_object *object, struct na
     out.deleted = object->deleted;
     out.late = object->late;
     out.patch = object->patch;
-    out.truncated = object->large != NULL && object->data_size == 0;
+    out.truncated = (object->large != NULL && object->data_size == 0) || object->lost;
+    out.lost = object->lost;
     show_trace(object, names, &out.traceparent);
     out.n_labels = rpc_labels_show(object, &sluice__v1__object__labels_entry__descriptor, &names->labels);
     out.labels = (void *)names->labels.pointers;
@@ -484,12 +490,34 @@ enum sluice_status convert_snapshot_answer(const struct sluice_answer *answer, s
     return status;
 }
 
+static Sluice__V1__Gap gap_of(const struct sluice_gap *gap)
+{
+    Sluice__V1__Gap out = SLUICE__V1__GAP__INIT;
+    out.pool = or_empty(gap->pool);
+    out.cause = or_empty(emit_gap_cause(gap));
+    out.until_ns = (int64_t)gap->until_ns;
+    return out;
+}
+
+enum sluice_status convert_gap(const struct sluice_gap *gap, struct rpc_message *out)
+{
+    Sluice__V1__Object message = SLUICE__V1__OBJECT__INIT;
+    Sluice__V1__Gap inner = gap_of(gap);
+    message.gap = &inner;
+    return protowire_append(&out->head, &message.base);
+}
+
 enum sluice_status convert_watch_event(const struct sluice_watch_event *event, bool values, struct rpc_message *out)
 {
     Sluice__V1__WatchEvent message = SLUICE__V1__WATCH_EVENT__INIT;
     message.type = event->type == SLUICE_WATCH_PUT      ? SLUICE__V1__WATCH_EVENT__TYPE__PUT
                    : event->type == SLUICE_WATCH_DELETE ? SLUICE__V1__WATCH_EVENT__TYPE__DELETE
                                                         : SLUICE__V1__WATCH_EVENT__TYPE__PROGRESS;
+    Sluice__V1__Gap gap;
+    if (event->gap != NULL) {
+        gap = gap_of(event->gap);
+        message.gap = &gap;
+    }
     message.cursor = or_empty(event->cursor);
     message.closed_ns = event->type == SLUICE_WATCH_PROGRESS ? (int64_t)event->closed_ns : 0;
     enum sluice_status status = protowire_append(&out->head, &message.base);

@@ -45,5 +45,7 @@ enum sluice_status convert_snapshot_answer(const struct sluice_answer *answer, s
 /* PUT, DELETE and PROGRESS. `values`: they were asked for. */
 enum sluice_status convert_watch_event(const struct sluice_watch_event *event, bool values,
                                        struct rpc_message *out) SLUICE_MUST_CHECK;
+/* An Object that reports a gap of a range. */
+enum sluice_status convert_gap(const struct sluice_gap *gap, struct rpc_message *out) SLUICE_MUST_CHECK;
 
 #endif

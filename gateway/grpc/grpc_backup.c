@@ -182,6 +182,16 @@ static bool read_begin(struct restore *self, const void *body, size_t size)
     return cut != NULL;
 }
 
+/* False: the note replaces a pool, and this call changes no pools. */
+static bool read_note(struct restore *self, const void *body, size_t size)
+{
+    json_auto_t *note = json_loadb(body, size, 0, NULL);
+    const char *kind = json_string_value(json_object_get(note, "note"));
+    if (archive_time(note, "until_ns") > self->cut_ns)
+        self->cut_ns = archive_time(note, "until_ns");
+    return kind != NULL && strcmp(kind, "replaced") != 0;
+}
+
 static void restore_on(struct rpc *rpc);
 
 static void restored(void *arg, const struct sluice_answer *answer)
@@ -228,6 +238,10 @@ static int take_block(struct rpc *rpc)
         status = SLUICE_INVALID;
         why = "the backup's beginning does not say of which time it is";
     }
+    if (status == SLUICE_OK && self->block.kind == BACKUP_NOTE && !read_note(self, body, self->block.body_size)) {
+        status = SLUICE_INVALID;
+        why = "this incremental backup replaces a pool; restore its chain with sluice restore";
+    }
     bool stores = self->block.kind == BACKUP_RECORDS || self->block.kind == BACKUP_CHUNK;
     if (status == SLUICE_OK && stores)
         status = archive_versions(&self->block, body, self->cut_ns, &self->sent, &why);
@@ -237,7 +251,7 @@ static int take_block(struct rpc *rpc)
     }
     self->has_block = false;
     self->taken += sizeof(self->block) + self->block.body_size;
-    if (self->block.kind == BACKUP_MARK || self->block.kind == BACKUP_LAMBDAS)
+    if (self->block.kind == BACKUP_MARK || self->block.kind == BACKUP_LAMBDAS || self->block.kind == BACKUP_NOTE)
         return 1;
     struct sluice_client *client = rpc->shared->service->client;
     const struct sluice_call call = rpc_call(rpc)->store;

@@ -61,6 +61,15 @@ static void history_page(void *arg, const struct sluice_answer *answer)
         return;
     }
     bool room = true;
+    for (size_t i = 0; self->range.gaps && i < answer->gap_count; i++) {
+        struct rpc_message message = {0};
+        if (convert_gap(&answer->gaps[i], &message) != SLUICE_OK) {
+            rpc_message_free(&message);
+            rpc_fail(rpc, SLUICE_MEMORY, NULL);
+            return;
+        }
+        room = rpc_send(rpc, &message);
+    }
     for (size_t i = 0; !self->sample.seeking && i < answer->object_count && self->left > 0; i++) {
         struct rpc_message message = {0};
         char cursor[SLUICE_RANGE_POSITION_BYTES];

@@ -21,7 +21,8 @@ static bool read_backup(struct request *request, struct archive_wanted *out)
                                    .history = service_flag(call, "history"),
                                    .since = service_text(call, "since"),
                                    .cursor = service_text(call, "cursor"),
-                                   .lambdas = service_flag(call, "lambdas")};
+                                   .lambdas = service_flag(call, "lambdas"),
+                                   .notes = service_flag(call, "notes")};
     return request__passed(request, service_allow_backup(call, out));
 }
 

@@ -159,7 +159,8 @@ static struct sluice_range read_range(const struct request *request)
                                  .time_to_ns = service_number(call, "to"),
                                  .limit = (uint32_t)service_number(call, "limit"),
                                  .cursor = service_text(call, "cursor"),
-                                 .truncate = service_flag(call, "truncate")};
+                                 .truncate = service_flag(call, "truncate"),
+                                 .gaps = service_flag(call, "gaps")};
     range.label_filter = labels__text(request, &range.label_filter_size);
     return range;
 }
@@ -197,6 +198,11 @@ static void on_history(void *arg, const struct sluice_answer *answer)
         emit_char(&json, '}');
     }
     emit_char(&json, ']');
+    for (size_t i = 0; i < answer->gap_count; i++) {
+        emit_text(&json, i == 0 ? ",\"gaps\":[" : ",");
+        emit_gap(&json, &answer->gaps[i]);
+        emit_text(&json, i + 1 == answer->gap_count ? "]" : "");
+    }
     if (answer->from_ns != 0) {
         emit_char(&json, ',');
         emit_times(&json, "from", answer->from_ns);
@@ -263,7 +269,9 @@ static void emit_part(struct emit *out, const struct sluice_object *object, cons
         emit_text(out, labels);
     }
     emit_text(out, object->deleted ? "\r\nSluice-Deleted: true\r\n" : "\r\n");
-    if (object->large != NULL)
+    if (object->lost)
+        emit_text(out, "Sluice-Lost: true\r\n");
+    if (object->large != NULL || object->lost)
         emit_header_u64(out, "Sluice-Truncated-Size: ", object->size);
     emit_header_u64(out, "Content-Length: ", object->data_size);
     emit_text(out, "\r\n");
@@ -339,6 +347,13 @@ static void on_page(void *arg, const struct sluice_answer *answer)
     /* A sample's response begins with its first version, so that an error before that has its own status. */
     if (!self->opened && (count > 0 || !sample_active(&self->sample)))
         open_history(self);
+    for (size_t i = 0; i < answer->gap_count && service_flag(&self->request->call, "gaps"); i++) {
+        struct emit text = {0};
+        emit_text(&text, "{\"gap\":");
+        emit_gap(&text, &answer->gaps[i]);
+        emit_text(&text, "}\n");
+        stream__push_text(&self->stream, &text);
+    }
     for (size_t i = 0; i < count && self->left > 0; i++) {
         struct emit text = {0};
         emit_version(&text, &answer->objects[i], self, answer->at_ns);
@@ -455,6 +470,8 @@ void range__run(struct request *request)
     struct sluice_range range = read_range(request);
     if (wanted_format(request) == FORMAT_JSON)
         service_range(&request->call, &range, on_history, request);
+    else if (range.gaps && wanted_format(request) == FORMAT_MULTIPART)
+        reply__problem(request, SLUICE_INVALID, "gaps=true needs JSON or \"Accept: application/x-ndjson\"");
     else
         stream_history(request, wanted_format(request), NULL, NULL, range.limit);
 }

@@ -53,6 +53,15 @@ static void emit_progress(struct emit *out, const char *cursor, uint64_t closed_
     emit_text(out, "\"}\n\n");
 }
 
+static void emit_gap_event(struct emit *out, const struct sluice_watch_event *event)
+{
+    emit_text(out, "event: gap\n");
+    emit_id(out, event->cursor);
+    emit_text(out, "data: ");
+    emit_gap(out, event->gap);
+    emit_text(out, "\n\n");
+}
+
 static void emit_error(struct emit *out, enum sluice_status status, const char *detail)
 {
     emit_text(out, "event: error\ndata: ");
@@ -63,7 +72,9 @@ static void emit_error(struct emit *out, enum sluice_status status, const char *
 static void *encode_event(const struct sluice_watch_event *event, bool values)
 {
     struct emit text = {0};
-    if (event->type == SLUICE_WATCH_PROGRESS)
+    if (event->gap != NULL)
+        emit_gap_event(&text, event);
+    else if (event->type == SLUICE_WATCH_PROGRESS)
         emit_progress(&text, event->cursor, event->closed_ns);
     else
         emit_change(&text, event, values);
@@ -275,6 +286,7 @@ bool watch__check(struct request *request)
     const char *last = request->headers.last_event_id;
     options->cursor = last != NULL && last[0] != '\0' ? last : request__parameter(request, "from", NULL);
     options->values = service_flag(&request->call, "data");
+    options->gaps = service_flag(&request->call, "gaps");
     read_filter(request, &options->filter);
     if (!read_pattern(request, options))
         return false;

@@ -1,6 +1,7 @@
-/* A history begins with a cut where something of it is no longer kept, so that all that follows is without gaps. Then
- * it goes pool by pool, for those that keep everything have no cut, and all that they hold. Behind each block of
- * versions stands a mark from which the stream can be had again if it breaks. */
+/* Writes a backup. Behind each block of versions stands a mark from which the stream can be had again if it breaks.
+ *
+ * archive_pools.c decides what is read. Below its cluster level, a pool whose history is incomplete begins with a cut,
+ * so that all that follows is without gaps. */
 #include "gateway/service/archive__.h"
 
 #include <jansson.h>
@@ -19,16 +20,22 @@
 #include "protocol/parked.h"
 #include "protocol/run.h"
 
-#define PAGE_RECORDS  1000u
-#define PATIENCE_MS   60000u /* without an answer of any shard, where the caller names no time: values may be large */
-#define FOUNDING_MS   5000u
-#define YOUNG_NS      (60 * NS_PER_S) /* retention passes nothing that is younger */
-#define MARGIN_NS_MAX (3600 * NS_PER_S)
+#define PAGE_RECORDS     1000u
+#define PATIENCE_MS      60000u /* without an answer of any shard, where the caller names no time: values may be large */
+#define FOUNDING_MS      5000u
+#define IN_TRANSIT_BYTES (32u << 20)
+#define YOUNG_NS         (60 * NS_PER_S) /* retention passes nothing that is younger */
+#define MARGIN_NS_MAX    (3600 * NS_PER_S)
 
 /* --- Parts -------------------------------------------------------------------------------------------------------- */
 
 static void writer_free(struct archive_writer *self)
 {
+    /* A stream that has begun may be resumed, so its pin is left to expire. */
+    if (self->plan.number == 0)
+        sluice__pin_advance(self->pin, 0);
+    sluice__pin_destroy(self->pin);
+    emit_free(&self->notes);
     json_decref(self->definitions);
     bytes_free(&self->page.records);
     free(self->page.cursor);
@@ -54,6 +61,13 @@ static void fail(struct archive_writer *self, enum sluice_status status)
 
 static void send(struct archive_writer *self, struct emit *out, bool last)
 {
+    if (self->notes.out.size > 0 || self->notes.failed) {
+        emit_bytes(&self->notes, out->out.data, out->out.size);
+        self->notes.failed |= out->failed;
+        emit_free(out);
+        *out = self->notes;
+        self->notes = (struct emit){0};
+    }
     if (out->failed)
         fail(self, SLUICE_MEMORY);
     else
@@ -61,8 +75,7 @@ static void send(struct archive_writer *self, struct emit *out, bool last)
     emit_free(out);
 }
 
-/* Nobody waits any more, or the store refuses. True: there is nothing more to do with the answer. */
-static bool over(struct archive_writer *self, const struct sluice_answer *answer)
+bool archive__over(struct archive_writer *self, const struct sluice_answer *answer)
 {
     self->asking = false;
     if (self->given_up)
@@ -81,7 +94,8 @@ static void next_phase(struct archive_writer *self)
         plan->phase = PHASE_RANGE;
         return;
     }
-    plan->pool = plan->pool == 0 ? 0 : sluice_pool_after(self->client, plan->pool);
+    plan->pool =
+        plan->pool == 0 ? 0 : (plan->by_pool ? sluice__backup_pool_after : sluice_pool_after)(self->client, plan->pool);
     plan->phase = plan->pool == 0 ? PHASE_END : PHASE_POOL;
 }
 
@@ -107,13 +121,47 @@ static uint64_t chunks_of(const struct backup_view *view)
     return large == NULL ? 0 : (large_size(large) + SLUICE_CHUNK_BYTES - 1) / SLUICE_CHUNK_BYTES;
 }
 
+static void send_held(struct archive_writer *self);
+
+/* A chunk of the page's next version is lost. Its record becomes a placeholder, and its other chunks count as sent. */
+static void give_up_large(struct archive_writer *self)
+{
+    struct held_page *page = &self->page;
+    struct emit records = {0};
+    struct backup_view view;
+    size_t next;
+    (void)held_record(page, &view, &next);
+    const struct sluice_object lost = {.key = view.key,
+                                       .key_size = view.record.key_size,
+                                       .version = view.record.version,
+                                       .time_ns = view.record.time,
+                                       .object_time_ns = view.record.object_time,
+                                       .late = (view.record.flags & BACKUP_LATE) != 0,
+                                       .lost = true};
+    archive__note_unreadable(self, &lost);
+    archive__put_record(&lost, view.record.flags & BACKUP_CUT, &records);
+    emit_bytes(&records, page->records.data + next, page->records.size - next);
+    self->plan.sent += chunks_of(&view) - page->chunk;
+    bytes_free(&page->records);
+    *page = (struct held_page){.records = records.out, .cursor = page->cursor};
+    self->asking = false;
+    if (records.failed)
+        fail(self, SLUICE_MEMORY);
+    else
+        send_held(self);
+}
+
 static void on_chunk(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *self = arg;
     struct emit out = {0};
     struct backup_view view;
     size_t next;
-    if (over(self, answer))
+    if (answer->status == SLUICE_CORRUPT && self->plan.notes && !self->given_up) {
+        give_up_large(self);
+        return;
+    }
+    if (archive__over(self, answer))
         return;
     (void)held_record(&self->page, &view, &next);
     view.record.flags = 0;
@@ -193,16 +241,40 @@ static void hold_page(struct archive_writer *self, const struct sluice_answer *a
 
 /* --- Pages --- */
 
+/* Notes the page's lost values. False: the reader takes no notes, so the backup has failed. */
+static bool passes_lost(struct archive_writer *self, const struct sluice_answer *answer)
+{
+    for (size_t i = 0; i < answer->object_count; i++) {
+        const struct sluice_object *object = &answer->objects[i];
+        char detail[ARCHIVE_FAILURE_BYTES];
+        if (!object->lost)
+            continue;
+        if (self->plan.notes) {
+            archive__note_unreadable(self, object);
+            continue;
+        }
+        snprintf(detail, sizeof(detail),
+                 "version %llu of \"%.*s\" is corrupt on all replicas; a backup with notes=true has all other versions",
+                 (unsigned long long)object->version, (int)object->key_size, object->key);
+        return !archive__over(self, &(struct sluice_answer){.status = SLUICE_CORRUPT, .detail = detail});
+    }
+    return true;
+}
+
 static void on_page(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *self = arg;
     struct emit out = {0};
-    if (over(self, answer))
+    static const struct sluice_answer empty = {.status = SLUICE_OK};
+    if (archive__skips_pool(self, answer->status))
+        answer = &empty;
+    if (archive__over(self, answer) || (answer->gap_count > 0 && !archive__passes_gap(self, answer->gaps)) ||
+        !passes_lost(self, answer))
         return;
     bool in_parts = self->plan.sent > 0;
     for (size_t i = 0; i < answer->object_count; i++) {
         const struct sluice_object *object = &answer->objects[i];
-        if (object->large == NULL && object->data_size != object->size) {
+        if (object->large == NULL && !object->lost && object->data_size != object->size) {
             fail(self, SLUICE_INTERNAL);
             return;
         }
@@ -220,17 +292,15 @@ static void on_page(void *arg, const struct sluice_answer *answer)
     send(self, &out, false);
 }
 
-static void ask_page(struct archive_writer *self);
-
 static void on_pool(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *self = arg;
-    if (over(self, answer))
+    if (archive__over(self, answer))
         return;
     bool whole = answer->from_ns <= 1;
     self->plan.phase = whole ? PHASE_RANGE : PHASE_CUT;
     self->plan.after = whole ? 0 : self->plan.cut;
-    ask_page(self);
+    archive__ask_page(self);
 }
 
 /* A full backup leaves purged versions out. An incremental one cannot: its chain would have a gap. */
@@ -240,10 +310,14 @@ static void ask_range(struct archive_writer *self, const struct sluice_range *ra
     (incremental ? sluice_range : sluice_backup_range)(self->client, range, done, self);
 }
 
-static void ask_page(struct archive_writer *self)
+void archive__ask_page(struct archive_writer *self)
 {
     const struct plan *plan = &self->plan;
     self->asking = true;
+    if (plan->phase == PHASE_POOL && plan->by_pool) {
+        archive__begin_pool(self);
+        return;
+    }
     if (plan->phase == PHASE_POOL) {
         const struct sluice_range all = {
             .call = self->call, .prefix = "", .time_to_ns = plan->at, .limit = 1, .pool = plan->pool};
@@ -271,6 +345,7 @@ static void ask_page(struct archive_writer *self)
                                        .cursor = self->cursor,
                                        .values = true,
                                        .truncate = true,
+                                       .gaps = plan->by_pool,
                                        .pool = plan->pool};
     ask_range(self, &range, on_page);
 }
@@ -285,7 +360,7 @@ static void on_parked(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *self = arg;
     struct emit out = {0};
-    if (over(self, answer))
+    if (archive__over(self, answer) || !passes_lost(self, answer))
         return;
     archive__put_objects(self, answer, BACKUP_LAMBDAS, &out);
     keep_cursor(self, answer, &out);
@@ -320,8 +395,8 @@ static void on_file(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *self = arg;
     struct emit out = {0};
-    bool missing =
-        answer->status == SLUICE_GONE || answer->status == SLUICE_NOT_FOUND || answer->status == SLUICE_DELETED;
+    bool missing = answer->status == SLUICE_GONE || answer->status == SLUICE_NOT_FOUND ||
+                   answer->status == SLUICE_DELETED || answer->status == SLUICE_CORRUPT;
     if (missing && !self->given_up) {
         /* If the copy is missing too, the objects are still backed up; the reader reports the lambda. */
         self->file += self->in_service;
@@ -329,7 +404,7 @@ static void on_file(void *arg, const struct sluice_answer *answer)
         ask_preface(self);
         return;
     }
-    if (over(self, answer))
+    if (archive__over(self, answer))
         return;
     self->file++;
     self->in_service = false;
@@ -357,7 +432,7 @@ static void ask_preface(struct archive_writer *self)
                                          .cursor = self->cursor,
                                          .at_ns = at,
                                          .values = true};
-        sluice_list(self->client, &list, on_parked, self);
+        sluice_backup_list(self->client, &list, on_parked, self);
         return;
     }
     const char *name = json_string_value(json_object_get(file_definition(self, self->file), "name"));
@@ -396,7 +471,7 @@ static void on_state_again(void *arg, const struct sluice_answer *answer)
         .detail = "a pool was removed, or the store was restored, during the backup; start it again"};
     struct archive_writer *self = arg;
     struct emit out = {0};
-    if (over(self, answer))
+    if (archive__over(self, answer))
         return;
     json_t *state = json_loads(answer->json, 0, NULL);
     uint64_t time = archive_time(state, "changed");
@@ -408,10 +483,11 @@ static void on_state_again(void *arg, const struct sluice_answer *answer)
     } else if (self->plan.changed != 0 ? time != self->plan.changed : time > self->plan.at) {
         self->part(self->arg, NULL, false, &changed);
     } else if (self->plan.phase == PHASE_END) {
+        sluice__pin_advance(self->pin, 0);
         archive__put_end(self, &out);
         send(self, &out, true);
     } else {
-        ask_page(self);
+        archive__ask_page(self);
     }
 }
 
@@ -422,7 +498,7 @@ static void on_pools(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *self = arg;
     struct emit out = {0};
-    if (over(self, answer))
+    if (archive__over(self, answer))
         return;
     archive__put_begin(self, answer->json, &out);
     self->preface = json_array_size(json_object_get(self->definitions, "lambdas")) > 0;
@@ -452,7 +528,7 @@ static void on_state_kept(void *arg, const struct sluice_answer *answer)
         .detail = "the state of lambdas is kept for only a minute after it changes, or under a hold; back up the "
                   "present, or leave the lambdas out"};
     struct archive_writer *self = arg;
-    if (over(self, answer->status == SLUICE_GONE ? &no_state : answer))
+    if (archive__over(self, answer->status == SLUICE_GONE ? &no_state : answer))
         return;
     self->asking = true;
     if (answer->cursor != NULL)
@@ -462,7 +538,7 @@ static void on_state_kept(void *arg, const struct sluice_answer *answer)
 }
 
 /* The stream cannot report an error once it has begun, so the state of lambdas is listed once beforehand. */
-static void ask_pools(struct archive_writer *self)
+void archive__ask_pools(struct archive_writer *self)
 {
     self->asking = true;
     if (json_array_size(json_object_get(self->definitions, "lambdas")) > 0)
@@ -486,8 +562,9 @@ static void on_beginning(void *arg, const struct sluice_answer *answer)
         .status = SLUICE_GONE,
         .detail = "a later purge, or retention, has removed history up to that time; back up the present"};
     struct archive_writer *self = arg;
-    if (over(self,
-             answer->status == SLUICE_OK && self->history && answer->from_ns > self->plan.at + 1 ? &overtaken : answer))
+    if (archive__over(self, answer->status == SLUICE_OK && self->history && answer->from_ns > self->plan.at + 1
+                                ? &overtaken
+                                : answer))
         return;
     if (self->history && answer->from_ns > 1) {
         uint64_t whole = answer->from_ns - 1;
@@ -495,7 +572,7 @@ static void on_beginning(void *arg, const struct sluice_answer *answer)
         self->plan.pool = sluice_pool_after(self->client, 0);
         self->plan.phase = PHASE_POOL;
     }
-    ask_pools(self);
+    archive__ask_pools(self);
 }
 
 /* That what is asked for is there, before anything is sent. */
@@ -513,7 +590,7 @@ static void ask_beginning(struct archive_writer *self)
 static void on_base(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *self = arg;
-    if (!over(self, answer))
+    if (!archive__over(self, answer))
         ask_beginning(self);
 }
 
@@ -529,7 +606,7 @@ static void ask_base(struct archive_writer *self)
 static void on_state(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *self = arg;
-    if (over(self, answer))
+    if (archive__over(self, answer))
         return;
     json_t *state = json_loads(answer->json, 0, NULL);
     if (state == NULL) {
@@ -540,11 +617,14 @@ static void on_state(void *arg, const struct sluice_answer *answer)
     self->plan.changed = archive_time(state, "changed");
     self->definitions = json_incref(json_object_get(state, "lambdas"));
     json_decref(state);
-    self->plan.ranges = self->history || self->since[0] != '\0';
+    if (self->plan.by_pool) {
+        archive__plan_pools(self);
+        return;
+    }
     self->plan.phase = self->plan.ranges ? PHASE_RANGE : PHASE_CUT;
     if (!self->plan.ranges) {
         self->plan.cut = self->plan.at;
-        ask_pools(self);
+        archive__ask_pools(self);
         return;
     }
     if (self->history)
@@ -553,10 +633,10 @@ static void on_state(void *arg, const struct sluice_answer *answer)
         ask_base(self);
 }
 
-static void on_time(void *arg, const struct sluice_answer *answer)
+void archive__on_time(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *self = arg;
-    if (over(self, answer))
+    if (archive__over(self, answer))
         return;
     self->plan.at = answer->at_ns;
     ask_state(self,
@@ -572,8 +652,10 @@ static void on_founded(void *arg, const struct sluice_answer *answer)
     (void)answer;
     if (self->given_up)
         writer_free(self);
+    else if (sluice__retains(self->client))
+        archive__pin(self);
     else
-        sluice_backup_list(self->client, &list, on_time, self);
+        sluice_backup_list(self->client, &list, archive__on_time, self);
 }
 
 /* A new cluster gets its history when its last initial member registers, and a backup from before that cannot be
@@ -612,12 +694,26 @@ struct archive_writer *archive_writer_create(struct sluice_client *client, const
         free(self);
         return NULL;
     }
+    if (self->plan.by_pool)
+        self->pin = sluice__pin_create(client, self->plan.at, self->plan.ranges);
     return self;
+}
+
+/* A broken stream resumes from the last mark that arrived, so a pool stays pinned while its end may be in a socket. */
+static void release_pools(struct archive_writer *self)
+{
+    if (self->preface || self->plan.bytes < self->release_bytes)
+        return;
+    if (self->release_pool != 0)
+        sluice__pin_advance(self->pin, self->release_pool);
+    self->release_pool = self->plan.pool;
+    self->release_bytes = self->plan.bytes + IN_TRANSIT_BYTES;
 }
 
 void archive_writer_next(struct archive_writer *self)
 {
     ASSERT(!self->asking && !self->given_up);
+    release_pools(self);
     if (self->plan.phase == PHASE_START)
         begin(self);
     else if (self->preface)
@@ -627,5 +723,5 @@ void archive_writer_next(struct archive_writer *self)
     else if (self->plan.phase == PHASE_END || self->unchecked)
         ask_state(self, (struct sluice_backup_state){0}, on_state_again);
     else
-        ask_page(self);
+        archive__ask_page(self);
 }

@@ -14,6 +14,7 @@ struct archive_wanted {
     const char *since;  /* the "next" of the backup before; NULL: none */
     const char *cursor; /* a mark of a stream that broke off; NULL: the beginning */
     bool lambdas;       /* include lambdas, graphs and signing keys; the caller has checked for the admin role */
+    bool notes;         /* the reader takes NOTE blocks */
 };
 /* NULL, or a static sentence that says what is wrong. */
 const char *archive_wanted_error(const struct archive_wanted *wanted);

@@ -27,8 +27,46 @@ void archive__block_close(struct archive_writer *self, struct emit *out, size_t 
     self->plan.bytes += sizeof(block) + size;
 }
 
+void archive__note(struct archive_writer *self, json_t *note)
+{
+    char *text = json_dumps(note, JSON_COMPACT);
+    size_t at = archive__block_open(&self->notes);
+    self->notes.failed |= text == NULL;
+    emit_text(&self->notes, text != NULL ? text : "");
+    archive__block_close(self, &self->notes, at, BACKUP_NOTE, 0);
+    free(text);
+    json_decref(note);
+}
+
+void archive__note_unreadable(struct archive_writer *self, const struct sluice_object *object)
+{
+    archive__note(self, json_pack("{s:s, s:s%, s:o, s:o}", "note", "unreadable", "key", object->key, object->key_size,
+                                  "version", json_sprintf("%llu", (unsigned long long)object->version), "time_ns",
+                                  json_sprintf("%llu", (unsigned long long)object->time_ns)));
+}
+
+/* A delete takes the place of a lost value. The key's other versions keep their numbers, and no read of the restored
+ * store gets an older value instead. */
+static struct sluice_object placeholder_of(const struct sluice_object *lost)
+{
+    static const char label[] = "unreadable=true\n";
+    return (struct sluice_object){.key = lost->key,
+                                  .key_size = lost->key_size,
+                                  .content_type = "",
+                                  .version = lost->version,
+                                  .time_ns = lost->time_ns,
+                                  .object_time_ns = lost->object_time_ns,
+                                  .deleted = true,
+                                  .late = lost->late,
+                                  .labels = label,
+                                  .labels_size = sizeof(label) - 1};
+}
+
 void archive__put_record(const struct sluice_object *object, uint8_t flags, struct emit *out)
 {
+    const struct sluice_object placeholder = placeholder_of(object);
+    flags |= (object->ranged & RANGE_UNORDERED) != 0 ? BACKUP_CUT : 0;
+    object = object->lost ? &placeholder : object;
     char type[UINT8_MAX];
     size_t type_size = object->content_type_size;
     if (object->large != NULL) {
@@ -63,7 +101,8 @@ void archive__put_objects(struct archive_writer *self, const struct sluice_answe
     bool versions = kind == BACKUP_RECORDS;
     size_t at = archive__block_open(out);
     for (size_t i = 0; i < answer->object_count; i++)
-        archive__put_record(&answer->objects[i], versions && self->plan.phase == PHASE_CUT ? BACKUP_CUT : 0, out);
+        if (versions || !answer->objects[i].lost)
+            archive__put_record(&answer->objects[i], versions && self->plan.phase == PHASE_CUT ? BACKUP_CUT : 0, out);
     archive__block_close(self, out, at, kind, versions ? (uint32_t)answer->object_count : 0);
 }
 
@@ -98,7 +137,8 @@ void archive__put_begin(struct archive_writer *self, const char *pools, struct e
     emit_u64(out, self->plan.cut);
     emit_text(out, "\",\"history\":\"");
     emit_u64(out, self->plan.history);
-    emit_text(out, "\",\"content\":");
+    emit_text(out, self->plan.by_pool && self->plan.notes ? "\",\"notes\":true" : "\"");
+    emit_text(out, ",\"content\":");
     put_content(self, pools, out);
     emit_char(out, '}');
     archive__block_close(self, out, at, BACKUP_BEGIN, 0);

@@ -33,7 +33,11 @@ void archive__write_mark(const struct archive_writer *self, char out[MARK_BYTES_
     char sent[24] = "";
     if (plan->sent != 0)
         snprintf(sent, sizeof(sent), "s%llx.", (unsigned long long)plan->sent);
-    snprintf(out, MARK_BYTES_MAX, "%s%s%s.%llx.%llx.%llx.%llx.%llx.%llx.%x.%x.%x.%s", sent, history, id,
+    char pools[48] = "";
+    if (plan->by_pool)
+        snprintf(pools, sizeof(pools), "p%llx.%llx.%s%s", (unsigned long long)plan->since,
+                 (unsigned long long)plan->gap, plan->notes ? "n" : "", plan->past ? "t" : "");
+    snprintf(out, MARK_BYTES_MAX, "%s%s%s%s.%llx.%llx.%llx.%llx.%llx.%llx.%x.%x.%x.%s", pools, sent, history, id,
              (unsigned long long)plan->at, (unsigned long long)plan->cut, (unsigned long long)plan->after,
              (unsigned long long)plan->number, (unsigned long long)plan->records, (unsigned long long)plan->bytes,
              (unsigned)plan->phase, (unsigned)plan->ranges, (unsigned)plan->pool,
@@ -64,6 +68,11 @@ static bool read_mark(const char *text, struct plan *out, const char **cursor)
     char id[BACKUP_ID_TEXT_BYTES];
     uint64_t phase, ranges, pool;
     *out = (struct plan){0};
+    out->by_pool = take_letter(&text, 'p');
+    if (out->by_pool && !(take_number(&text, &out->since) && take_number(&text, &out->gap)))
+        return false;
+    out->notes = take_letter(&text, 'n');
+    out->past = take_letter(&text, 't');
     if (take_letter(&text, 's') && !take_number(&text, &out->sent))
         return false;
     if (take_letter(&text, 'h') && !(take_number(&text, &out->history) && take_number(&text, &out->changed)))
@@ -89,7 +98,8 @@ static bool read_mark(const char *text, struct plan *out, const char **cursor)
 const char *archive__read_wanted(const struct archive_wanted *wanted, struct plan *plan,
                                  char since[BACKUP_ID_TEXT_BYTES], const char **cursor)
 {
-    *plan = (struct plan){.at = wanted->at_ns};
+    *plan =
+        (struct plan){.at = wanted->at_ns, .notes = wanted->notes, .ranges = wanted->history || wanted->since != NULL};
     *cursor = "";
     since[0] = '\0';
     if (wanted->since != NULL && !read_since(wanted->since, since, plan))

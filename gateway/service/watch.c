@@ -306,7 +306,8 @@ void watch_start(struct watcher *self, uint32_t timeout_ms)
     char error[WATCH_ERROR_BYTES] = "";
     const char *cursor = self->options.cursor;
     await_ready(self, timeout_ms);
-    enum sluice_status status = cursor != NULL ? start_own(self, cursor, error) : hub_join(self, error);
+    enum sluice_status status =
+        cursor != NULL || self->options.gaps ? start_own(self, cursor, error) : hub_join(self, error);
     if (status != SLUICE_OK)
         end(self, status, error);
 }

@@ -232,13 +232,32 @@ void emit_object(struct emit *self, const struct sluice_object *object, unsigned
     labels_emit(self, object->labels, object->labels_size);
     if ((what & EMIT_DELETED) != 0)
         emit_text(self, object->deleted ? ",\"deleted\":true" : ",\"deleted\":false");
-    if ((what & EMIT_DATA) != 0 && object->large != NULL) {
+    if (object->lost)
+        emit_text(self, ",\"lost\":true");
+    if ((what & EMIT_DATA) != 0 && (object->large != NULL || object->lost)) {
         emit_truncated(self, object);
     } else if ((what & EMIT_DATA) != 0 && !object->deleted) {
         emit_text(self, ",\"data\":\"");
         emit_base64(self, object->data, object->data_size);
         emit_char(self, '"');
     }
+}
+
+const char *emit_gap_cause(const struct sluice_gap *gap)
+{
+    static const char *const causes[] = {"retention", "memory", "purge", "removal"};
+    return causes[gap->cause];
+}
+
+void emit_gap(struct emit *self, const struct sluice_gap *gap)
+{
+    emit_text(self, "{\"pool\":");
+    emit_string(self, gap->pool, strlen(gap->pool));
+    emit_text(self, ",\"cause\":\"");
+    emit_text(self, emit_gap_cause(gap));
+    emit_text(self, "\",");
+    emit_times(self, "until", gap->until_ns);
+    emit_char(self, '}');
 }
 
 void emit_etag(const struct sluice_object *object, char out[EMIT_ETAG_BYTES])

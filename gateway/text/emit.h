@@ -42,4 +42,8 @@ void emit_etag(const struct sluice_object *object, char out[EMIT_ETAG_BYTES]);
 /* RFC 3339 in UTC with nine decimals. */
 void emit_time_text(uint64_t time_ns, char out[EMIT_TIME_BYTES]);
 
+/* A JSON object. */
+void emit_gap(struct emit *self, const struct sluice_gap *gap);
+const char *emit_gap_cause(const struct sluice_gap *gap);
+
 #endif

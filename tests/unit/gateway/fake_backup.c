@@ -1,6 +1,7 @@
 /* The calls of api/sluice_backup.h for a cluster that records no histories. The fake sluice_pool_put answers with the
  * document that it is given. */
 #include "api/sluice_backup.h"
+#include "client/retained.h"
 #include "core/base/panic.h"
 
 void sluice_backup_state(struct sluice_client *client, const struct sluice_backup_state *request, sluice_done done,
@@ -30,4 +31,45 @@ void sluice_backup_list(struct sluice_client *client, const struct sluice_list *
 void sluice_backup_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done, void *arg)
 {
     sluice_range(client, request, done, arg);
+}
+
+/* At that level, a backup has no pin, and never asks for the order of pools. */
+bool sluice__retains(const struct sluice_client *client)
+{
+    (void)client;
+    return false;
+}
+
+uint32_t sluice__backup_pool_after(const struct sluice_client *client, uint32_t pool)
+{
+    return sluice_pool_after(client, pool);
+}
+
+const char *sluice__pool_prefix(const struct sluice_client *client, uint32_t pool)
+{
+    (void)client, (void)pool;
+    return "";
+}
+
+struct sluice__pin *sluice__pin_create(struct sluice_client *client, uint64_t time_ns, bool history)
+{
+    (void)client, (void)time_ns, (void)history;
+    return NULL;
+}
+
+void sluice__pin_destroy(struct sluice__pin *self)
+{
+    ASSERT(self == NULL);
+}
+
+void sluice__pin_place(struct sluice__pin *self, const struct sluice_call *call, sluice_done done, void *arg)
+{
+    (void)self, (void)call, (void)done, (void)arg;
+    ASSERT(!"there is no pin to place");
+}
+
+void sluice__pin_advance(struct sluice__pin *self, uint32_t pool)
+{
+    (void)pool;
+    ASSERT(self == NULL);
 }
