@@ -270,8 +270,17 @@ static void add_gap(struct cli_table *table, const json_t *gap)
 {
     char from[CLI_NUMBER_BYTES], to[CLI_NUMBER_BYTES];
     struct bytes span = {0};
-    cli_must_status(bytes_printf(&span, "%s to %s", cli_member(gap, "from", from), cli_member(gap, "to", to)));
-    add_field(table, "gap", cli_text(&span));
+    const json_t *pools = json_object_get(gap, "pools");
+    cli_must_status(bytes_printf(&span, "%s to %s", has(gap, "from") ? cli_member(gap, "from", from) : "up",
+                                 cli_member(gap, "to", to)));
+    for (size_t i = 0; i < json_array_size(pools); i++) {
+        const char *pool = json_string_value(json_array_get(pools, i));
+        cli_must_status(
+            bytes_printf(&span, "%s%s", i == 0 ? " in " : ", ", pool != NULL && pool[0] != '\0' ? pool : "/"));
+    }
+    if (has(gap, "lost"))
+        cli_must_status(bytes_printf(&span, "; a value of %s was corrupt", cli_member(gap, "lost", to)));
+    add_field(table, has(gap, "from") ? "gap" : "incomplete", cli_text(&span));
     bytes_free(&span);
 }
 
@@ -287,6 +296,8 @@ static void show_one(const json_t *mirror)
     add_member(&table, mirror, "versions");
     cli_member_size(mirror, "bytes", scratch);
     add_field(&table, "bytes", scratch);
+    if (has(mirror, "start"))
+        add_gap(&table, json_object_get(mirror, "start"));
     add_field(&table, "gaps", cli_member(mirror, "gap_count", scratch));
     for (size_t i = 0; i < json_array_size(gaps); i++)
         add_gap(&table, json_array_get(gaps, i));

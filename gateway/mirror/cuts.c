@@ -10,6 +10,7 @@
 
 struct site {
     struct map_mirror end; /* its document is not used */
+    char peer_prefix[PREFIX_BYTES];
     json_t *state;
     uint64_t closed, local_ns; /* see struct search */
 };
@@ -61,6 +62,8 @@ static bool find_sites(struct cut *self)
             continue;
         struct site *site = &self->sites[self->site_count++];
         site->end = map->mirrors[i];
+        (void)snprintf(site->peer_prefix, sizeof(site->peer_prefix), "%s",
+                       member_text(site->end.document, "peer_prefix"));
         site->state = status__record(records, site->end.id, "state", NULL);
         bool intact = member_number(site->state, "history") == local__history(self->store, &site->end);
         site->closed = intact ? state__closed(site->state) : 0;
@@ -73,17 +76,38 @@ static bool find_sites(struct cut *self)
 #define SITE_FORMAT          "the mirror %.*s into %.100s"
 #define SITE_ARGUMENTS(site) (int)strcspn((site)->end.name, "@"), (site)->end.name, (site)->end.prefix
 
+static bool any_in_gap(const struct cut *self, const struct site *site, const json_t *gap, const json_t *names)
+{
+    const char *prefix = site->end.prefix;
+    for (size_t i = 0; i < json_array_size(names); i++) {
+        const char *name = text_at(names, i);
+        char at_source[PREFIX_BYTES + WIRE_KEY_BYTES_MAX];
+        (void)snprintf(at_source, sizeof(at_source), "%s%s", site->peer_prefix, name + strnlen(name, strlen(prefix)));
+        if (mirror_overlap(prefix, name) && gaps__concern(gap, self->at_ns, at_source, names == self->prefixes))
+            return true;
+    }
+    return false;
+}
+
+static bool in_gap(const struct cut *self, const struct site *site, const json_t *gap)
+{
+    return any_in_gap(self, site, gap, self->keys) || any_in_gap(self, site, gap, self->prefixes);
+}
+
 static bool check_complete(struct cut *self, const struct site *site)
 {
     const json_t *gaps = json_object_get(site->state, "gaps");
     char from[EMIT_TIME_BYTES], to[EMIT_TIME_BYTES];
-    if (self->at_ns < member_number(site->state, "start")) {
+    json_auto_t *start = gaps__start(site->state);
+    if (start == NULL)
+        return local__no_memory(self->store);
+    if (in_gap(self, site, start)) {
         emit_time_text(member_number(site->state, "start"), to);
         return local__fail(self->store, SLUICE_GONE, SITE_FORMAT " has no history before %s", SITE_ARGUMENTS(site), to);
     }
     for (size_t i = 0; i < json_array_size(gaps); i++) {
         const json_t *gap = json_array_get(gaps, i);
-        if (self->at_ns <= member_number(gap, "from") || self->at_ns >= member_number(gap, "to"))
+        if (!in_gap(self, site, gap))
             continue;
         emit_time_text(member_number(gap, "from"), from);
         emit_time_text(member_number(gap, "to"), to);

@@ -46,12 +46,29 @@ bool source__acknowledge(struct local_store *store, const struct map_mirror *end
 /* Stores the page if it starts at the target's position, and returns the state; `bytes` may be empty. The state is
  *   position, history   where the mirror is, and the target's local__history
  *   versions, bytes     counters
- *   start               the source time before which the history was not copied
- *   gaps, gap_count     [{from, to}], each without its bounds
+ *   start, start_pools  the source time before which the history was incomplete, and in which pools
+ *   gaps, gap_count     see gaps.c
  *   ahead               the most by which a source time exceeded the local time of its arrival; usually negative
  *   upload              of the large version that is arriving */
 json_t *target__store(struct local_store *store, const struct map_mirror *end, struct slice bytes);
 uint64_t state__closed(const json_t *state);
+
+/* --- gaps.c --- */
+
+/* Adds a pool of the source to the page's gap. */
+void gaps__add_pool(const struct map *map, const struct map_mirror *end, const char *pool, uint64_t until,
+                    struct page *page);
+/* The known members of a gap that came from another cluster. */
+json_t *gaps__checked_copy(const json_t *gap);
+/* Adds the page's gap to the target's state. False, here and below: no memory. */
+bool gaps__note(json_t *state, const struct page *page);
+/* The history that the source lacked from the start, as a new gap. */
+json_t *gaps__start(const json_t *state);
+bool gaps__set_start(json_t *state, const json_t *gap);
+/* Adds "pools" and "lost" to the gap's entry in a status. */
+bool gaps__describe(const json_t *gap, json_t *out);
+/* May a read of this key or prefix of the source lack a version at that time? */
+bool gaps__concern(const json_t *gap, uint64_t time_ns, const char *name, bool is_prefix);
 
 /* --- writes.c --- */
 

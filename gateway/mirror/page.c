@@ -16,13 +16,18 @@ static const char *const numbers[] = {"time",  "shard",  "restored", "revision",
 #define NUMBERS (sizeof(numbers) / sizeof(numbers[0]))
 _Static_assert(offsetof(struct position, key) == NUMBERS * sizeof(uint64_t), "each number has a name");
 
+static bool copy_member(const json_t *json, const char *name, char *out, size_t size)
+{
+    return (size_t)snprintf(out, size, "%s", member_text(json, name)) < size;
+}
+
 bool position_read(const json_t *json, struct position *out)
 {
     uint64_t values[NUMBERS];
     for (size_t i = 0; i < NUMBERS; i++)
         values[i] = member_number(json, numbers[i]);
     memcpy(out, values, sizeof(values));
-    return (size_t)snprintf(out->key, sizeof(out->key), "%s", member_text(json, "key")) < sizeof(out->key);
+    return copy_member(json, "key", out->key, sizeof(out->key));
 }
 
 json_t *position_json(const struct position *self)
@@ -62,6 +67,9 @@ bool page_peek(struct slice bytes, struct page *out)
     const char *text = (const char *)bytes.data + sizeof(frame);
     json_auto_t *head = json_loadb(text, frame.head_size, 0, NULL);
     out->gap = member_number(head, "gap");
+    if (!copy_member(head, "pools", out->pools, sizeof(out->pools)) ||
+        !copy_member(head, "lost", out->lost, sizeof(out->lost)))
+        return false;
     out->large_size = member_number(head, "large_size");
     out->large_offset = member_number(head, "large_offset");
     out->more = member_flag(head, "more");
@@ -98,9 +106,10 @@ void page_write(const struct page *self, struct emit *out)
 {
     struct page_frame frame = {.magic = MAGIC, .format = PAGE_FORMAT};
     json_auto_t *head =
-        json_pack("{s:o, s:o, s:I, s:I, s:I, s:b}", "from", position_json(&self->from), "to", position_json(&self->to),
-                  "gap", (json_int_t)self->gap, "large_size", (json_int_t)self->large_size, "large_offset",
-                  (json_int_t)self->large_offset, "more", self->more);
+        json_pack("{s:o, s:o, s:I, s:I, s:I, s:b, s:s*, s:s*}", "from", position_json(&self->from), "to",
+                  position_json(&self->to), "gap", (json_int_t)self->gap, "large_size", (json_int_t)self->large_size,
+                  "large_offset", (json_int_t)self->large_offset, "more", self->more, "pools",
+                  self->pools[0] != '\0' ? self->pools : NULL, "lost", self->lost[0] != '\0' ? self->lost : NULL);
     emit_bytes(out, &frame, sizeof(frame));
     emit_json(out, head);
     emit_bytes(out, "       ", wire_pad(out->out.size) - out->out.size);

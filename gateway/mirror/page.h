@@ -13,6 +13,7 @@
 
 #define PAGE_BYTES_MAX   (8u << 20) /* unless it has a single larger value */
 #define PAGE_RECORDS_MAX 8192u
+#define PAGE_POOLS_BYTES 2048u
 #define PAGE_FORMAT      1u
 
 struct page_frame {
@@ -31,7 +32,7 @@ struct position {
     uint64_t large, offset;           /* identifies the next version, a large one, of which `offset` bytes are sent */
     uint64_t history;                 /* the source's local__history */
     uint64_t relist;                  /* not 0: the history has changed, and a listing is due at this time */
-    uint64_t overtaken;               /* listings that retention has forced since the mirror was last current */
+    uint64_t overtaken;               /* forced listings since it was last current; 1 until the first `relist` */
     char key[WIRE_KEY_BYTES_MAX + 1]; /* the listing has come up to this key */
 };
 /* Missing members are zero. False: the key is too long. */
@@ -43,7 +44,9 @@ uint64_t position_closed(const struct position *self);
 
 struct page {
     struct position from, to;
-    uint64_t gap;        /* not 0: versions between `from` and this time may be missing; there are no records */
+    uint64_t gap;                      /* not 0: versions between `from` and this time may be missing */
+    char pools[PAGE_POOLS_BYTES];      /* of the gap, as JSON: see gaps.c */
+    char lost[WIRE_KEY_BYTES_MAX + 1]; /* not empty: the gap is one corrupt version of this key, at `gap` - 1 */
     uint64_t large_size; /* not 0: the only record has the chunk at `large_offset` of a value of this size */
     uint64_t large_offset;
     bool more; /* the source has more at once */

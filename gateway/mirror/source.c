@@ -1,10 +1,13 @@
-/* Reads pages from a source's history or, after a gap, from a listing. It scans metadata first, and then fetches only
- * the values that the page takes. */
+/* Reads pages from all that a source retains or, where deletes may be missing, from a listing. It scans metadata first,
+ * and then fetches only the values that the page takes. */
 #include <sys/param.h>
 
 #include "api/sluice_backup.h"
 #include "api/sluice_large.h"
+#include "client/retained.h"
 #include "core/base/crc.h"
+#include "core/base/log.h"
+#include "core/base/text.h"
 #include "gateway/mirror/mirror__.h"
 
 #define SCAN_NS         NS_PER_S /* a page ends after so long, however little has passed the filters */
@@ -21,6 +24,7 @@ struct reader {
     uint64_t now, until; /* the source's present, and the time at which the page ends at the latest */
     uint64_t budget, used, scanned, count;
     bool full;
+    bool vanished; /* a version that the last scan found was removed before its value was read */
 };
 
 enum choice { SKIP, NAME_ONLY, SEND };
@@ -47,24 +51,42 @@ static bool read_bounds(struct reader *self, uint64_t *whole)
     return good;
 }
 
+static uint64_t place_of(const struct sluice_object *object)
+{
+    return (object->ranged & RANGE_UNORDERED) != 0 ? RANGE_UNORDERED_TIME : object->time_ns;
+}
+
+static bool is_removed(enum sluice_status status)
+{
+    return status == SLUICE_GONE || status == SLUICE_NOT_FOUND || status == SLUICE_EPOCH_LOST;
+}
+
 static bool scan(struct reader *self, uint32_t limit, struct sluice_answer **answer)
 {
     const struct position *at = self->at;
     if (at->cut != 0) {
         char after[PREFIX_BYTES + sizeof(at->key)];
-        const struct sluice_list list = {
-            .call = local__call(self->store),
-            .prefix = self->end->prefix,
-            .prefix_size = strlen(self->end->prefix),
-            .limit = limit,
-            .at_ns = at->cut,
-            .deleted = true,
-            .start_after = after,
-            .start_after_size = (size_t)snprintf(after, sizeof(after), "%s%s", self->end->prefix, at->key)};
+        struct sluice_list list = {.call = local__call(self->store),
+                                   .prefix = self->end->prefix,
+                                   .prefix_size = strlen(self->end->prefix),
+                                   .limit = limit,
+                                   .at_ns = at->cut,
+                                   .deleted = true,
+                                   .start_after = after,
+                                   .start_after_size =
+                                       (size_t)snprintf(after, sizeof(after), "%s%s", self->end->prefix, at->key)};
+        sluice_backup_list(self->store->client, &list, LOCAL_KEEP(*answer));
+        if (local__await(self->store, answer) || !is_removed((*answer)->status) ||
+            !sluice__retains(self->store->client))
+            return (*answer)->status == SLUICE_OK;
+        /* The present also tells which keys exist, and the history after the cut brings their later versions. */
+        sluice_answer_free(*answer);
+        *answer = NULL;
+        list.at_ns = 0;
         sluice_backup_list(self->store->client, &list, LOCAL_KEEP(*answer));
         return local__await(self->store, answer);
     }
-    struct sluice_range range = {.time_from_ns = at->time + 1, .time_to_ns = self->now, .limit = limit};
+    struct sluice_range range = {.time_from_ns = at->time + 1, .time_to_ns = self->now, .limit = limit, .gaps = true};
     char cursor[SLUICE_RANGE_CURSOR_BYTES];
     if (at->shard != 0) {
         const struct sluice_object last = {.time_ns = at->time,
@@ -79,6 +101,85 @@ static bool scan(struct reader *self, uint32_t limit, struct sluice_answer **ans
     return read_range(self, range, answer);
 }
 
+/* --- Gaps --- */
+
+static void add_gap(struct reader *self, const char *pool, uint64_t until)
+{
+    gaps__add_pool(sluice__map(self->store->client), self->end, pool, until, self->page);
+}
+
+/* Reports the gaps of a scan. The target learns of missing deletes from a listing at the gap's end. */
+static void take_gaps(struct reader *self, const struct sluice_answer *answer)
+{
+    struct position *at = self->at;
+    const bool starts = position_closed(&self->page->from) == 0;
+    uint64_t relist = 0;
+    for (size_t i = 0; i < answer->gap_count && (self->until > position_closed(at) || starts); i++) {
+        const struct sluice_gap *gap = &answer->gaps[i];
+        const uint64_t until = MIN(gap->until_ns, self->now);
+        if (!starts && at->overtaken != 0 && until <= at->relist)
+            continue; /* the source lacked that before the mirror began */
+        add_gap(self, gap->pool, until);
+        relist = starts || gap->deletes ? MAX(relist, until) : relist;
+    }
+    if (at->relist != 0 || relist == 0)
+        return;
+    at->relist = relist;
+    at->overtaken = starts;
+    self->until = MIN(self->until, relist);
+}
+
+static bool look_for_gaps(struct reader *self)
+{
+    struct sluice_answer *answer = NULL;
+    bool good = scan(self, 1, &answer);
+    if (good)
+        take_gaps(self, answer);
+    sluice_answer_free(answer);
+    return good;
+}
+
+/* A pool was lost or removed, or the whole source was restored or recovered. */
+static bool take_change(struct reader *self)
+{
+    const uint64_t closed = position_closed(self->at);
+    const struct sluice_range rest = {.time_from_ns = closed + 1, .time_to_ns = self->now, .limit = 1, .gaps = true};
+    struct sluice_answer *answer = NULL;
+    const bool named =
+        sluice__retains(self->store->client) && (closed == 0 || sluice__map(self->store->client)->history.id < closed);
+    const bool good = !named || read_range(self, rest, &answer);
+    const struct map_history *history = &sluice__map(self->store->client)->history;
+    for (size_t i = 0; named && good && i < answer->gap_count; i++)
+        add_gap(self, answer->gaps[i].pool,
+                answer->gaps[i].deletes ? self->now : MIN(answer->gaps[i].until_ns, self->now));
+    for (size_t i = 0; named && i < history->removal_count; i++) {
+        char folder[KEY_BYTES_MAX + 2];
+        (void)snprintf(folder, sizeof(folder), "%s/", history->removals[i].prefix);
+        if (history->removals[i].time_ns > closed && mirror_overlap(folder, self->end->prefix))
+            add_gap(self, history->removals[i].prefix, self->now);
+    }
+    sluice_answer_free(answer);
+    self->page->gap = self->at->relist = self->now;
+    self->at->overtaken = named && closed == 0;
+    return good;
+}
+
+/* A corrupt value is a gap of its own, and ends the page. False: the page has another gap, so the next one takes it. */
+static bool take_lost(struct reader *self, const struct sluice_object *object)
+{
+    const struct map_pool *pool = map_pool_of(sluice__map(self->store->client), object->key, object->key_size);
+    self->full = true;
+    if (self->page->gap != 0 || self->vanished)
+        return false;
+    LOG_WARN("mirror", "the mirror %s skips version %llu of %s: its value is corrupt on all replicas", self->end->name,
+             (unsigned long long)object->version, object->key);
+    add_gap(self, pool != NULL ? pool->prefix : "", object->time_ns + 1);
+    (void)snprintf(self->page->lost, sizeof(self->page->lost), "%s", object->key);
+    return true;
+}
+
+/* --- Versions --- */
+
 static void pass(struct reader *self, const struct sluice_object *object)
 {
     struct position *at = self->at;
@@ -87,7 +188,7 @@ static void pass(struct reader *self, const struct sluice_object *object)
         (void)snprintf(at->key, sizeof(at->key), "%s", object->key + strlen(self->end->prefix));
         return;
     }
-    at->time = object->time_ns;
+    at->time = place_of(object);
     at->shard = object->shard;
     at->restored = object->restored;
     at->revision = object->revision;
@@ -102,7 +203,7 @@ static void pass_end(struct reader *self)
     if (next.time < at->time)
         return; /* the interval of subsampling has grown */
     next.relist = at->relist > next.time ? at->relist : 0;
-    if (at->cut != 0)
+    if (at->cut != 0 || next.relist != 0)
         next.overtaken = at->overtaken;
     else if (at->relist != next.relist)
         next.cut = next.time;
@@ -125,9 +226,11 @@ static bool subsample(struct reader *self, const struct sluice_object *objects, 
         if (choices[i] != SEND)
             continue;
         sluice_await(self->store->client, &answers[i]);
-        if (answers[i]->status != SLUICE_DELETED && !local__await(self->store, &answers[i]))
+        self->vanished |= is_removed(answers[i]->status);
+        if (answers[i]->status != SLUICE_DELETED && !is_removed(answers[i]->status) &&
+            !local__await(self->store, &answers[i]))
             good = false;
-        else if (answers[i]->objects[0].version != objects[i].version)
+        else if (is_removed(answers[i]->status) || answers[i]->objects[0].version != objects[i].version)
             choices[i] = SKIP;
         sluice_answer_free(answers[i]);
     }
@@ -138,9 +241,10 @@ static bool choose(struct reader *self, const struct sluice_object *objects, siz
 {
     bool listing = self->at->cut != 0;
     for (size_t i = 0; i < count; i++) {
-        bool is_new = !listing || objects[i].time_ns > position_closed(self->at);
+        bool is_later = listing && objects[i].time_ns > self->at->cut;
+        bool is_new = !listing || (!is_later && objects[i].time_ns > position_closed(self->at));
         choices[i] = is_new && settings__select(self->settings, &objects[i]) ? SEND : SKIP;
-        if (choices[i] == SKIP && listing && !objects[i].deleted && !self->settings->filter.no_deletes &&
+        if (choices[i] == SKIP && listing && (is_later || !objects[i].deleted) && !self->settings->filter.no_deletes &&
             settings__has_key(self->settings, &objects[i]))
             choices[i] = NAME_ONLY;
     }
@@ -167,29 +271,44 @@ static size_t fit(struct reader *self, const struct sluice_object *objects, size
     return count;
 }
 
-static bool add_records(struct reader *self, const struct sluice_object *objects, size_t count,
+/* A listing names a key whose value is not sent, so that the target keeps what it has. */
+static void add_name(struct reader *self, const struct sluice_object *object)
+{
+    const struct sluice_object name = {.key = object->key, .key_size = object->key_size, .time_ns = object->time_ns};
+    if (self->at->cut != 0)
+        page_add_record(self->records, &name, strlen(self->end->prefix));
+}
+
+/* Lowers `*count` if the page ends at a corrupt value. */
+static bool add_records(struct reader *self, const struct sluice_object *objects, size_t *count,
                         const enum choice *choices)
 {
-    struct sluice_answer *answers[LOCAL_BATCH];
+    struct sluice_answer *answers[LOCAL_BATCH] = {NULL};
+    const size_t asked = *count;
     bool good = true;
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < asked; i++)
         if (choices[i] == SEND && objects[i].size > 0)
             local__get(self->store, &objects[i], (struct sluice_get){.version = objects[i].version}, &answers[i]);
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < asked; i++) {
         struct sluice_object object = objects[i];
-        struct sluice_answer *value = NULL;
-        if (choices[i] != SEND) {
-            object = (struct sluice_object){.key = object.key, .key_size = object.key_size, .time_ns = object.time_ns};
-        } else if (object.size == 0) {
-            object.data = "";
-        } else {
-            good = local__await(self->store, &answers[i]) && good;
-            value = answers[i];
-            object = good ? value->objects[0] : object;
+        enum sluice_status status = SLUICE_OK;
+        object.data = "";
+        if (choices[i] == SEND && object.size > 0) {
+            sluice_await(self->store->client, &answers[i]);
+            status = answers[i]->status;
+            object = status == SLUICE_OK ? answers[i]->objects[0] : object;
         }
-        if (choices[i] != SKIP)
+        if (i < *count && status == SLUICE_CORRUPT)
+            *count = i + take_lost(self, &object);
+        else if (i < *count && is_removed(status))
+            self->vanished = true;
+        else if (i < *count && status != SLUICE_OK)
+            good = local__await(self->store, &answers[i]);
+        if (i < *count && choices[i] == SEND && status == SLUICE_OK)
             page_add_record(self->records, &object, strlen(self->end->prefix));
-        sluice_answer_free(value);
+        else if (i < *count && choices[i] != SKIP)
+            add_name(self, &object);
+        sluice_answer_free(answers[i]);
     }
     return good;
 }
@@ -207,6 +326,13 @@ static bool add_chunk(struct reader *self, const struct sluice_object *object)
     if (good)
         page_add_record(self->records, &answer->objects[0], strlen(self->end->prefix));
     sluice_answer_free(answer);
+    if (!good && self->store->status == SLUICE_CORRUPT) {
+        if (take_lost(self, object)) {
+            add_name(self, object);
+            pass(self, object);
+        }
+        return true;
+    }
     self->page->large_size = object->size;
     self->page->large_offset = offset;
     at->large = identity;
@@ -221,16 +347,20 @@ static bool take(struct reader *self, const struct sluice_answer *scanned)
     const struct sluice_object *objects = scanned->objects;
     enum choice choices[LOCAL_BATCH] = {SKIP};
     size_t count = 0;
-    while (count < scanned->object_count && (self->at->cut != 0 || objects[count].time_ns <= self->until))
+    self->vanished = false;
+    take_gaps(self, scanned);
+    while (count < scanned->object_count && (self->at->cut != 0 || place_of(&objects[count]) <= self->until))
         count++;
     if (!choose(self, objects, count, choices))
         return false;
     size_t taken = fit(self, objects, count, choices);
-    if (!add_records(self, objects, taken, choices))
+    if (!add_records(self, objects, &taken, choices) || (self->vanished && !look_for_gaps(self)))
         return false;
     if (taken > 0)
         pass(self, &objects[taken - 1]);
     self->scanned += taken;
+    if (self->at->cut == 0 && self->at->relist != 0 && self->at->relist < self->at->time) /* found by look_for_gaps */
+        self->until = self->at->relist = self->at->time;
     if (self->full)
         return self->count > 0 || add_chunk(self, &objects[taken]);
     if (scanned->cursor == NULL || count < scanned->object_count) {
@@ -241,8 +371,8 @@ static bool take(struct reader *self, const struct sluice_answer *scanned)
     return true;
 }
 
-/* The history from the position on is incomplete, so the mirror goes on with a listing. Retention keeps moving while
- * the mirror is at its limit, so each further attempt leaves a wider margin. */
+/* The mirror begins with a listing or, below RETAINED_LEVEL, continues with one after a gap. Retention keeps moving
+ * while the mirror is at its limit, so each further attempt leaves a wider margin. */
 static bool skip_to_listing(struct reader *self)
 {
     struct position *at = self->at;
@@ -308,10 +438,9 @@ bool source__read(struct local_store *store, const struct map_mirror *end, const
     self.until = at->relist != 0 ? MIN(self.until, at->relist) : self.until;
     at->history = history;
     page->more = true;
-    if (changed)
-        page->gap = at->relist = self.now;
-    else if (!(starts && settings->no_history ? skip_to_listing(&self) : fill(&self)))
+    if (!(changed ? take_change(&self) : starts && settings->no_history ? skip_to_listing(&self) : fill(&self)))
         return false;
+    page->more |= page->gap != 0; /* a push drops a page that has nothing to say */
     page->records = (struct slice){records->out.data, records->out.size};
     if (history != local__history(store, end))
         return local__fail(store, SLUICE_UNAVAILABLE, "a pool of the source was lost or removed during the read");
@@ -324,9 +453,7 @@ static json_t *summary(const json_t *state, const struct position *position)
     const json_t *given = json_object_get(state, "gaps");
     json_t *gaps = json_array();
     for (size_t i = 0; i < MIN(json_array_size(given), GAPS_MAX); i++)
-        json_array_append_new(gaps, json_pack("{s:I, s:I}", "from",
-                                              (json_int_t)member_number(json_array_get(given, i), "from"), "to",
-                                              (json_int_t)member_number(json_array_get(given, i), "to")));
+        json_array_append_new(gaps, gaps__checked_copy(json_array_get(given, i)));
     return json_pack("{s:o, s:o, s:I, s:I, s:I}", "position", position_json(position), "gaps", gaps, "gap_count",
                      (json_int_t)member_number(state, "gap_count"), "versions",
                      (json_int_t)member_number(state, "versions"), "bytes", (json_int_t)member_number(state, "bytes"));
@@ -341,9 +468,9 @@ bool source__acknowledge(struct local_store *store, const struct map_mirror *end
     struct sluice_answer *answer = NULL;
     uint64_t sent = MIN(MAX(position.cut, position_closed(&position)), sluice_now_ns(store->client));
     sluice__mirror_release(store->client, &call, end, sent, LOCAL_KEEP(answer));
-    json_auto_t *record = summary(state, &position);
+    json_auto_t *record = summary(state, &position), *start = gaps__start(state);
     /* It only informs. A source whose disk is full must go on sending. */
-    if (record != NULL)
+    if (record != NULL && gaps__set_start(record, start))
         (void)local__save(store, end->id, "state", record, RECORD_ANY_VERSION);
     return local__finish(store, &answer);
 }

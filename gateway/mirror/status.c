@@ -115,7 +115,13 @@ static json_t *describe(const struct local_store *store, const struct sluice_ans
         json_t *gap = json_object();
         good = json_array_append_new(json_object_get(json, "gaps"), gap) == 0 &&
                set_time(gap, "from", "from_ns", member_number(json_array_get(gaps, i), "from")) &&
-               set_time(gap, "to", "to_ns", member_number(json_array_get(gaps, i), "to"));
+               set_time(gap, "to", "to_ns", member_number(json_array_get(gaps, i), "to")) &&
+               gaps__describe(json_array_get(gaps, i), gap);
+    }
+    if (good && member_number(view.state, "start") != 0) {
+        json_auto_t *start = gaps__start(view.state), *shown = json_object();
+        good = set_time(shown, "to", "to_ns", member_number(start, "to")) && gaps__describe(start, shown) &&
+               json_object_set(json, "start", shown) == 0;
     }
     view_free(&view);
     return good ? json_incref(json) : NULL;

@@ -106,24 +106,6 @@ static bool sweep(struct local_store *store, const struct map_mirror *end, const
 
 /* --- The state --- */
 
-static bool note_gap(json_t *state, uint64_t from, uint64_t to)
-{
-    if (from == 0)
-        return member_set_number(state, "start", MAX(to, member_number(state, "start")));
-    if (json_object_get(state, "gaps") == NULL && json_object_set_new(state, "gaps", json_array()) != 0)
-        return false;
-    json_t *gaps = json_object_get(state, "gaps"), *last = json_array_get(gaps, json_array_size(gaps) - 1);
-    if (from <= member_number(last, "to"))
-        return member_set_number(last, "from", MIN(from, member_number(last, "from"))) &&
-               member_set_number(last, "to", MAX(to, member_number(last, "to")));
-    if (json_array_size(gaps) == GAPS_MAX &&
-        (!member_set_number(json_array_get(gaps, 1), "from", member_number(json_array_get(gaps, 0), "from")) ||
-         json_array_remove(gaps, 0) != 0))
-        return false;
-    return add_to(state, "gap_count", 1) &&
-           json_array_append_new(gaps, json_pack("{s:I, s:I}", "from", (json_int_t)from, "to", (json_int_t)to)) == 0;
-}
-
 static bool note_ahead(json_t *state, const struct position *position, uint64_t local_ns)
 {
     const json_t *known = json_object_get(state, "ahead");
@@ -146,11 +128,10 @@ static bool apply(struct local_store *store, const struct map_mirror *end, struc
     } else {
         return false;
     }
-    if (page->from.cut != 0 && page->gap == 0 && !sweep(store, end, page))
+    if (page->from.cut != 0 && (page->gap == 0 || page->lost[0] != '\0') && !sweep(store, end, page))
         return false;
-    bool noted = (page->gap == 0 || note_gap(state, position_closed(&page->from), page->gap)) &&
-                 note_ahead(state, &page->to, local_ns) && add_to(state, "versions", count) &&
-                 add_to(state, "bytes", page->records.size) &&
+    bool noted = (page->gap == 0 || gaps__note(state, page)) && note_ahead(state, &page->to, local_ns) &&
+                 add_to(state, "versions", count) && add_to(state, "bytes", page->records.size) &&
                  json_object_set_new(state, "position", position_json(&page->to)) == 0;
     return noted || local__no_memory(store);
 }

@@ -14,10 +14,12 @@ function end(mirror, role, prefix) {
   return [keyName(prefix), h('small', {}, ` at ${visible(mirror.url ?? 'the other cluster')}`)];
 }
 
+const inPools = ({ pools }) => (pools ? ` in ${pools.map((pool) => visible(pool || '/')).join(', ')}` : '');
+
 function gaps({ gap_count: total, gaps: spans }) {
   if (total === 0) return 'none';
   return h('details', {}, h('summary', {}, badge('warn', count(total))),
-    spans.map((span) => h('div.gap', {}, `${time(span.from_ns)} to ${time(span.to_ns)}`)));
+    spans.map((span) => h('div.gap', {}, `${time(span.from_ns)} to ${time(span.to_ns)}${inPools(span)}`)));
 }
 
 function row(mirror) {
