@@ -6,6 +6,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "cli/gap.h"
 #include "cli/labels.h"
 #include "cli/large.h"
 #include "core/base/clock.h"
@@ -37,6 +38,9 @@ struct replay {
     double speed; /* 0: as fast as it goes */
     bool data;
 
+    bool no_gaps;       /* the gateway is of a release that refuses that parameter */
+    json_t *gap_pools;  /* those that were reported, as keys */
+    uint64_t lost;      /* versions with corrupt values */
     char *cursor;       /* behind the last event that was dealt with; NULL: none */
     struct bytes lines; /* of the page that is being read */
     bool full;
@@ -174,13 +178,21 @@ static void show(const struct replay *self, const json_t *event, bool deleted)
     bytes_free(&value);
 }
 
+static void skip_lost(struct replay *self, const json_t *event)
+{
+    char number[CLI_NUMBER_BYTES], scratch[CLI_NUMBER_BYTES];
+    cli_complain(&self->common, "version %s of \"%s\" is left out: its value is corrupt on all replicas",
+                 cli_member(event, "version", number), cli_member(event, "key", scratch));
+    self->lost++;
+}
+
 static bool to_file(void *file, const char *data, size_t size)
 {
     return fwrite(data, 1, size, file) == size;
 }
 
 /* A history leaves out a large value. It goes through a temporary file, since the CLI makes one request at a time. */
-static int put_large(const struct replay *self, const json_t *event, const char *name, struct http_request *request,
+static int put_large(struct replay *self, const json_t *event, const char *name, struct http_request *request,
                      struct http_answer *answer)
 {
     char number[CLI_NUMBER_BYTES];
@@ -196,7 +208,10 @@ static int put_large(const struct replay *self, const json_t *event, const char 
         code = CLI_ERROR;
     }
     answer->sunk = false;
-    if (code == CLI_OK)
+    if (code != CLI_OK && answer->status == 500 && strstr(cli_text(&answer->body), "\"corrupt\"") != NULL) {
+        skip_lost(self, event);
+        code = CLI_OK;
+    } else if (code == CLI_OK)
         code = large_put(&self->target, name, file, "a temporary file", request, answer);
     curl_slist_free_all(request->headers);
     if (file != NULL)
@@ -217,7 +232,7 @@ static const char *event_time(const json_t *event, char out[CLI_TIME_BYTES])
 }
 
 /* The version that is replayed names the write, so that one that is repeated after a break applies once. */
-static int put(const struct replay *self, const json_t *event, bool deleted)
+static int put(struct replay *self, const json_t *event, bool deleted)
 {
     char idempotency[80], number[CLI_NUMBER_BYTES];
     const char *key = json_string_value(json_object_get(event, "key"));
@@ -267,11 +282,24 @@ static int put(const struct replay *self, const json_t *event, bool deleted)
     return code;
 }
 
+static void take_gap(struct replay *self, const json_t *gap)
+{
+    char scratch[CLI_NUMBER_BYTES];
+    const char *pool = cli_member(gap, "pool", scratch);
+    if (json_object_get(self->gap_pools, pool) == NULL)
+        cli_gap_complain(&self->common, gap);
+    json_object_set_new(self->gap_pools, pool, json_true());
+}
+
 static int handle(struct replay *self, const json_t *event)
 {
     const char *cursor = json_string_value(json_object_get(event, "cursor"));
     bool deleted = json_is_true(json_object_get(event, "deleted"));
     int code = CLI_OK;
+    if (json_object_get(event, "gap") != NULL) {
+        take_gap(self, json_object_get(event, "gap"));
+        return CLI_OK;
+    }
     if (cursor == NULL || json_string_value(json_object_get(event, "key")) == NULL) {
         cli_complain(&self->common, "%s sent an event that cannot be read", self->common.url);
         return CLI_ERROR;
@@ -279,7 +307,9 @@ static int handle(struct replay *self, const json_t *event)
     wait_for(self, time_of(event, "time_ns"));
     if (interrupted != 0)
         return CLI_OK;
-    if (self->to != NULL || self->prefix_to != NULL)
+    if (json_is_true(json_object_get(event, "lost")))
+        skip_lost(self, event);
+    else if (self->to != NULL || self->prefix_to != NULL)
         code = put(self, event, deleted);
     else
         show(self, event, deleted);
@@ -297,8 +327,8 @@ static bool on_data(void *arg, const char *data, size_t size)
 {
     struct replay *self = arg;
     cli_must_status(bytes_append(&self->lines, data, size));
-    /* Enough: the rest is asked for again, from the last whole line on. */
-    self->full = self->lines.size > PAGE_BYTES_MAX && memchr(self->lines.data, '\n', self->lines.size) != NULL;
+    /* Enough: the rest is asked for again, from the last whole version on. A gap's line ends otherwise. */
+    self->full = self->lines.size > PAGE_BYTES_MAX && memmem(self->lines.data, self->lines.size, "\"}\n", 3) != NULL;
     return !self->full;
 }
 
@@ -314,6 +344,7 @@ static int replay_page(struct replay *self, bool *more)
     cli_query(&path, "to", self->until[0] != '\0' ? self->until : NULL);
     cli_query(&path, "cursor", self->cursor);
     cli_query(&path, "data", with_data);
+    cli_query(&path, "gaps", self->no_gaps ? NULL : "true");
     cli_query(&path, "truncate", self->refused ? NULL : with_data);
     struct http_request request = {.method = "GET",
                                    .path = cli_text(&path),
@@ -329,7 +360,8 @@ static int replay_page(struct replay *self, bool *more)
     http_answer_free(&answer);
     bytes_free(&path);
     if (again) {
-        self->refused = *more = true;
+        self->refused = self->no_gaps;
+        self->no_gaps = *more = true;
         return CLI_OK;
     }
     if (self->full)
@@ -369,6 +401,7 @@ int cli_replay(int argc, char **argv)
     int code = CLI_OK;
     cli_parse(&argp, argc, argv, &self);
     self.target = self.common;
+    self.gap_pools = cli_must(json_object());
     if (self.to != NULL) {
         snprintf(self.target.url, sizeof(self.target.url), "%s", self.to);
         for (size_t length = strlen(self.target.url); length > 0 && self.target.url[length - 1] == '/';)
@@ -381,6 +414,11 @@ int cli_replay(int argc, char **argv)
     if ((code != CLI_OK || interrupted != 0) && self.cursor != NULL)
         cli_complain(&self.common, "it ended after %llu events; --cursor %s goes on there",
                      (unsigned long long)self.count, self.cursor);
+    if (code == CLI_OK && self.lost > 0)
+        code = CLI_ERROR;
+    else if (code == CLI_OK && json_object_size(self.gap_pools) > 0 && self.from[0] != '\0')
+        code = CLI_NOT_FOUND;
+    json_decref(self.gap_pools);
     free(self.cursor);
     bytes_free(&self.lines);
     return interrupted != 0 && code == CLI_OK ? CLI_ERROR : code;

@@ -1,6 +1,7 @@
 /* watch: changes as they happen, from a cursor or from now on, through lost connections. */
 #include <string.h>
 
+#include "cli/gap.h"
 #include "cli/labels.h"
 #include "core/base/text.h"
 
@@ -15,6 +16,7 @@ enum {
     OPTION_KEY,
     OPTION_FROM,
     OPTION_DATA,
+    OPTION_GAPS,
     OPTION_PROGRESS,
     OPTION_PUTS,
     OPTION_DELETES,
@@ -29,7 +31,7 @@ struct watch {
     struct sluice_labels filter;
     const char *pattern, *kind, *from, *events, *min_size, *max_size, *type;
     char since[CLI_TIME_BYTES]; /* what --from is where it was an age */
-    bool data, progress;
+    bool data, progress, gaps;
     uint64_t count, seen;
 };
 
@@ -40,6 +42,7 @@ static const struct argp_option watch_options[] = {
     {"regex", OPTION_REGEX, NULL, 0, "PATTERN is a regular expression (RE2) for the whole key", 0},
     {"from", OPTION_FROM, "CURSOR|TIME", 0, "Start after this cursor or time (default: now)", 0},
     {"data", OPTION_DATA, NULL, 0, "Include the values", 0},
+    {"gaps", OPTION_GAPS, NULL, 0, "If a pool no longer has all its changes, say so and continue", 0},
     {"puts", OPTION_PUTS, NULL, 0, "Show only puts", 0},
     {"deletes", OPTION_DELETES, NULL, 0, "Show only deletes", 0},
     {"min-size", OPTION_MIN_SIZE, "BYTES", 0, "Skip puts of smaller values", 0},
@@ -95,6 +98,9 @@ static error_t parse_watch(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_DATA:
         self->data = true;
+        return 0;
+    case OPTION_GAPS:
+        self->gaps = true;
         return 0;
     case OPTION_PROGRESS:
         self->progress = true;
@@ -161,7 +167,9 @@ static void show_value(const json_t *json)
 {
     const char *data = json_string_value(json_object_get(json, "data"));
     struct bytes value = {0};
-    if (json_is_true(json_object_get(json, "truncated"))) {
+    if (json_is_true(json_object_get(json, "lost"))) {
+        printf("    (the value is corrupt on all replicas)\n");
+    } else if (json_is_true(json_object_get(json, "truncated"))) {
         printf("    (too large for an event; \"sluice get KEY --version N\" reads it)\n");
     } else if (data != NULL && cli_base64_decode(data, &value)) {
         if (readable(&value) && value.size > 0)
@@ -198,7 +206,7 @@ static bool on_event(void *arg, const struct http_event *event)
     struct watch *self = arg;
     json_error_t error;
     char scratch[CLI_NUMBER_BYTES];
-    bool progress = strcmp(event->type, "progress") == 0;
+    bool progress = strcmp(event->type, "progress") == 0, gap = strcmp(event->type, "gap") == 0;
     if (progress && !self->progress)
         return true;
     json_t *json = json_loadb(event->data, event->data_size, 0, &error);
@@ -209,12 +217,14 @@ static bool on_event(void *arg, const struct http_event *event)
     }
     if (self->common.json)
         show_json(event, json);
+    else if (gap)
+        cli_gap_complain(&self->common, json);
     else if (progress)
         printf("everything up to %s ns has been seen\n", cli_member(json, "closed_ns", scratch));
     else
         show_event(self, event, json);
     json_decref(json);
-    self->seen += !progress;
+    self->seen += !progress && !gap;
     /* Who reads this through a pipe wants it now; and once nobody reads, it is over. */
     return fflush(stdout) == 0 && (self->count == 0 || self->seen < self->count);
 }
@@ -245,6 +255,7 @@ int cli_watch(int argc, char **argv)
     cli_query(&path, self.kind, self.pattern);
     cli_query(&path, "from", self.from);
     cli_query(&path, "data", self.data ? "true" : NULL);
+    cli_query(&path, "gaps", self.gaps ? "true" : NULL);
     cli_query(&path, "events", self.events);
     cli_query(&path, "min_size", self.min_size);
     cli_query(&path, "max_size", self.max_size);

@@ -3,8 +3,10 @@
 #include <string.h>
 
 #include "cli/bridge/store.h"
+#include "cli/gap.h"
 
 #define STATE_NAME   "cursor"
+#define GAP_PAUSE_NS (60 * NS_PER_S) /* a stream that outruns the broker has gaps all the time */
 #define SAVE_BUSY_NS NS_PER_S
 #define SAVE_IDLE_NS (30 * NS_PER_S) /* other keys move the cursor too, and retention would overtake an old one */
 
@@ -19,6 +21,8 @@ struct changes {
     bool moved, delivered; /* since the cursor was saved */
     uint64_t saved_ns;     /* 0: save at the next event */
     bool announced;
+    bool no_gaps; /* the gateway is of a release that refuses that parameter */
+    json_t *gaps; /* by pool: the monotonic time of its last dead letter */
 };
 
 static void set_cursor(struct changes *self, const char *cursor)
@@ -60,6 +64,24 @@ static void advance(struct changes *self, const char *cursor)
         save_cursor(self);
 }
 
+static enum change_result record_gap(struct changes *self, const json_t *gap)
+{
+    char scratch[CLI_NUMBER_BYTES];
+    const char *pool = cli_member(gap, "pool", scratch);
+    const uint64_t now = clock_monotonic_ns(), last = (uint64_t)json_integer_value(json_object_get(self->gaps, pool));
+    struct bytes text = {0};
+    if (last != 0 && now < last + GAP_PAUSE_NS)
+        return CHANGE_IGNORED;
+    json_t *record =
+        json_pack("{s:s, s:s, s:O*, s:O*}", "prefix", self->bridge->options.publish, "cursor", cli_text(&self->cursor),
+                  "pool", json_object_get(gap, "pool"), "until_ns", json_object_get(gap, "until_ns"));
+    const bool stored = store_dead_letter(self->bridge, "gap", cli_gap_text(gap, &text), record);
+    bytes_free(&text);
+    if (stored)
+        json_object_set_new(self->gaps, pool, json_integer((json_int_t)now));
+    return stored ? CHANGE_DELIVERED : CHANGE_INTERRUPTED;
+}
+
 static bool on_event(void *arg, const struct http_event *event)
 {
     struct changes *self = arg;
@@ -72,6 +94,8 @@ static bool on_event(void *arg, const struct http_event *event)
         cli_must_status(bytes_append(&self->call.answer.body, event->data, event->data_size));
     } else if (strcmp(event->type, "put") == 0 || strcmp(event->type, "delete") == 0) {
         result = self->handler->on_change(self->handler->arg, event->type, json);
+    } else if (strcmp(event->type, "gap") == 0) {
+        result = record_gap(self, json);
     } else {
         self->handler->on_progress(self->handler->arg);
     }
@@ -115,6 +139,9 @@ static void follow_stream(struct changes *self)
     const char *prefix = self->bridge->options.publish;
     store_call_init(call, self->bridge, "GET", "/v1/watch?data=true&prefix=", prefix);
     cli_query(&call->path, "from", self->cursor.size > 0 ? cli_text(&self->cursor) : NULL);
+    const bool gaps = !self->no_gaps;
+    self->no_gaps = false;
+    cli_query(&call->path, "gaps", gaps ? "true" : NULL);
     call->request.sink = on_bytes;
     self->parser = (struct sse_parser){.on_event = on_event, .arg = self};
     self->error_status = 0;
@@ -127,6 +154,8 @@ static void follow_stream(struct changes *self)
     if (store_call_classify(call, code) == STORE_REFUSED) {
         if (call->answer.status == 410)
             skip_gap(self);
+        else if (call->answer.status == 400 && gaps)
+            self->no_gaps = true;
         else
             bridge_fail(self->bridge, "cannot watch %s: %s", prefix, call->error);
     }
@@ -140,6 +169,7 @@ void changes_follow(struct bridge *bridge, const struct change_handler *handler)
     unsigned pause_ms = 0;
     if (!load_cursor(&self))
         return;
+    self.gaps = cli_must(json_object());
     do {
         follow_stream(&self);
         if (self.announced)
@@ -147,6 +177,7 @@ void changes_follow(struct bridge *bridge, const struct change_handler *handler)
     } while (bridge_back_off(bridge, &pause_ms));
     if (self.moved)
         save_cursor(&self);
+    json_decref(self.gaps);
     curl_easy_cleanup(self.requests);
     bytes_free(&self.cursor);
 }

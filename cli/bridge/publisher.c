@@ -44,6 +44,10 @@ static bool load_value(struct bridge *bridge, const json_t *version, struct outg
         bridge_fail(bridge, "the gateway sent a value of %s that is not base64", out->key);
         return false;
     }
+    if (json_is_true(json_object_get(version, "lost"))) {
+        (void)snprintf(out->error, sizeof(out->error), "the value is corrupt on all replicas");
+        return false;
+    }
     if (url == NULL)
         return true;
     if (json_integer_value(json_object_get(version, "size")) > VALUE_MIB_MAX << 20) {

@@ -1,0 +1,34 @@
+"""Readers of history report a value that is corrupt on all replicas, and continue."""
+
+import json
+import random
+
+import pytest
+from corruption import corrupt_value
+from history_kit import history, watched
+from mirror_sites import Mirror, Site
+
+
+@pytest.mark.parametrize("size", [5000, pytest.param(65 << 20, marks=pytest.mark.deep)])
+def test_a_corrupt_value_costs_only_itself(tmp_path, size):
+    value = random.Random(1).randbytes(5000).rjust(size, b"\0")
+    with Site() as source, Site() as target, Mirror("farm", source, target, "to") as mirror:
+        start = source.now()
+        times = [mirror.put("k", each) for each in (b"first", value, b"third")]
+        corrupt_value(source, value)
+        named = 'version 2 of "farm/k"'
+        assert named in source.cli("backup", "--history", tmp_path, status=1).stderr
+        assert named in source.cli("backup", "--verify", tmp_path, status=1).stderr
+        assert named in target.cli("restore", tmp_path, status=1).stderr
+        assert history(target, "farm/k") == [(1, times[0], "Zmlyc3Q="), (2, times[1], None), (3, times[2], "dGhpcmQ=")]
+
+        mirror.add()
+        assert mirror.times() == {"k": times[::2]}
+        assert [(gap["pools"], gap["lost"]) for gap in mirror.status()["gaps"]] == [([""], "farm/k")]
+        assert [mirror.read("k", at).status for at in times] == [200, 410, 200]
+
+        assert named in source.cli("replay", "farm/", "--prefix-to", "again/", "--speed", "max", status=1).stderr
+        assert [data for _, _, data in history(source, "again/k")] == ["Zmlyc3Q=", "dGhpcmQ="]
+        if size == 5000:
+            assert [each.get("lost") for each in watched(source, "farm/", start, 3, "--data")[0]] == [None, True, None]
+            assert json.loads(source.cli("backup", "--json", "--at", times[1], tmp_path, status=1).stdout)["unreadable"] == "1"
