@@ -116,6 +116,9 @@ static enum sluice_status take_entry(struct range *self, const struct entry *ent
         if (number < self->skip || time < self->query->time_from || !wanted(self, view.key, view.operation->key_size) ||
             (!ordered && (!self->unordered || time > self->query->time_to)))
             continue;
+        if (view.operation->kind == WIRE_DELETE &&
+            purged__left_behind(self->replica, view.key, view.operation->key_size))
+            continue;
         if (time > self->query->time_to) {
             self->end = true;
             return SLUICE_OK;
