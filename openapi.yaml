@@ -1973,6 +1973,10 @@ paths:
                         levels: {description: The lowest and highest cluster level that the node last registered., type: array, items: {type: integer}, minItems: 2, maxItems: 2}
                         addresses: {$ref: "#/components/schemas/NodeAddresses"}
                         transport: {description: How the gateway is connected to the node; absent if it is not., enum: [shm, tcp, verbs]}
+                        activities:
+                          description: The node's pending background work, with stalled activities first and at most 32 of each kind.
+                          type: array
+                          items: {$ref: "#/components/schemas/Activity"}
                         not_ready: {description: Why the node is not ready; absent if it is., type: string}
                         clock:
                           type: object
@@ -2427,6 +2431,7 @@ components:
         state: {description: "`behind`: the lag is more than 10 s beyond two heartbeats and `every`.", enum: [starting, current, behind, failing]}
         closed: {description: The source time up to which everything has arrived. Absent until there is one., type: string, format: date-time}
         closed_ns: {type: string, pattern: "^[0-9]+$"}
+        activity: {$ref: "#/components/schemas/Activity"}
         lag_seconds: {description: This cluster's time minus `closed`., type: number}
         versions: {description: Versions sent., type: integer, minimum: 0}
         bytes: {description: Bytes sent., type: integer, minimum: 0}
@@ -2455,6 +2460,17 @@ components:
         error: {description: Why it is failing; only in the cluster that runs it., type: string}
         options: {description: "The options of its definition, without `token` and `ca`.", type: object}
     NodeId: {description: A node ID., type: integer, minimum: 1, maximum: 63}
+    Activity:
+      description: Background work that is pending. An idle activity or a current mirror has none.
+      type: object
+      required: [kind, no_progress_ms, waits_for, stalled]
+      properties:
+        kind: {description: "`lambda`, `backfill`, `timers`, `retention`, `expiry`, `collection`, `catch_up`, `repair` or `mirror`. Later releases may add kinds.", type: string}
+        lambda: {type: string}
+        shard: {type: integer, minimum: 0}
+        no_progress_ms: {description: The time since it last advanced or got work., type: integer, minimum: 0}
+        waits_for: {description: A description for people., type: string}
+        stalled: {type: boolean}
     NodeAddresses:
       description: The node's addresses. A node reports them itself when it joins.
       type: array

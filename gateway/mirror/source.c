@@ -469,8 +469,10 @@ bool source__acknowledge(struct local_store *store, const struct map_mirror *end
     uint64_t sent = MIN(MAX(position.cut, position_closed(&position)), sluice_now_ns(store->client));
     sluice__mirror_release(store->client, &call, end, sent, LOCAL_KEEP(answer));
     json_auto_t *record = summary(state, &position), *start = gaps__start(state);
-    /* It only informs. A source whose disk is full must go on sending. */
-    if (record != NULL && gaps__set_start(record, start))
+    /* It only informs. A source whose disk is full must go on sending. Its time is that of the last progress. */
+    uint64_t version = 0;
+    json_auto_t *stored = local__load(store, end->id, "state", &version);
+    if (record != NULL && gaps__set_start(record, start) && !json_equal(record, stored))
         (void)local__save(store, end->id, "state", record, RECORD_ANY_VERSION);
     return local__finish(store, &answer);
 }

@@ -1,6 +1,7 @@
 /* The status of mirrors, as JSON and as metrics. */
 #include <sys/param.h>
 
+#include "core/base/activity.h"
 #include "gateway/mirror/mirror__.h"
 
 #define BEHIND_NS (10 * NS_PER_S)
@@ -41,7 +42,7 @@ enum figure { LAG_MS, BEHIND, FAILING, VERSIONS, BYTES, GAPS, FIGURES };
 struct view {
     json_t *state, *lease;
     const char *error;
-    uint64_t closed, figures[FIGURES];
+    uint64_t closed, no_progress_ns, figures[FIGURES];
 };
 
 /* The gateway that runs a mirror reports errors in its lease, which it cannot renew on a full disk. */
@@ -56,14 +57,15 @@ static const char *error_of(const struct map_mirror *end, const json_t *lease, b
 static struct view view_of(const struct local_store *store, const struct sluice_answer *records,
                            const struct map_mirror *end)
 {
-    const struct sluice_object *lease = NULL;
-    struct view self = {.state = status__record(records, end->id, "state", NULL),
+    const struct sluice_object *lease = NULL, *state = NULL;
+    struct view self = {.state = status__record(records, end->id, "state", &state),
                         .lease = status__record(records, end->id, "lease", &lease)};
     self.error = error_of(end, self.lease, lease != NULL && lease->time_ns + STALE_NS < records->at_ns);
     self.closed = state__closed(self.state);
     uint64_t now = sluice_now_ns(store->client);
     uint64_t since = self.closed != 0 ? self.closed : member_number(end->document, "added_ns");
     uint64_t lag_ns = now - MIN(now, since);
+    self.no_progress_ns = now - MIN(now, state != NULL ? state->time_ns : since);
     self.figures[LAG_MS] = lag_ns / NS_PER_MS;
     self.figures[BEHIND] = lag_ns > member_number(end->document, "usual_lag_ns") + BEHIND_NS;
     self.figures[FAILING] = self.error[0] != '\0';
@@ -96,6 +98,18 @@ static bool set_time(json_t *object, const char *name, const char *ns_name, uint
     return json_object_update_new(object, json_pack("{s:s, s:s}", name, text, ns_name, digits)) == 0;
 }
 
+/* In the form of the nodes' activities. The state record changes with each step, whichever gateway takes it. */
+static json_t *activity_json(const struct view *self, const struct map_mirror *end)
+{
+    const uint64_t limit_ns = ACTIVITY_STALL_MS * NS_PER_MS + member_number(end->document, "usual_lag_ns");
+    const char *waits_for = self->error[0] != '\0'                             ? "a retry: "
+                            : json_object_get(end->document, "remote") != NULL ? "a transfer to finish"
+                                                                               : "the other cluster, which runs it";
+    return json_pack("{s:s, s:I, s:s+, s:b}", "kind", "mirror", "no_progress_ms",
+                     (json_int_t)(self->no_progress_ns / NS_PER_MS), "waits_for", waits_for, self->error, "stalled",
+                     self->no_progress_ns >= limit_ns);
+}
+
 static json_t *describe(const struct local_store *store, const struct sluice_answer *records,
                         const struct map_mirror *end)
 {
@@ -110,6 +124,8 @@ static json_t *describe(const struct local_store *store, const struct sluice_ans
         (json_int_t)view.figures[BYTES], "gap_count", (json_int_t)view.figures[GAPS], "gaps", "error",
         view.error[0] != '\0' ? view.error : NULL, "options", json_object_get(end->document, "options"));
     bool good = view.closed == 0 || set_time(json, "closed", "closed_ns", view.closed);
+    if (good && strcmp(state_name(&view), "current") != 0)
+        good = json_object_set_new(json, "activity", activity_json(&view, end)) == 0;
     const json_t *gaps = json_object_get(view.state, "gaps");
     for (size_t i = 0; good && i < json_array_size(gaps); i++) {
         json_t *gap = json_object();
