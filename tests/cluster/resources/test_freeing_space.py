@@ -76,8 +76,7 @@ def test_deletes_lambdas_and_volatile_pools_continue_on_a_full_disk(disk, tmp_pa
         wait_for(lambda: shutil.disk_usage(disk).free > 40 * MIB and takes(cluster, "probe"), 60, "no space is freed")
 
 
-@pytest.mark.deep
-@pytest.mark.parametrize("limit", ["disk", "quota"])
+@pytest.mark.parametrize("limit", [pytest.param("disk", marks=pytest.mark.deep), pytest.param("quota", marks=pytest.mark.long)])
 def test_retention_stops_waiting_for_a_lambda_that_waits_for_space(disk, tmp_path_factory, limit):
     with cluster_on(disk, tmp_path_factory) as cluster:
         set_pool(cluster, "cam", retention={"count": 1})
@@ -124,7 +123,7 @@ def test_a_follower_with_a_small_disk_stays_up_and_recovers_through_retention(di
         assert cluster.http().get("cam/259").body == FRAME
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_a_node_that_starts_without_any_space_waits_for_it(disk, tmp_path_factory):
     with cluster_on(disk, tmp_path_factory) as cluster:
         node = cluster.nodes[1]
