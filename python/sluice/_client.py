@@ -275,13 +275,16 @@ class Client:
     def watch(self, prefix: str | None = None, *, key: str | None = None, glob: str | None = None, regex: str | None = None,
               start: Time | None = None, values: bool = True, events: Literal["put", "delete"] | None = None,
               content_type: str | None = None, min_size: int | None = None, max_size: int | None = None,
-              labels: _labels.Filter | None = None) -> Watch:
-        """Follows the changes after `start`, which is a cursor or a time; by default, from now."""
+              labels: _labels.Filter | None = None, gaps: bool = False) -> Watch:
+        """Follows the changes after `start`, which is a cursor or a time; by default, from now.
+
+        With `gaps`, a pool that no longer has all its changes causes a warning instead of an error.
+        """
         if [prefix, key, glob, regex].count(None) != 3:
             raise TypeError("watch takes exactly one of prefix, key, glob and regex")
         if start is not None and (not isinstance(start, str) or _time.is_text(start)):
             start = str(self._resolve(start, "commit", prefix or key or (glob or "").partition("*")[0]))
-        query: dict[str, object] = {"prefix": prefix, "key": key, "glob": glob, "regex": regex, "data": values, "events": events,
+        query: dict[str, object] = {"prefix": prefix, "key": key, "glob": glob, "regex": regex, "data": values, "events": events, "gaps": gaps or None,
                                     "content_type": content_type, "min_size": min_size, "max_size": max_size, "label": _labels.requirements(labels)}
         watch = Watch(self._transport, self._source, query, start)
         self._watches.add(watch)

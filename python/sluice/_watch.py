@@ -7,6 +7,7 @@ import json
 import math
 import threading
 import time
+import warnings
 import weakref
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
@@ -81,7 +82,13 @@ class _Reader:
 
     def _change(self, kind: bytes, facts: dict[str, Any]) -> Object:
         change = _objects.from_json({**facts, "deleted": kind == b"delete"})
-        return list(self._source.load([change]))[0] if facts.get("truncated") else change
+        try:
+            return list(self._source.load([change]))[0] if facts.get("truncated") else change
+        except _errors.Error as error:
+            if error.code != "corrupt" and not (isinstance(error, _errors.Gone) and self._query.get("gaps")):
+                raise
+            warnings.warn(f"version {change.version} of {change.key} comes without its value: {error}", RuntimeWarning, stacklevel=1)
+            return change
 
     def _follow(self, attempts: _http.Attempts) -> None:
         request = Request("GET", "/v1/watch", {**self._query, "from": self._position}, seconds=SILENCE_SECONDS)
@@ -90,6 +97,9 @@ class _Reader:
                 kind, cursor = fields.get(b"event"), fields.get(b"id", b"").decode() or None
                 if kind == b"error":
                     raise _errors.from_response(0, fields[b"data"])
+                if kind == b"gap":
+                    gap = json.loads(fields[b"data"])
+                    warnings.warn(f"changes in the pool {gap['pool'] or '/'} up to {gap['until']} may be missing ({gap['cause']})", RuntimeWarning, stacklevel=1)
                 self._add(self._change(kind, json.loads(fields[b"data"])) if kind in (b"put", b"delete") else None, cursor)
                 attempts.restart()
         raise _errors.Unavailable("the gateway ended the watch")

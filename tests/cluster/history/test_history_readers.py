@@ -4,7 +4,7 @@ import json
 
 import pytest
 from grpc_stubs import Client, pb
-from history_kit import KEPT, fill, hasty, history, pool, restart, retained, wait_until_forgotten, wait_until_trimmed, watched
+from history_kit import KEPT, fill, hasty, history, pool, restart, retained, use_programs, wait_until_forgotten, wait_until_trimmed, watched
 from mirror_sites import Mirror, Site
 
 LOSSY = {"farm/cam", "farm/models", "farm/live"}
@@ -93,10 +93,7 @@ def test_a_backup_of_a_time_that_some_pools_have_passed_has_the_others(farm, tmp
 @pytest.mark.deep
 def test_the_previous_release_gets_all_retained_versions(farm, released_4, tmp_path):
     farm.cli("backup", "--history", tmp_path, build=released_4)
-    old = Site()
-    for process in old.nodes[1], old.gateway:
-        process.command[0] = str(released_4 / process.command[0].rpartition("/")[2])
-    with old:
+    with use_programs(Site(), released_4) as old:
         old.cli("restore", tmp_path, build=released_4)
         assert retained(old) == retained(farm)
         for direction in "to", "from":
