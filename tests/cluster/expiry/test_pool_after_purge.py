@@ -6,7 +6,7 @@ from sluice_cli import FAILURE
 
 
 def test_a_pool_takes_the_place_of_purged_keys(tmp_path):
-    with Site() as site, Site() as restored:
+    with Site() as site, Site() as restored, Site() as present:
         kept = [site.put("other", value) for value in (b"1", b"2")]
         for key in ("gate", "yard"):
             site.put(f"cams/{key}", b"trial")
@@ -23,8 +23,10 @@ def test_a_pool_takes_the_place_of_purged_keys(tmp_path):
         times = [site.put("cams/gate", b"%d" % number) for number in range(3)]
         assert site.ask("PUT", "objects/cams/gate", b"stale", If_Match=etag).status == 412
         assert "full" in site.cli("backup", "--since", tmp_path / "before", tmp_path / "increment", status=FAILURE).stderr
-        listed = site.pages("objects?deleted=true")
-        assert [(each["key"], each["version"]) for each in listed if not each["key"].startswith("_")] == [("cams/gate", 3), ("other", 2)]
+        site.cli("backup", tmp_path / "cut")
+        present.cli("restore", tmp_path / "cut")
+        assert present.values("cams/") == site.values("cams/") != {}
+        assert present.ask("GET", "objects/cams/yard").code == "not_found"
         site.cli("backup", "--history", tmp_path / "after")
         restored.cli("restore", tmp_path / "after")
         for key, expected in [("cams/gate", times), ("other", kept)]:
