@@ -9,7 +9,7 @@ import sys
 import pytest
 from bundle_kit import archive, ask, folder, lambda_files, post, refused, status, stored_wheels, unpacked, wheel, works
 from harness import BUILD, Empty
-from mixed import RELEASED_LEVEL, Mixed
+from mixed import LEVEL, RELEASED_LEVEL, Mixed
 
 pytestmark = pytest.mark.deep
 VERSION = "load('model').VERSION"
@@ -106,7 +106,7 @@ def test_bundles_wait_for_the_cluster_level(released, tmp_path):
         for node in mixed.nodes:
             mixed.run(node, BUILD / "sluiced")
             mixed.wait_ready()
-        mixed.wait_level(RELEASED_LEVEL + 1)
+        mixed.wait_level(LEVEL)
         works(mixed, "lambda", "put", path)
         assert ask(mixed, "app", VERSION) == "1"
 

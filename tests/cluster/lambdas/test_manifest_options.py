@@ -7,7 +7,7 @@ import subprocess
 import pytest
 from harness import BUILD, Empty
 from lambda_kit import value
-from mixed import RELEASED_LEVEL, Mixed
+from mixed import LEVEL, RELEASED_LEVEL, Mixed
 
 SOURCE = """
 from sluice_lambda import config, on_prefix
@@ -159,6 +159,6 @@ def test_options_wait_for_the_cluster_level(released, source):
         for node in mixed.nodes:
             mixed.run(node, BUILD / "sluiced")
             mixed.wait_ready()
-        mixed.wait_level(RELEASED_LEVEL + 1)
+        mixed.wait_level(LEVEL)
         works(mixed, "lambda", "put", source, *FLAGS)
         assert (options(status(mixed, "copy")), status(mixed, "copy")["identity"]) == (CHOSEN, "0")

@@ -8,7 +8,7 @@ import pytest
 from harness import BUILD, Cluster
 from lambda_kit import PATIENCE_S, value
 from lambda_upload import install_lambda
-from mixed import RELEASED_LEVEL, Mixed
+from mixed import LEVEL, RELEASED_LEVEL, Mixed
 from reads_kit import act, fresh_name, put, status
 from timed_kit import MS, REPORT, VARIANTS, each_node_killed, expect, install, parked, reports, state_keys
 
@@ -208,6 +208,6 @@ def test_timers_wait_for_the_cluster_level(released, tmp_path):
         mixed.nodes[last].kill()  # it would refuse the upload too, because it has no `every`
         assert "need cluster level 4" in mixed.cli("lambda", "put", tmp_path / "ticks.py", status=None).stderr
         mixed.run(last, BUILD / "sluiced")
-        mixed.wait_level(RELEASED_LEVEL + 1)
+        mixed.wait_level(LEVEL)
         mixed.cli("lambda", "put", tmp_path / "ticks.py")
         mixed.wait_for(lambda: reports(mixed, "tick"), PATIENCE_S, "there is no tick")
