@@ -133,7 +133,7 @@ struct sluice_answer {
     bool durable;                  /* writes: on the disks of a quorum; never in a volatile or trigger pool */
     bool fixed;                    /* reads by_object_time: nothing that is still to come can change this answer */
     uint64_t known_ns;             /* lists and snapshots by_object_time: of what had come by this platform time */
-    const struct sluice_gap *gaps; /* range: one for each pool that lacks versions from this page on */
+    const struct sluice_gap *gaps; /* range, list: one for each pool that lacks versions from this page on */
     size_t gap_count;
 };
 typedef void (*sluice_done)(void *arg, const struct sluice_answer *answer);
@@ -250,6 +250,9 @@ struct sluice_list {
      * 1,024 bytes. A cursor takes precedence. */
     const char *start_after;
     size_t start_after_size;
+    /* If a pool that lies below the prefix no longer has that time, leave out what it cannot list, and name it in the
+     * answer's `gaps`. The prefix's own pool still fails the listing. */
+    bool gaps;
 };
 void sluice_list(struct sluice_client *client, const struct sluice_list *request, sluice_done done, void *arg);
 

@@ -558,7 +558,7 @@ struct scan {
     void (*ready)(struct scan *self);
     void (*failed)(struct scan *self, const struct reply *reply);
     /* The shard has lost that past. True: it counts as being at its end. May be NULL. */
-    bool (*survives)(struct scan *self, uint32_t shard);
+    bool (*survives)(struct scan *self, uint32_t shard, enum sluice_status status);
 };
 /* Reads begin after `after` (empty: at the first). False: no memory. */
 bool scan__start(struct scan *self, struct job *job, const uint32_t *shards, size_t count, const struct slice *prefix,

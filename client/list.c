@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "api/sluice_backup.h"
-#include "client/client__.h"
+#include "client/gaps__.h"
 #include "client/reads.h"
 #include "core/base/text.h"
 #include "protocol/stored_type.h"
@@ -27,7 +27,8 @@ struct list_job {
     struct cut cut;
     struct scan scan;
     struct pages pages;
-    struct read_losses losses;
+    struct gaps gaps;
+    bool with_gaps;
     char *prefix, *filter;
     size_t prefix_size;
     uint64_t search_until_ns; /* with a filter: from then on the page ends where the search is */
@@ -53,6 +54,7 @@ static void drop_results(struct list_job *self)
 {
     scan__deinit(&self->scan);
     pages__free(&self->pages);
+    gaps__free(&self->gaps);
     while (self->prefix_count > 0)
         free(self->prefixes[--self->prefix_count]);
 }
@@ -123,6 +125,8 @@ static void answer(struct list_job *self, bool more)
             .at_ns = self->at,
             .cursor = cursor,
             .watch_cursor = watch_cursor,
+            .gaps = self->gaps.items,
+            .gap_count = self->gaps.count,
             .durable = true,
             .fixed = self->by_object_time && !self->scan.changing,
             .known_ns = self->by_object_time ? self->known : 0,
@@ -266,15 +270,17 @@ static void scan_failed(struct scan *scan, const struct reply *reply)
     go(&self->job);
 }
 
-static bool survives(struct scan *scan, uint32_t shard)
+static bool survives(struct scan *scan, uint32_t shard, enum sluice_status status)
 {
-    const struct list_job *self = LIST__OF(scan, struct list_job, scan);
+    struct list_job *self = LIST__OF(scan, struct list_job, scan);
     const struct map *map = self->job.client->map;
-    const struct map_shard *found = self->losses.note == NULL ? NULL : map_shard_find(map, shard);
+    const struct map_shard *found = self->with_gaps && !self->present ? map_shard_find(map, shard) : NULL;
     if (found == NULL)
         return false;
-    const char *pool = map->pools[found->pool].prefix;
-    return strlen(pool) > self->prefix_size && self->losses.note(self->losses.arg, pool);
+    const struct sluice_gap gap = {.pool = map->pools[found->pool].prefix,
+                                   .until_ns = self->known,
+                                   .cause = status == SLUICE_EPOCH_LOST ? SLUICE_GAP_MEMORY : SLUICE_GAP_RETENTION};
+    return strlen(gap.pool) > self->prefix_size && gaps__merge(&self->gaps, &gap);
 }
 
 static void read_on(struct list_job *self)
@@ -361,6 +367,7 @@ static void list_begin(struct list_job *self, const struct sluice_list *request)
     self->by_object_time = request->by_object_time;
     self->delimiter = request->delimiter;
     self->pool = request->pool;
+    self->with_gaps = request->gaps;
     self->scan.filter = (struct slice){self->filter, request->label_filter_size};
     self->search_until_ns = self->job.deadline_ns - job__left_ns(&self->job) / 2;
     self->scan.values = request->values;
@@ -383,17 +390,16 @@ static void list_begin(struct list_job *self, const struct sluice_list *request)
 
 void sluice_list(struct sluice_client *client, const struct sluice_list *request, sluice_done done, void *arg)
 {
-    sluice__list_known(client, request, 0, (struct read_losses){0}, done, arg);
+    sluice__list_known(client, request, 0, done, arg);
 }
 
 void sluice__list_known(struct sluice_client *client, const struct sluice_list *request, uint64_t known,
-                        struct read_losses losses, sluice_done done, void *arg)
+                        sluice_done done, void *arg)
 {
     struct list_job *self = job__create(client, sizeof(*self), &request->call, done, arg, list_deinit);
     if (self == NULL)
         return;
     self->known = known;
-    self->losses = losses;
     list_begin(self, request);
 }
 

@@ -18,18 +18,11 @@ void sluice__history_in(struct sluice_client *client, const struct sluice_histor
 void sluice__range_in(struct sluice_client *client, const struct sluice_range *request, const struct read_cut *cut,
                       sluice_done done, void *arg);
 
-/* Makes a read of a prefix continue without the lost past of a pool that lies below the prefix. The function is called
- * with that pool's prefix, perhaps several times. If it is NULL or returns false, the read fails. */
-struct read_losses {
-    bool (*note)(void *arg, const char *pool);
-    void *arg;
-};
-
 /* Reads by the object clock, of the versions that were committed by `known`. */
 void sluice__get_known(struct sluice_client *client, const struct sluice_get *request, uint64_t known, sluice_done done,
                        void *arg);
 void sluice__list_known(struct sluice_client *client, const struct sluice_list *request, uint64_t known,
-                        struct read_losses losses, sluice_done done, void *arg);
+                        sluice_done done, void *arg);
 
 /* Within the library. */
 /* sluice__range_in by another job, as write__start. It leaves out versions that were purged. */

@@ -53,7 +53,8 @@ static void page_came(struct ask *ask, const struct reply *reply)
     shard->has = shard->more = false;
     page_drop(shard);
     bool lost = reply->status == SLUICE_GONE || reply->status == SLUICE_EPOCH_LOST;
-    if (reply->status != SLUICE_OK && !(lost && self->survives != NULL && self->survives(self, ask->shard))) {
+    if (reply->status != SLUICE_OK &&
+        !(lost && self->survives != NULL && self->survives(self, ask->shard, reply->status))) {
         self->failed(self, reply);
         return;
     }

@@ -71,7 +71,8 @@ struct lambda_call {
     /* Reads, if `cut_origin` is not 0: of the versions after `cut_time`, only those of that origin are there. */
     uint64_t cut_time, cut_origin;
     bool without_value; /* get: the metadata is enough */
-    /* Reads of a prefix: as struct read_losses in client/reads.h. Another thread calls it while the caller waits. */
+    /* Is told of each pool whose past a read of a prefix leaves out, on another thread while the caller waits. False:
+     * no memory. If it is NULL, such a read fails. */
     bool (*note_lost)(void *arg, const char *pool);
     void *lost_arg;
 };

@@ -9,7 +9,7 @@
 struct fetching {
     const struct lambda_read *read;
     struct read_cut cut;
-    struct read_losses losses;
+    const struct lambda_call *caller;
     struct sluice_call options;
     struct lambda_page *page;
     enum sluice_status status;
@@ -37,6 +37,20 @@ void lambda_reads__free(struct lambda_page *page)
     page->capacity = 0;
 }
 
+/* A range with a start still fails if the prefix's own pool has removed versions after it. */
+static enum sluice_status note_gaps(const struct fetching *self, const struct sluice_answer *answer)
+{
+    for (size_t i = 0; i < answer->gap_count; i++) {
+        const struct sluice_gap *gap = &answer->gaps[i];
+        bool own = strlen(gap->pool) <= self->read->key_size;
+        if (self->caller->note_lost == NULL || (own && self->read->from != 0))
+            return SLUICE_GONE;
+        if (!self->caller->note_lost(self->caller->lost_arg, gap->pool[0] == '\0' ? "/" : gap->pool))
+            return SLUICE_MEMORY;
+    }
+    return SLUICE_OK;
+}
+
 static enum sluice_status take(struct fetching *self, const struct sluice_answer *answer)
 {
     struct lambda_page *page = self->page;
@@ -55,6 +69,8 @@ static enum sluice_status take(struct fetching *self, const struct sluice_answer
     for (size_t i = 0; i < answer->object_count; i++) {
         if (self->read->on_time && answer->objects[i].late)
             continue;
+        if (answer->objects[i].lost)
+            return SLUICE_CORRUPT;
         if (self->read->values && answer->objects[i].large != NULL)
             return SLUICE_TOO_LARGE;
         enum sluice_status status = lambda_env__keep(&answer->objects[i], &page->objects[page->count]);
@@ -62,7 +78,7 @@ static enum sluice_status take(struct fetching *self, const struct sluice_answer
             return status;
         page->count++;
     }
-    return SLUICE_OK;
+    return note_gaps(self, answer);
 }
 
 static void fetched(void *arg, const struct sluice_answer *answer)
@@ -98,6 +114,7 @@ static void start_versions(struct sluice_client *client, struct fetching *self, 
                                            read->to == 0 || read->to > self->cut.until ? self->cut.until : read->to,
                                        .limit = limit,
                                        .cursor = cursor,
+                                       .gaps = self->caller->note_lost != NULL,
                                        .values = read->values};
     sluice__range_in(client, &range, &self->cut, fetched, self);
 }
@@ -127,8 +144,9 @@ static void start(struct sluice_client *client, struct inner_call *call)
                                          .at_ns = read->to,
                                          .values = read->values,
                                          .deleted = read->tombstones,
+                                         .gaps = self->caller->note_lost != NULL,
                                          .by_object_time = read->by_object_time};
-        sluice__list_known(client, &list, self->cut.time, self->losses, fetched, self);
+        sluice__list_known(client, &list, self->cut.time, fetched, self);
     } else if (read->kind == LAMBDA_READ_SNAPSHOT) {
         const struct sluice_snapshot snapshot = {.call = self->options,
                                                  .keys = read->keys,
@@ -147,7 +165,7 @@ enum sluice_status lambda_reads__fetch(struct node__lambdas *self, const struct 
     struct fetching fetching = {.read = read,
                                 .cut = lambda_reads__cut(call),
                                 .options = {.timeout_ms = lambda_env__timeout(call)},
-                                .losses = {call->note_lost, call->lost_arg},
+                                .caller = call,
                                 .page = page};
     if (clock_monotonic_ns() >= call->deadline_ns)
         return SLUICE_DEADLINE;
