@@ -185,6 +185,8 @@ static void write_requests(struct page *page, const struct host_figures *host)
 {
     counter(page, "sluiced_writes_total", (double)host->writes, "Writes that the node was asked for.");
     counter(page, "sluiced_reads_total", (double)host->reads, "Reads that the node served.");
+    counter(page, "sluiced_late_writes_total", (double)host->late_writes,
+            "Versions that were later than their pool's lateness allows, counted by the leader.");
     counter(page, "sluiced_busy_total", (double)host->refused_busy, "Requests refused because a queue was full.");
     counter(page, "sluiced_snapshots_installed_total", (double)host->snapshots_installed,
             "Snapshots with which replicas on this node caught up.");

@@ -395,6 +395,7 @@ struct host_figures {
     uint64_t unreadable;     /* reads that were left to others, since what finds the versions is damaged here */
     uint64_t patches;        /* settled here as a leader, those that met other writes as often as it took */
     uint64_t read_rounds;
+    uint64_t late_writes;              /* late versions that were committed while this node led their shard */
     uint64_t relayed, passed_on;       /* messages that this node sent by way of another, and that it passed on */
     uint64_t triggers;                 /* events of trigger pools that were dispatched here */
     uint64_t triggers_missed;          /* by readers that had no room, one for each of them */

@@ -9,6 +9,7 @@
 #include "core/base/panic.h"
 #include "core/base/pattern_index.h"
 #include "core/base/random.h"
+#include "core/shard/backlog.h"
 #include "core/shard/disk.h"
 #include "core/shard/host.h"
 #include "core/shard/orphans.h"
@@ -295,6 +296,7 @@ struct host {
     struct host__quotas *quotas;     /* see quota.h */
     struct host__mirrored *mirrored; /* see mirrored.h */
     size_t mirrored_count;
+    struct backlogs backlogs;
     bool started;
     struct {
         uint64_t origin;        /* the earliest at the last look; 0: none */

@@ -309,6 +309,8 @@ static enum sluice_status apply_write(struct machine *self, const struct entry *
         if (outcome->status == SLUICE_OK) {
             outcome->version = *made_count == 1 ? (*made)[0].version : 0;
             machine__note_made(self, *made, *made_count, facts);
+            for (uint32_t i = 0; i < *made_count; i++)
+                outcome->late += ((*made)[i].flags & VERSION_LATE) != 0;
         }
     } else if (command->kind == WIRE_COMMAND_RESTORE) {
         *made = calloc(command->operation_count, sizeof(**made));

@@ -45,7 +45,8 @@ struct machine_outcome {
     const char *detail; /* static */
     /* The version that a single put or delete made just now, valid until the next entry is applied; else NULL. */
     const struct version *made;
-    bool created; /* with `made`: the key had no object before */
+    uint32_t late; /* how many of the versions that the entry wrote are late */
+    bool created;  /* with `made`: the key had no object before */
 };
 /* Applies the entry (index = versions_applied + 1). A failure return means that this replica can't go on (memory, disk,
  * corruption); what the entry's author did wrong is in `outcome`. */

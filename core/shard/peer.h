@@ -42,6 +42,7 @@ enum peer_kind {
     PEER_MEMORY = 9,       /* struct peer_memory; from cluster level 4 */
     PEER_QUOTA = 10,       /* one or more struct peer_quota; from cluster level 4 */
     PEER_DISK = 30,        /* an enum disk_pressure in 8 bytes */
+    PEER_BACKLOG = 20,     /* one or more struct backlog; from cluster level 5 */
     PEER_KIND_NODE = 64,
     PEER_KIND_REACH = 96, /* core/node/ready.c; the kinds below it are core/cluster's */
 };

@@ -271,6 +271,8 @@ static void receive(struct host *self, uint16_t from, const void *data, size_t s
         budget__heard(self, from, bytes, size);
     else if (header.kind == PEER_DISK)
         disk__heard(self, from, bytes, size);
+    else if (header.kind == PEER_BACKLOG)
+        backlog__heard(self, from, bytes, size);
     else if (header.kind == PEER_QUOTA)
         quota__heard(self, from, bytes, size);
     else if (header.kind == PEER_MAP_CHANGE)

@@ -223,9 +223,11 @@ enum sluice_status replica__apply(struct replica *self, const struct entry *entr
     struct host *host = self->host;
     if (entry->kind == ENTRY_MEMBERS)
         return replica__members_apply(self->versions, &self->members, &self->members_map, entry);
-    if (self->machine != NULL)
-        return machine_apply(self->machine, entry, outcome);
-    return host->env.map_apply(host->env.arg, entry, self->versions, outcome, reply);
+    if (self->machine == NULL)
+        return host->env.map_apply(host->env.arg, entry, self->versions, outcome, reply);
+    enum sluice_status status = machine_apply(self->machine, entry, outcome);
+    host->figures.late_writes += self->leading ? outcome->late : 0;
+    return status;
 }
 
 /* Up to where entries that hold nothing may go; no further than before: it is not worth it yet. */

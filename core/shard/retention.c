@@ -379,6 +379,7 @@ static uint64_t time_of_feeds(struct replica *self, uint64_t now)
         if (reader->feed.settled != NULL)
             done = lower(done, reader->feed.settled(reader->feed.arg));
         least = lower(least, retain__time_before(self, done + 1));
+        least = lower(least, backlog__needed(reader));
         fed++;
     }
     if (fed < self->retain->lambdas && missed__awaits_feed(self))

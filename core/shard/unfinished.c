@@ -19,6 +19,7 @@ struct batch {
 
 struct unfinished {
     struct batch batches[BATCHES_MAX]; /* oldest first */
+    uint64_t since_ns;
     uint32_t count;
     bool open; /* the last batch takes further events */
 };
@@ -29,9 +30,32 @@ static uint64_t earlier(uint64_t a, uint64_t b)
     return a == 0 || (b != 0 && b < a) ? b : a;
 }
 
-struct unfinished *unfinished__create(void)
+struct unfinished *unfinished__create(uint64_t now)
 {
-    return calloc(1, sizeof(struct unfinished));
+    struct unfinished *self = calloc(1, sizeof(*self));
+    if (self != NULL)
+        self->since_ns = now;
+    return self;
+}
+
+uint64_t unfinished__since_ns(const struct host__reader *feed)
+{
+    return feed->unfinished->since_ns;
+}
+
+/* Of the batches that end at `time` or later. */
+static uint64_t origin_from(const struct unfinished *self, uint64_t time)
+{
+    uint64_t origin = 0;
+    for (uint32_t i = 0; i < self->count; i++)
+        if (self->batches[i].time >= time)
+            origin = earlier(origin, self->batches[i].origin);
+    return origin;
+}
+
+uint64_t unfinished__origin(const struct host__reader *feed)
+{
+    return origin_from(feed->unfinished, 0);
 }
 
 void unfinished__note(struct host__reader *feed, const struct version *event, uint64_t origin)
@@ -57,20 +81,18 @@ static uint64_t finished_upto(const struct host__reader *feed)
     return settled < offered ? settled : offered;
 }
 
-/* No pool keeps history from before `expired` for the reads of a lambda. */
+/* Events from before `expired` are left to backlog.c. */
 static uint64_t look_at(const struct host__reader *feed, uint64_t expired)
 {
     struct unfinished *self = feed->unfinished;
-    uint64_t finished = finished_upto(feed), origin = 0;
+    uint64_t finished = finished_upto(feed);
     uint32_t gone = 0;
-    while (gone < self->count && (self->batches[gone].revision <= finished || self->batches[gone].time < expired))
+    while (gone < self->count && self->batches[gone].revision <= finished)
         gone++;
     self->count -= gone;
     self->open = false;
     memmove(self->batches, self->batches + gone, self->count * sizeof(self->batches[0]));
-    for (uint32_t i = 0; i < self->count; i++)
-        origin = earlier(origin, self->batches[i].origin);
-    return origin;
+    return origin_from(self, expired);
 }
 
 void unfinished__turn(struct host *self, uint64_t now)
@@ -78,13 +100,17 @@ void unfinished__turn(struct host *self, uint64_t now)
     if (now < unfinished__next_ns(self))
         return;
     uint64_t origin = 0, expired = clock__before(self, self->options.retain_kept_ns);
+    bool any = false;
     for (const struct replica *replica = self->replicas; replica != NULL; replica = replica->next)
         for (const struct host__reader *feed = replica->feeds; feed != NULL; feed = feed->feed_next)
-            if (feed->unfinished->count > 0)
+            if (feed->unfinished->count > 0) {
                 origin = earlier(origin, look_at(feed, expired));
+                any = any || feed->unfinished->count > 0;
+            }
+    backlog__report(self, now);
     uint64_t reported = earlier(origin, self->unfinished.origin);
     self->unfinished.origin = origin;
-    self->unfinished.due_ns = reported == 0 ? 0 : now + LOOK_EVERY_NS;
+    self->unfinished.due_ns = reported == 0 && !any ? 0 : now + LOOK_EVERY_NS;
     budget__set_needed(self, reported);
 }
 

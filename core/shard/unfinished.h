@@ -6,7 +6,11 @@
 #include "core/shard/host__.h"
 
 /* NULL: out of memory. Released with free. */
-struct unfinished *unfinished__create(void);
+struct unfinished *unfinished__create(uint64_t now);
+/* Monotonic: when the feed started. */
+uint64_t unfinished__since_ns(const struct host__reader *feed);
+/* The earliest origin of its unfinished events, as of the last look; 0: it has none. */
+uint64_t unfinished__origin(const struct host__reader *feed);
 /* The feed has reached this event, whether or not its lambda had room for it. */
 void unfinished__note(struct host__reader *feed, const struct version *event, uint64_t origin);
 /* Once a round: forgets finished events, and reports a change to the other nodes. */

@@ -651,7 +651,7 @@ enum sluice_status host_feed_start(struct host *self, const struct host_feed_opt
     reader->next_revision = options->from == 0 ? 1 : options->from;
     reader->passed_sent = reader->next_revision - 1;
     reader->after_time = options->after;
-    reader->unfinished = unfinished__create();
+    reader->unfinished = unfinished__create(host__turn(self));
     enum sluice_status status = reader->unfinished == NULL ? SLUICE_MEMORY : add(replica, reader);
     if (status != SLUICE_OK) {
         reader_free(reader);

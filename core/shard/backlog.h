@@ -1,0 +1,41 @@
+/* How far back each lambda with a backlog may still read, on any node, so that all pools keep that history. Private to
+ * core/shard. */
+#ifndef SHARD_BACKLOG_H
+#define SHARD_BACKLOG_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#define BACKLOG_LEVEL       5U /* from which nodes exchange their backlogs */
+#define BACKLOG_LAMBDAS_MAX 64U
+
+struct host;
+struct host__reader;
+
+/* A PEER_BACKLOG message is one or more of these. */
+struct backlog {
+    uint64_t lambda; /* a hash of its cursor's name; 0 stands for all lambdas that did not fit */
+    uint64_t origin; /* the earliest of its unfinished events */
+};
+_Static_assert(sizeof(struct backlog) == 16, "frozen layout");
+
+struct backlog_set {
+    struct backlog items[BACKLOG_LAMBDAS_MAX];
+    uint32_t count;
+};
+
+/* The reports of the current period and of the one before it. All zero at first. */
+struct backlogs {
+    struct backlog_set sets[2];
+    uint64_t period;
+    uint64_t report_ns; /* monotonic: when this node reports next */
+};
+
+/* Reports this node's backlogs, if that is due. */
+void backlog__report(struct host *host, uint64_t now);
+void backlog__heard(struct host *host, uint16_t from, const void *data, size_t size);
+/* The earliest time at which the feed's lambda may read the feed's shard for events of any shard; UINT64_MAX: it has no
+ * backlog. */
+uint64_t backlog__needed(const struct host__reader *feed);
+
+#endif
