@@ -34,6 +34,7 @@ void host_sample_activities(struct host *self, struct activities *out)
     for (const struct replica *replica = self->replicas; replica != NULL; replica = replica->next) {
         if (replica->leading)
             sample_followers(replica, now, out);
+        retain__sample(replica, out);
         repair__sample(replica, out);
     }
 }

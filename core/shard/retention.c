@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/shard/activities.h"
 #include "core/shard/expiry.h"
 #include "core/shard/host__.h"
 #include "core/shard/idempotency.h"
@@ -59,6 +60,12 @@ struct host__retain {
     struct sample samples[SAMPLES_MAX];
     uint32_t sample_count;
     uint64_t step; /* between two samples */
+    /* For retain__sample. */
+    const char *held_by; /* the readers that kept the last cutoff back; NULL: none */
+    uint64_t held_at;    /* at this time */
+    bool proposing;      /* the last look found a cutoff to commit */
+    enum sluice_status swept;
+    uint64_t sweeps; /* steps that succeeded */
 };
 
 static uint64_t every_ns(const struct replica *self)
@@ -419,7 +426,8 @@ static bool reports_tombstones(const struct replica *self)
 static uint32_t choose_rules(struct replica *self, const struct versions_retention *state,
                              struct wire_retain_rule rules[2])
 {
-    const struct host__retain *retain = self->retain;
+    struct host__retain *retain = self->retain;
+    retain->held_by = NULL;
     uint64_t now = host_time(self->host), kept = self->host->options.retain_kept_ns;
     uint64_t age = retain->age_ns == 0 || clock__skewed(self->host) ? 0 : clock__before(self->host, retain->age_ns);
     uint64_t bytes = time_of_size(self, now);
@@ -436,8 +444,14 @@ static uint32_t choose_rules(struct replica *self, const struct versions_retenti
         return 0;
     if (!passes(state, all, 1) && (retain->count == 0 || !passes(state, limit, retain->count)))
         return 0;
-    uint64_t feeds = lower(time_of_feeds(self, now), time_of_mirrors(self));
+    const uint64_t lambdas = time_of_feeds(self, now), mirrors = time_of_mirrors(self);
+    uint64_t feeds = lower(lambdas, mirrors);
     feeds = lower(feeds, pins__cutoff(self, time_of_limits(self, PIN_NS_MAX, self->host->options.retain_lambda_bytes)));
+    retain->held_at = feeds;
+    if (feeds < (retain->count > 0 ? higher(all, limit) : all))
+        retain->held_by = feeds == lambdas   ? "a lambda to handle older events"
+                          : feeds == mirrors ? "a mirror to send older versions"
+                                             : "a backup to read older versions";
     all = lower(all, feeds);
     limit = lower(limit, feeds);
     if (passes(state, all, 1))
@@ -460,6 +474,7 @@ static void decide(struct replica *self)
     uint64_t map_epoch = 0;
     const struct versions_retention state = machine_retention(self->machine, &map_epoch);
     uint32_t count = choose_rules(self, &state, rules);
+    retain->proposing = count > 0;
     if (count > 0 && !missed__prepare(self, rules[count - 1].time)) {
         count = 0;
         retain->due_ns = host__now(self->host) + COUNT_ON_NS;
@@ -499,6 +514,8 @@ static void sweep(struct replica *self, uint64_t now)
 {
     bool more = false;
     enum sluice_status status = versions_sweep(self->versions, &more);
+    self->retain->swept = status;
+    self->retain->sweeps += status == SLUICE_OK;
     budget__account(self);
     if (status != SLUICE_OK)
         LOG_DEBUG("shard", "group=%u dropping history waits: %s", self->group, sluice_status_text(status));
@@ -612,4 +629,30 @@ void retain__turn(struct replica *self, uint64_t now)
 uint64_t retain__next_ns(const struct replica *self)
 {
     return self->retain == NULL ? UINT64_MAX : self->retain->sweep_ns;
+}
+
+void retain__sample(const struct replica *self, struct activities *out)
+{
+    enum { SWEEP, HOLD, CUTOFF };
+    const struct host__retain *retain = self->retain;
+    if (retain == NULL)
+        return;
+    struct activity_sample sample = {
+        .kind = ACTIVITY_RETENTION, .shard = self->group, .part = SWEEP, .position = retain->sweeps};
+    if (retain->swept != SLUICE_OK)
+        activities_note(out, sample, "a retry: old versions cannot be deleted: %s", sluice_status_text(retain->swept));
+    if (!self->leading)
+        return;
+    if (retain->held_by != NULL) { /* within limits, and the reader reports its own stall */
+        sample.part = HOLD;
+        sample.position = retain->held_at;
+        sample.patience_ns = ACTIVITY_PATIENT;
+        activities_note(out, sample, "%s", retain->held_by);
+    } else if (retain->proposing) {
+        sample.part = CUTOFF;
+        sample.position = retain->retained;
+        sample.patience_ns = every_ns(self);
+        activities_note(out, sample, "the shard to commit its next cutoff");
+    }
+    expiry__sample(&retain->expiry, self, out);
 }
