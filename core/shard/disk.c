@@ -267,17 +267,16 @@ static bool quota_used_up(const struct replica *self)
     return false;
 }
 
-bool disk__overrules_lambdas(struct replica *self, uint64_t time)
+bool disk__overrules_lambdas(struct replica *self, struct disk__hold *hold, uint64_t time)
 {
-    struct disk__replica *disk = &self->disk;
     const uint64_t now = host__turn(self->host);
     if (!(disk__pressed(self) && !quorum_below(self, DISK_NO_PUTS)) && !(time != 0 && quota_used_up(self))) {
-        disk->held_ns = 0;
+        hold->since_ns = 0;
         return false;
     }
-    if (disk->held_ns == 0 || disk->held_time != time) {
-        disk->held_time = time;
-        disk->held_ns = now;
+    if (hold->since_ns == 0 || hold->time != time) {
+        hold->time = time;
+        hold->since_ns = now;
     }
-    return now >= disk->held_ns + patience_ns(self);
+    return now >= hold->since_ns + patience_ns(self);
 }

@@ -32,11 +32,16 @@ struct disk__host {
     uint32_t outdated;   /* a group + 1; 0: none */
 };
 
+/* Where something holds retention while space is short, and since when. */
+struct disk__hold {
+    uint64_t time, since_ns;
+};
+
 /* Times are monotonic, and 0 means never. */
 struct disk__replica {
-    uint64_t declined_ns;        /* when this follower last declined an entry */
-    uint64_t outdated_ns;        /* since when it has been declining snapshots that would replace its data */
-    uint64_t held_time, held_ns; /* where the lambdas hold retention while space is short, and since when */
+    uint64_t declined_ns;            /* when this follower last declined an entry */
+    uint64_t outdated_ns;            /* since when it has been declining snapshots that would replace its data */
+    struct disk__hold events, reads; /* of lambdas: the shard's own events, and what backlogs may read in it */
 };
 
 void disk__heard(struct host *self, uint16_t from, const void *data, size_t size);
@@ -52,6 +57,6 @@ bool disk__declines_snapshot(struct replica *self, const struct peer_snapshot *s
  * all of them are healthy and hold the log up to there. */
 uint64_t disk__outdated_before(const struct replica *self, uint16_t receiver);
 /* Should retention stop waiting for the lambdas, which hold it at `time` (0: one of them is not running)? */
-bool disk__overrules_lambdas(struct replica *self, uint64_t time);
+bool disk__overrules_lambdas(struct replica *self, struct disk__hold *hold, uint64_t time);
 
 #endif

@@ -377,7 +377,7 @@ static uint64_t time_of_limits(const struct replica *self, uint64_t age_ns, uint
 static uint64_t time_of_feeds(struct replica *self, uint64_t now)
 {
     const struct host_options *options = &self->host->options;
-    uint64_t least = now;
+    uint64_t least = now, reads = now;
     uint32_t fed = 0;
     for (const struct host__reader *reader = self->feeds; reader != NULL; reader = reader->feed_next) {
         if (reader->feed.unawaited)
@@ -386,13 +386,16 @@ static uint64_t time_of_feeds(struct replica *self, uint64_t now)
         if (reader->feed.settled != NULL)
             done = lower(done, reader->feed.settled(reader->feed.arg));
         least = lower(least, retain__time_before(self, done + 1));
-        least = lower(least, backlog__needed(reader));
+        reads = lower(reads, backlog__needed(reader));
         fed++;
     }
     if (fed < self->retain->lambdas && missed__awaits_feed(self))
         least = 0;
-    if (disk__overrules_lambdas(self, least))
+    if (disk__overrules_lambdas(self, &self->disk.events, least))
         return now;
+    /* This hold moves in larger steps, which must not make a lambda that advances look stalled. */
+    if (!disk__overrules_lambdas(self, &self->disk.reads, reads))
+        least = lower(least, reads);
     return higher(least, time_of_limits(self, options->retain_lambda_ns, options->retain_lambda_bytes));
 }
 
