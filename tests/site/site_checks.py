@@ -102,7 +102,8 @@ def restored_backups_have_what_the_source_retains(site):
             store = Store(restored.http())
             for pool in site.pools.values():  # a policy of their own keeps the backup's retention from acting
                 store.call("PUT", f"pools/{pool.prefix}", pool.policy | ({} if pool.kind == "trigger" else {"retention": {"count": 1_000_000}}))
-            restored.cli("restore", "--no-lambdas", "--timeout", 60, folder)
+            done = restored.cli("restore", "--no-lambdas", "--timeout", 60, folder, status=None)
+            assert done.returncode == 0 or any(key in done.stderr for key in site.lost), done.stderr
             found = set(store.retained(key for key in keys_of(site) if key not in site.lost))
             none({version for version in retained if version.time <= at and version.key not in site.lost} - found, f"missing in {folder.name}")
 
