@@ -134,6 +134,8 @@ static bool flatten(int top, const char *name)
 /* Works at any depth with two descriptors. */
 static void remove_at(int parent, const char *path)
 {
+    if (unlinkat(parent, path, AT_REMOVEDIR) == 0) /* needs no descriptor, and the node may have run out of them */
+        return;
     DIR *top = folder_open(parent, path);
     if (top == NULL)
         return;
