@@ -69,7 +69,7 @@ void node__measure_disk(struct node *self, uint64_t now)
     if (pressure == DISK_FREE &&
         (space.low || wal_full(self->wal) || store_full(self->store) || (self->storage_full && !regular)))
         pressure = DISK_NO_PUTS;
-    if (regular && pressure != DISK_FREE && segment != 0)
+    if (regular && pressure != DISK_FREE && segment != 0 && wal_has_old_segments(self->wal))
         store_flush(self->store); /* the WAL can then recycle a segment instead of creating one */
     set_full(self, pressure != DISK_FREE, space.reserve_bytes);
     disk_report(self->host, pressure, free_bytes);

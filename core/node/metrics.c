@@ -200,6 +200,8 @@ static void write_disk(struct page *page, const struct node_metrics_snapshot *sn
           "Free space below which the node refuses writes.");
     gauge(page, "sluiced_disk_full", snapshot->disk_full, "1 while the node refuses writes for lack of disk space.");
     gauge(page, "sluiced_disk_damaged", snapshot->damaged, "1 while the storage engine has unreadable data.");
+    counter(page, "sluiced_failed_repairs_total", (double)snapshot->host.repairs_failed,
+            "Times that no replica had a good copy of a corrupt entry.");
     counter(page, "sluiced_wal_written_bytes_total", (double)snapshot->log.bytes_written, "Bytes written to the WAL.");
     begin(page, "sluiced_fsync_seconds", "histogram", "Duration of a synchronous write to the WAL.");
     histogram(page, "", &snapshot->log.syncs);

@@ -348,6 +348,14 @@ uint64_t wal_next_bytes(struct wal *self)
     return ready ? 0 : self->device.segment_bytes;
 }
 
+bool wal_has_old_segments(struct wal *self)
+{
+    pthread_mutex_lock(&self->mutex);
+    const bool has = self->segment_count > 1;
+    pthread_mutex_unlock(&self->mutex);
+    return has;
+}
+
 bool wal_full(const struct wal *self)
 {
     return atomic_load(&self->full) || atomic_load(&self->holds);

@@ -108,6 +108,8 @@ void wal_use_format(struct wal *self, uint32_t format);
 bool wal_full(const struct wal *self);
 /* The disk space that the next segment will take; 0 if one is ready. */
 uint64_t wal_next_bytes(struct wal *self);
+/* Is any segment but the current one in use? */
+bool wal_has_old_segments(struct wal *self);
 
 /* Queues a record (its body gets a further reference). Reactor only. Everything appended before a wal_submit is one
  * batch, later batches may be joined. */

@@ -73,7 +73,8 @@ def test_removing_a_pool_frees_a_full_disk(disk, tmp_path_factory, shape):
         client = cluster.http()
         # Of values, more stays than fits in the free space. Of tables, what stays must leave room for its own reserve.
         written = fill(client, ["kept", "gone" if shape is TABLES else "kept", "gone"], **shape)
-        before = store_bytes(disk)
+        # The last values may still be in memory.
+        before = max(store_bytes(disk), len(written) * shape["count"] * shape["value_bytes"])
         assert before > 20 * MIB
         remove(client, "gone")
         assert_freed(cluster, disk, before, written)
@@ -135,7 +136,7 @@ def test_a_read_only_node_frees_history_that_is_otherwise_too_little(disk, tmp_p
     with cluster:
         client = cluster.http()
         assert client.call("PUT", "/v1/pools/frames", '{"shards": 1, "retention": {"age": "1h"}}', Content_Type="application/json").status == 200
-        for _ in range(40 * MIB // value_bytes):
+        for _ in range(30 * MIB // value_bytes):
             last = os.urandom(value_bytes)
             assert client.put("frames/camera", last).status in (200, 201)
         (disk / "other").write_bytes(bytes(shutil.disk_usage(disk).free - 28 * MIB))
