@@ -83,6 +83,9 @@ test_programs := $(unit_programs) $(sim_program) $(sim_paxos) $(out)/tests/linea
 all: libraries $(programs) $(modules) ## build the programs and the example lambdas (the default)
 libraries: $(libraries)
 tests: $(test_programs) ## build every test program
+.PHONY: test-helpers
+# What the pytest tests of `make test` run, besides the product.
+test-helpers: $(next_release) $(addprefix $(out)/,$(filter tests/cluster/%,$(single))) $(out)/tests/unit/lambda/fixtures/hostile.so
 units: $(patsubst %,$(out)/tests/unit-%,$(or $(UNIT),$(units)))
 
 # --- Rules -------------------------------------------------------------------------------------------------------
@@ -167,8 +170,8 @@ $(out)/tests/unit-rdma: $(out)/core/rdma/main/judge.c.o
 # A card made of memory stands in for libibverbs and librdmacm, between peers like those of the other providers' tests.
 $(out)/tests/unit-verbs: $(patsubst %,$(out)/tests/unit/rdma/%.c.o,peer certificates)
 $(unit_programs): LDLIBS += -lcriterion
-# Optimizing the tests themselves would take a third of the build's time. Some warnings need at least -Og.
-unit_flags := $(if $(filter release,$(MODE)),-Og,$(if $(filter asan tsan,$(MODE)),-O0))
+# Optimizing the tests themselves would take a third of the build's time.
+unit_flags := $(if $(filter release asan tsan,$(MODE)),-O0)
 $(out)/tests/unit/%.c.o: CFLAGS += $(unit_flags)
 $(out)/tests/unit/%.so: CXXFLAGS += $(filter -O0,$(unit_flags))
 $(foreach u,$(units),$(eval $(out)/tests/unit-$(u): | $(filter $(out)/tests/unit/$(u)/%,$(fixtures))))

@@ -23,7 +23,7 @@ import yaml
 from harness import BUILD, ROOT, Cluster, Empty, Http, Process, free_ports
 from lambda_upload import lambda_form
 
-DOCUMENT = yaml.safe_load((ROOT / "openapi.yaml").read_text())
+DOCUMENT = yaml.load((ROOT / "openapi.yaml").read_text(), yaml.CSafeLoader)
 # What a healthy node cannot be made to answer; the unit tests of the gateway provoke each of them with a store in memory.
 ELSEWHERE = {410, 429, 503, 504, 507}
 PROVOKED_IN = ROOT / "tests/unit/gateway/test_http_errors.c"

@@ -80,6 +80,7 @@ def test_history_beyond_the_limit_goes_and_what_is_held_stays():
         cluster.wait_for(lambda: http.get("frames/1", f"?at={held}").status == 410, 30, "what was held does not go with the hold")
 
 
+@pytest.mark.deep
 def test_a_few_large_values_give_their_space_back_with_nothing_written_after_them():
     value, keys = 32 << 20, 3
     with Cluster(nodes=1, sluiced_options=("--history-ms-min", 500, "--segment-bytes", 4 << 20)) as cluster:

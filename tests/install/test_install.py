@@ -125,7 +125,7 @@ def test_blocking_calls_misuse_no_memory(blocking):
         run("valgrind", "-q", "--error-exitcode=9", "--leak-check=full", "--errors-for-leak-kinds=definite", blocking, cluster.addresses[1])
 
 
-@pytest.mark.parametrize("language", ["c", "cpp", "python"])
+@pytest.mark.parametrize("language", ["c", pytest.param("cpp", marks=pytest.mark.deep), "python"])
 def test_a_new_project_builds_tests_and_uploads(prefix, cluster, tmp_path, language):
     name = f"my-{language}.v1"
     (tmp_path / "a folder").mkdir()

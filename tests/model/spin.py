@@ -41,11 +41,10 @@ def check(here, build, model, definitions, finds):
                               cwd=folder, capture_output=True, text=True, check=False)
     if done.returncode != 0:
         return False, f"does not build:\n{done.stdout}{done.stderr}"
-    try:
-        done = subprocess.run(["nice", "./pan", "-E", "-n", "-m1000000"], cwd=folder, capture_output=True, text=True,
-                              timeout=SECONDS_MAX, check=False)
-    except subprocess.TimeoutExpired:
-        return False, f"no end after {SECONDS_MAX} s"
+    done = subprocess.run(["prlimit", f"--cpu={SECONDS_MAX}", "nice", "./pan", "-E", "-n", "-m1000000"], cwd=folder,
+                          capture_output=True, text=True, check=False)
+    if done.returncode < 0:
+        return False, f"ended by signal {-done.returncode}; the limit is {SECONDS_MAX} s of processor time"
     states = re.search(r"(\d+) states, stored", done.stdout)
     errors = re.search(r"errors: (\d+)", done.stdout)
     if not states or not errors or re.search(r"max search depth too small|out of memory|Search not completed",

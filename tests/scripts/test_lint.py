@@ -8,6 +8,8 @@ import subprocess
 import pytest
 from harness import BUILD, ROOT
 
+pytestmark = pytest.mark.deep
+
 BAD_HEADER = "#include <stdlib.h>\nstatic inline int number(const char *text) { return atoi(text); }\n"
 BAD_SCRIPT = "#!/usr/bin/python3\nimport os\ndef untyped(value): return value\n"
 
@@ -60,7 +62,6 @@ def test_what_a_reader_of_the_manual_leaves_in_the_checkout_is_not_checked(tree)
     assert lint(tree) == (0, "1 passed, 0 failed, 0 skipped\n")
 
 
-@pytest.mark.deep
 def test_new_files_are_checked_and_only_source_needs_annotations(tree):
     (tree / "new.h").write_text(BAD_HEADER)
     (tree / "scripts/new").write_text(BAD_SCRIPT)

@@ -6,7 +6,7 @@ from grpc_stubs import pb
 from harness import ROOT
 from transports import TABLE, method_of
 
-OPENAPI = yaml.safe_load((ROOT / "openapi.yaml").read_text())
+OPENAPI = yaml.load((ROOT / "openapi.yaml").read_text(), yaml.CSafeLoader)
 REST_ONLY = {"getHealth", "getReadiness", "getMetrics", "getInterface", "getConsole", "getConsoleFile", "callMirrorTarget", "callMirrorSource"}
 JSON_TYPES = {"flag": "boolean", "number": "integer", "fraction": "number", "texts": "array", "numbers": "array"}
 

@@ -15,7 +15,7 @@ from pages import ROOT, blocks, read, source_files
 
 from mount_kit import why_not_mountable
 
-QUICK = ["README.md", "docs/lambdas/tutorial.md", "docs/lambdas/recipes.md", "docs/mirrors.md"]
+QUICK = ["README.md", "docs/lambdas/tutorial.md", "docs/mirrors.md"]
 DEEP = [page for page in source_files(r"^docs/.*\.md$") if page not in QUICK and "```sh\n" in read(page)]
 PAGE_SECONDS = 120
 
