@@ -7,6 +7,7 @@
 #include <syslog.h>
 #include <unistd.h>
 
+#include "cli/gap.h"
 #include "cli/http.h"
 #include "core/base/files.h"
 #include "core/base/text.h"
@@ -158,12 +159,25 @@ static int probe(const struct options *self, const char *parameter, const char *
     cli_must_status(bytes_printf(&path, "/v1/objects?limit=1"));
     cli_query(&path, "prefix", prefix);
     cli_query(&path, parameter, value);
-    int code = http_call(&self->common, &(struct http_request){.method = "GET", .path = cli_text(&path)}, &answer);
+    int code = http_call(&self->common,
+                         &(struct http_request){.method = "GET", .path = cli_text(&path), .quiet = {410}}, &answer);
+    const bool gone = answer.status == 410;
+    if (gone) {
+        http_answer_free(&answer);
+        answer = (struct http_answer){0};
+        cli_query(&path, "gaps", "true");
+        code = http_call(&self->common,
+                         &(struct http_request){.method = "GET", .path = cli_text(&path), .quiet = {400}}, &answer);
+        code = answer.status == 400 ? CLI_NOT_FOUND : code;
+    }
     if (answer.status == 403 && prefix[0] == '\0')
         cli_complain(&self->common, "if the token is limited to a prefix, give that with --prefix");
-    if (answer.status == 410)
-        cli_complain(&self->common, "--at needs the history of every pool in the mount; --prefix can leave pools out");
+    if (gone && code != CLI_OK)
+        cli_complain(&self->common,
+                     "the mounted folder's pool no longer has the time of --at; --prefix can choose another");
     json_t *json = code == CLI_OK ? http_json(&self->common, &answer) : NULL;
+    for (size_t i = 0; i < json_array_size(json_object_get(json, "gaps")); i++)
+        cli_gap_complain(&self->common, json_array_get(json_object_get(json, "gaps"), i));
     const char *at = json_string_value(json_object_get(json, "at_ns"));
     code = code == CLI_OK && at == NULL ? CLI_ERROR : code;
     *at_ns = at != NULL ? strtoull(at, NULL, 10) : 0;

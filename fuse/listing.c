@@ -74,6 +74,11 @@ int entries_list(struct entries *self, const struct entry *folder, bool top)
     struct collector collector = {.entries = self, .folder = folder, .skipped = strlen(prefix), .top = top};
     struct remote_listing listing = {.prefix = prefix, .grouped = true, .at_ns = folder->at_ns};
     int error = strlen(prefix) < KEY_BYTES_MAX ? remote_list(&fs.remote, &listing, on_listed, &collector) : 0;
+    if (error == ESTALE) { /* only then, because a gateway of an earlier release refuses the option */
+        entries_free(self);
+        listing = (struct remote_listing){.prefix = prefix, .partial = true, .grouped = true, .at_ns = folder->at_ns};
+        error = remote_list(&fs.remote, &listing, on_listed, &collector) == 0 ? 0 : ESTALE;
+    }
     free(prefix);
     if (self->count > 0)
         qsort(self->items, self->count, sizeof(self->items[0]), compare);

@@ -180,6 +180,21 @@ static int each_prefix(const json_t *prefixes, remote_each each, void *arg)
     return error;
 }
 
+static int each_gap(const json_t *gaps, const char *prefix, remote_each each, void *arg)
+{
+    const size_t size = strlen(prefix);
+    int error = 0;
+    for (size_t i = 0; error == 0 && i < json_array_size(gaps); i++) {
+        const char *pool = json_string_value(json_object_get(json_array_get(gaps, i), "pool"));
+        if (pool == NULL || strlen(pool) <= size)
+            continue;
+        char *key = cli_must(strndup(pool, size + strcspn(pool + size, "/")));
+        error = each(arg, key, NULL);
+        free(key);
+    }
+    return error;
+}
+
 /* Replaces `*page` with the page that follows it, or with the first one. Ends the call. */
 static int next_page(struct remote *self, struct remote__call *call, unsigned limit, json_t **page)
 {
@@ -202,6 +217,7 @@ int remote_list(struct remote *self, struct remote_listing *listing, remote_each
         call.request.what = listing->prefix[0] != '\0' ? listing->prefix : NULL;
         cli_query(&call.path, "prefix", listing->prefix);
         cli_query(&call.path, "delimiter", listing->grouped ? "/" : NULL);
+        cli_query(&call.path, "gaps", listing->partial ? "true" : NULL);
         if (listing->at_ns != 0 && page == NULL)
             remote__query_number(&call, "at", listing->at_ns);
         error = next_page(self, &call, listing->limit != 0 ? listing->limit - (unsigned)listing->count : PAGE_ENTRIES,
@@ -214,6 +230,8 @@ int remote_list(struct remote *self, struct remote_listing *listing, remote_each
             error = each_object(objects, each, arg);
         if (error == 0 && each != NULL)
             error = each_prefix(prefixes, each, arg);
+        if (error == 0 && each != NULL)
+            error = each_gap(json_object_get(page, "gaps"), listing->prefix, each, arg);
         listing->count += json_array_size(objects) + json_array_size(prefixes);
         listing->more = json_is_string(json_object_get(page, "cursor"));
     } while (error == 0 && listing->more && (listing->limit == 0 || listing->count < listing->limit));

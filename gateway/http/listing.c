@@ -24,6 +24,15 @@ static void emit_cursor(struct emit *out, const char *name, const char *cursor)
     emit_string(out, cursor, strlen(cursor));
 }
 
+static void emit_gaps(struct emit *out, const struct sluice_answer *answer)
+{
+    for (size_t i = 0; i < answer->gap_count; i++) {
+        emit_text(out, i == 0 ? ",\"gaps\":[" : ",");
+        emit_gap(out, &answer->gaps[i]);
+        emit_text(out, i + 1 == answer->gap_count ? "]" : "");
+    }
+}
+
 /* --- List -----------------------------------------------------------------------------------------------------------
  */
 
@@ -65,6 +74,7 @@ static void on_list(void *arg, const struct sluice_answer *answer)
     emit_times(&json, "at", answer->at_ns);
     reply__emit_closed(request, &json);
     emit_cursor(&json, "cursor", answer->cursor);
+    emit_gaps(&json, answer);
     emit_cursor(&json, "watch_cursor", answer->watch_cursor);
     emit_char(&json, '}');
     reply__json_at(request, &json, answer->known_ns != 0 ? answer->known_ns : answer->at_ns);
@@ -77,6 +87,7 @@ void list__run(struct request *request)
                                .prefix_size = strlen(list_prefix(request)),
                                .limit = (uint32_t)service_number(call, "limit"),
                                .cursor = service_text(call, "cursor"),
+                               .gaps = service_flag(call, "gaps"),
                                .by_object_time = request->object_clock};
     const char *start_after = service_text(call, "start_after");
     if (start_after != NULL) {
@@ -198,11 +209,7 @@ static void on_history(void *arg, const struct sluice_answer *answer)
         emit_char(&json, '}');
     }
     emit_char(&json, ']');
-    for (size_t i = 0; i < answer->gap_count; i++) {
-        emit_text(&json, i == 0 ? ",\"gaps\":[" : ",");
-        emit_gap(&json, &answer->gaps[i]);
-        emit_text(&json, i + 1 == answer->gap_count ? "]" : "");
-    }
+    emit_gaps(&json, answer);
     if (answer->from_ns != 0) {
         emit_char(&json, ',');
         emit_times(&json, "from", answer->from_ns);

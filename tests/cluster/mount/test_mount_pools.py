@@ -39,7 +39,8 @@ def test_a_pool_with_a_short_history_does_not_hide_the_past_of_other_pools(store
     assert (farm / "notes").read_bytes() == b"then"
     with fails(errno.ENOENT):
         (farm / "missing").read_bytes()
-    for read in (farm / "camera/frame").read_bytes, lambda: listing(farm), lambda: listing(farm / "camera"):
+    assert listing(farm) == ["camera", "notes"]
+    for read in (farm / "camera/frame").read_bytes, lambda: listing(farm / "camera"):
         with fails(errno.ESTALE):
             read()
 
