@@ -209,7 +209,7 @@ int large_put(const struct cli_common *common, const char *key, FILE *file, cons
 struct download {
     const struct cli_common *common;
     struct http_request given;
-    const struct http_answer *first, *rest;
+    struct http_answer *first, *rest;
     bool checks; /* `rest` has just begun */
     bool failed; /* the sink has said why */
     uint64_t done, total;
@@ -260,6 +260,11 @@ static int get_rest(struct download *self, const char *key)
     self->checks = true;
     int code = http_call(self->common, &request, &answer);
     self->rest = NULL;
+    if (answer.status == 500 && code == CLI_ERROR) { /* the caller may want to know why */
+        const struct http_answer replaced = *self->first;
+        *self->first = answer;
+        answer = replaced;
+    }
     http_answer_free(&answer);
     bytes_free(&path);
     return code;

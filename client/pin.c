@@ -67,6 +67,12 @@ const char *sluice__pool_prefix(const struct sluice_client *client, uint32_t poo
     return found != NULL ? found->prefix : "";
 }
 
+uint64_t sluice__pool_created_ns(const struct sluice_client *client, uint32_t pool)
+{
+    const struct map_pool *found = find_pool(client->map, pool);
+    return found != NULL ? found->live_ns : 0;
+}
+
 /* --- Commands --- */
 
 static void deinit(struct job *job)

@@ -15,6 +15,8 @@ bool sluice__retains(const struct sluice_client *client);
 uint32_t sluice__backup_pool_after(const struct sluice_client *client, uint32_t pool);
 /* The prefix of that pool, borrowed until the client is next processed. Empty if the pool is gone. */
 const char *sluice__pool_prefix(const struct sluice_client *client, uint32_t pool);
+/* When it was created; 0 if that is unknown. */
+uint64_t sluice__pool_created_ns(const struct sluice_client *client, uint32_t pool);
 
 /* Keeps one time readable in the pools that remove history. The client renews it until it is destroyed, and the shards
  * let it expire afterwards. */

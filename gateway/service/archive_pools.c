@@ -31,6 +31,11 @@ static void note(struct archive_writer *self, const struct sluice_gap *gap, cons
                                   json_sprintf("%llu", (unsigned long long)MIN(gap->until_ns, self->plan.at))));
 }
 
+static void note_lacking(struct archive_writer *self, const struct sluice_gap *gap)
+{
+    note(self, gap, self->plan.past ? "incomplete" : "lost");
+}
+
 /* Asks for the gaps of a pool, or with 0 of all. Purges count only since an earlier backup. */
 static void probe(struct archive_writer *self, uint32_t pool, sluice_done done)
 {
@@ -148,6 +153,12 @@ void archive__pin(struct archive_writer *self)
 
 /* --- One pool --- */
 
+/* A pool that was created during the backup has no pin, and nothing to lose. */
+static bool is_later(const struct archive_writer *self)
+{
+    return !self->plan.past && sluice__pool_created_ns(self->client, self->plan.pool) > self->plan.at;
+}
+
 /* An incremental backup cannot say which keys have vanished in a gap, so it then has the whole pool. */
 static void on_pool_gap(void *arg, const struct sluice_answer *answer)
 {
@@ -167,7 +178,7 @@ void archive__begin_pool(struct archive_writer *self)
     plan->phase = plan->ranges ? PHASE_RANGE : PHASE_CUT;
     plan->after = plan->since;
     plan->gap = 0;
-    if (plan->since != 0)
+    if (plan->since != 0 && !is_later(self))
         probe(self, plan->pool, on_pool_gap);
     else
         archive__ask_page(self);
@@ -176,11 +187,15 @@ void archive__begin_pool(struct archive_writer *self)
 bool archive__skips_pool(struct archive_writer *self, enum sluice_status status)
 {
     const struct plan *plan = &self->plan;
-    if (self->given_up || !plan->by_pool || !plan->notes || plan->phase != PHASE_CUT || plan->sent > 0 ||
-        !(status == SLUICE_EPOCH_LOST || (status == SLUICE_GONE && plan->past)))
+    if (self->given_up || !plan->by_pool || plan->phase != PHASE_CUT || plan->sent > 0 ||
+        (status != SLUICE_EPOCH_LOST && status != SLUICE_GONE))
+        return false;
+    if (is_later(self))
+        return true;
+    if (!plan->notes || (status == SLUICE_GONE && !plan->past))
         return false;
     const struct sluice_gap gap = {.pool = sluice__pool_prefix(self->client, plan->pool), .until_ns = plan->at};
-    note(self, &gap, plan->past ? "incomplete" : "lost");
+    note_lacking(self, &gap);
     return true;
 }
 
@@ -189,7 +204,7 @@ bool archive__passes_gap(struct archive_writer *self, const struct sluice_gap *g
     struct plan *plan = &self->plan;
     const bool overtaken = self->cursor != NULL || plan->sent > 0 || plan->after != 0;
     const bool lost = gap->cause == SLUICE_GAP_MEMORY && lacks_state(plan, gap);
-    if (gap->until_ns <= plan->gap)
+    if (gap->until_ns <= plan->gap || is_later(self))
         return true;
     /* Without the pin, a delete may be missing. A mark within a page counts versions that may have gone. */
     const bool sound = lost || (overtaken ? !gap->unheld : plan->past || !lacks_state(plan, gap));
@@ -199,10 +214,9 @@ bool archive__passes_gap(struct archive_writer *self, const struct sluice_gap *g
         return false;
     }
     plan->gap = gap->until_ns;
-    if (plan->notes)
-        note(self, gap,
-             !lacks_state(plan, gap) ? (overtaken ? "overtaken" : "gap")
-             : plan->past            ? "incomplete"
-                                     : "lost");
+    if (lacks_state(plan, gap))
+        note_lacking(self, gap);
+    else if (plan->notes)
+        note(self, gap, overtaken ? "overtaken" : "gap");
     return true;
 }

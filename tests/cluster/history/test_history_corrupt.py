@@ -4,6 +4,7 @@ import json
 import random
 
 import pytest
+import sluice
 from corruption import corrupt_value
 from history_kit import history, watched
 from mirror_sites import Mirror, Site
@@ -30,5 +31,7 @@ def test_a_corrupt_value_costs_only_itself(tmp_path, size):
         assert named in source.cli("replay", "farm/", "--prefix-to", "again/", "--speed", "max", status=1).stderr
         assert [data for _, _, data in history(source, "again/k")] == ["Zmlyc3Q=", "dGhpcmQ="]
         if size == 5000:
+            with pytest.warns(RuntimeWarning, match="version 2 of farm/k"), sluice.Client(source.url) as client, client.watch("farm/", start=start) as watch:
+                assert [watch.poll(90).value for _ in times] == [b"first", None, b"third"]
             assert [each.get("lost") for each in watched(source, "farm/", start, 3, "--data")[0]] == [None, True, None]
             assert json.loads(source.cli("backup", "--json", "--at", times[1], tmp_path, status=1).stdout)["unreadable"] == "1"

@@ -3,6 +3,7 @@
 import json
 
 import pytest
+import sluice
 from grpc_stubs import Client, pb
 from history_kit import KEPT, fill, hasty, history, pool, restart, retained, use_programs, wait_until_forgotten, wait_until_trimmed, watched
 from mirror_sites import Mirror, Site
@@ -53,6 +54,11 @@ def test_replay_and_watch_name_the_pools_and_deliver_the_rest(farm):
         assert sorted(line.split('"')[1] for line in done.stderr.splitlines()) == sorted(LOSSY)
     changes, gaps = watched(farm, "farm/", farm.times[0], sum(KEPT.values()), "--gaps")
     assert (pairs(changes), gaps) == (all_pairs(farm), {(name, "retention") for name in LOSSY})
+
+
+def test_python_warns_of_a_gap(farm):
+    with pytest.warns(RuntimeWarning, match="pool farm/cam"), sluice.Client(farm.url) as client:
+        assert client.watch(key="farm/cam/gate", start=farm.times[0], gaps=True).poll(90).version == 8
 
 
 def test_grpc_reports_gaps(farm):

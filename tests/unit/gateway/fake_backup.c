@@ -51,6 +51,12 @@ const char *sluice__pool_prefix(const struct sluice_client *client, uint32_t poo
     return "";
 }
 
+uint64_t sluice__pool_created_ns(const struct sluice_client *client, uint32_t pool)
+{
+    (void)client, (void)pool;
+    return 0;
+}
+
 struct sluice__pin *sluice__pin_create(struct sluice_client *client, uint64_t time_ns, bool history)
 {
     (void)client, (void)time_ns, (void)history;
