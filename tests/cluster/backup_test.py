@@ -158,8 +158,8 @@ def test_what_one_pool_drops_takes_no_history_from_the_others():
         assert there.get("few/key", "?version=1").status == 410
 
 
-def test_no_increment_goes_on_from_before_a_pool_lost_its_memory():
-    """Its versions begin anew, and a chain of both could never be restored."""
+def test_an_increment_replaces_a_pool_that_lost_its_memory():
+    """Its versions begin anew, so a reader that cannot replace a pool gets no increment."""
     with tempfile.TemporaryDirectory() as folder, Cluster(nodes=1) as cluster:
         http = cluster.http()
         assert http.call("PUT", "/v1/pools/fast", b'{"kind":"volatile","shards":1}', Content_Type="application/json").status == 200
@@ -170,9 +170,10 @@ def test_no_increment_goes_on_from_before_a_pool_lost_its_memory():
         cluster.wait_for(lambda: cluster.http(5).put("fast/key", b"new").status in (200, 201), 20, "the volatile pool takes no writes")
         lost = cluster.http().get("fast/key", f"?at={before}")
         assert lost.status == 410 and lost.json["code"] == "epoch_lost", lost.body
-        assert "make a full one" in cluster.cli("backup", "--since", folder, folder, status=FAILURE).stderr
-        cluster.cli("backup", folder)
+        since = json.loads(files_of(folder)[0].with_suffix(".json").read_text())["next"]
+        assert cluster.http().call("GET", f"/v1/backup?since={since}").status == 410
         cluster.cli("backup", "--since", folder, folder)
+        cluster.cli("backup", "--verify", folder)
 
 
 def test_what_is_damaged_or_missing_is_named_and_nothing_is_restored():

@@ -10,6 +10,7 @@ import dataclasses
 import json
 import os
 import random
+import re
 import time
 
 import pytest
@@ -44,12 +45,12 @@ class Site:
         self.versions, self.backups = {}, []
         self.pools = self.store.pools()
         self.broken = False  # the history changed since the last backup
-        self.lossy = False  # retention may have ended the chain
+        self.lossy = False  # retention may have removed versions
         self.continuable = False  # the last attempt at a backup succeeded
         self.counts = collections.Counter()
 
-    def pool_of(self, key):
-        return max((prefix for prefix in self.pools if key.startswith(prefix + "/")), key=len, default="")
+    def pool_of(self, key, pools=None):
+        return max((prefix for prefix in pools or self.pools if key.startswith(prefix + "/")), key=len, default="")
 
     def write(self):
         key = self.draw.choice(KEYS)
@@ -92,7 +93,7 @@ class Site:
         done = self.store.run("backup", *options, self.folder)
         self.continuable = done.returncode == 0
         if done.returncode != 0:
-            assert done.returncode == 3 and (self.lossy or (kind == "since" and self.broken)), done.stderr
+            assert done.returncode == 3 and kind == "since" and (self.broken or b"was created after" in done.stderr), done.stderr
             assert set(self.folder.glob("*.sluice")) == before
             self.counts["refused"] += 1
             return
@@ -117,24 +118,29 @@ class Site:
         latest = backup is self.backups[-1] and at == backup.at
         files = [each.file for each in [*backup.chain, backup]]
         target = self.stack.enter_context(Store(options=OPTIONS))
+        stream = b"".join(file.read_bytes() for file in files)
         if latest:
-            target.works("restore", self.folder)
-        elif self.draw.random() < 0.3:
-            target.works("restore", "--at", at, "-", data=b"".join(file.read_bytes() for file in files))
+            done = target.run("restore", self.folder)
+        elif self.draw.random() < 0.3 and b'"replaced","pool":""' not in stream:
+            done = target.run("restore", "--at", at, "-", data=stream)
         else:
-            target.works("restore", "--at", at, *files)
-        self.compare(target, backup, at)
+            done = target.run("restore", "--at", at, *files)
+        lacking = {name.strip("/") for name in re.findall(r'pool "(.*)" may lack', done.stderr.decode())}
+        assert done.returncode == (3 if lacking else 0) and not (lacking and (at == backup.at or not self.lossy)), done.stderr
+        self.compare(target, backup, at, lacking)
         self.counts["restores"] += 1
-        if self.draw.random() < 0.5:
+        if self.draw.random() < 0.5 and not lacking:
             self.store, target = target, self.store
             self.versions = {key: [v for v in history if v.time <= at] for key, history in backup.versions.items()}
             self.pools, self.broken = self.store.pools(), True
         target.stop()
 
-    def compare(self, target, backup, at):
+    def compare(self, target, backup, at, lacking):
         values = target.contents()
         found = {o["key"]: Version(int(o["time_ns"]), o["version"], values[o["key"]]) for o in target.objects()}
-        assert found == state(backup.versions, at)
+        expected = state(backup.versions, at)
+        assert found == {key: each for key, each in expected.items() if key in found or self.pool_of(key, backup.pools) not in lacking}
+        replaced = {name.decode() for each in [*backup.chain, backup] for name in re.findall(rb'"replaced","pool":"(.*?)"', each.file.read_bytes())}
         if at == backup.at:
             assert target.pools() == backup.pools
         for key, history in backup.versions.items():
@@ -142,6 +148,8 @@ class Site:
                 answer = target.client.get(key, f"?at={version.time}")
                 if answer.status == 200:
                     assert answer.body.decode() == version.value, (key, version)
+                elif answer.status == 404 and self.pool_of(key, backup.pools) in replaced:  # the same, before a later backup
+                    assert self.pool_of(key, backup.pools) in lacking or any(each.value is None and each.time > version.time for each in history)
                 elif answer.status == 404:  # retention purged the deleted key before the chain began
                     created_again = any(each.number == 1 and version.time < each.time <= backup.start for each in history)
                     assert self.lossy and version.time < backup.start
