@@ -2,12 +2,21 @@
 #ifndef CLIENT_RETAINED_H
 #define CLIENT_RETAINED_H
 
+#include <string.h>
+
 #include "api/sluice.h"
 
 /* With `gaps` and from the beginning, the range of a backup or a mirror starts with the versions that were restored
  * from a cut. They have this flag in `ranged`, and a cursor has RANGE_UNORDERED_TIME in place of their time. */
 #define RANGE_UNORDERED      1U
 #define RANGE_UNORDERED_TIME 1U
+
+/* Has a get failed because no replica has the value? Only then does the message name the version. Other corruption may
+ * yet be repaired, so a reader must not skip it. */
+static inline bool sluice__value_lost(const struct sluice_answer *answer)
+{
+    return answer->status == SLUICE_CORRUPT && strcmp(answer->detail, sluice_status_text(SLUICE_CORRUPT)) != 0;
+}
 
 /* Has the cluster reached that level? */
 bool sluice__retains(const struct sluice_client *client);

@@ -78,13 +78,11 @@ bool gaps__set_start(json_t *state, const json_t *gap)
            (pools == NULL || json_object_set(state, "start_pools", pools) == 0);
 }
 
-bool gaps__note(json_t *state, const struct page *page)
+/* Takes the gap. */
+static bool add_gap(json_t *state, json_t *taken)
 {
-    /* Neither bound belongs to a gap, and a lost version's has only its own time. */
-    const bool lost = page->lost[0] != '\0' && page->gap > 2;
-    uint64_t from = lost ? page->gap - 2 : position_closed(&page->from);
-    json_auto_t *given = json_pack("{s:I, s:I, s:o*, s:s}", "from", (json_int_t)from, "to", (json_int_t)page->gap,
-                                   "pools", json_loads(page->pools, 0, NULL), "lost", page->lost);
+    json_auto_t *given = taken;
+    const uint64_t from = member_number(given, "from");
     json_auto_t *gap = given != NULL ? gaps__checked_copy(given) : NULL, *start = gaps__start(state);
     if (gap == NULL || start == NULL)
         return false;
@@ -100,6 +98,19 @@ bool gaps__note(json_t *state, const struct page *page)
         return false;
     return member_set_number(state, "gap_count", member_number(state, "gap_count") + 1) &&
            json_array_append(gaps, gap) == 0;
+}
+
+bool gaps__note(json_t *state, const struct page *page)
+{
+    if (page->gap != 0 &&
+        !add_gap(state, json_pack("{s:I, s:I, s:o*}", "from", (json_int_t)position_closed(&page->from), "to",
+                                  (json_int_t)page->gap, "pools", json_loads(page->pools, 0, NULL))))
+        return false;
+    /* Neither bound belongs to a gap. */
+    const json_int_t before = (json_int_t)(page->lost_time - 1), after = (json_int_t)(page->lost_time + 1);
+    return page->lost_time == 0 ||
+           add_gap(state, json_pack("{s:I, s:I, s:{s%:I}, s:s}", "from", before, "to", after, "pools", page->lost,
+                                    (size_t)MIN(page->lost_pool_size, strlen(page->lost)), after, "lost", page->lost));
 }
 
 bool gaps__concern(const json_t *gap, uint64_t time_ns, const char *name, bool is_prefix)

@@ -60,7 +60,7 @@ void gaps__add_pool(const struct map *map, const struct map_mirror *end, const c
                     struct page *page);
 /* The known members of a gap that came from another cluster. */
 json_t *gaps__checked_copy(const json_t *gap);
-/* Adds the page's gap to the target's state. False, here and below: no memory. */
+/* Adds the page's gaps, if any, to the target's state. False, here and below: no memory. */
 bool gaps__note(json_t *state, const struct page *page);
 /* The history that the source lacked from the start, as a new gap. */
 json_t *gaps__start(const json_t *state);

@@ -66,7 +66,9 @@ bool page_peek(struct slice bytes, struct page *out)
         return false;
     const char *text = (const char *)bytes.data + sizeof(frame);
     json_auto_t *head = json_loadb(text, frame.head_size, 0, NULL);
-    out->gap = member_number(head, "gap");
+    out->lost_time = member_number(head, "lost_time");
+    out->lost_pool_size = member_number(head, "lost_pool_size");
+    out->gap = member_number(head, out->lost_time != 0 ? "other_gap" : "gap");
     if (!copy_member(head, "pools", out->pools, sizeof(out->pools)) ||
         !copy_member(head, "lost", out->lost, sizeof(out->lost)))
         return false;
@@ -105,11 +107,16 @@ const char *page_read(struct slice bytes, struct page *out)
 void page_write(const struct page *self, struct emit *out)
 {
     struct page_frame frame = {.magic = MAGIC, .format = PAGE_FORMAT};
-    json_auto_t *head =
-        json_pack("{s:o, s:o, s:I, s:I, s:I, s:b, s:s*, s:s*}", "from", position_json(&self->from), "to",
-                  position_json(&self->to), "gap", (json_int_t)self->gap, "large_size", (json_int_t)self->large_size,
-                  "large_offset", (json_int_t)self->large_offset, "more", self->more, "pools",
-                  self->pools[0] != '\0' ? self->pools : NULL, "lost", self->lost[0] != '\0' ? self->lost : NULL);
+    json_auto_t *head = json_pack("{s:o, s:o, s:I, s:I, s:I, s:b, s:s*}", "from", position_json(&self->from), "to",
+                                  position_json(&self->to), "gap", (json_int_t)self->gap, "large_size",
+                                  (json_int_t)self->large_size, "large_offset", (json_int_t)self->large_offset, "more",
+                                  self->more, "pools", self->pools[0] != '\0' ? self->pools : NULL);
+    if (self->lost_time != 0) /* a target of level 4 knows only "gap" */
+        out->failed |=
+            json_object_update_new(head, json_pack("{s:s, s:I, s:I, s:I, s:I}", "lost", self->lost, "lost_time",
+                                                   (json_int_t)self->lost_time, "lost_pool_size",
+                                                   (json_int_t)self->lost_pool_size, "other_gap", (json_int_t)self->gap,
+                                                   "gap", (json_int_t)MAX(self->gap, self->lost_time + 1))) != 0;
     emit_bytes(out, &frame, sizeof(frame));
     emit_json(out, head);
     emit_bytes(out, "       ", wire_pad(out->out.size) - out->out.size);

@@ -44,9 +44,10 @@ uint64_t position_closed(const struct position *self);
 
 struct page {
     struct position from, to;
-    uint64_t gap;                      /* not 0: versions between `from` and this time may be missing */
-    char pools[PAGE_POOLS_BYTES];      /* of the gap, as JSON: see gaps.c */
-    char lost[WIRE_KEY_BYTES_MAX + 1]; /* not empty: the gap is one corrupt version of this key, at `gap` - 1 */
+    uint64_t gap;                       /* not 0: versions between `from` and this time may be missing */
+    char pools[PAGE_POOLS_BYTES];       /* of the gap, as JSON: see gaps.c */
+    char lost[WIRE_KEY_BYTES_MAX + 1];  /* not empty: a version of this key is left out, because it is corrupt */
+    uint64_t lost_time, lost_pool_size; /* its time, and how much of the key is its pool's prefix */
     uint64_t large_size; /* not 0: the only record has the chunk at `large_offset` of a value of this size */
     uint64_t large_offset;
     bool more; /* the source has more at once */

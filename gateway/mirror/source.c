@@ -164,18 +164,16 @@ static bool take_change(struct reader *self)
     return good;
 }
 
-/* A corrupt value is a gap of its own, and ends the page. False: the page has another gap, so the next one takes it. */
-static bool take_lost(struct reader *self, const struct sluice_object *object)
+/* A page reports one lost value, and ends behind it. */
+static void take_lost(struct reader *self, const struct sluice_object *object)
 {
     const struct map_pool *pool = map_pool_of(sluice__map(self->store->client), object->key, object->key_size);
     self->full = true;
-    if (self->page->gap != 0 || self->vanished)
-        return false;
     LOG_WARN("mirror", "the mirror %s skips version %llu of %s: its value is corrupt on all replicas", self->end->name,
              (unsigned long long)object->version, object->key);
-    add_gap(self, pool != NULL ? pool->prefix : "", object->time_ns + 1);
+    self->page->lost_time = object->time_ns;
+    self->page->lost_pool_size = pool != NULL ? strlen(pool->prefix) : 0;
     (void)snprintf(self->page->lost, sizeof(self->page->lost), "%s", object->key);
-    return true;
 }
 
 /* --- Versions --- */
@@ -298,9 +296,10 @@ static bool add_records(struct reader *self, const struct sluice_object *objects
             status = answers[i]->status;
             object = status == SLUICE_OK ? answers[i]->objects[0] : object;
         }
-        if (i < *count && status == SLUICE_CORRUPT)
-            *count = i + take_lost(self, &object);
-        else if (i < *count && is_removed(status))
+        if (i < *count && status != SLUICE_OK && sluice__value_lost(answers[i])) {
+            take_lost(self, &object);
+            *count = i + 1;
+        } else if (i < *count && is_removed(status))
             self->vanished = true;
         else if (i < *count && status != SLUICE_OK)
             good = local__await(self->store, &answers[i]);
@@ -322,15 +321,14 @@ static bool add_chunk(struct reader *self, const struct sluice_object *object)
     const struct sluice_call call = local__call(self->store);
     struct sluice_answer *answer = NULL;
     sluice_large_read(self->store->client, &call, object, offset, size, LOCAL_KEEP(answer));
-    bool good = local__await(self->store, &answer);
+    const bool good = local__await(self->store, &answer), lost = sluice__value_lost(answer);
     if (good)
         page_add_record(self->records, &answer->objects[0], strlen(self->end->prefix));
     sluice_answer_free(answer);
-    if (!good && self->store->status == SLUICE_CORRUPT) {
-        if (take_lost(self, object)) {
-            add_name(self, object);
-            pass(self, object);
-        }
+    if (lost) {
+        take_lost(self, object);
+        add_name(self, object);
+        pass(self, object);
         return true;
     }
     self->page->large_size = object->size;
@@ -422,6 +420,7 @@ bool source__read(struct local_store *store, const struct map_mirror *end, const
                           .records = records,
                           .budget = MIN(budget, PAGE_BYTES_MAX)};
     uint64_t history = local__history(store, end);
+    const struct position before = *at;
     bool starts = at->history == 0;
     bool changed = starts ? !settings->no_history && (history & HISTORY_WHOLE) == 0 : at->history != history;
     if (!read_bounds(&self, NULL) || !local__has_end(store, end))
@@ -444,6 +443,8 @@ bool source__read(struct local_store *store, const struct map_mirror *end, const
     page->records = (struct slice){records->out.data, records->out.size};
     if (history != local__history(store, end))
         return local__fail(store, SLUICE_UNAVAILABLE, "a pool of the source was lost or removed during the read");
+    if (page->more && position_equal(at, &before)) /* such pages would pass for progress in the status */
+        return local__fail(store, SLUICE_INTERNAL, "the source cannot read past its position in the history");
     return !records->failed || local__no_memory(store);
 }
 

@@ -128,9 +128,9 @@ static bool apply(struct local_store *store, const struct map_mirror *end, struc
     } else {
         return false;
     }
-    if (page->from.cut != 0 && (page->gap == 0 || page->lost[0] != '\0') && !sweep(store, end, page))
+    if (page->from.cut != 0 && page->gap == 0 && !sweep(store, end, page))
         return false;
-    bool noted = (page->gap == 0 || gaps__note(state, page)) && note_ahead(state, &page->to, local_ns) &&
+    bool noted = gaps__note(state, page) && note_ahead(state, &page->to, local_ns) &&
                  add_to(state, "versions", count) && add_to(state, "bytes", page->records.size) &&
                  json_object_set_new(state, "position", position_json(&page->to)) == 0;
     return noted || local__no_memory(store);

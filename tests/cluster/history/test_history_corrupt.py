@@ -6,7 +6,7 @@ import random
 import pytest
 import sluice
 from corruption import corrupt_value
-from history_kit import history, watched
+from history_kit import history, pool, watched
 from mirror_sites import Mirror, Site
 
 
@@ -14,6 +14,7 @@ from mirror_sites import Mirror, Site
 def test_a_corrupt_value_costs_only_itself(tmp_path, size):
     value = random.Random(1).randbytes(5000).rjust(size, b"\0")
     with Site() as source, Site() as target, Mirror("farm", source, target, "to") as mirror:
+        pool(source, "farm/live", kind="volatile")  # the restart gives it a gap that spans the corrupt value
         start = source.now()
         times = [mirror.put("k", each) for each in (b"first", value, b"third")]
         corrupt_value(source, value)
@@ -31,7 +32,7 @@ def test_a_corrupt_value_costs_only_itself(tmp_path, size):
         assert named in source.cli("replay", "farm/", "--prefix-to", "again/", "--speed", "max", status=1).stderr
         assert [data for _, _, data in history(source, "again/k")] == ["Zmlyc3Q=", "dGhpcmQ="]
         if size == 5000:
-            with pytest.warns(RuntimeWarning, match="version 2 of farm/k"), sluice.Client(source.url) as client, client.watch("farm/", start=start) as watch:
+            with pytest.warns(RuntimeWarning, match="version 2 of farm/k"), sluice.Client(source.url) as client, client.watch("farm/k", start=start) as watch:
                 assert [watch.poll(90).value for _ in times] == [b"first", None, b"third"]
-            assert [each.get("lost") for each in watched(source, "farm/", start, 3, "--data")[0]] == [None, True, None]
+            assert [each.get("lost") for each in watched(source, "farm/k", start, 3, "--data")[0]] == [None, True, None]
             assert json.loads(source.cli("backup", "--json", "--at", times[1], tmp_path, status=1).stdout)["unreadable"] == "1"
