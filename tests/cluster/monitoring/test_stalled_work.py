@@ -44,7 +44,7 @@ def recovers(site):
     wait_for(lambda: not any(each["stalled"] for each in activities(site)), show=lambda: activities(site), interval=0.2)
 
 
-def test_lambdas_backfills_timers_and_retention_report_what_they_wait_for(tmp_path):
+def test_lambdas_backfills_timers_and_retention_report_what_they_wait_for():
     with Monitored(1, (*OPTIONS, "--history-ms-min", 1000)) as site:
         make_pool(site, "in", shards=1, retention={"count": 1})
         set_quota(site.http(), "full", bytes=0)
@@ -52,8 +52,7 @@ def test_lambdas_backfills_timers_and_retention_report_what_they_wait_for(tmp_pa
         install_lambda(site, "tick", TICK)
         put(site.http(), "in/%C3%A4")
         shard = site.http().put("in/%C3%A4", b"2").json["shard"]
-        (tmp_path / "past.py").write_text(COPY)
-        site.cli("lambda", "put", tmp_path / "past.py", "--from", 0)
+        install_lambda(site, "past", COPY, **{"from": "0"})
 
         stall = reported(site, "lambda", "full/in/ä cannot be written")
         assert (stall["lambda"], stall["shard"]) == ("copy", shard) and stall["no_progress_ms"] >= 1000
