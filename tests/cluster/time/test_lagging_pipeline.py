@@ -1,6 +1,7 @@
 """Windows over the results of a pipeline that has fallen behind by more than the lateness."""
 
 import collections
+import signal
 import time
 
 import pytest
@@ -100,14 +101,13 @@ def test_windows_stop_waiting_for_a_lambda_that_is_removed():
         act(cluster, "timed", "disable")
         times = write_backlog(cluster, 1)
         act(cluster, "first", "enable")
-        wait_for(lambda: cluster.http().call("GET", "/v1/objects/scores/a").headers["Sluice-Object-Time"] and idle(cluster))
+        wait_for(lambda: cluster.http().call("GET", "/v1/history/scores/a?order=desc").json["versions"][0]["object_time_ns"] == str(times[0]))
         act(cluster, "first", "disable")
+        cluster.nodes[1].kill(signal.SIGTERM)  # the results are then read from disk
+        cluster.nodes[1].start()
+        cluster.wait_ready()
         act(cluster, "timed", "enable")
         wait_for(lambda: "timed wait for the lambda first" in cluster.nodes[1].log.read_text())
         assert reports(cluster, "short") == []
         cluster.cli("lambda", "rm", "first")
         expect_windows(cluster, times)
-
-
-def idle(cluster):
-    return all(lambda_status(cluster, name)["queued"] == 0 for name in ("first", "second"))
