@@ -41,7 +41,8 @@ static void read_blocks(const uint8_t *data, size_t size, bool mend)
             struct backup_view view;
             size_t offset = 0;
             uint32_t count = 0;
-            bool records = block.kind == BACKUP_RECORDS || block.kind >= BACKUP_LAMBDAS;
+            bool uncounted = block.kind == BACKUP_LAMBDAS || block.kind == BACKUP_CHUNK;
+            bool records = block.kind == BACKUP_RECORDS || uncounted;
             while (records && backup_record_next(body, block.body_size, &offset, &view)) {
                 touch(view.key, view.record.key_size);
                 touch(view.content_type, view.record.content_type_size);
@@ -50,7 +51,7 @@ static void read_blocks(const uint8_t *data, size_t size, bool mend)
                     touch(view.trace, sizeof(*view.trace));
                 count++;
             }
-            ASSERT(block.kind >= BACKUP_LAMBDAS ? offset == block.body_size : count == block.count);
+            ASSERT(uncounted ? offset == block.body_size : count == block.count);
             ASSERT(block.kind != BACKUP_CHUNK || count == 1);
         } else {
             ASSERT(why != NULL || block.body_size > left);

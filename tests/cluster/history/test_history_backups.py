@@ -123,3 +123,10 @@ def test_a_stream_that_outruns_the_backup_neither_ends_it_nor_is_refused(options
             target.cli("restore", "-", input=stream)
         assert target.values("video/") == before
         assert all(base64.b64decode(value).startswith(b"last") for _, _, value in history(target, keys[0]))
+        if options:  # the same into a persistent pool, across a restart, and on into the next backup
+            with Site() as stored, Site() as last:
+                pool(stored, "video")
+                stored.cli("restore", "-", input=stream)
+                restart(stored)
+                last.cli("restore", "-", input=stored.cli("backup", "--history", "-", text=False).stdout)
+                assert retained(stored, keys) == retained(last, keys) == retained(target, keys)
