@@ -18,6 +18,16 @@ static void show_progress(const char *name, const json_t *backfill, unsigned pol
                       terminal ? "\033[K\r" : "\n");
 }
 
+/* Once for each stall. */
+static void show_stall(const struct cli_common *common, const char *name, const json_t *status, bool *shown)
+{
+    const char *cause = json_string_value(json_object_get(status, "last_error"));
+    const bool stalled = cause != NULL && json_integer_value(json_object_get(status, "stalled")) > 0;
+    if (stalled && !*shown)
+        cli_complain(common, "%s: %s", name, cause);
+    *shown = stalled;
+}
+
 /* An exit code, or -1 while the backfill goes on. */
 static int outcome_of(const struct cli_common *common, const char *name, const json_t *status, bool *gap_shown)
 {
@@ -45,7 +55,7 @@ static int outcome_of(const struct cli_common *common, const char *name, const j
 
 int cli_follow_backfill(const struct cli_common *common, const char *name, const char *path)
 {
-    bool gap_shown = false;
+    bool gap_shown = false, stall_shown = false;
     int code = -1;
     (void)fflush(stdout);
     for (unsigned poll = 0; code < 0; poll++) {
@@ -54,6 +64,7 @@ int cli_follow_backfill(const struct cli_common *common, const char *name, const
         if (code == CLI_OK)
             code = outcome_of(common, name, status, &gap_shown);
         if (code < 0) {
+            show_stall(common, name, status, &stall_shown);
             show_progress(name, json_object_get(status, "backfill"), poll);
             usleep(POLL_US);
         }

@@ -10,6 +10,8 @@ from large_kit import begin
 from ledger import make_pool
 from monitoring_kit import Monitored
 from quota_kit import put, put_json, set_quota
+from sluice_cli import start_cli
+from teams_kit import Teams
 from waiting import wait_for
 
 OPTIONS = ("--stall-ms", 1000)
@@ -102,3 +104,32 @@ def test_catch_up_behind_a_hung_disk_and_collection_without_a_quorum_stall(tmp_p
         reported(site, "collection", "unused chunks cannot be found or deleted")
         site.resume(2, 3)
         recovers(site)
+
+
+@pytest.mark.deep
+def test_a_team_sees_only_the_activities_of_its_own_lambdas():
+    with Teams() as teams:
+        def seen_by(caller):
+            return {each.get("lambda") for each in teams[caller].call("GET", "/v1/cluster").json["nodes"][0]["activities"]
+                    if "a/full/" in each["waits_for"]}
+
+        set_quota(teams.http(), "a/full", bytes=0)
+        teams["a"].install("copy", COPY.replace('("', '("a/'))
+        teams.put("a/in/1")
+        wait_for(lambda: seen_by("a") == seen_by("root") == {"copy"}, interval=0.2)
+        assert seen_by("b") == set()
+
+
+@pytest.mark.deep
+def test_the_command_that_follows_a_backfill_says_why_it_is_stalled(tmp_path):
+    source, errors = tmp_path / "past.py", tmp_path / "errors"
+    source.write_text(COPY)
+    with Empty(nodes=1) as site, errors.open("w") as file:
+        set_quota(site.http(), "full", bytes=0)
+        put(site.http(), "in/1")
+        with start_cli("lambda", "put", source, "--from", 0, url=site.url, stderr=file) as command:
+            try:
+                wait_for(lambda: "full/in/1 cannot be written" in errors.read_text(), show=errors.read_text, interval=0.2)
+            finally:
+                set_quota(site.http(), "full", bytes=1 << 20)
+            assert command.wait(90) == 0
