@@ -107,7 +107,7 @@ bool gaps__note(json_t *state, const struct page *page)
                                   (json_int_t)page->gap, "pools", json_loads(page->pools, 0, NULL))))
         return false;
     /* Neither bound belongs to a gap. */
-    const json_int_t before = (json_int_t)(page->lost_time - 1), after = (json_int_t)(page->lost_time + 1);
+    const json_int_t before = (json_int_t)MIN(page->lost_time, INT64_MAX - 1) - 1, after = before + 2;
     return page->lost_time == 0 ||
            add_gap(state, json_pack("{s:I, s:I, s:{s%:I}, s:s}", "from", before, "to", after, "pools", page->lost,
                                     (size_t)MIN(page->lost_pool_size, strlen(page->lost)), after, "lost", page->lost));
