@@ -70,6 +70,7 @@ def ballast(site, nodes, free):
     finally:
         for node in nodes:
             (site.disk(node) / "ballast").unlink()
+            sh(f"sync {site.disk(node)}")  # or a power cut would bring it back
 
 
 def kill(site):
@@ -117,10 +118,11 @@ def backlog(site):
 
 def flip(disk, value):
     for path in (disk / "data/store").glob("*.values"):
-        with open(path, "r+b") as file:
+        with open(path, "r+b", buffering=0) as file:
             if (at := file.read().find(value[5000:5064])) >= 0:
                 file.seek(at)
                 file.write(bytes([value[5000] ^ 1]))
+                os.fsync(file)
                 return
     raise AssertionError(f"a frame is in no value file of {disk}")
 

@@ -101,10 +101,12 @@ class Site(Lab):
     def back_up(self):
         """Returns the error if the backup failed, which it may during a fault. Corrupt values alone must not end it."""
         folder = self.directory / f"backup{next(self.numbers)}"
+        lost = set(self.lost)
         done = self.cli("backup", "--history", folder, status=None)
         manifests = list(folder.glob("*.json"))
         if done.returncode != 0 and not (manifests and any(key in done.stderr for key in set(self.lost))):
             return done.stderr
+        assert all(done.returncode != 0 and key in done.stderr for key in lost), f"the backup does not report {lost}: {done.stderr}"
         self.backups.append((folder, int(json.loads(manifests[0].read_text())["at_ns"])))
         return None
 
