@@ -8,10 +8,11 @@
 
 #include "core/shard/activities.h"
 #include "core/versions/corruption/placeholder.h"
+#include "protocol/map.h"
 
 #define ASK_AGAIN_NS   (200 * NS_PER_MS)
 #define GIVE_UP_NS     (5 * NS_PER_S)
-#define SILENT_NS      NS_PER_S        /* the wait for a replica that is down, once the others have no copy */
+#define SILENT_NS      (60 * NS_PER_S) /* a replica that is down may only be restarting */
 #define LOST_NS        (10 * NS_PER_S) /* then a reader asks again: a replica with a good copy may have returned */
 #define SEARCH_RECORDS 512u            /* between two looks at the clock */
 
@@ -104,6 +105,16 @@ static void ask(struct replica *self, struct host__repair *repair, uint64_t now)
     peers__send(self->host, repair->node, &header, parts, 2);
 }
 
+/* Lambdas and mirrors do not come back for a lost value, so a silent replica gets time, unless it is being replaced. */
+static bool may_return(const struct replica *self, uint16_t node, uint64_t now)
+{
+    const struct host *host = self->host;
+    const struct map *map = host->env.map == NULL ? NULL : host->env.map(host->env.arg);
+    const struct map_shard *shard = map == NULL ? NULL : map_shard_find(map, self->group);
+    return (shard == NULL || map_replica_find(shard, node) != NULL) &&
+           (now < host->pairs.started_ns + SILENT_NS || now < host->pairs.peers[node].heard_ns + SILENT_NS);
+}
+
 /* Has every replica that could help said that it has no good copy? Earlier releases say so by silence. */
 static bool is_hopeless(const struct replica *self, const struct host__repair *repair, uint64_t now)
 {
@@ -111,13 +122,16 @@ static bool is_hopeless(const struct replica *self, const struct host__repair *r
     bool heard = repair->lacking != 0;
     for (uint64_t rest = undecided; rest != 0; rest &= rest - 1) {
         const uint16_t node = (uint16_t)__builtin_ctzll(rest);
-        if (!pairs_alive(&self->host->pairs, node, 0, now))
+        if (!pairs_alive(&self->host->pairs, node, 0, now)) {
+            if (may_return(self, node, now))
+                return false;
             continue;
+        }
         if (host_peer_version(self->host, node) >= PEER_VERSION_LOST || waited <= GIVE_UP_NS)
             return false;
         heard = true;
     }
-    return placeholder_possible(self->versions) && (undecided == 0 || (heard && waited >= SILENT_NS));
+    return placeholder_possible(self->versions) && (undecided == 0 || heard);
 }
 
 static void declare_lost(struct replica *self, struct host__repair *repair, uint64_t now)

@@ -85,6 +85,19 @@ enum sluice_status blobs_first_key(const struct cold *cold, uint8_t *key, const 
     return SLUICE_CORRUPT;
 }
 
+/* A read error can pass, as when a cable was loose. Only a wrong checksum shows that the value is gone. */
+static bool fails_checksum(const struct cold *cold, const uint8_t *key, size_t size)
+{
+    char *failure = NULL;
+    size_t value_size = 0;
+    rocksdb_free(rocksdb_get(cold->db, cold->walk, (const char *)key, size, &value_size, &failure));
+    const bool wrong = failure != NULL && strncmp(failure, "Corruption", strlen("Corruption")) == 0;
+    if (failure != NULL && !wrong)
+        LOG_ERROR("store", "blob files are not compacted while a value is unreadable: %s", failure);
+    rocksdb_free(failure);
+    return wrong;
+}
+
 /* Reads the value again under the lock, because the index thread may have repaired or deleted it. */
 static enum sluice_status discard(struct store *store, uint8_t *key, size_t size)
 {
@@ -92,6 +105,10 @@ static enum sluice_status discard(struct store *store, uint8_t *key, size_t size
     uint32_t count = 0;
     pthread_mutex_lock(&store->rewrite_mutex);
     if (walk(&store->cold, key, key, size, 1, &count) == SLUICE_UNPROCESSABLE) {
+        if (!fails_checksum(&store->cold, key, size)) {
+            pthread_mutex_unlock(&store->rewrite_mutex);
+            return SLUICE_IO;
+        }
         uint32_t group = 0;
         uint64_t revision = 0;
         memcpy(&group, key + 1, sizeof(group));

@@ -6,7 +6,9 @@ import random
 import signal
 
 import pytest
-from harness import Cluster
+from corruption import corrupt_value
+from harness import BUILD, Cluster, Empty
+from mixed import Mixed
 from waiting import wait_for
 
 
@@ -36,6 +38,15 @@ def write(cluster):
             assert client.put(key, value, Content_Type="image/jpeg").status == 201
         assert client.put(f"{key}-next", KEPT[f"{key}-next"]).status == 201
     cluster.cli("patch", "cam/patched", "--append", input="more")
+
+
+def write_beside_junk(cluster):
+    """Removing the pool `junk` then makes the nodes rewrite their blob files."""
+    set_pool(cluster, "cam")
+    set_pool(cluster, "junk")
+    write(cluster)
+    for number in range(80):
+        assert cluster.http().put(f"junk/{number}", noise(100 + number, 30_000)).status == 201
 
 
 def flip(cluster, node):
@@ -79,11 +90,7 @@ def assert_only_values_lost(cluster, before):
 def test_reads_name_the_key_and_compaction_and_expiry_continue():
     with Cluster(nodes=1) as cluster:
         client = cluster.http()
-        set_pool(cluster, "cam")
-        set_pool(cluster, "junk")
-        write(cluster)
-        for number in range(80):
-            assert client.put(f"junk/{number}", noise(100 + number, 30_000)).status == 201
+        write_beside_junk(cluster)
         before = changes(cluster)
         restart_flipped(cluster, 1)
         assert_only_values_lost(cluster, before)
@@ -121,3 +128,56 @@ def test_a_follower_catches_up_and_is_repaired_when_a_good_copy_returns():
         restart_flipped(cluster, others[0])
         values = LOST | {"cam/patched": LOST["cam/patched"] + b"more"}
         wait_for(lambda: all(cluster.http().get(key).body == value for key, value in values.items()), 60, "the values are not repaired")
+
+
+def test_a_passing_read_error_costs_no_value(preload, tmp_path):
+    with Cluster(nodes=1) as cluster:
+        node, unreadable = cluster.nodes[1], tmp_path / "unreadable"
+        write_beside_junk(cluster)
+        node.kill(signal.SIGTERM)
+        node.env = {"LD_PRELOAD": preload("failing_files"), "UNREADABLE_FILE": str(unreadable)}
+        node.start()
+        cluster.wait_ready(60)
+        unreadable.touch()
+        cluster.cli("pool", "rm", "junk", "--force")
+        wait_for(lambda: "a value is unreadable" in node.log.read_text(), 60, "the blob file is not read", show=node.log.read_text)
+        unreadable.unlink()
+        wait_for(lambda: {key: cluster.http().get(key).body for key in KEPT} == KEPT, 60, "values are lost")
+
+
+def test_a_lost_value_in_restored_history_costs_that_history_nothing_else(tmp_path):
+    values = [noise(number, 5000) for number in range(3)]
+    with Cluster(nodes=1) as source:
+        set_pool(source, "cam")
+        for value in values:
+            assert source.http().put("cam/gate", value).status in (200, 201)
+        source.cli("backup", "--history", tmp_path)
+    with Empty(nodes=1) as cluster:
+        client = cluster.http()
+        cluster.cli("restore", tmp_path)
+        assert client.put("cam/gate", b"new").status == 200
+        before = changes(cluster)
+        corrupt_value(cluster, values[1])
+        assert b"version 2 of cam/gate is corrupt" in client.get("cam/gate", "?version=2").body
+        assert [client.get("cam/gate", f"?version={number}").body for number in (1, 3)] == values[::2]
+        assert len(before) == 4 and changes(cluster) == before
+        assert client.get("cam/gate").body == b"new"
+
+
+def test_the_previous_release_repairs_discarded_values_after_a_rollback(released_4):
+    with Mixed(nodes_from=released_4, gateway_from=released_4) as cluster:
+        cluster.wait_level(4)
+        write_beside_junk(cluster)
+        before = changes(cluster)
+        cluster.wait_for_preferred_leaders()
+        node = cluster.leader_of("cam/probe")
+        cluster.nodes[node].kill(signal.SIGTERM)
+        flip(cluster, node)
+        cluster.replace(node, BUILD / "sluiced", 5)
+        cluster.cli("pool", "rm", "junk", "--force")
+        wait_for(lambda: "compaction freed" in cluster.log(node).partition("its next read will ask")[2], 60, "no value is discarded")
+        cluster.replace(node, released_4 / "sluiced", 4)
+        wait_for(lambda: cluster.leader_of("cam/probe") == node, 60, "the node does not lead again")
+        values = KEPT | LOST | {"cam/patched": LOST["cam/patched"] + b"more"}
+        assert {key: cluster.http().get(key).body for key in values} == values
+        assert changes(cluster)[:len(before)] == before
