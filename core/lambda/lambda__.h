@@ -402,7 +402,7 @@ struct lambda_feed {
     unsigned abandoned;                             /* runs that were given up and have not returned */
     bool gated;                                     /* a former feed of the same lambda and shard still sends */
     uint64_t unsent_bytes;                          /* of the outboxes that wait to be sent again */
-    unsigned blocked;                               /* how many of its events are blocked */
+    atomic_uint blocked;                            /* how many of its events are blocked */
     bool withholds;                                 /* events may be QUEUED because of those, see unsent.c */
     bool stop_seen;
     bool last_tried;                     /* the report that a stopped feed is owed */

@@ -37,12 +37,18 @@ static bool blocks(const struct lambda__event *event, enum sluice_status status)
 void lambda__unsent_note(struct lambda__event *event, bool unsent, enum sluice_status status)
 {
     struct lambda_feed *feed = event->item.feed;
-    feed->blocked -= event->blocked;
+    const bool was_blocked = event->blocked;
     feed->unsent_bytes -= event->unsent_bytes;
     event->blocked = unsent && !atomic_load(&feed->stopped) && blocks(event, status);
     event->unsent_bytes = unsent && event->sending ? bytes_of(&event->outbox) : event->blocked ? FOREIGN_BYTES : 0;
-    feed->blocked += event->blocked;
+    if (event->blocked != was_blocked)
+        feed->blocked = was_blocked ? feed->blocked - 1 : feed->blocked + 1;
     feed->unsent_bytes += event->unsent_bytes;
+}
+
+bool lambda_feed_blocked(const struct lambda_feed *feed)
+{
+    return atomic_load(&feed->blocked) > 0;
 }
 
 uint64_t lambda__unsent_pause(const struct lambda__event *event)

@@ -159,6 +159,12 @@ static uint64_t feed_settled(void *arg)
     return lambda_feed_settled(feed->sink);
 }
 
+static bool feed_blocked(void *arg)
+{
+    const struct node__feed *feed = arg;
+    return lambda_feed_blocked(feed->sink);
+}
+
 /* Retention does not wait for a disabled lambda in the pools that it cannot read, and it misses nothing there. */
 static bool can_miss(const struct node__feed *feed)
 {
@@ -310,6 +316,7 @@ static void feed_make(struct node__lambdas *self, struct lambda *lambda, uint32_
         /* The log of a trigger pool has nothing for lambdas, and nothing in it waits for them. */
         .passed = feed->triggers ? NULL : feed_passed,
         .settled = feed->triggers ? NULL : feed_settled,
+        .blocked = feed_blocked,
         .behind = feed->triggers ? NULL : feed_behind,
         .missed = feed->triggers ? NULL : feed_missed,
         .lambda = feed->triggers ? NULL : feed->cursor,

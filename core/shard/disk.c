@@ -1,9 +1,11 @@
 #include "core/shard/disk.h"
 
+#include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "core/shard/quota__.h"
+#include "core/shard/repair.h"
 #include "core/versions/space.h"
 #include "protocol/large.h"
 #include "protocol/map.h"
@@ -14,10 +16,14 @@
 #define HEARD_NS         (5 * NS_PER_S)
 #define DECLINE_PAUSE_NS (500 * NS_PER_MS) /* each response makes the leader send the entries again */
 #define PATIENCE_NS_MIN  (10 * NS_PER_S)
-#define REBUILT_PATIENCE 5u         /* times as long, for a replica whose rebuild did not fit either */
-#define OUTDATED_BYTES   (4u << 20) /* a smaller replica is not worth erasing */
-#define WRITE_COPIES     2u         /* in the WAL and in the storage engine */
-#define QUOTA_SPARE      16u        /* a quota counts as used up within this part of its limit */
+#define REBUILT_PATIENCE 5u              /* times as long, for a replica whose rebuild did not fit either */
+#define OUTDATED_BYTES   (4u << 20)      /* a smaller replica is not worth erasing */
+#define WRITE_COPIES     2u              /* in the WAL and in the storage engine */
+#define QUOTA_SPARE      16u             /* a quota counts as used up within this part of its limit */
+#define BACKLOG_PATIENCE 3u              /* times as long, for mirrors and backups, which depend on a network */
+#define REFUSED_NS       (10 * NS_PER_S) /* a blocked lambda retries more often */
+#define CHECK_PAUSE_NS   (10 * NS_PER_MS)
+#define CHECK_VALID_NS   (60 * NS_PER_S) /* after the last snapshot that waited for it */
 
 /* ---- The state of the nodes ---- */
 
@@ -132,6 +138,18 @@ static bool fits(const struct host *self, uint64_t bytes)
     return self->disk.free_bytes == 0 || WRITE_COPIES * bytes <= self->disk.free_bytes;
 }
 
+/* Holds never yield to a full disk, so the operator must learn of them. */
+static const char *explain(struct host *self, const char *cause)
+{
+    const struct map *map = self->env.map == NULL ? NULL : self->env.map(self->env.arg);
+    if (map == NULL || map->hold_count == 0)
+        return cause;
+    (void)snprintf(self->disk.refusal, sizeof(self->disk.refusal),
+                   "%s; the hold \"%s\"%s keeps old versions, see `sluice hold ls`", cause, map->holds[0].name,
+                   map->hold_count > 1 ? ", among others," : "");
+    return self->disk.refusal;
+}
+
 const char *disk__refusal(const struct replica *self, const struct wire_command *command)
 {
     if (self->memory_only || (!disk__pressed(self) && fits(self->host, command->size)) ||
@@ -143,10 +161,12 @@ const char *disk__refusal(const struct replica *self, const struct wire_command 
         machine_answered(self->machine, command))
         return NULL;
     if (own_pressure(self->host) >= limit || !fits(self->host, command->size))
-        return "the leader's disk is nearly full, so that it takes no writes; free space or drop history";
-    return quorum_below(self, limit) ? NULL
-                                     : "too many replicas of this shard are down or have a nearly full disk; free "
-                                       "space or drop history";
+        return explain(self->host,
+                       "the leader's disk is nearly full, so that it takes no writes; free space or drop history");
+    if (quorum_below(self, limit))
+        return NULL;
+    return explain(self->host,
+                   "too many replicas of this shard are down or have a nearly full disk; free space or drop history");
 }
 
 /* ---- Followers ---- */
@@ -222,6 +242,59 @@ bool disk__declines_snapshot(struct replica *self, const struct peer_snapshot *s
     return true;
 }
 
+static bool awaits_check(const struct replica *self, uint16_t receiver)
+{
+    return self->leading && is_data(self) && self->host->disk.pressure[receiver] >= DISK_NO_REPLICATION;
+}
+
+static bool check_is_current(const struct replica *self)
+{
+    return self->disk.check_ns > self->led_ns && host__turn(self->host) < self->disk.check_ns + CHECK_VALID_NS;
+}
+
+static bool is_checked(const struct replica *self)
+{
+    return check_is_current(self) && self->disk.check_next > self->disk.check_end;
+}
+
+void disk__check_entries(struct replica *self, uint16_t receiver, struct versions_fetch **fetch)
+{
+    struct disk__replica *disk = &self->disk;
+    const uint64_t now = host__turn(self->host);
+    if (!awaits_check(self, receiver) || now < disk->check_ns + CHECK_PAUSE_NS)
+        return;
+    if (!check_is_current(self)) {
+        disk->check_next = 1;
+        disk->check_end = versions_applied(self->versions, NULL);
+    }
+    disk->check_ns = now;
+    const uint64_t until_ns = host__now(self->host) + HOST__PAGE_NS;
+    while (disk->check_next <= disk->check_end && versions_fetch_done(*fetch) && host__now(self->host) < until_ns) {
+        struct entry entry;
+        uint64_t found = 0;
+        enum sluice_status status = versions_next(self->versions, disk->check_next, &found);
+        if (status == SLUICE_NOT_FOUND)
+            disk->check_next = disk->check_end + 1;
+        if (status != SLUICE_OK)
+            return;
+        versions_read_as(self->versions, &versions_patient);
+        status = repair__entry(self, found, &entry);
+        versions_read_as(self->versions, NULL);
+        if (status == SLUICE_AGAIN || *fetch != NULL)
+            versions_await(self->versions, fetch, status != SLUICE_AGAIN);
+        if (status == SLUICE_OK)
+            buf_unref(entry.body);
+        else if (status != SLUICE_GONE)
+            return;
+        disk->check_next = found + 1;
+    }
+}
+
+uint64_t disk__check_next_ns(const struct replica *self, uint16_t receiver)
+{
+    return awaits_check(self, receiver) && !is_checked(self) ? self->disk.check_ns + CHECK_PAUSE_NS : UINT64_MAX;
+}
+
 uint64_t disk__outdated_before(const struct replica *self, uint16_t receiver)
 {
     const struct paxos *paxos = &self->paxos;
@@ -230,12 +303,16 @@ uint64_t disk__outdated_before(const struct replica *self, uint16_t receiver)
     if (!self->leading || host_peer_version(self->host, receiver) < PEER_VERSION_DISK || paxos_mask_count(others) < 2 ||
         (voters_below(self, DISK_NO_PUTS) & others) != others)
         return 0;
+    if (!is_checked(self))
+        return 0;
+    uint32_t copies = 1; /* of the committed log, without the receiver's */
     for (uint64_t rest = others & ~paxos_mask(paxos->options.node); rest != 0; rest &= rest - 1) {
         const struct paxos_follower *follower = &paxos->followers[__builtin_ctzll(rest)];
         if (follower->learner || follower->match + 1 < whole_from)
             return 0;
+        copies += follower->match >= paxos->stable;
     }
-    return whole_from;
+    return copies >= quorum_size(paxos_mask_count(paxos->members.voters)) ? whole_from : 0;
 }
 
 bool disk_take_outdated(struct host *self, uint32_t *group)
@@ -249,34 +326,58 @@ bool disk_take_outdated(struct host *self, uint32_t *group)
 
 /* ---- Retention ---- */
 
-/* Only a quota over the whole pool counts, so that one team cannot cost another its events. */
-static bool quota_used_up(const struct replica *self)
+static bool disks_are_full(const struct replica *self)
 {
-    const struct host *host = self->host;
+    return disk__pressed(self) && !quorum_below(self, DISK_NO_PUTS);
+}
+
+struct disk__shortage disk__shortage(const struct replica *self)
+{
+    struct host *host = self->host;
+    struct disk__shortage found = {.disks = disks_are_full(self)};
     const struct map *map = host->quotas == NULL || host->env.map == NULL ? NULL : host->env.map(host->env.arg);
     const struct map_shard *shard = map == NULL ? NULL : map_shard_find(map, self->group);
     for (size_t i = 0; shard != NULL && i < host->quotas->count; i++) {
         const struct quota__account *account = &host->quotas->accounts[i];
+        const struct quota__part *part = quota__part_of(account, self->group);
         const uint64_t limit = account->quota.limits[QUOTA_BYTES];
         struct meter_usage used;
-        if (limit != QUOTA_UNLIMITED && quota__part_of(account, self->group) != NULL &&
-            strlen(map->pools[shard->pool].prefix) >= account->quota.prefix_size && quota__sum(account, &used) &&
-            used.bytes >= limit - limit / QUOTA_SPARE)
-            return true;
+        if (limit == QUOTA_UNLIMITED || part == NULL || part->reported.bytes == 0)
+            continue;
+        const bool refused =
+            host__turn(host) < account->lambda_refused_ns + REFUSED_NS && account->lambda_refused_ns != 0;
+        const bool used_up = quota__sum(account, &used) && used.bytes >= limit - limit / QUOTA_SPARE;
+        found.lambda_refused |= refused;
+        found.any_quota |= refused || used_up;
+        found.pool_quota |= used_up && strlen(map->pools[shard->pool].prefix) >= account->quota.prefix_size;
     }
-    return false;
+    return found;
 }
 
-bool disk__overrules_lambdas(struct replica *self, struct disk__hold *hold, uint64_t time)
+/* For how long the reader has stood still under this leader while space was short. */
+static uint64_t stalled_ns(const struct replica *self, struct disk__hold *hold, uint64_t position, bool is_short)
 {
     const uint64_t now = host__turn(self->host);
-    if (!(disk__pressed(self) && !quorum_below(self, DISK_NO_PUTS)) && !(time != 0 && quota_used_up(self))) {
-        hold->since_ns = 0;
+    if (!is_short || hold->since_ns == 0 || hold->since_ns < self->led_ns || hold->position != position)
+        *hold = (struct disk__hold){.position = position, .since_ns = is_short ? now : 0};
+    return is_short ? now - hold->since_ns : 0;
+}
+
+bool disk__overrules(const struct replica *self, struct disk__hold *hold, uint64_t position, bool is_short)
+{
+    return stalled_ns(self, hold, position, is_short) >= patience_ns(self);
+}
+
+/* A reader that has yielded before gets no second wait, so a long outage stops the writers only once. */
+bool disk__shortens(const struct replica *self, struct disk__backlog *backlog, uint64_t position)
+{
+    const uint64_t now = host__turn(self->host);
+    const bool full = disks_are_full(self);
+    if (backlog->hold.position != position)
+        *backlog = (struct disk__backlog){0};
+    const bool waited = stalled_ns(self, &backlog->hold, position, full) >= BACKLOG_PATIENCE * patience_ns(self);
+    if (!full || !(backlog->step_ns == 0 ? waited : now >= backlog->step_ns + patience_ns(self) / 2))
         return false;
-    }
-    if (hold->since_ns == 0 || hold->time != time) {
-        hold->time = time;
-        hold->since_ns = now;
-    }
-    return now >= hold->since_ns + patience_ns(self);
+    backlog->step_ns = now;
+    return true;
 }

@@ -30,18 +30,27 @@ struct disk__host {
     uint64_t full;       /* a mask of the nodes that are under pressure */
     uint64_t free_bytes; /* 0: not known */
     uint32_t outdated;   /* a group + 1; 0: none */
+    char refusal[400];   /* the text that disk__refusal returned last */
 };
 
-/* Where something holds retention while space is short, and since when. */
+/* A reader that holds retention back while space is short: where it stands, and since when. */
 struct disk__hold {
-    uint64_t time, since_ns;
+    uint64_t position, since_ns;
+};
+
+/* The hold of a mirror or of backups, which yields in steps. */
+struct disk__backlog {
+    struct disk__hold hold;
+    uint64_t step_ns; /* when it last yielded; 0: not since it advanced */
+    uint64_t cutoff;  /* it has given up the history before this time */
 };
 
 /* Times are monotonic, and 0 means never. */
 struct disk__replica {
-    uint64_t declined_ns;            /* when this follower last declined an entry */
-    uint64_t outdated_ns;            /* since when it has been declining snapshots that would replace its data */
-    struct disk__hold events, reads; /* of lambdas: the shard's own events, and what backlogs may read in it */
+    uint64_t declined_ns; /* when this follower last declined an entry */
+    uint64_t outdated_ns; /* since when it has been declining snapshots that would replace its data */
+    /* The leader's check of its own entries, before a follower may erase its copies. */
+    uint64_t check_next, check_end, check_ns;
 };
 
 void disk__heard(struct host *self, uint16_t from, const void *data, size_t size);
@@ -53,10 +62,25 @@ const char *disk__refusal(const struct replica *self, const struct wire_command 
 bool disk__trim_accept(struct replica *self, struct paxos_message *message, const struct entry *entries);
 /* True: ignore this part of a snapshot. */
 bool disk__declines_snapshot(struct replica *self, const struct peer_snapshot *snapshot);
-/* At the leader: the revision from which retention has removed nothing. 0 unless at least two other voters exist, and
- * all of them are healthy and hold the log up to there. */
+/* At the leader: the revision from which retention has removed nothing. It permits the receiver to erase its replica,
+ * so it is 0 unless the shard loses nothing by that. */
 uint64_t disk__outdated_before(const struct replica *self, uint16_t receiver);
-/* Should retention stop waiting for the lambdas, which hold it at `time` (0: one of them is not running)? */
-bool disk__overrules_lambdas(struct replica *self, struct disk__hold *hold, uint64_t time);
+/* While the receiver of a snapshot is full, the leader reads its own entries in steps, which repairs corrupt ones. */
+void disk__check_entries(struct replica *self, uint16_t receiver, struct versions_fetch **fetch);
+/* When the next step is due; UINT64_MAX: none is. */
+uint64_t disk__check_next_ns(const struct replica *self, uint16_t receiver);
+
+/* What keeps writes out of a shard. */
+struct disk__shortage {
+    bool disks;
+    bool pool_quota;     /* a byte quota over the whole pool is used up */
+    bool any_quota;      /* or one over some of the shard's keys */
+    bool lambda_refused; /* one of those has lately refused a lambda's write on this node */
+};
+struct disk__shortage disk__shortage(const struct replica *self);
+/* Should retention stop waiting for a lambda at `position`? `is_short`: the space that it holds is needed. */
+bool disk__overrules(const struct replica *self, struct disk__hold *hold, uint64_t position, bool is_short);
+/* Should the backlog of a reader at `position` yield one more step now? */
+bool disk__shortens(const struct replica *self, struct disk__backlog *backlog, uint64_t position);
 
 #endif

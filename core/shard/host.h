@@ -326,6 +326,7 @@ struct host_feed_options {
     /* Up to which revision all is done for good, whoever leads next; asks that it become more, since history is to go
      * that comes after it. NULL: what was offered is done. */
     uint64_t (*settled)(void *arg);
+    bool (*blocked)(void *arg); /* Do its results wait for space? May be NULL. */
     /* Retention did not wait any longer: of these revisions only what is left will be offered. NULL: nobody asks. */
     void (*behind)(void *arg, uint64_t from, uint64_t upto);
     /* So many wanted versions were removed before they could be offered. Not `exact`: at most so many. May be NULL. */

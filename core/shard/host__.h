@@ -97,9 +97,10 @@ struct host__reader {
     uint64_t behind_upto; /* retention has passed it up to there, and it was said; 0: never */
     struct host_feed_options feed;
     uint64_t passed_sent;
-    struct host__reader *feed_next; /* replica->feeds */
-    struct missed__tally *tally;    /* see missed.c; NULL: retention has not passed it */
-    struct unfinished *unfinished;  /* see unfinished.c; owned */
+    struct host__reader *feed_next;  /* replica->feeds */
+    struct missed__tally *tally;     /* see missed.c; NULL: retention has not passed it */
+    struct disk__hold events, reads; /* for its own events, and for what its backlog may read */
+    struct unfinished *unfinished;   /* see unfinished.c; owned */
 };
 
 struct host__ticket {

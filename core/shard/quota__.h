@@ -28,6 +28,7 @@ struct quota__account {
     struct quota__part *parts; /* by rising shard */
     size_t part_count;
     uint64_t refused_bytes, refused_objects;
+    uint64_t lambda_refused_ns; /* monotonic: when a lambda's write last exceeded the bytes; 0: never */
     /* Of the write that is being examined. */
     struct quota__account *touched_next;
     bool touched;

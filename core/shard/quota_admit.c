@@ -4,6 +4,7 @@
 
 #include "core/shard/quota__.h"
 #include "protocol/large.h"
+#include "protocol/run.h"
 
 /* After a restart, writes wait this long for the first count, which is enough unless the prefix is large. */
 #define COUNT_WAIT_NS (3 * NS_PER_S)
@@ -209,6 +210,9 @@ bool quota__refuses(struct replica *replica, void *link, const struct wire_heade
     for (struct quota__account *account = demand.touched; account != NULL; account = account->touched_next) {
         account->touched = false;
         check_account(&verdict, replica, account);
+        if (verdict.status == SLUICE_STORAGE_FULL && verdict.refused == &account->refused_bytes &&
+            wire_run_of(command) != NULL)
+            account->lambda_refused_ns = host__turn(replica->host);
     }
     if (verdict.status == SLUICE_OK) {
         for (const struct quota__account *account = demand.touched; account != NULL; account = account->touched_next)

@@ -18,10 +18,11 @@
 #define TAIL_ENTRIES_MIN 8u
 #define VOLATILE_SHARE   16u /* a full volatile pool keeps this part of the minimum history, as far as it has room */
 /* Beyond its limits, a volatile shard keeps this much of the minimum history, or all of the last RECENT_NS. */
-#define SPARE_BYTES_MAX (UINT64_C(32) << 20)
-#define RECENT_NS       (250 * NS_PER_MS)
-#define PIN_NS_MAX      (NS_PER_S * 86400 * 7)
-#define COUNT_ON_NS     (200 * NS_PER_US) /* pause between two steps of counting missed events */
+#define SPARE_BYTES_MAX   (UINT64_C(32) << 20)
+#define RECENT_NS         (250 * NS_PER_MS)
+#define PIN_NS_MAX        (NS_PER_S * 86400 * 7)
+#define BACKLOG_BYTES_MIN (UINT64_C(1) << 20) /* a smaller backlog is not worth giving up */
+#define COUNT_ON_NS       (200 * NS_PER_US)   /* pause between two steps of counting missed events */
 
 /* The latest entries, by size: those beyond `end` have options.retain_tail_bytes at most, and a third of that at least,
  * but where a large one ends them. */
@@ -33,6 +34,11 @@ struct tail_bytes {
 /* So many bytes had been superseded by then. */
 struct sample {
     uint64_t time, bytes;
+};
+
+struct mirror_hold {
+    struct host_mirror limits;
+    struct disk__backlog backlog;
 };
 
 struct host__retain {
@@ -48,12 +54,14 @@ struct host__retain {
     uint64_t map_epoch;
     uint64_t holds[VERSIONS_HOLDS_MAX];
     uint32_t hold_count, lambdas, mirror_count;
-    struct host_mirror *mirrors;
-    uint64_t due_ns;   /* monotonic: when the leader looks again */
-    uint64_t sweep_ns; /* monotonic: when the next piece may go; UINT64_MAX: nothing does */
-    uint64_t retained; /* versions_retained: as of which word that is */
-    uint64_t tail;     /* entries that an eighth of a volatile pool's memory holds; 0: not looked at */
-    uint64_t share;    /* budget__share and budget__tight at the last look: too costly to ask for every entry */
+    struct mirror_hold *mirrors;
+    struct disk__backlog backups;
+    struct disk__hold unfed; /* of the lambdas that are not running */
+    uint64_t due_ns;         /* monotonic: when the leader looks again */
+    uint64_t sweep_ns;       /* monotonic: when the next piece may go; UINT64_MAX: nothing does */
+    uint64_t retained;       /* versions_retained: as of which word that is */
+    uint64_t tail;           /* entries that an eighth of a volatile pool's memory holds; 0: not looked at */
+    uint64_t share;          /* budget__share and budget__tight at the last look: too costly to ask for every entry */
     bool tight;
     uint64_t unseen_bytes; /* of the entries that were applied since the last look */
     struct tail_bytes tail_bytes;
@@ -146,10 +154,15 @@ void retain__deinit(struct replica *self)
 static bool set_mirrors(struct host__retain *retain, const struct host_retention *wanted)
 {
     if (wanted->mirror_count > 0) {
-        struct host_mirror *mirrors = reallocarray(retain->mirrors, wanted->mirror_count, sizeof(*mirrors));
+        struct mirror_hold *mirrors = reallocarray(retain->mirrors, wanted->mirror_count, sizeof(*mirrors));
         if (mirrors == NULL)
             return false;
-        retain->mirrors = memcpy(mirrors, wanted->mirrors, wanted->mirror_count * sizeof(*mirrors));
+        retain->mirrors = mirrors;
+        for (uint32_t i = 0; i < wanted->mirror_count; i++) {
+            if (i >= retain->mirror_count || mirrors[i].limits.id != wanted->mirrors[i].id)
+                mirrors[i].backlog = (struct disk__backlog){0};
+            mirrors[i].limits = wanted->mirrors[i];
+        }
     }
     retain->mirror_count = wanted->mirror_count;
     return true;
@@ -304,13 +317,18 @@ static uint64_t time_of_size(const struct replica *self, uint64_t now)
     return time == last->time && last->bytes == machine_superseded(self->machine) ? now : time;
 }
 
+static uint64_t superseded_since(const struct replica *self, uint64_t from)
+{
+    uint64_t before = self->retain->samples[0].bytes;
+    for (uint32_t i = 0; i < self->retain->sample_count && self->retain->samples[i].time <= from; i++)
+        before = self->retain->samples[i].bytes;
+    return machine_superseded(self->machine) - before;
+}
+
 /* Superseded, and not said to go yet, as far as that is known. */
 static uint64_t history_bytes(const struct replica *self)
 {
-    uint64_t from = dropped_before(self), before = self->retain->samples[0].bytes;
-    for (uint32_t i = 0; i < self->retain->sample_count && self->retain->samples[i].time <= from; i++)
-        before = self->retain->samples[i].bytes;
-    uint64_t bytes = machine_superseded(self->machine) - before;
+    uint64_t bytes = superseded_since(self, dropped_before(self));
     /* Under a count limit, most of that may have gone already. */
     return self->memory_only ? lower(bytes, versions_hot_bytes(self->versions)) : bytes;
 }
@@ -372,31 +390,66 @@ static uint64_t time_of_limits(const struct replica *self, uint64_t age_ns, uint
     return higher(clock__before(self->host, age_ns), time_of_bytes(self, bytes));
 }
 
+/* Each lambda yields by itself, so a stalled one costs the others nothing. A quota on part of the pool takes events
+ * only from a lambda that waits for space, because it may be another team's. */
+static uint64_t time_of_feed(const struct replica *self, struct host__reader *reader, struct disk__shortage shortage)
+{
+    uint64_t done = reader->next_revision - 1;
+    if (reader->feed.settled != NULL)
+        done = lower(done, reader->feed.settled(reader->feed.arg));
+    const uint64_t events = retain__time_before(self, done + 1), reads = backlog__needed(reader);
+    const bool is_short =
+        shortage.disks || shortage.pool_quota ||
+        (shortage.any_quota && reader->feed.blocked != NULL && reader->feed.blocked(reader->feed.arg));
+    /* This hold moves in larger steps, which must not make a lambda that advances look stalled. */
+    const bool reads_yield = disk__overrules(self, &reader->reads, reads, is_short || shortage.lambda_refused);
+    if (disk__overrules(self, &reader->events, done, is_short && events != UINT64_MAX))
+        return UINT64_MAX;
+    return reads_yield ? events : lower(events, reads);
+}
+
 /* What a lambda is not done with is held back, within bounds. One that has no feed, since it is being loaded or since
  * this replica has only begun to lead, may need everything. */
 static uint64_t time_of_feeds(struct replica *self, uint64_t now)
 {
     const struct host_options *options = &self->host->options;
-    uint64_t least = now, reads = now;
+    const struct disk__shortage shortage = disk__shortage(self);
+    uint64_t least = now;
     uint32_t fed = 0;
-    for (const struct host__reader *reader = self->feeds; reader != NULL; reader = reader->feed_next) {
+    for (struct host__reader *reader = self->feeds; reader != NULL; reader = reader->feed_next) {
         if (reader->feed.unawaited)
             continue;
-        uint64_t done = reader->next_revision - 1;
-        if (reader->feed.settled != NULL)
-            done = lower(done, reader->feed.settled(reader->feed.arg));
-        least = lower(least, retain__time_before(self, done + 1));
-        reads = lower(reads, backlog__needed(reader));
+        least = lower(least, time_of_feed(self, reader, shortage));
         fed++;
     }
-    if (fed < self->retain->lambdas && missed__awaits_feed(self))
+    const bool unfed = fed < self->retain->lambdas && missed__awaits_feed(self);
+    if (!disk__overrules(self, &self->retain->unfed, 0, unfed && shortage.disks) && unfed)
         least = 0;
-    if (disk__overrules_lambdas(self, &self->disk.events, least))
-        return now;
-    /* This hold moves in larger steps, which must not make a lambda that advances look stalled. */
-    if (!disk__overrules_lambdas(self, &self->disk.reads, reads))
-        least = lower(least, reads);
     return higher(least, time_of_limits(self, options->retain_lambda_ns, options->retain_lambda_bytes));
+}
+
+/* On full disks, a reader that stands still gives up the older half of the history since `held`, step by step. */
+static uint64_t time_of_backlog(const struct replica *self, struct disk__backlog *backlog, uint64_t position,
+                                uint64_t held)
+{
+    if (disk__shortens(self, backlog, position)) {
+        uint64_t map_epoch;
+        const struct versions_retention state = machine_retention(self->machine, &map_epoch);
+        const uint64_t passed = state.rule_count == 0 ? 0 : state.rules[state.rule_count - 1].time;
+        const uint64_t bytes = superseded_since(self, higher(held, passed));
+        if (bytes > BACKLOG_BYTES_MIN)
+            backlog->cutoff = higher(backlog->cutoff, time_of_bytes(self, bytes / 2));
+    }
+    return higher(held, backlog->cutoff);
+}
+
+/* The pinned times themselves always stay readable. */
+static uint64_t time_of_backups(const struct replica *self)
+{
+    struct machine_pin pins[VERSIONS_HOLDS_MAX];
+    const uint64_t oldest = machine_pins(self->machine, pins) == 0 ? 0 : pins[0].time;
+    const uint64_t limit = time_of_limits(self, PIN_NS_MAX, self->host->options.retain_lambda_bytes);
+    return time_of_backlog(self, &self->retain->backups, oldest, pins__cutoff(self, limit));
 }
 
 /* History that a mirror has not sent is held back, within that mirror's limits. */
@@ -404,11 +457,12 @@ static uint64_t time_of_mirrors(const struct replica *self)
 {
     uint64_t least = UINT64_MAX;
     for (uint32_t i = 0; i < self->retain->mirror_count; i++) {
-        const struct host_mirror *mirror = &self->retain->mirrors[i];
+        const struct host_mirror *mirror = &self->retain->mirrors[i].limits;
         char name[MIRROR_CURSOR_BYTES];
         size_t size = mirror_cursor_name(mirror->id, name);
         uint64_t limit = time_of_limits(self, mirror->age_ns, mirror->bytes);
-        least = lower(least, higher(machine_cursor(self->machine, name, size), limit));
+        uint64_t sent = machine_cursor(self->machine, name, size);
+        least = lower(least, time_of_backlog(self, &self->retain->mirrors[i].backlog, sent, higher(sent, limit)));
     }
     return least;
 }
@@ -448,8 +502,7 @@ static uint32_t choose_rules(struct replica *self, const struct versions_retenti
     if (!passes(state, all, 1) && (retain->count == 0 || !passes(state, limit, retain->count)))
         return 0;
     const uint64_t lambdas = time_of_feeds(self, now), mirrors = time_of_mirrors(self);
-    uint64_t feeds = lower(lambdas, mirrors);
-    feeds = lower(feeds, pins__cutoff(self, time_of_limits(self, PIN_NS_MAX, self->host->options.retain_lambda_bytes)));
+    const uint64_t feeds = lower(lower(lambdas, mirrors), time_of_backups(self));
     retain->held_at = feeds;
     if (feeds < (retain->count > 0 ? higher(all, limit) : all))
         retain->held_by = feeds == lambdas   ? "a lambda to handle older events"

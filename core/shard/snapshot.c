@@ -521,6 +521,7 @@ void snapshot__pump(struct replica *self, uint64_t now)
             end_transfer(self, sending, false);
             continue;
         }
+        disk__check_entries(self, sending->node, &sending->fetch);
         if (!may_send(sending) && now - sending->sent_ns > ASK_AGAIN_NS)
             ask(self, sending, now);
         while (may_send(sending) && now >= sending->pace_ns && now >= self->host->pace.due_ns) {
@@ -550,7 +551,9 @@ uint64_t snapshot__next_ns(const struct replica *self)
     for (const struct host__sending *sending = self->sendings; sending != NULL; sending = sending->next) {
         uint64_t pace_ns = sending->pace_ns > self->host->pace.due_ns ? sending->pace_ns : self->host->pace.due_ns;
         uint64_t at = may_send(sending) ? pace_ns : sending->sent_ns + ASK_AGAIN_NS + 1;
+        uint64_t check = disk__check_next_ns(self, sending->node);
         due = at < due ? at : due;
+        due = check < due ? check : due;
     }
     return due;
 }

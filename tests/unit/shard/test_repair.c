@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "core/shard/repair.h"
 #include "protocol/release.h"
 #include "tests/unit/shard/small.h"
 
@@ -190,6 +191,36 @@ Test(repair, where_nobody_can_help_the_read_says_so_and_nothing_wrong_is_served)
     memset(&link, 0, sizeof(link));
     small_send_get(2, &link, "key6", WIRE_FLAG_STABLE);
     cr_assert(link.replies == 1 && is_value(&link, 6), "the others are served");
+}
+
+Test(repair, a_leader_repairs_its_entries_before_a_full_follower_may_erase_the_good_copies)
+{
+    host_group_transfer(small.nodes[small_wait_leader()].host, 1, 2);
+    small_run(100 * SMALL_MS);
+    cr_assert_eq(small_wait_leader(), 2);
+    disk_report(small.nodes[3].host, DISK_NO_REPLICATION, 0);
+    small_run(5 * SMALL_MS);
+    snapshot__begin(small_replica(2), 3);
+    cr_assert(disk__outdated_before(small_replica(2), 3) == 0 && repairs() == 0);
+    small_run(100 * SMALL_MS);
+    cr_assert_eq(repairs(), 1);
+    cr_assert_neq(disk__outdated_before(small_replica(2), 3), 0);
+}
+
+Test(repair, a_value_is_not_lost_while_a_replica_may_be_restarting)
+{
+    struct version version;
+    cr_assert_eq(versions_latest(small_replica(2)->versions, (struct slice){"key7", 4}, false, &version), SLUICE_OK);
+    const uint64_t revision = version.revision;
+    version_release(&version);
+    small_stop(1);
+    host_group_remove(small.nodes[3].host, 1, true);
+    small_stop(3);
+    small_start(3);
+    unsigned seconds = 0;
+    for (; seconds < 100 && !repair__lost(small_replica(2), revision); seconds++)
+        small_run(1000 * SMALL_MS);
+    cr_assert(seconds >= 59 && seconds < 70, "lost after %u s", seconds);
 }
 
 Test(repair, a_value_that_builds_on_a_damaged_delta_is_read_once_a_peer_has_given_that)
