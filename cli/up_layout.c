@@ -157,8 +157,17 @@ static int from_file(void *arg, const char *section, const char *name, const cha
     return *value == '\0';
 }
 
+static bool is_unchanged(const struct up *self, const char *path)
+{
+    struct layout stored = {0};
+    return ini_parse(path, from_file, &stored) == 0 && stored.nodes == self->nodes && stored.tcp == self->tcp &&
+           memcmp(stored.ports, self->ports, sizeof(stored.ports)) == 0;
+}
+
 static bool write_file(const struct up *self, const char *path)
 {
+    if (is_unchanged(self, path)) /* so a full disk does not prevent the start */
+        return true;
     char *fresh = up_path(self, "up.ini.new");
     FILE *file = fopen(fresh, "w");
     bool good = file != NULL;

@@ -1,9 +1,13 @@
 /* One node and the gateway in this process. */
+#include <argz.h>
+#include <errno.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/signalfd.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "cli/up.h"
@@ -15,6 +19,8 @@
 
 #define READY_POLL_MS  50
 #define READY_WAIT_MAX (30 * NS_PER_S)
+#define AGAIN_S        5
+#define FULL_BYTES     (UINT64_C(128) << 20) /* with less free space, a node that is not ready may be waiting for more */
 
 static void *run_gateway(void *arg)
 {
@@ -34,6 +40,12 @@ static bool take_signals(int fd)
         reload_poll();
     }
     return up_hangup_is_final();
+}
+
+static bool disk_is_full(const struct up *self)
+{
+    struct statvfs disk;
+    return statvfs(self->node.options.data_path, &disk) == 0 && (uint64_t)disk.f_bavail * disk.f_frsize < FULL_BYTES;
 }
 
 /* Until a signal, or until the node has to stop. */
@@ -72,6 +84,8 @@ static int serve(const struct up *self, const struct node *node)
             printf("Sluice is running: one node and the gateway in this process (pid %ld).\n\n", (long)getpid());
             up_greet(self);
             greeted = true;
+        } else if (disk_is_full(self)) {
+            started = clock_monotonic_ns();
         } else if (clock_monotonic_ns() - started > READY_WAIT_MAX) {
             cli_complain(&self->common, "the node is not ready after 30 seconds; its words are above");
             code = CLI_ERROR;
@@ -124,6 +138,45 @@ static bool complete_options(struct up *self, const char *data, char error[OPTIO
            gateway_settings_finish(&self->gateway, error);
 }
 
+/* Waits while the disk is too full to open the node's files. CLOSED: the user has stopped it. */
+static enum sluice_status create_node(const struct up *self, struct node **out, char error[OPTION_ERROR_BYTES])
+{
+    sigset_t signals;
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGINT);
+    sigaddset(&signals, SIGTERM);
+    enum sluice_status status;
+    while ((status = node_create(&self->node.options, out, error, OPTION_ERROR_BYTES)) == SLUICE_AGAIN) {
+        cli_complain(&self->common, "%s; trying again in %d s", error, AGAIN_S);
+        if (sigtimedwait(&signals, NULL, &(const struct timespec){.tv_sec = AGAIN_S}) > 0)
+            return SLUICE_CLOSED;
+    }
+    return status;
+}
+
+/* Runs the same command line under the same process ID. Returns only if that fails. */
+static void restart(const struct up *self)
+{
+    char *text = NULL, *word = NULL;
+    size_t size = 0, capacity = 0;
+    FILE *file = fopen("/proc/self/cmdline", "re");
+    bool good = file != NULL;
+    while (good && getdelim(&word, &capacity, '\0', file) > 0)
+        good = argz_add(&text, &size, word) == 0;
+    char **arguments = good ? calloc(argz_count(text, size) + 1, sizeof(*arguments)) : NULL;
+    if (arguments != NULL) {
+        argz_extract(text, size, arguments);
+        log_capture_end();
+        execv("/proc/self/exe", arguments);
+    }
+    cli_complain(&self->common, "cannot restart: %s", strerror(errno));
+    if (file != NULL)
+        (void)fclose(file);
+    free(arguments);
+    free(word);
+    free(text);
+}
+
 int up_single(struct up *self)
 {
     char error[OPTION_ERROR_BYTES];
@@ -132,12 +185,18 @@ int up_single(struct up *self)
     int code = CLI_ERROR;
     log_begin("sluice", self->node.options.id);
     log_capture_begin(false);
-    if (!complete_options(self, data, error) ||
-        node_create(&self->node.options, &node, error, sizeof(error)) != SLUICE_OK) {
+    const enum sluice_status status =
+        complete_options(self, data, error) ? create_node(self, &node, error) : SLUICE_INVALID;
+    if (status == SLUICE_CLOSED) {
+        code = CLI_OK;
+    } else if (status != SLUICE_OK) {
         cli_complain(&self->common, "%s", error);
     } else {
         code = with_gateway(self, node);
+        const bool restarts = code != CLI_OK && node_begins_anew(node);
         node_destroy(node);
+        if (restarts)
+            restart(self);
     }
     free(data);
     return code;

@@ -8,7 +8,7 @@ import signal
 import subprocess
 
 import pytest
-from harness import Cluster
+from harness import BUILD, Cluster, Http, Process, free_ports
 from lambda_upload import install_lambda, lambda_status
 from waiting import wait_for
 
@@ -93,9 +93,62 @@ def test_retention_stops_waiting_for_a_lambda_that_waits_for_space(disk, tmp_pat
 
 
 @pytest.mark.deep
+def test_retention_stops_waiting_for_a_lambda_at_a_quota_on_part_of_a_pool():
+    with Cluster(nodes=1, sluiced_options=("--history-ms-min", 200)) as cluster:
+        set_pool(cluster, "cam", retention={"count": 1})
+        install_lambda(cluster, "copy", COPY.replace('"cam/', '"cam/team/'))
+        cluster.cli("lambda", "disable", "copy")
+        put_frames(cluster, ["cam/team/in/gate"] * 10)
+        assert cluster.http().call("PUT", "/v1/quotas/cam/team", json.dumps({"bytes": str(4 * MIB)})).status == 200
+        wait_for(lambda: cluster.http().put("cam/team/probe", b"x").status == 507, 30, "the quota is not used up")
+        cluster.cli("lambda", "enable", "copy")
+        wait_for(lambda: takes(cluster, "cam/team/in/last"), 90, "no space is freed")
+        wait_for(lambda: cluster.http().get("cam/team/out/cam/team/in/last").status == 200, 60, "the lambda is stuck")
+
+
+def test_a_refusal_names_the_hold(disk, tmp_path_factory):
+    with cluster_on(disk, tmp_path_factory) as cluster:
+        cluster.cli("hold", "put", "audit")
+        leave_free(cluster, disk, 20)
+        assert b'the hold \\"audit\\"' in cluster.http().put("probe", b"x").body
+
+
+@pytest.mark.deep
+def test_sluice_up_restarts_after_a_flush_without_space(disk, tmp_path_factory, preload):
+    folder, (port, grpc) = tmp_path_factory.mktemp("logs"), free_ports(2)
+    command = [BUILD / "sluice", "up", "--data", disk / "data", "--http", f"127.0.0.1:{port}", "--grpc", f"127.0.0.1:{grpc}", "--segment-bytes", 2 * MIB]
+    up = Process("up", command, folder / "up.log", {"LD_PRELOAD": preload("failing_files"), "NO_SPACE_FILE": str(folder / "full")}).start()
+    acknowledged = []
+
+    def put():
+        key = f"frames/{len(acknowledged)}"
+        if taken := Http(port).put(key, FRAME[:20_000] * 20).status in (200, 201):
+            acknowledged.append(key)
+        return taken
+
+    try:
+        wait_for(lambda: "Sluice is running" in up.log.read_text() and put(), 60, "it does not start", show=up.log.read_text)
+        (folder / "full").touch()
+        wait_for(lambda: "had to stop" in up.log.read_text() or (put() and False), 60, "no flush fails", show=up.log.read_text)
+        (folder / "full").unlink()
+        wait_for(lambda: up.log.read_text().count("Sluice is running") > 1 and put(), 60, "it does not restart", show=up.log.read_text)
+
+        up.kill()
+        (disk / "other").write_bytes(bytes(shutil.disk_usage(disk).free))
+        up.start()
+        wait_for(lambda: "trying again" in up.log.read_text(), 30, "it does not wait for space", show=up.log.read_text)
+        (disk / "other").unlink()
+        wait_for(put, 60, "it does not start", show=up.log.read_text)
+        assert all(Http(port).get(key).body == FRAME[:20_000] * 20 for key in acknowledged)
+    finally:
+        up.kill(signal.SIGTERM)
+    assert up.child.returncode == 0
+
+
+@pytest.mark.deep
 def test_the_chunks_of_a_large_object_leave_a_full_disk(disk, tmp_path_factory):
     subprocess.run(["mount", "-o", "remount,size=200m", disk], check=True)
-    with cluster_on(disk, tmp_path_factory, "--upload-keep-ms", 3000) as cluster:
+    with cluster_on(disk, tmp_path_factory) as cluster:
         set_pool(cluster, "clips")
         wait_for(lambda: takes(cluster, "clips/long", FRAME * 130), 60, "the upload fails")
         leave_free(cluster, disk, 20)
