@@ -110,8 +110,8 @@ static bool may_return(const struct replica *self, uint16_t node, uint64_t now)
 {
     const struct host *host = self->host;
     const struct map *map = host->env.map == NULL ? NULL : host->env.map(host->env.arg);
-    const struct map_shard *shard = map == NULL ? NULL : map_shard_find(map, self->group);
-    return (shard == NULL || map_replica_find(shard, node) != NULL) &&
+    const struct map_node *member = map == NULL ? NULL : map_node_find(map, node);
+    return (member == NULL || (member->state != MAP_NODE_DRAINING && member->state != MAP_NODE_GONE)) &&
            (now < host->pairs.started_ns + SILENT_NS || now < host->pairs.peers[node].heard_ns + SILENT_NS);
 }
 

@@ -22,12 +22,12 @@ static bool fails(int fd, const char *variable, const char *suffix, int error)
     return true;
 }
 
-ssize_t write(int fd, const void *data, size_t size)
+ssize_t write(int fd, const void *buf, size_t n)
 {
-    return fails(fd, "NO_SPACE_FILE", ".sst", ENOSPC) ? -1 : syscall(SYS_write, fd, data, size);
+    return fails(fd, "NO_SPACE_FILE", ".sst", ENOSPC) ? -1 : syscall(SYS_write, fd, buf, n);
 }
 
-ssize_t pread(int fd, void *data, size_t size, off_t offset)
+ssize_t pread(int fd, void *buf, size_t nbytes, off_t offset)
 {
-    return fails(fd, "UNREADABLE_FILE", ".blob", EIO) ? -1 : syscall(SYS_pread64, fd, data, size, offset);
+    return fails(fd, "UNREADABLE_FILE", ".blob", EIO) ? -1 : syscall(SYS_pread64, fd, buf, nbytes, offset);
 }

@@ -11,14 +11,14 @@ static uint64_t full; /* a mask of nodes */
 static void run_for(unsigned seconds)
 {
     for (unsigned i = 0; i < 2 * seconds; i++) {
-        for (uint16_t id = 1; id <= small.count; id++)
+        for (uint16_t id = 1; id <= SMALL_NODES_MAX; id++)
             if (small.nodes[id].up)
                 disk_report(small.nodes[id].host, (full & paxos_mask(id)) != 0 ? DISK_NO_REPLICATION : DISK_FREE, 0);
         small_run(500 * SMALL_MS);
     }
 }
 
-static void start(uint32_t count, const struct host_mirror *mirror)
+static void start(uint16_t count, const struct host_mirror *mirror)
 {
     const struct host_retention wanted = {
         .count = 1, .map_epoch = 1, .mirrors = mirror, .mirror_count = mirror != NULL};
@@ -48,9 +48,9 @@ static bool may_erase(uint16_t id)
     return disk__outdated_before(small_replica(1), id) != 0;
 }
 
-static void leave_behind(uint32_t count)
+static void leave_behind(void)
 {
-    start(count, NULL);
+    start(3, NULL);
     full = paxos_mask(2);
     run_for(1);
     put_frames();
@@ -62,7 +62,7 @@ TestSuite(erasing, .fini = small_close);
 
 Test(erasing, two_full_followers_both_keep_their_replicas)
 {
-    leave_behind(3);
+    leave_behind();
     full |= paxos_mask(3);
     run_for(1);
     cr_assert(!may_erase(2) && !may_erase(3));
@@ -70,7 +70,7 @@ Test(erasing, two_full_followers_both_keep_their_replicas)
 
 Test(erasing, waits_for_a_voter_that_is_down)
 {
-    leave_behind(3);
+    leave_behind();
     small_stop(3);
     run_for(1);
     cr_assert(!may_erase(2));
@@ -78,7 +78,7 @@ Test(erasing, waits_for_a_voter_that_is_down)
 
 Test(erasing, keeps_the_promise_and_gives_up_the_vote_across_a_restart)
 {
-    leave_behind(3);
+    leave_behind();
     const uint64_t promised = small_replica(2)->paxos.promised;
     host_group_remove(small.nodes[2].host, 1, true);
     small_stop(2);
