@@ -2,6 +2,7 @@
 #include "core/lambda/effects__.h"
 #include "core/lambda/origin__.h"
 #include "core/lambda/values__.h"
+#include "protocol/trigger_stamp.h"
 
 /* Indexes in the sequence of a note on a parked event. A note and the claim that there is none share one. */
 enum { NOTE_PARK, NOTE_SETTLED, NOTE_PARK_AFTER_ALL };
@@ -64,6 +65,8 @@ static void identify(struct lambda__event *event)
     ASSERT(event->operation < 1024 && event->revision >> 44 == 0);
     event->outbox.origin = event->origin;
     event->outbox.map_stamp = lambda__map_stamp(feed);
+    if (feed->triggers && atomic_load(&feed->host->map_stamp) != 0)
+        event->outbox.map_stamp = RUN_TRIGGER_STAMP;
     if (event->origin.hops < UINT32_MAX) {
         event->outbox.origin.hops++;
         event->outbox.origin.cycle_hops += atomic_load(&feed->slot->cycles);
@@ -177,6 +180,7 @@ static enum lambda__outcome commit(struct lambda_host *host, struct lambda__even
         .deterministic = event->lambda->options.deterministic && !event->parked && !event->replays,
         .origin = event->outbox.origin,
     };
+    commit.feed.map_stamp = event->outbox.map_stamp;
     struct lambda_call call;
     uint64_t made = 0;
     const uint32_t within_ms = attempt_ms(&event->outbox, event->outbox.arena.bytes);

@@ -375,7 +375,7 @@ enum sluice_status machine_apply(struct machine *self, const struct entry *entry
         if (status == SLUICE_OK) {
             status = apply_write(self, entry, command, &made, &made_count, &facts, outcome);
             if (status == SLUICE_OK && wire_command_in_ledger(command))
-                status = ledger__advance(self, command, &facts.runs);
+                status = ledger__advance(self, command, entry->time, &facts.runs);
             else if (status == SLUICE_OK && command->client != 0)
                 status = answers__advance(self, &facts, command, entry->time);
             if (status == SLUICE_OK)

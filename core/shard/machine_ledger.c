@@ -3,9 +3,11 @@
 #include <utlist.h>
 
 #include "core/shard/machine__.h"
+#include "protocol/trigger_stamp.h"
 
 #define LEDGER_FACT 'j' /* followed by the client ID */
 #define RECORD_FACT 'e' /* followed by the client ID and the sequence number; the value is an answer_fact */
+#define DAY_NS      (UINT64_C(86400) * 1000000000)
 /* Records that one entry drops. */
 #define DROPS_BY_WRITE  32u
 #define DROPS_BY_FORGET 16384u
@@ -14,7 +16,9 @@
 struct ledger_fact {
     uint64_t watermark;
     uint64_t map_stamp; /* the highest of its commands */
-    uint64_t closed;    /* when the shard learnt that the feed no longer exists; 0: it has not */
+    /* When the shard learnt that the feed no longer exists; 0: it has not. With RUN_TRIGGER_STAMP, the end of the day
+     * of its last command. */
+    uint64_t closed;
 };
 _Static_assert(sizeof(struct ledger_fact) == 24, "frozen layout");
 
@@ -54,12 +58,12 @@ static enum sluice_status store_ledger(struct runs_facts *facts, const struct le
 }
 
 static enum sluice_status store_record(const struct machine *self, struct runs_facts *facts,
-                                       const struct answer *record, bool keeps)
+                                       const struct answer *record, bool keeps, bool fresh)
 {
     if (self->answers_apart)
         return SLUICE_OK;
     return runs__facts_add(facts, RECORD_FACT, (struct slice){record->id, sizeof(record->id)},
-                           keeps ? (struct slice){&record->fact, sizeof(record->fact)} : (struct slice){0}, keeps);
+                           keeps ? (struct slice){&record->fact, sizeof(record->fact)} : (struct slice){0}, fresh);
 }
 
 static struct answer *record_add(struct ledgers *self, const uint64_t id[2])
@@ -81,7 +85,7 @@ static enum sluice_status drop_finished(struct machine *self, struct ledger *led
     while (status == SLUICE_OK && most-- > 0 && ledger->first != NULL &&
            ledger->first->id[1] < ledger->fact.watermark) {
         struct answer *record = ledger->first;
-        status = store_record(self, facts, record, false);
+        status = store_record(self, facts, record, false, false);
         ledger->first = record->next_of_client;
         ledger->count--;
         answer_table_remove(&self->ledgers.records, record);
@@ -95,6 +99,25 @@ static bool recovered_since(const struct ledger *ledger, const struct wire_comma
     return run_stamp_recovery(wire_run_map_stamp(wire_run_of(command))) > run_stamp_recovery(ledger->fact.map_stamp);
 }
 
+/* An effect is never older than its origin, so this record is of a lost event that had the same revision. */
+static bool is_obsolete(const struct answer *record, const struct wire_run *run)
+{
+    return run_stamp_recovery(wire_run_map_stamp(run)) != 0 && record->fact.time < run->origin.time;
+}
+
+static void record_remove(struct ledgers *self, struct answer *record)
+{
+    struct ledger *ledger = find(self, record->id[0]);
+    struct answer **link = &ledger->first, *before = NULL;
+    for (; *link != record; link = &before->next_of_client)
+        before = *link;
+    *link = record->next_of_client;
+    if (ledger->last == record)
+        ledger->last = before;
+    ledger->count--;
+    answer_table_remove(&self->records, record);
+}
+
 const struct answer_fact *ledger__find(const struct ledgers *self, const struct wire_command *command)
 {
     static const struct answer_fact finished = {.status = SLUICE_OK};
@@ -103,7 +126,7 @@ const struct answer_fact *ledger__find(const struct ledgers *self, const struct 
         return NULL;
     const uint64_t id[2] = {command->client, command->sequence};
     const struct answer *record = answer_table_find(&self->records, RECORD_FACT, id);
-    if (record != NULL)
+    if (record != NULL && !is_obsolete(record, wire_run_of(command)))
         return &record->fact;
     return command->sequence < ledger->fact.watermark && !recovered_since(ledger, command) ? &finished : NULL;
 }
@@ -124,7 +147,12 @@ enum sluice_status ledger__keep(struct machine *self, const struct wire_command 
 {
     if (command->client == 0 || command->sequence < command->watermark)
         return SLUICE_OK;
-    struct answer *record = record_add(&self->ledgers, (const uint64_t[]){command->client, command->sequence});
+    const uint64_t id[2] = {command->client, command->sequence};
+    struct answer *obsolete = answer_table_find(&self->ledgers.records, RECORD_FACT, id);
+    const bool fresh = obsolete == NULL;
+    if (!fresh)
+        record_remove(&self->ledgers, obsolete);
+    struct answer *record = record_add(&self->ledgers, id);
     if (record == NULL)
         return SLUICE_MEMORY;
     record->fact =
@@ -134,11 +162,11 @@ enum sluice_status ledger__keep(struct machine *self, const struct wire_command 
                              .revision = outcome->revision,
                              .time = outcome->time,
                              .digest = (wire_run_of(command)->flags & WIRE_RUN_COMMITS) != 0 ? ANSWER_COMMITS : 0};
-    return store_record(self, facts, record, true);
+    return store_record(self, facts, record, true, fresh);
 }
 
 static enum sluice_status advance(struct machine *self, const struct wire_command *command, uint64_t client,
-                                  struct runs_facts *facts)
+                                  uint64_t time, struct runs_facts *facts)
 {
     struct ledger *ledger = find_or_add(&self->ledgers, client);
     if (ledger == NULL)
@@ -149,22 +177,23 @@ static enum sluice_status advance(struct machine *self, const struct wire_comman
         ledger->fact.watermark = command->watermark;
     if (map_stamp > before.map_stamp)
         ledger->fact.map_stamp = map_stamp;
-    ledger->fact.closed = 0;
-    self->ledgers.opened += before.closed != 0;
+    ledger->fact.closed = map_stamp == RUN_TRIGGER_STAMP ? time - time % DAY_NS + DAY_NS : 0;
+    self->ledgers.opened += before.closed != ledger->fact.closed;
     enum sluice_status status = drop_finished(self, ledger, DROPS_BY_WRITE, facts);
     if (status == SLUICE_OK && memcmp(&before, &ledger->fact, sizeof(before)) != 0)
         status = store_ledger(facts, ledger, true);
     return status;
 }
 
-enum sluice_status ledger__advance(struct machine *self, const struct wire_command *command, struct runs_facts *facts)
+enum sluice_status ledger__advance(struct machine *self, const struct wire_command *command, uint64_t time,
+                                   struct runs_facts *facts)
 {
     /* The ledger of the feed's own ID also dates its fence and its outboxes. */
     const uint64_t feed = wire_run_of(command)->feed;
     enum sluice_status status = SLUICE_OK;
     if (feed != 0 && feed != command->client && command->kind != WIRE_COMMAND_CURSOR)
-        status = advance(self, command, feed, facts);
-    return status == SLUICE_OK && command->client != 0 ? advance(self, command, command->client, facts) : status;
+        status = advance(self, command, feed, time, facts);
+    return status == SLUICE_OK && command->client != 0 ? advance(self, command, command->client, time, facts) : status;
 }
 
 const struct answer *ledger__records(const struct ledgers *self, uint64_t client)
@@ -180,6 +209,12 @@ static bool outlived(const struct ledger *ledger, uint64_t now)
     return ledger->fact.closed != 0 && ledger->fact.closed + LEDGER_CLOSED_KEPT_NS < now;
 }
 
+/* Can the feed exist although the map with this stamp lacks it? */
+static bool may_exist(const struct ledger *ledger, uint64_t map_stamp, uint64_t now)
+{
+    return ledger->fact.map_stamp == RUN_TRIGGER_STAMP ? !outlived(ledger, now) : ledger->fact.map_stamp > map_stamp;
+}
+
 enum sluice_status ledger__forget(struct machine *self, const struct entry *entry, const struct wire_command *command,
                                   struct runs_facts *facts)
 {
@@ -189,8 +224,8 @@ enum sluice_status ledger__forget(struct machine *self, const struct entry *entr
         return SLUICE_OK;
     memcpy(&id, view.key, sizeof(id));
     struct ledger *ledger = find(&self->ledgers, id);
-    if (ledger != NULL && ledger->fact.map_stamp > view.operation->if_version)
-        return SLUICE_OK; /* the feed is newer than the leader's map */
+    if (ledger != NULL && may_exist(ledger, view.operation->if_version, entry->time))
+        return SLUICE_OK;
     enum sluice_status status = runs__forget(&self->runs, id, facts);
     if (status != SLUICE_OK || ledger == NULL)
         return status;
@@ -203,7 +238,8 @@ enum sluice_status ledger__forget(struct machine *self, const struct entry *entr
     for (const struct answer *record = ledger->first; record != NULL; record = record->next_of_client)
         if (record->id[1] >= ledger->fact.watermark)
             ledger->fact.watermark = record->id[1] + 1;
-    ledger->fact.closed = entry->time;
+    if (ledger->fact.map_stamp != RUN_TRIGGER_STAMP)
+        ledger->fact.closed = entry->time;
     status = drop_finished(self, ledger, DROPS_BY_FORGET, facts);
     return status != SLUICE_OK ? status : store_ledger(facts, ledger, true);
 }
@@ -212,7 +248,7 @@ void machine_each_forgettable(const struct machine *self, uint64_t map_stamp, ui
                               void (*each)(void *arg, uint64_t id), void *arg)
 {
     for (const struct ledger *ledger = self->ledgers.by_client; ledger != NULL; ledger = ledger->hh.next)
-        if (ledger->fact.map_stamp <= map_stamp &&
+        if (!may_exist(ledger, map_stamp, now) &&
             (ledger->fact.closed == 0 || ledger->first != NULL || outlived(ledger, now)))
             each(arg, ledger->client);
     /* A feed without a ledger is from below RUN_LEDGER_LEVEL, and so older than the map. */

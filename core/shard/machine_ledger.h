@@ -28,7 +28,7 @@ bool ledger__fits(const struct ledgers *self, const struct wire_command *command
 enum sluice_status ledger__keep(struct machine *self, const struct wire_command *command,
                                 const struct machine_outcome *outcome, struct runs_facts *facts) SLUICE_MUST_CHECK;
 /* Takes in its watermark and map stamp, whatever its outcome. */
-enum sluice_status ledger__advance(struct machine *self, const struct wire_command *command,
+enum sluice_status ledger__advance(struct machine *self, const struct wire_command *command, uint64_t time,
                                    struct runs_facts *facts) SLUICE_MUST_CHECK;
 /* Applies a WIRE_COMMAND_FORGET. */
 enum sluice_status ledger__forget(struct machine *self, const struct entry *entry, const struct wire_command *command,

@@ -99,6 +99,21 @@ def test_events_behind_a_stalled_one_are_applied_once_across_a_leader_change(sta
 
 
 @pytest.mark.deep
+def test_a_stalled_trigger_event_survives_the_search_for_removed_lambdas():
+    with Cluster(nodes=1) as cluster:
+        make_pool(cluster, "in", kind="trigger", shards=1)
+        make_pool(cluster, "out", shards=1)
+        set_quota(cluster.http(), "out/full", bytes=1000)
+        install_lambda(cluster, "route", ROUTE)
+        for key, value in ("in/1", b"out/full 5000"), ("in/2", b"none 0"):
+            assert cluster.http().call("POST", f"/v1/objects/{key}", value).status < 300
+        wait_for(lambda: any(each["no_progress_ms"] > 5000 for each in cluster.status()["nodes"][0]["activities"]), interval=0.2)
+        set_quota(cluster.http(), "out/full", bytes=1_000_000)
+        wait_for(lambda: keys(cluster, "out/full/"), interval=0.2)
+        assert len(keys(cluster, "out/in/")) == 2
+
+
+@pytest.mark.deep
 def test_a_run_that_a_leader_change_interrupts_has_not_failed():
     with Cluster() as cluster:
         install_lambda(cluster, "slow", SLOW, isolation="process", deadline_ms=60000, load_timeout_ms=30000)

@@ -4,6 +4,7 @@
 
 #include "core/base/crc.h"
 #include "core/shard/machine_ledger.h"
+#include "protocol/trigger_stamp.h"
 
 #define FEED   1000u
 #define SECOND UINT64_C(1000000000)
@@ -44,6 +45,7 @@ struct asked {
     bool checks;    /* that the key "k" is at `version` */
     uint64_t version;
     uint64_t stamp; /* 0: no ledger */
+    uint64_t origin;
     bool oldest;
 };
 
@@ -75,6 +77,7 @@ static struct buf *command_of(struct asked asked)
                              .check_count = asked.checks,
                              .feed = FEED + asked.other,
                              .generation = asked.generation,
+                             .origin = {.time = asked.origin},
                              .settled = asked.settled};
     if (asked.stamp != 0) {
         run->flags |= WIRE_RUN_LEDGER | (asked.oldest ? WIRE_RUN_OLDEST : 0);
@@ -378,6 +381,47 @@ Test(runs, the_outbox_of_a_feed_without_a_ledger_can_be_forgotten)
     cr_assert_eq(forgettable(1), 1);
     forget(1);
     cr_assert(machine_outbox(machine, 1).size == 0 && forgettable(1) == 0);
+}
+
+Test(runs, the_ledger_of_a_trigger_feed_stays_until_it_has_been_unused_for_a_month)
+{
+    const struct asked asked = {.kind = WIRE_COMMAND_WRITE, .stamp = RUN_TRIGGER_STAMP, .revision = 7};
+    const uint64_t stamp = run_map_stamp(1, 6);
+    cr_assert_not(repeats(asked));
+    for (int i = 0; i < 3; i++) {
+        now += LEDGER_CLOSED_KEPT_NS - SECOND;
+        cr_assert_eq(forgettable(stamp), 0);
+        forget(stamp);
+        reload();
+        cr_assert(repeats(asked));
+    }
+    cr_assert_not(repeats((struct asked){.kind = WIRE_COMMAND_WRITE, .stamp = RUN_TRIGGER_STAMP, .revision = 6}));
+    now += LEDGER_CLOSED_KEPT_NS + 86401 * SECOND;
+    for (int i = 0; i < 2; i++) {
+        cr_assert_eq(forgettable(1), 1);
+        forget(1);
+    }
+    reload();
+    cr_assert_eq(machine_ledgers_opened(machine), 0);
+}
+
+Test(runs, a_record_does_not_hide_the_event_that_gets_its_revision_after_a_forced_recovery)
+{
+    struct asked asked = {.kind = WIRE_COMMAND_WRITE, .stamp = 5, .origin = now};
+    for (asked.revision = 1; asked.revision <= 3; asked.revision++)
+        cr_assert_not(repeats(asked));
+    const uint64_t bytes = machine_answer_bytes(machine);
+    asked.stamp = run_map_stamp(1, 6);
+    asked.revision = 1;
+    cr_assert(repeats(asked), "this event has survived");
+    asked.origin = now += SECOND;
+    for (asked.revision = 3; asked.revision > 1; asked.revision--) {
+        cr_assert_not(repeats(asked));
+        cr_assert(repeats(asked));
+        reload();
+        cr_assert(repeats(asked));
+    }
+    cr_assert_eq(machine_answer_bytes(machine), bytes);
 }
 
 Test(runs, a_watermark_does_not_hide_revisions_that_a_forced_recovery_uses_again)
