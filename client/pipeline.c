@@ -42,6 +42,14 @@ static uint64_t oldest_of(const struct sluice_client *client, const struct map_l
     return oldest;
 }
 
+static bool is_timed(const struct map_lambda *lambda)
+{
+    for (size_t i = 0; lambda != NULL && i < lambda->watch_count; i++)
+        if (lambda->watches[i].kind == MAP_WATCH_TIMED)
+            return true;
+    return false;
+}
+
 struct progress_job {
     struct job job; /* its name is the lambda's */
     struct gather gather;
@@ -67,6 +75,7 @@ static void gathered(struct gather *gather)
         (struct pipeline_progress){.identity = lambda->identity,
                                    .oldest = oldest_of(client, lambda, json_object_get(status, "cursors")),
                                    .now = client->seen_time,
+                                   .timed = is_timed(lambda) || is_timed(lambda->canary),
                                    .stopped = !lambda->enabled || (state != NULL && strcmp(state, "failed") == 0)};
     json_decref(status);
     job__answer(&self->job, &(struct sluice_answer){.status = state != NULL ? SLUICE_OK : SLUICE_MEMORY, .detail = ""});

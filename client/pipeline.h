@@ -14,6 +14,7 @@ struct pipeline_progress {
     uint64_t oldest;   /* its events before this timestamp are finished; UINT64_MAX: all are */
     uint64_t now;      /* no write of those runs has a later timestamp */
     bool stopped;      /* it is disabled or has failed to load */
+    bool timed;        /* it registers a timer or window; otherwise those of earlier versions never fire */
 };
 /* Fills `out` before it answers OK. NOT_FOUND: there is no such lambda. */
 void sluice__progress(struct sluice_client *client, const struct sluice_call *call, const char *name,

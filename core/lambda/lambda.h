@@ -124,7 +124,7 @@ struct lambda_writer {
 /* As struct pipeline_progress in client/pipeline.h. */
 struct lambda_progress {
     uint64_t identity, oldest, now;
-    bool stopped;
+    bool stopped, timed;
 };
 
 /* A run that another node is asked for. */

@@ -173,7 +173,7 @@ static void refresh(struct upstream *self, const struct lambda__slot *slot)
         const struct lambda_call call = {.lambda = slot->name, .deadline_ns = clock_monotonic_ns() + CALL_NS};
         struct lambda_progress progress;
         enum sluice_status status = env->progress(env->arg, &call, stage->lambda, &progress);
-        if (status == SLUICE_NOT_FOUND) {
+        if (status == SLUICE_NOT_FOUND || (status == SLUICE_OK && stage->window_size != 0 && !progress.timed)) {
             stage->reached = input;
         } else if (status != SLUICE_OK) {
             break;

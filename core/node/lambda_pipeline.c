@@ -108,8 +108,11 @@ static enum sluice_status progress(void *arg, const struct lambda_call *call, co
         .options = {.timeout_ms = lambda_env__timeout(call), .admin = true}, .name = name, .out = &found};
     if (!inner_run(lambdas->inner, read_progress, &self))
         return SLUICE_CLOSED;
-    *out = (struct lambda_progress){
-        .identity = found.identity, .oldest = found.oldest, .now = found.now, .stopped = found.stopped};
+    *out = (struct lambda_progress){.identity = found.identity,
+                                    .oldest = found.oldest,
+                                    .now = found.now,
+                                    .stopped = found.stopped,
+                                    .timed = found.timed};
     return self.status;
 }
 
