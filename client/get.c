@@ -411,6 +411,7 @@ void sluice__history_in(struct sluice_client *client, const struct sluice_histor
     if (cut != NULL)
         query__cut(self->query, cut);
     job__ask(&self->job, &self->ask, WIRE_HISTORY, history_came);
+    self->ask.flags |= cut != NULL ? WIRE_FLAG_LOST : 0;
     self->ask.target = ASK_KEY;
     self->ask.key = wire_query_key(self->query);
     self->ask.key_size = request->key_size;

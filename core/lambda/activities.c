@@ -63,7 +63,9 @@ static void sample_slot(const struct lambda__slot *slot, struct activities *out)
         return;
     sample = (struct activity_sample){
         .kind = ACTIVITY_TIMERS, .lambda = slot->name, .shard = ACTIVITY_NO_SHARD, .position = unfired->due};
-    if (unfired->status == SLUICE_AGAIN)
+    if (unfired->status == SLUICE_OK)
+        activities_note(out, sample, "a lambda upstream of a window, which is behind or does not run");
+    else if (unfired->status == SLUICE_AGAIN)
         activities_note(out, sample, "earlier events to be handled");
     else
         activities_note(out, sample, "a retry: a due timer cannot be fired: %s", sluice_status_text(unfired->status));

@@ -113,6 +113,10 @@ static enum sluice_status get_object(struct sluice_context *self, struct lambda_
 {
     const struct lambda_env *env = &self->host->options.env;
     enum sluice_status status = env->get(env->arg, call, key, size, version, out);
+    if (status == SLUICE_CORRUPT) {
+        snprintf(self->error, sizeof(self->error), "%.1024s cannot be read: its value is corrupt", key);
+        lambda__print(self->feed->slot, "%s", self->error);
+    }
     if (status != SLUICE_TOO_LARGE)
         return status;
     call->without_value = true;

@@ -402,11 +402,12 @@ bool lambda__may_run(const struct lambda_host *self, const struct lambda *lambda
     return (lambda->placement == LAMBDA_SPREAD || lambda->selects) && lambda__away_may_run(self, lambda);
 }
 
-/* A lambda with windows still runs without the value, because the event may be the one that opens a window. */
+/* A lambda with windows still runs without the value, because the event may be the one that opens a window. That run
+ * needs none of its code, so it stays on this node. */
 static void park_lost(struct lambda__event *event)
 {
     struct lambda__slot *slot = event->item.feed->slot;
-    if (event->lambda->timed != 0 && !event->lambda->selects)
+    if (event->lambda->timed != 0)
         return;
     lambda__lost_error(event, slot->last_failure);
     lambda__print(slot, "%s", slot->last_failure);
@@ -478,7 +479,7 @@ struct lambda__event *lambda__pick(struct lambda_host *self)
     struct lambda *lambda = event->lambda;
     if (!event->sending)
         event = before_run(event);
-    if (event->item.feed->peers != 0 || lambda->selects)
+    if ((event->item.feed->peers != 0 || lambda->selects) && !event->lost)
         lambda__away_choose(event);
     event->state = LAMBDA__HELD;
     event->item.feed->held++;

@@ -40,8 +40,7 @@ void lost_pools__report(struct sluice_context *context)
             continue;
         pool->reported = true;
         lambda__count(context->feed->slot, "incomplete_reads", 1);
-        lambda__print(context->feed->slot,
-                      "a read for %s is incomplete: the pool %s no longer has that part of its history",
+        lambda__print(context->feed->slot, "a read for %s is incomplete: %s has lost that part of its history",
                       context->event->object.key, pool->prefix);
     }
 }

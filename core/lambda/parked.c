@@ -102,11 +102,11 @@ uint32_t lambda__replayed_place(const void *value, uint64_t size)
     return place;
 }
 
-bool lambda__park(const struct lambda__event *event, const char *error, struct lambda__outbox *out)
+/* `out` has no effects, and keeps its changes of state. */
+static bool add_note(const struct lambda__event *event, const char *error, struct lambda__outbox *out)
 {
     const struct lambda_feed *feed = event->item.feed;
     char words[LAMBDA__ERROR_BYTES], key[NOTE_KEY_BYTES];
-    memset(out, 0, sizeof(*out));
     if (event->lambda->placement == LAMBDA_ALL) {
         lambda__print(feed->slot, "%s is passed over on this node", lambda__event_label(event).text);
         return true;
@@ -136,7 +136,13 @@ bool lambda__park(const struct lambda__event *event, const char *error, struct l
     note_key(event, key);
     out->first = out->last = text == NULL ? NULL : word(out, LAMBDA__PARK, key, text);
     free(text);
-    if (out->first != NULL)
+    return out->first != NULL;
+}
+
+bool lambda__park(const struct lambda__event *event, const char *error, struct lambda__outbox *out)
+{
+    memset(out, 0, sizeof(*out));
+    if (add_note(event, error, out))
         return true;
     lambda__arena_free(&out->arena);
     return false;
@@ -153,6 +159,12 @@ bool lambda__outbox_finish(struct lambda__event *event)
     const struct lambda_feed *feed = event->item.feed;
     struct lambda__outbox *outbox = &event->outbox;
     char key[NOTE_KEY_BYTES];
+    if (event->lost) { /* the windows and timeouts that it has opened are committed with its note */
+        lambda__lost_error(event, feed->slot->last_failure);
+        lambda__print(feed->slot, "%s", feed->slot->last_failure);
+        event->parked = add_note(event, feed->slot->last_failure, outbox);
+        return event->parked;
+    }
     /* With a generation, a note is a commit like any other. */
     bool claims = feed->generation == 0 && event->time <= feed->inherited && (outbox->first != NULL || event->replays);
     if ((!claims && !event->replays) || feed->guest != NULL) /* the node that has asked for the run adds them */

@@ -18,7 +18,7 @@ void lambda__away_overdue(struct lambda__event *event);
 /* Is the picked event for lambda__away_go, rather than for this node? */
 static inline bool lambda__away_leaves(const struct lambda__event *event)
 {
-    return event->node != 0 || (event->lambda->absent && !event->sending);
+    return event->node != 0 || (event->lambda->absent && !event->sending && !event->lost);
 }
 /* Called without the lock, comes back with it: asks event->node to run it. Takes `batch`, which may be NULL. */
 void lambda__away_go(struct lambda_host *host, struct lambda__event *event, struct lambda__batch *batch);

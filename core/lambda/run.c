@@ -167,10 +167,8 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
         return false;
     bool timed = event->lambda->timed != 0 || event->timer || timer != NULL;
     enum lambda__begun begun = timed ? lambda__timed_begin(context, event, timer, &view) : LAMBDA__CALL;
-    if (event->lost && begun == LAMBDA__CALL) {
-        lambda__lost_error(event, context->error);
-        return false;
-    }
+    if (event->lost && begun == LAMBDA__CALL) /* lambda__outbox_finish parks it */
+        begun = LAMBDA__SKIP;
     if (begun == LAMBDA__FAIL || (begun == LAMBDA__CALL && !call_where(event->lambda, process, context)) ||
         (timed && !lambda__timed_end(context, event, timer)) || !lambda__values_seal(context))
         return false;
@@ -452,7 +450,7 @@ static enum lambda__outcome run_callbacks(struct lambda_host *host, struct lambd
     struct lambda__event *event = run->event;
     struct lambda *lambda = run->event->lambda;
     struct lambda__process *process = NULL;
-    if (lambda->isolated) {
+    if (lambda->isolated && !event->lost) {
         process = lambda__process_take(lambda, &run->feed->stopped, context->error);
         if (process == NULL)
             return run_nowhere(host, run, context->error);

@@ -148,7 +148,7 @@ static struct lambda_call call_of(const struct lambda__slot *slot, uint64_t with
     return (struct lambda_call){.lambda = slot->name, .deadline_ns = clock_monotonic_ns() + within_ns};
 }
 
-/* `call_ns` is how long the next attempt may take. */
+/* `call_ns` is how long the next attempt may take. The status OK stands for a window that waits for its upstream. */
 static void note_unfired(struct lambda__slot *slot, uint64_t due, enum sluice_status status, uint64_t call_ns)
 {
     const uint64_t now = clock_monotonic_ns();
@@ -158,11 +158,27 @@ static void note_unfired(struct lambda__slot *slot, uint64_t due, enum sluice_st
     pthread_mutex_unlock(&slot->host->lock);
 }
 
+/* Firing a timer without a value removes it. The next listing then starts a periodic one again. */
+static void remove_lost(struct lambda__schedule *self, const struct lambda_object *object)
+{
+    struct pending *pending =
+        pending_create((struct slice){object->key, object->key_size}, NULL, object->version, object->revision);
+    if (pending != NULL)
+        pending->wake_ns = 1;
+    learn(self, pending);
+    self->list_ns = clock_realtime_ns() + CALL_NS;
+    lambda__count(self->lambda->slot, "lost_state", 1);
+    lambda__print(self->lambda->slot, "the timer %.*s is corrupt on all replicas, and is removed",
+                  (int)object->key_size, object->key);
+}
+
 /* A timer that has fired is fired again, in case no feed will offer that version. This voids the earlier event. */
 static bool listed(void *arg, const struct lambda_object *object)
 {
     struct lambda__timer timer;
-    if (lambda__timer_read(&timer, object->value, object->value_size))
+    if (object->value == NULL)
+        remove_lost(arg, object);
+    else if (lambda__timer_read(&timer, object->value, object->value_size))
         learn(arg,
               pending_create((struct slice){object->key, object->key_size}, &timer, object->version, object->revision));
     return true;
@@ -261,17 +277,21 @@ static void fire(struct lambda__scheduler *scheduler, struct lambda__schedule *s
 {
     const struct lambda_env *env = &scheduler->host->options.env;
     size_t count = 0;
+    uint64_t waiting = UINT64_MAX; /* the earliest due time of a window that waits */
     for (size_t seen = 0; seen < BATCH_MAX && self->count > 0 && self->heap[0]->wake_ns <= now; seen++) {
         struct pending *pending = scheduler->firings[count].pending = take_out(self, self->heap[0]);
         struct lambda_state_write *write = &scheduler->writes[count];
         *write = write_of(self, &scheduler->firings[count], now);
         if (waits(self, pending, &write->after)) {
+            waiting = write->after < waiting ? write->after : waiting;
             pending->wake_ns = retry_time(write->after, clock_realtime_ns());
             learn(self, pending);
         } else {
             count++;
         }
     }
+    if (waiting != UINT64_MAX)
+        note_unfired(self->lambda->slot, waiting, SLUICE_OK, CALL_NS);
     if (count == 0)
         return;
     const struct lambda_call call = call_of(self->lambda->slot, CALL_NS);

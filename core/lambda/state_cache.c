@@ -97,12 +97,43 @@ static bool load_cached(struct sluice_context *context, const struct lambda__sta
     return found;
 }
 
+static bool take_lost(void *arg, const struct lambda_object *first)
+{
+    struct lambda_object *out = arg;
+    if (first->key_size == out->key_size && first->value == NULL)
+        *out = (struct lambda_object){.version = first->version,
+                                      .revision = first->revision,
+                                      .time = first->time,
+                                      .shard = first->shard,
+                                      .content_type = "",
+                                      .value = "",
+                                      .deleted = true};
+    return false;
+}
+
+/* A value that no replica can repair counts as removed. Otherwise no run could ever read or replace it. */
+static enum sluice_status load_lost(struct sluice_context *context, const struct lambda__state_key *key,
+                                    struct lambda_object *out)
+{
+    const struct lambda_env *env = &context->host->options.env;
+    *out = (struct lambda_object){.key_size = key->size};
+    if (env->state_list == NULL ||
+        env->state_list(env->arg, &context->call, key->text, key->size, true, take_lost, out) != SLUICE_OK ||
+        !out->deleted)
+        return SLUICE_CORRUPT;
+    lambda__count(context->feed->slot, "lost_state", 1);
+    lambda__print(context->feed->slot, "the state %s is corrupt on all replicas, and counts as removed", key->text);
+    return SLUICE_OK;
+}
+
 static enum sluice_status load_stored(struct sluice_context *context, const struct lambda__state_key *key,
                                       struct sluice_lambda_object *out)
 {
     const struct lambda_env *env = &context->host->options.env;
     struct lambda_object object = {0};
     enum sluice_status status = env->state(env->arg, &context->call, key->text, key->size, &object);
+    if (status == SLUICE_CORRUPT)
+        status = load_lost(context, key, &object);
     *out = (struct sluice_lambda_object){.version = object.version, .deleted = object.deleted};
     if (status != SLUICE_OK)
         return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
@@ -112,7 +143,8 @@ static enum sluice_status load_stored(struct sluice_context *context, const stru
     if (status == SLUICE_OK && !copy_out(context, (struct slice){object.content_type, object.content_type_size},
                                          (struct slice){object.value, object.deleted ? 0 : object.value_size}, out))
         status = SLUICE_MEMORY;
-    env->release(env->arg, object.owner);
+    if (object.owner != NULL)
+        env->release(env->arg, object.owner);
     return status;
 }
 

@@ -384,6 +384,7 @@ static enum sluice_status query_page(struct reading *self, const struct lambda_q
         return instant(self, read, position);
     }
     read.kind = query->prefix ? LAMBDA_READ_RANGE : LAMBDA_READ_HISTORY;
+    read.skips_lost = true;
     read.from = query->from;
     read.to = query->to;
     if ((read.to != 0 && read.from > read.to) || (!read.by_object_time && read.from > self->cut.until))

@@ -1,6 +1,7 @@
 /* One page of a read, fetched on the client's thread while the caller waits. */
 #include "core/node/lambda_reads.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -51,6 +52,14 @@ static enum sluice_status note_gaps(const struct fetching *self, const struct sl
     return SLUICE_OK;
 }
 
+static bool skip_lost(const struct fetching *self, const struct sluice_object *object)
+{
+    char key[WIRE_KEY_BYTES_MAX + 1];
+    (void)snprintf(key, sizeof(key), "%.*s", (int)object->key_size, object->key);
+    return self->read->skips_lost && self->caller->note_lost != NULL &&
+           self->caller->note_lost(self->caller->lost_arg, key);
+}
+
 static enum sluice_status take(struct fetching *self, const struct sluice_answer *answer)
 {
     struct lambda_page *page = self->page;
@@ -68,6 +77,8 @@ static enum sluice_status take(struct fetching *self, const struct sluice_answer
     }
     for (size_t i = 0; i < answer->object_count; i++) {
         if (self->read->on_time && answer->objects[i].late)
+            continue;
+        if (answer->objects[i].lost && skip_lost(self, &answer->objects[i]))
             continue;
         if (answer->objects[i].lost)
             return SLUICE_CORRUPT;

@@ -28,7 +28,8 @@ struct lambda_read {
     uint64_t limit;     /* of this page; 0: the default */
     const char *cursor; /* NULL or empty: the first page */
     bool by_object_time, descending, values, tombstones;
-    bool on_time; /* leaves out versions that came late */
+    bool on_time;    /* leaves out versions that came late */
+    bool skips_lost; /* leaves out corrupt values, if the call can note their keys */
 };
 
 /* Owns its objects. */

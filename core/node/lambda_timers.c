@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/sluice_backup.h"
 #include "client/client.h"
 #include "core/node/lambda_env.h"
 
@@ -24,11 +25,14 @@ static void listed(void *arg, const struct sluice_answer *answer)
     self->status = answer->status;
     for (size_t i = 0; more && i < answer->object_count; i++) {
         const struct sluice_object *each = &answer->objects[i];
+        const void *data = each->data != NULL ? each->data : "";
         more = self->visit(self->arg, &(struct lambda_object){.key = each->key,
                                                               .key_size = each->key_size,
-                                                              .value = each->data,
+                                                              .value = each->lost ? NULL : data,
                                                               .value_size = each->data_size,
                                                               .version = each->version,
+                                                              .time = each->time_ns,
+                                                              .shard = each->shard,
                                                               .revision = each->revision});
     }
     const char *cursor = more && answer->cursor != NULL ? answer->cursor : "";
@@ -44,7 +48,7 @@ static void start_list(struct sluice_client *client, struct inner_call *call)
     struct listing *self = call->arg;
     self->call = call;
     self->request.cursor = self->cursor[0] == '\0' ? NULL : self->cursor;
-    sluice_list(client, &self->request, listed, self);
+    sluice_backup_list(client, &self->request, listed, self); /* it continues past lost values */
 }
 
 static enum sluice_status state_list(void *arg, const struct lambda_call *call, const char *prefix, size_t prefix_size,

@@ -29,6 +29,18 @@ from sluice_lambda import every
 def tick(event, context):
     context.put("full/tick", "1")
 """
+WATCHDOG = """
+from sluice_lambda import on_prefix, on_timer
+
+@on_prefix("in/")
+def seen(event, context):
+    context.set_timer("silent", 0.1)
+    context.put("full/seen", "1")
+
+@on_timer("silent")
+def silent(event, context):
+    context.put("silent", "1")
+"""
 
 
 def activities(site):
@@ -67,6 +79,18 @@ def test_lambdas_backfills_timers_and_retention_report_what_they_wait_for():
         set_quota(site.http(), "full", bytes=1 << 20)
         recovers(site)
         until(site, lambda report: report.says("progress", "ok"))
+
+
+@pytest.mark.deep
+def test_a_timer_that_cannot_fire_reports_the_event_before_it():
+    with Monitored(1, OPTIONS) as site:
+        set_quota(site.http(), "full", bytes=0)
+        install_lambda(site, "watchdog", WATCHDOG)
+        put(site.http(), "in/1")
+        assert reported(site, "timers", "earlier events")["lambda"] == "watchdog"
+        set_quota(site.http(), "full", bytes=1 << 20)
+        recovers(site)
+        wait_for(lambda: site.http().get("silent").status == 200)
 
 
 @pytest.mark.deep

@@ -96,7 +96,7 @@ def test_windows_keep_waiting_after_a_restart_that_one_node_misses():
 
 @pytest.mark.deep
 def test_windows_stop_waiting_for_a_lambda_that_is_removed():
-    with Cluster(nodes=1) as cluster:
+    with Cluster(nodes=1, sluiced_options=["--stall-ms", "1000"]) as cluster:
         start_pipeline(cluster)
         act(cluster, "timed", "disable")
         times = write_backlog(cluster, 1)
@@ -108,6 +108,21 @@ def test_windows_stop_waiting_for_a_lambda_that_is_removed():
         cluster.wait_ready()
         act(cluster, "timed", "enable")
         wait_for(lambda: "timed wait for the lambda first" in cluster.nodes[1].log.read_text())
+        wait_for(lambda: any(each["stalled"] and "upstream of a window" in each["waits_for"] for each in cluster.status()["nodes"][0]["activities"]))
         assert reports(cluster, "short") == []
         cluster.cli("lambda", "rm", "first")
         expect_windows(cluster, times)
+
+
+@pytest.mark.deep
+def test_a_window_stops_waiting_for_windows_that_an_upgrade_has_abandoned():
+    with Cluster(nodes=1) as cluster:
+        for pool, lateness in ("in", "2s"), ("in/slow", "1h"), ("sums", "2s"):
+            make_pool(cluster, pool, shards=1, lateness=lateness)
+        install_lambda(cluster, "first", REPORT + 'on_window("in/", size=0.1)(lambda window, context: context.put("sums/a", "1"))', cut="origin")
+        install_lambda(cluster, "timed", REPORT + 'on_window("sums/", size=0.1)(lambda window, context: report(context, "long", 1))')
+        for key in "in/slow/a", "in/a":
+            put(cluster.http(), key, b"1")
+        wait_for(lambda: "timed wait for the lambda first" in cluster.nodes[1].log.read_text())
+        install_lambda(cluster, "first", STAGE.format("in", 0, "middle"))
+        expect(cluster, "long", [(1,)])

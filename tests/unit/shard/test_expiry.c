@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "core/versions/versions__.h"
-#include "tests/unit/shard/small.h"
+#include "tests/unit/shard/stalls.h"
 
 #define VALUE_BYTES 872 /* counts as 1,000 */
 #define COST        (VALUE_BYTES + MACHINE_VERSION_COST)
@@ -121,6 +121,20 @@ static uint64_t time_now(void)
 }
 
 /* ---- Expiry ---- */
+
+Test(expiry, it_is_reported_as_stalled_while_its_deletes_cannot_commit)
+{
+    open_cluster(1, false);
+    set_policy((struct host_retention){.ttl_ns = 500 * SMALL_MS, .map_epoch = 1});
+    small_put("once", value, 1);
+    cr_assert_not(small_stalls(1, ACTIVITY_EXPIRY, ""));
+    small.nodes[1].stalled = true;
+    small_run(600 * SMALL_MS);
+    cr_assert(small_stalls(1, ACTIVITY_EXPIRY, "to commit its deletes"));
+    small.nodes[1].stalled = false;
+    cr_assert_not(small_stalls(1, ACTIVITY_EXPIRY, ""));
+    cr_assert_not(is_live(1, "once"));
+}
 
 Test(expiry, the_ttl_counts_from_the_latest_write)
 {

@@ -12,7 +12,7 @@
 
 #include "core/shard/repair.h"
 #include "protocol/release.h"
-#include "tests/unit/shard/small.h"
+#include "tests/unit/shard/stalls.h"
 
 #define VALUE_BYTES 2000
 #define LONG_BYTES  (3u << 20)
@@ -176,6 +176,18 @@ Test(repair, a_read_of_a_damaged_value_waits_until_a_peer_has_given_it)
     small_send_get(2, &link, "key7", WIRE_FLAG_STABLE);
     cr_assert(link.replies == 1 && is_value(&link, 7));
     cr_assert_eq(repairs(), 0);
+}
+
+Test(repair, it_is_reported_as_stalled_until_a_peer_returns)
+{
+    struct small_link link = {0};
+    small_cut_off(2);
+    small_send_get(2, &link, "key7", WIRE_FLAG_STABLE);
+    cr_assert(small_stalls(2, ACTIVITY_REPAIR, "another replica's copy of the corrupt revision"));
+    memset(small.cut, 0, sizeof(small.cut));
+    small_run(2000 * SMALL_MS);
+    cr_assert_not(small_stalls(2, ACTIVITY_REPAIR, ""));
+    cr_assert_eq(repairs(), 1);
 }
 
 Test(repair, where_nobody_can_help_the_read_says_so_and_nothing_wrong_is_served)

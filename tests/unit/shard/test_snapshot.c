@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "core/shard/machine__.h"
-#include "tests/unit/shard/small.h"
+#include "tests/unit/shard/stalls.h"
 
 static uint64_t entries_seen, chunks_seen;
 static uint32_t lose_one_in; /* frames of snapshots; 0: none */
@@ -171,8 +171,10 @@ Test(snapshot, none_is_installed_before_the_placement_is_durable)
     small_run(300 * SMALL_MS);
     cr_assert_gt(entries_seen, 500);
     cr_assert_eq(node->host->figures.snapshots_installed, 0);
+    cr_assert(small_stalls(small_leader(), ACTIVITY_CATCH_UP, "to take a snapshot"));
     node->stalled = false;
     cr_assert(small_until(caught_up, 5000 * SMALL_MS));
+    cr_assert_not(small_stalls(small_leader(), ACTIVITY_CATCH_UP, ""));
     cr_assert_eq(node->host->figures.snapshots_installed, 1);
     same_state(returning);
 }
