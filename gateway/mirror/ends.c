@@ -163,8 +163,11 @@ static bool serve_source(struct local_store *store, struct mirror_task *task, co
     if (!position_read(json_object_get(request, "from"), &page.from))
         return local__fail(store, SLUICE_INVALID, "the position is malformed");
     page.to = page.from;
-    bool good = settings__read(store, json_object_get(end->document, "options"), &settings) &&
-                source__read(store, end, &settings, member_number(request, "budget"), &page, &records);
+    /* Copies of a cluster share this end, and one must not change what another receives. Level 4 sends no options. */
+    json_t *options = json_object_get(request, "options");
+    bool good =
+        settings__read(store, options != NULL ? options : json_object_get(end->document, "options"), &settings) &&
+        source__read(store, end, &settings, member_number(request, "budget"), &page, &records);
     if (good)
         page_write(&page, &task->output);
     emit_free(&records);

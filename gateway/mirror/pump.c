@@ -163,9 +163,9 @@ static bool prepare_push(struct pump *self, struct transfer *transfer)
 
 static void prepare_pull(struct pump *self, struct transfer *transfer)
 {
-    json_auto_t *request =
-        json_pack("{s:o, s:I, s:O*}", "from", position_json(&self->sent), "budget", (json_int_t)budget_of(self),
-                  "state", acknowledgement_due(self) ? self->state : NULL);
+    json_auto_t *request = json_pack(
+        "{s:o, s:I, s:O, s:O*}", "from", position_json(&self->sent), "budget", (json_int_t)budget_of(self), "options",
+        json_object_get(self->end->document, "options"), "state", acknowledgement_due(self) ? self->state : NULL);
     emit_json(&transfer->exchange.request, request);
     self->more = false;
 }

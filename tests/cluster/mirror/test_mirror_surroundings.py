@@ -52,6 +52,19 @@ def test_a_clone_fails_and_loses_none_of_its_writes(two_sites, remedy):
             wait_for(lambda: first.target.histories("clone/", mirrored=True) == clone.histories(second.prefix))
 
 
+def test_clones_that_pull_keep_their_own_filters_and_positions(two_sites):
+    with Site(*SMALL) as box, Mirror("pulled", two_sites[0], box, "from") as first:
+        first.add()
+        shared = first.put("shared")
+        first.catch_up()
+        with clone_of(box) as clone, Mirror("pulled", first.source, clone, "from") as second:
+            second.add(glob="pulled/south")
+            with first.disconnected():
+                north, south = first.put("north"), first.put("south")
+                assert second.times() == {"shared": [shared], "south": [south]}
+            assert first.times() == {"shared": [shared], "north": [north], "south": [south]}
+
+
 def test_a_mirror_that_was_removed_by_force_is_no_clone_of_itself(push):
     push.add()
     push.catch_up()
