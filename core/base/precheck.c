@@ -11,11 +11,24 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-static bool report(const char *option, const char *value, const char *cause, char *error, size_t error_size)
+struct cause {
+    const char *text; /* NULL: none */
+    bool only_here;   /* another host or user may succeed */
+};
+
+void precheck_warn(const char *text)
 {
-    if (cause != NULL)
-        (void)snprintf(error, error_size, "%s: cannot use %s: %s", option, value, cause);
-    return cause == NULL;
+    (void)fprintf(stderr, "warning: this command would not start here: %s\n", text);
+}
+
+static bool report(const char *option, const char *value, struct cause cause, char *error, size_t error_size)
+{
+    if (cause.text == NULL)
+        return true;
+    (void)snprintf(error, error_size, "%s: cannot use %s: %s", option, value, cause.text);
+    if (cause.only_here)
+        precheck_warn(error);
+    return cause.only_here;
 }
 
 /* Returns 0 or an errno. */
@@ -29,7 +42,7 @@ static int write_error(const char *path, bool directory)
     return access(path, directory ? W_OK | X_OK : W_OK) == 0 ? 0 : errno;
 }
 
-static const char *path_error(const char *path, bool directory)
+static struct cause path_error(const char *path, bool directory)
 {
     char copy[PATH_MAX], *parent = copy;
     (void)snprintf(copy, sizeof(copy), "%s", path);
@@ -38,7 +51,7 @@ static const char *path_error(const char *path, bool directory)
         parent = dirname(parent);
         cause = write_error(parent, true);
     }
-    return cause != 0 ? strerror(cause) : NULL;
+    return (struct cause){cause != 0 ? strerror(cause) : NULL, cause == EACCES || cause == EROFS};
 }
 
 bool precheck_directory(const char *option, const char *path, char *error, size_t error_size)
@@ -70,16 +83,18 @@ static const char *host_error(const char *host)
     return cause != 0 ? strerror(cause) : NULL;
 }
 
-static const char *listen_error(const char *address)
+static struct cause listen_error(const char *address)
 {
     char host[NI_MAXHOST];
     const char *colon = strrchr(address, ':');
     if (colon == NULL || colon == address || colon[1] == '\0' || colon[1 + strspn(colon + 1, "0123456789")] != '\0' ||
         strtoul(colon + 1, NULL, 10) > UINT16_MAX)
-        return "expected HOST:PORT";
+        return (struct cause){.text = "expected HOST:PORT"};
     const int bracket = address[0] == '[' && colon[-1] == ']';
     (void)snprintf(host, sizeof(host), "%.*s", (int)(colon - address) - 2 * bracket, address + bracket);
-    return !bracket && strchr(host, ':') != NULL ? "an IPv6 address needs brackets" : host_error(host);
+    if (!bracket && strchr(host, ':') != NULL)
+        return (struct cause){.text = "an IPv6 address needs brackets"};
+    return (struct cause){.text = host_error(host), .only_here = true};
 }
 
 bool precheck_listen(const char *option, const char *address, char *error, size_t error_size)

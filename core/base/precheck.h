@@ -6,6 +6,9 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+/* For what may be right in the server's own surroundings: an address of another host, a path that this user cannot
+ * write, or an option that the service adds. The checks below warn of these, and pass. */
+void precheck_warn(const char *text);
 /* A directory that the server creates with its parents. */
 bool precheck_directory(const char *option, const char *path, char *error, size_t error_size);
 /* A file that the server creates or appends to. */

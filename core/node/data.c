@@ -320,7 +320,7 @@ enum sluice_status data__check(struct node *self, char *error, size_t error_size
     enum sluice_status status = SLUICE_OK;
     if (access(path, F_OK) == 0)
         status = read_identity(self, path, error, error_size);
-    else if (self->options.join_count == 0)
+    else if (errno != EACCES && self->options.join_count == 0)
         status = check_founding(self, founding_allowed(self), error, error_size);
     free(path);
     return status;

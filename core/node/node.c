@@ -12,6 +12,7 @@
 
 #include "core/base/address.h"
 #include "core/base/arena.h"
+#include "core/base/precheck.h"
 #include "core/node/check__.h"
 #include "core/node/node__.h"
 #include "core/node/preflight.h"
@@ -221,8 +222,12 @@ bool node_check(const struct node_options *options, char *error, size_t error_si
     if (self == NULL)
         return false;
     self->failed_fd = self->identity.lock_fd = -1;
-    bool good = copy_options(self, options) == SLUICE_OK && check_options(self, error, error_size) == SLUICE_OK &&
-                check__host(self, error, error_size) && data__check(self, error, error_size) == SLUICE_OK;
+    const bool partial = options->id == 0 || options->listen_count == 0;
+    if (partial)
+        precheck_warn(options->id == 0 ? "--id is missing" : "--listen is missing");
+    bool good = copy_options(self, options) == SLUICE_OK &&
+                (partial || check_options(self, error, error_size) == SLUICE_OK) &&
+                check__host(self, error, error_size) && (partial || data__check(self, error, error_size) == SLUICE_OK);
     node_destroy(self);
     return good;
 }

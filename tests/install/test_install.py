@@ -180,7 +180,7 @@ def test_bash_completion(prefix, words, expected):
 
 def test_every_setting_in_the_configuration_files_exists(prefix):
     node = (prefix / "etc/sluice/sluiced.conf").read_text()
-    assert "well-formed" in run(prefix / "bin/sluiced", "--config", prefix / "etc/sluice/sluiced.conf", "--check-config=syntax")
+    assert "well-formed" in run(prefix / "bin/sluiced", "--config", prefix / "etc/sluice/sluiced.conf", "--check-config")
     gateway = re.findall(r"^#?SLUICE_GATEWAY_(\w+)=", (prefix / "etc/sluice/gateway.env").read_text(), re.M)
     for program, names in ("sluiced", re.findall(r"^#?([a-z-]+) = ", node, re.M)), ("sluice-gateway", gateway):
         known = run(prefix / "bin" / program, "--help")

@@ -14,7 +14,7 @@ from reads_kit import put
 
 
 def check_config(*options):
-    return subprocess.run([BUILD / "sluiced", "--check-config=syntax", *options], capture_output=True, text=True, timeout=30, check=False)
+    return subprocess.run([BUILD / "sluiced", "--check-config", *options], capture_output=True, text=True, timeout=30, check=False)
 
 
 def test_malformed_labels_and_roles_are_refused(tmp_path):

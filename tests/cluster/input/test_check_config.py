@@ -1,6 +1,7 @@
 """--check-config agrees with the start that follows it."""
 
 import json
+import os
 import subprocess
 
 import pytest
@@ -40,6 +41,18 @@ def test_what_stops_the_start_fails_the_check(tmp_path, program, mistakes):
         assert checked.returncode == bool(mistake) and cause in checked.stderr, mistake
         assert {each.name for each in folder.iterdir()} == {"junk", "roles"}
         assert not mistake or run(command, folder).returncode == 1, mistake
+
+
+@pytest.mark.parametrize(("options", "cause"), [
+    ("--label disk=ssd", "is missing"), ("--id 1 --listen tcp:[::1]:7000", "Cannot assign"),
+    ("--id 1 --listen shm:a --data closed/node --bootstrap never", "Permission denied")])
+def test_what_may_be_right_for_another_host_or_user_is_a_warning(tmp_path, options, cause):
+    (tmp_path / "closed").mkdir(0)
+    # It has no address, and no right to another user's files.
+    elsewhere = ["unshare", "-n" if os.geteuid() == 0 else "-rn", "setpriv", "--bounding-set=-dac_override,-dac_read_search"]
+    done = subprocess.run([*elsewhere, BUILD / "sluiced", *options.split(), "--check-config"], cwd=tmp_path, capture_output=True, text=True, check=False)
+    (tmp_path / "closed").rmdir()
+    assert (done.returncode, done.stdout) == (0, "the options are well-formed\n") and "warning" in done.stderr and cause in done.stderr
 
 
 def test_the_options_of_running_servers_pass(tmp_path):

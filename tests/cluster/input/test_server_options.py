@@ -67,7 +67,7 @@ def test_the_released_names_remain(released):
 @pytest.mark.parametrize("spelling", [[], ["yes"], ["Off"]])
 def test_a_switch_takes_a_value_or_none_in_every_program(spelling):
     for command in NODE, (*GATEWAY, "--nodes=shm:a"), UP:
-        assert run(command, "--trust-verbs-network", *spelling, "--check-config=syntax").returncode == 0
+        assert run(command, "--trust-verbs-network", *spelling, "--check-config").returncode == 0
 
 
 @pytest.mark.parametrize(("arguments", "message"), [
