@@ -12,6 +12,7 @@ static struct relative {
     char *out; /* NULL: unused */
     uint64_t age_ns;
 } relative[RELATIVE_MAX];
+static bool for_write;
 
 /* NULL if the token or a proxy does not allow the request. */
 static json_t *get_if_allowed(const struct cli_common *common, const char *path)
@@ -57,7 +58,12 @@ static uint64_t cluster_time(const struct cli_common *common)
 
 static void shift_relative_times(const struct cli_common *common)
 {
+    const uint64_t asked = clock_realtime_ns();
     uint64_t now = cluster_time(common);
+    const uint64_t answered = clock_realtime_ns();
+    /* The status waits for nodes that hang, which could make a write late. A clock that agrees with it is fresher. */
+    if (for_write && asked <= now && now <= answered)
+        now = answered;
     if (now == 0)
         cli_complain(common, "warning: the store's time cannot be read, so \"now\" and ages use this machine's clock");
     for (size_t i = 0; now != 0 && i < RELATIVE_MAX && relative[i].out != NULL; i++)
@@ -86,6 +92,7 @@ void cli_store_time(const struct argp_state *state, const char *text, char out[C
 
 void cli_event_time(const struct argp_state *state, const char *text, char out[CLI_TIME_BYTES])
 {
+    for_write = true;
     cli_time(state, text, out);
     note_if_relative(text, out);
 }

@@ -9,7 +9,7 @@ from datetime import timedelta
 import pytest
 import sluice
 from fake_clock import FakeClock
-from harness import BUILD, Cluster
+from harness import BUILD, Cluster, Empty
 from nginx import Nginx
 from sluice_cli import run_cli
 
@@ -104,6 +104,31 @@ def test_now_and_ages_use_the_stores_time(cluster, client, tmp_path, offset):
         assert versions("snapshot", key, "--at", "now", url=without_status.url) == [1]
     written = json.loads(cluster.cli("put", key, "--object-time", "-5m", "--json", env=env).stdout)
     assert 300 <= (int(written["time_ns"]) - int(written["object_time_ns"])) / 1e9 < 400
+
+
+def test_a_slow_status_does_not_age_the_event_time_now(cluster):
+    half = len(cluster.http().call("GET", "/v1/cluster").body) // 2
+    with Nginx(cluster.url, directives=f"if ($uri = /v1/cluster) {{ limit_rate {half}; }}") as slow:
+        began = time.time_ns()
+        written = json.loads(run_cli("put", "slow", "--object-time", "now", "--json", url=slow.url).stdout)
+    assert int(written["object_time_ns"]) - began > 0.9e9
+
+
+@pytest.mark.deep
+def test_a_restore_counts_an_age_from_the_stores_time(tmp_path):
+    source = Cluster(nodes=1)
+    source.nodes[1].env = source.gateway.env = FakeClock(tmp_path / "then", -3600).env
+    with source:
+        source.cli("put", "k", input="an hour ago")
+        source.stop()
+        source.nodes[1].env = source.gateway.env = None
+        source.start()
+        source.cli("put", "k", input="just now")
+        source.cli("backup", tmp_path / "backup", "--history")
+    for offset in -7200, 7200:
+        with Empty(nodes=1) as target:
+            target.cli("restore", tmp_path / "backup", "--at", "-30m", env=FakeClock(tmp_path / f"clock{offset}", offset).env)
+            assert target.cli("get", "k").stdout == "an hour ago"
 
 
 def test_an_oversized_file_is_refused_unread(cluster, client, tmp_path):
