@@ -8,7 +8,8 @@
 #include "protocol/bom.h"
 #include "protocol/json_scan.h"
 
-#define NAME_BYTES_MAX 255u
+#define NAME_BYTES_MAX    255u
+#define CONFIG_VALUES_MAX (1u << 19) /* all that a body of 1 MiB can have */
 
 static bool expected(struct service_call *self, const struct parameter *parameter, const char *what)
 {
@@ -75,8 +76,11 @@ static bool check_path(struct service_call *self, const struct parameter *parame
 
 static bool check_value_count(struct service_call *self, const char *what, const char *text, size_t size)
 {
-    return json_scan_fits((struct json_text){text, size}, JSON_SCAN_VALUES_MAX) ||
-           service_refuse(self, SLUICE_INVALID, "%s exceeds the limit of %u JSON values", what, JSON_SCAN_VALUES_MAX);
+    /* A lambda's configuration is the user's own data, such as a pixel mask. No other document needs so many. */
+    const bool of_lambda = strncmp(self->operation->path, "/v1/lambdas", strlen("/v1/lambdas")) == 0;
+    const unsigned most = of_lambda ? CONFIG_VALUES_MAX : JSON_SCAN_VALUES_MAX;
+    return json_scan_fits((struct json_text){text, size}, most) ||
+           service_refuse(self, SLUICE_INVALID, "%s exceeds the limit of %u JSON values", what, most);
 }
 
 /* Drops a byte order mark. */

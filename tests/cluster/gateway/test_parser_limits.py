@@ -8,7 +8,8 @@ import re
 
 import grpc
 import pytest
-from harness import Cluster
+import sluice
+from harness import BUILD, Cluster
 
 
 @pytest.fixture(scope="module")
@@ -38,6 +39,15 @@ def test_a_batch_of_millions_of_operations_costs_little_more_than_its_bytes(stor
 def test_every_document_has_a_limit_of_values(store, route):
     refused = send(store, '{"keys":[' + "{}," * 70_000 + "{}]}", route)
     assert refused.status == 400 and "65536 JSON values" in refused.json["detail"]
+
+
+def test_a_lambdas_configuration_can_hold_a_pixel_mask(store):
+    with sluice.Client(store.url, timeout=60) as client:
+        client.put_lambda(BUILD / "lambdas/thumbnail.so", config={"mask": [0] * 320 * 240})
+        assert client.get_lambda("thumbnail")["config"] == {"mask": [0] * 320 * 240}
+        client.request("PUT", "/v1/lambdas/thumbnail/config", json={"mask": [1] * 320 * 240})
+        assert client.get_lambda("thumbnail")["config"] == {"mask": [1] * 320 * 240}
+        client.request("DELETE", "/v1/lambdas/thumbnail")
 
 
 @pytest.mark.parametrize("escapes", [{}, {"/": r"\/", "+": r"\u002B", "=": r"\u003d"}], ids=["plain", "escaped"])
