@@ -43,6 +43,13 @@ enum http_client_sender http_check_sender(const struct http_request *request, co
                                                             .has_time = http_header(answer, "Sluice-Time") != NULL});
 }
 
+bool http_check_is_unmarked(const struct http_answer *answer)
+{
+    const char *type = http_header(answer, "Content-Type");
+    return answer->status / 100 == 2 && type != NULL && strcasestr(type, "application/json") == type &&
+           http_header(answer, "Sluice-Time") == NULL && http_header(answer, "Sluice-Gateway") == NULL;
+}
+
 bool http_check_size(const struct http_request *request, const struct http_answer *answer, char error[CURL_ERROR_SIZE])
 {
     /* A trigger pool responds with 202, and stores nothing. */

@@ -10,6 +10,8 @@ bool http_check_path(const char *path, char error[CURL_ERROR_SIZE]);
 bool http_check_names_root(const char *path);
 /* Needs the status and the headers of the response. */
 enum http_client_sender http_check_sender(const struct http_request *request, const struct http_answer *answer);
+/* Whether it is a successful JSON response without a gateway's headers, as from a portal or a gateway below level 5. */
+bool http_check_is_unmarked(const struct http_answer *answer);
 /* False if the response acknowledges a put of another size than the one that was sent. */
 bool http_check_size(const struct http_request *request, const struct http_answer *answer, char error[CURL_ERROR_SIZE]);
 

@@ -122,7 +122,10 @@ struct MHD_Response *reply__json_response(struct emit *json, const char *type)
 
 void reply__json(struct request *request, unsigned status, struct emit *json)
 {
-    reply__response(request, status, reply__json_response(json, "application/json"));
+    struct MHD_Response *response = reply__json_response(json, "application/json");
+    if (response != NULL) /* it has no Sluice-Time by which a client could tell it from a captive portal's JSON */
+        reply__header(response, "Sluice-Gateway", "true");
+    reply__response(request, status, response);
 }
 
 void reply__time(struct MHD_Response *response, uint64_t time_ns)

@@ -221,6 +221,7 @@ class Transport:
             raise ValueError("a token must be one line of printable ASCII")
         self.timeout, self._gateways = timeout, [_parse_url(url) for url in urls]
         self._proxies = [_proxy.for_gateway(each) for each in self._gateways]
+        self._probed: set[int] = set()
         self._headers = {"Authorization": f"Bearer {token}"} if token else {}
         self._tls = ssl.create_default_context(cafile=ca) if any(each.scheme == "https" for each in self._gateways) else None
         self._current, self._process = 0, os.getpid()
@@ -295,6 +296,16 @@ class Transport:
             connection.request(request.method, target, pieces() if body else None, headers)
         return connection.getresponse()
 
+    def _accepts_anything(self, index: int, seconds: float) -> bool:
+        """A portal also accepts a request that every gateway refuses. So may a proxy that handles CORS, but it says so."""
+        if index not in self._probed:
+            with (contextlib.suppress(Error, *BROKEN), contextlib.closing(self._connect(index, seconds)) as connection,
+                  self._send(connection, index, Request("OPTIONS", "/v1/"), seconds) as response):
+                if _proxy.is_unmarked(response) and "Access-Control-Allow-Methods" not in response.headers:
+                    return True
+                self._probed.add(index)
+        return False
+
     @contextlib.contextmanager
     def attempt(self, request: Request, seconds: float) -> Iterator[Response]:
         """Yields a successful response. Raises an Error, or one of BROKEN if the request may have arrived."""
@@ -308,7 +319,7 @@ class Transport:
             connection.sock.settimeout(seconds + request.extra_seconds + request.work_seconds)
             cancellation.guard(connection.sock)
             response = self._send(connection, index, request, seconds)
-            if _proxy.is_from_stranger(request.path, response):
+            if _proxy.is_from_stranger(request.path, response) or (_proxy.is_unmarked(response) and self._accepts_anything(index, seconds)):
                 raise Unavailable(f"the response of {self._gateways[index].geturl()} (HTTP status {response.status}) is not from a Sluice gateway, "
                                   "but from another server, such as a proxy or a captive portal", code="not_a_gateway")
             if warning := response.headers.get("Sluice-Warning"):

@@ -9,6 +9,7 @@ import http.client
 import ipaddress
 import urllib.parse
 import urllib.request
+import warnings
 
 # The rules of core/base/http_client.c.
 _GATEWAY_TYPES = ("application/json", "application/x-ndjson", "application/vnd.sluice.backup", "multipart/mixed", "text/event-stream")
@@ -38,7 +39,9 @@ def for_gateway(gateway: urllib.parse.SplitResult) -> Proxy | None:
         return None
     proxy = urllib.parse.urlsplit(url if "://" in url else "http://" + url)
     if proxy.scheme != "http" or not proxy.hostname:
-        raise ValueError(f"{gateway.scheme}_proxy must look like http://HOST:PORT; to connect directly, add {gateway.hostname} to no_proxy")
+        warnings.warn(f"connecting directly, because {gateway.scheme}_proxy does not look like http://HOST:PORT; "
+                      f"if that is right, add {gateway.hostname} to no_proxy", RuntimeWarning, stacklevel=1)
+        return None
     credentials = base64.b64encode(urllib.parse.unquote_to_bytes(f"{proxy.username}:{proxy.password or ''}")).decode()
     host = f"[{proxy.hostname}]" if ":" in proxy.hostname else proxy.hostname
     return Proxy(f"{host}:{proxy.port or 80}", {"Proxy-Authorization": f"Basic {credentials}"} if proxy.username else {})
@@ -52,3 +55,9 @@ def is_from_stranger(path: str, response: http.client.HTTPResponse) -> bool:
     if response.status >= 400:
         return kind != "application/problem+json"
     return response.status >= 300 or path.startswith("/v1/objects/") or kind not in _GATEWAY_TYPES
+
+
+def is_unmarked(response: http.client.HTTPResponse) -> bool:
+    """Whether it is a successful JSON response without a gateway's headers, as from a portal or a gateway below level 5."""
+    headers = response.headers
+    return response.status < 300 and headers.get_content_type() == "application/json" and "Sluice-Time" not in headers and "Sluice-Gateway" not in headers

@@ -22,13 +22,13 @@ STRANGERS = {"portal": PORTAL, "json": 'default_type application/json; return 20
 def test_another_servers_response_is_no_value_no_acknowledgement_and_no_absence(kind, tmp_path):
     (tmp_path / "file").write_text("before")
     commands = [("get", "k"), ("get", "k", "-o", tmp_path / "file"), ("put", "k"), ("rm", "k")]
-    commands += [] if kind == "json" else [("pool", "rm", "p"), ("watch", "k")]
+    commands += [("pool", "rm", "p"), ("purge", "k"), ("hold", "put", "h"), ("ls",), ("watch", "k")]
     with Nginx(server=STRANGERS[kind]) as stranger, sluice.Client(stranger.url, timeout=0.05) as client:
         for command in commands:
             done = run_cli(*command, url=stranger.url, status=1)
             assert done.stdout == "" and "captive portal" in done.stderr
         run_cli("cp", tmp_path / "file", "sluice://k", "--timeout", "50ms", url=stranger.url, status=(1, 5))
-        for read in client.get, client.head:
+        for read in client.get, client.head, client.get_quota:
             with pytest.raises(sluice.Unavailable, match="captive portal"):
                 read("k")
         with pytest.raises(sluice.OutcomeUnknown, match="captive portal"):
@@ -97,6 +97,12 @@ def test_a_control_character_is_never_sent(bare, text):
     assert bare.requests() == []
 
 
+def test_a_current_gateway_needs_no_probe(bare):
+    for command in ("pool", "ls"), ("ls",), ("cluster",):
+        run_cli(*command, url=bare.url)
+    assert not [each for each in bare.requests() if "OPTIONS" in each]
+
+
 def test_a_released_gateway_is_recognized(release, tmp_path):
     old = Cluster(nodes=1)
     for process, program in (old.nodes[1], "sluiced"), (old.gateway, "sluice-gateway"):
@@ -113,6 +119,11 @@ def test_a_released_gateway_is_recognized(release, tmp_path):
         old.cli("pool", "put", "bell", "--kind", "trigger", "--shards", 1)
         old.cli("put", "bell/door", input="ring")
         assert "earlier release" in old.cli("pool", "set", "/", "--lateness", "2s", status=1).stderr
+        cors = 'default_type application/json; if ($request_method = OPTIONS) { add_header Access-Control-Allow-Methods *; return 200 "{}"; }'
+        for directives in "", cors:
+            with Nginx(old.url, directives=directives) as nginx, sluice.Client(nginx.url, timeout=60) as proxied:
+                assert "bell" in run_cli("pool", "ls", url=nginx.url).stdout
+                assert proxied.request("GET", "/v1/pools/bell")["kind"] == "trigger"
         client.put("k", b"39")
         assert client.head("k").size == 2
         client.delete("k")

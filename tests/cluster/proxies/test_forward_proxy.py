@@ -64,3 +64,9 @@ def test_no_proxy_and_loopback_are_exceptions(monkeypatch, host, no_proxy, direc
     monkeypatch.setenv("http_proxy", "http://127.0.0.1:1")
     monkeypatch.setenv("no_proxy", no_proxy)
     assert (_proxy.for_gateway(urllib.parse.urlsplit(f"http://{host}:8080")) is None) == direct
+
+
+def test_a_socks_proxy_for_other_programs_does_not_stop_the_client(monkeypatch):
+    monkeypatch.setenv("http_proxy", "socks5://127.0.0.1:1")
+    with pytest.warns(RuntimeWarning, match="connecting directly"):
+        assert _proxy.for_gateway(urllib.parse.urlsplit("http://store.invalid")) is None
