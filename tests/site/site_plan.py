@@ -42,6 +42,7 @@ class Pool:
             live = not later and version.digest is not None
             replaced = later[-1] if later else version.time
             may_go = (len(later) >= limits.get("count", len(written)),
+                      limits.get("count") == 1 and not live,
                       ttl and version.time + ttl <= now,
                       age and not live and replaced + age <= now,
                       "bytes" in limits and not live and since > share,
