@@ -141,7 +141,7 @@ def test_the_share_rises_to_all_keys_while_leaders_are_killed():
     share_rises("leader")
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_the_share_rises_in_the_same_way_where_events_are_spread_over_the_replicas():
     share_rises("spread")
 

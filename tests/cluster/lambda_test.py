@@ -272,7 +272,7 @@ def test_effects_happen_exactly_once_from_a_process_of_its_own_too():
     exactly_once_while(kill_leaders, isolation="process")
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_effects_happen_exactly_once_while_leaders_are_killed_over_tcp():
     exactly_once_while(kill_leaders, fabric="tcp")
 
@@ -290,7 +290,7 @@ def kill_in_turn(cluster):
             print(f"      {i + 1} nodes killed", flush=True)
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_the_ledger_balances_though_a_node_dies_every_two_seconds():
     exactly_once_while(kill_in_turn)
 

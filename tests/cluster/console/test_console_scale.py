@@ -47,6 +47,7 @@ async def put_versions(port, count):
     writer.close()
 
 
+@pytest.mark.long
 def test_a_key_of_100000_versions(page, large):
     async def fill():
         await asyncio.gather(*(put_versions(large.http_port, COUNT // 50) for _ in range(50)))

@@ -191,6 +191,7 @@ def test_shared_chunks_stay_until_their_last_version_has_gone():
         cluster.wait_for(lambda: stored(cluster) == [], 60, "chunks are left")
 
 
+@pytest.mark.long
 def test_concurrent_appends_and_renames_survive_kills_and_an_eager_collector():
     start, lines = VALUE[:64 * MIB - 100], 40
     with Cluster(nodes=3, sluiced_options=("--history-ms-min", 100, "--upload-keep-ms", 2000)) as cluster:

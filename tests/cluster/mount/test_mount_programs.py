@@ -107,6 +107,7 @@ def test_rsync_finds_nothing_to_do_and_then_only_the_changes(rounds, other, sour
         assert tree(other / folder.name, exact_times=True) == tree(source, exact_times=True)
 
 
+@pytest.mark.long
 def test_git_clones_commits_and_checks(rounds, other, source):
     shell(GIT + "git init -q -b main; git add .; git commit -qm one; echo more >new; git add .; git commit -qm two", source)
     for folder in rounds:
@@ -153,6 +154,7 @@ def test_fio_verifies_what_it_wrote(rounds, other, job):
         assert "err= 0" in shell(f"{command} --verify_only", other / folder.name)
 
 
+@pytest.mark.long
 def test_random_operations_match_a_local_folder_during_failovers(rounds, other, scratch):
     for folder in rounds:
         (local := scratch / f"local{folder.name}").mkdir()

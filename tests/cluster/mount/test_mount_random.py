@@ -14,7 +14,7 @@ from waiting import wait_for
 SEEDS = [int(os.environ.get("SLUICE_SEED", "1")) + offset for offset in (1, 2, 3)]
 
 
-@pytest.mark.parametrize(("seed", "steps"), [(1, 300), *(pytest.param(seed, 1500, marks=pytest.mark.deep) for seed in SEEDS)])
+@pytest.mark.parametrize(("seed", "steps"), [(1, 300), *(pytest.param(seed, 1500, marks=pytest.mark.long) for seed in SEEDS)])
 def test_random_operations_match_a_local_folder(top, other, scratch, seed, steps):
     (local := scratch / "local").mkdir()
     compare(seed, steps, local, top)

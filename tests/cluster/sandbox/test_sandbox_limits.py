@@ -212,7 +212,7 @@ def post_lambda(cluster, manifest):
     return json.loads(subprocess.run(command, input=PROBE, capture_output=True, text=True, timeout=300, check=True).stdout)
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_a_model_that_loads_for_30_seconds(cluster):
     """The uploads run concurrently, and a small lambda need not wait for them."""
     load = "import time; time.sleep(30)"
