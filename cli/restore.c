@@ -158,12 +158,25 @@ static int send_versions(struct restore *self, const struct backup_file *file)
     return code;
 }
 
+/* Call it right after the step "begin", in which the gateway checks that no client has written to the store. */
+static int clear_pool(const struct restore *self, const char *pool)
+{
+    int code = restore_pools_clear(&self->common, pool, !self->unannounced);
+    if (code != CLI_OK)
+        cli_complain(&self->common, "a backup replaces the pool \"%s\", which cannot be emptied here", pool);
+    return code;
+}
+
 /* Pools of later backups are created first: afterwards the enclosing pool might hold versions under their prefixes. */
 static int begin_files(struct restore *self)
 {
     const struct backup_chain *chain = &self->chain;
     /* The root pool cannot be emptied. Under this name, a store that has what came before its replacement refuses. */
     int code = begin_run(self, chain->links[backup_chain_replaces(chain, "")]->begin, "", self->last_at, true);
+    for (void *at = json_object_iter(chain->replaced); code == CLI_OK && at != NULL;
+         at = json_object_iter_next(chain->replaced, at))
+        if (json_object_iter_key(at)[0] != '\0')
+            code = clear_pool(self, json_object_iter_key(at));
     for (size_t i = 0; code == CLI_OK && i < chain->length; i++) {
         json_t *begin = restore_begin_dup(chain->links[i]->begin, !self->no_selectors);
         code = restore_pools_create(chain, i, begin);
@@ -199,10 +212,14 @@ static int take_note(struct restore *self, const json_t *note)
 {
     const char *pool = backup_text(note, "pool");
     backup_notes_take(&self->notes, &self->common, note, self->at);
-    if (!backup_note_is(note, "replaced") || (pool[0] == '\0' && self->known))
+    if (!backup_note_is(note, "replaced") || self->known)
         return CLI_OK;
-    if (pool[0] != '\0')
-        return restore_pools_clear(&self->common, pool);
+    if (pool[0] != '\0') {
+        /* The run may have begun hours ago. As a final step, this also refuses a store that has a later backup. */
+        const json_t *begin = self->chain.file.begin;
+        int code = begin_run(self, begin, backup_text(begin, "since"), backup_time(begin, "at_ns"), true);
+        return code == CLI_OK ? clear_pool(self, pool) : code;
+    }
     cli_complain(&self->common,
                  "the backup of %s replaces the root pool; restore its chain from separate files into an empty store",
                  backup_text(self->chain.file.begin, "at"));

@@ -11,8 +11,9 @@ json_t *restore_begin_dup(const json_t *begin, bool selectors);
 /* Creates the missing pools that will store the versions of a backup, without retention so that nothing expires during
  * the restore. `begin` is that of link `index`, or of a backup in a stream. */
 int restore_pools_create(const struct backup_chain *chain, size_t index, const json_t *begin);
-/* Empties a pool other than the root, because a backup replaces all its versions. */
-int restore_pools_clear(const struct cli_common *common, const char *prefix);
+/* Empties a pool other than the root, because a backup replaces all its versions. Without `force`, it fails if the
+ * pool has objects. */
+int restore_pools_clear(const struct cli_common *common, const char *prefix, bool force);
 /* After the last version: creates trigger pools and applies policies. `begins` is an array of the restored backups'
  * BEGIN documents, oldest first. */
 int restore_pools_finish(const struct backup_chain *chain, const json_t *begins);

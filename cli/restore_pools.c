@@ -95,7 +95,7 @@ int restore_pools_create(const struct backup_chain *chain, size_t index, const j
     return code;
 }
 
-int restore_pools_clear(const struct cli_common *common, const char *prefix)
+int restore_pools_clear(const struct cli_common *common, const char *prefix, bool force)
 {
     static const char *const members[] = {"kind",     "shards", "replicas",        "affinity",  "selector",
                                           "lateness", "deltas", "event_time_unit", "retention", NULL};
@@ -105,7 +105,7 @@ int restore_pools_clear(const struct cli_common *common, const char *prefix)
     int code = get_pools(common, &here);
     const json_t *pool = backup_pool(here, prefix);
     cli_key_path(&path, "/v1/pools/", prefix);
-    cli_query(&path, "force", "true");
+    cli_query(&path, "force", force ? "true" : NULL);
     struct http_request request = {.method = "DELETE", .path = cli_text(&path), .what = prefix, .repeatable = true};
     if (code == CLI_OK && pool != NULL)
         code = http_call(common, &request, &answer);
