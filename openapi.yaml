@@ -457,7 +457,7 @@ paths:
       summary: Lists objects in key order. All pages show one consistent cut.
       parameters:
         - {name: prefix, in: query, description: Only keys that start with these bytes., schema: {type: string, maxLength: 1024}}
-        - {name: gaps, in: query, description: "If a pool below the prefix no longer has that time, name it in `gaps` and list the others, instead of 410.", schema: {type: boolean, default: false}}
+        - {name: gaps, in: query, description: "If a pool below the prefix no longer has that time, name it in `gaps` and list the others, instead of 410. If the first page read the present by commit time, that pool is listed too, at a later time.", schema: {type: boolean, default: false}}
         - {name: delimiter, in: query, description: One printable ASCII character. Keys that contain it after the prefix are grouped into `prefixes`., schema: {type: string, minLength: 1, maxLength: 1}, example: /}
         - {name: start_after, in: query, description: "Only keys and groups that sort after this text, bytewise. A group that contains it is left out, so the last key or group of a page gives the next page. `cursor` takes precedence.", schema: {type: string, maxLength: 1024}}
         - {name: limit, in: query, description: Maximum number of objects and prefixes together., schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}

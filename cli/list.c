@@ -44,10 +44,52 @@ static const char *cursor_of(const json_t *page)
 /* Shows one page; returns how many lines that were. */
 typedef uint64_t (*show_page)(void *self, const json_t *page);
 
+/* What a listing does about pools below its prefix that no longer have its time. */
+struct lost_pools {
+    bool present;  /* the listing names no time, so the gateway reads them later instead of leaving them out */
+    json_t *named; /* by prefix; NULL until a page has failed */
+};
+
+static void name_lost_pools(const struct cli_common *common, struct lost_pools *lost, const json_t *gaps)
+{
+    for (size_t i = 0; i < json_array_size(gaps); i++) {
+        char scratch[CLI_NUMBER_BYTES];
+        const char *pool = cli_member(json_array_get(gaps, i), "pool", scratch);
+        if (json_object_get(lost->named, pool) == NULL)
+            cli_complain(common, "the pool \"%s\" no longer has the listing's time, so %s", pool,
+                         lost->present ? "its keys are read at a later time" : "its keys may be missing");
+        json_object_set_new(lost->named, pool, json_true());
+    }
+}
+
+/* Asks for gaps only after a 410, because a gateway of an earlier release refuses the option. */
+static int get_listing_page(const struct cli_common *common, struct bytes *path, const char *what,
+                            struct lost_pools *lost, json_t **out)
+{
+    const bool gaps = lost->named != NULL;
+    struct bytes full = {0};
+    struct http_answer answer = {0};
+    cli_must_status(bytes_printf(&full, "%s%s", cli_text(path), gaps ? "&gaps=true" : ""));
+    struct http_request request = {.method = "GET", .path = cli_text(&full), .what = what, .quiet = {gaps ? 400 : 410}};
+    const int code = http_call(common, &request, &answer);
+    const bool refused = answer.status == request.quiet[0];
+    *out = code == CLI_OK ? http_json(common, &answer) : NULL;
+    http_answer_free(&answer);
+    bytes_free(&full);
+    if (refused && gaps)
+        return http_get_json(common, cli_text(path), what, out);
+    if (refused) {
+        lost->named = cli_must(json_object());
+        return get_listing_page(common, path, what, lost, out);
+    }
+    name_lost_pools(common, lost, json_object_get(*out, "gaps"));
+    return code == CLI_OK && *out == NULL ? CLI_ERROR : code;
+}
+
 /* Fetches page after page of `base` until the last, or until `limit` lines were shown. With `full_pages`, a line can
- * stand for many entries, and `show` stops at the limit itself. */
+ * stand for many entries, and `show` stops at the limit itself. `lost` is NULL for a history. */
 static int follow_pages(const struct cli_common *common, struct bytes *base, const char *what, uint64_t limit,
-                        bool full_pages, show_page show, void *self)
+                        bool full_pages, struct lost_pools *lost, show_page show, void *self)
 {
     char *cursor = NULL;
     uint64_t shown = 0;
@@ -61,7 +103,8 @@ static int follow_pages(const struct cli_common *common, struct bytes *base, con
         cli_query(&path, "cursor", cursor);
         free(cursor);
         cursor = NULL;
-        code = http_get_json(common, cli_text(&path), what, &page);
+        code = lost != NULL ? get_listing_page(common, &path, what, lost, &page)
+                            : http_get_json(common, cli_text(&path), what, &page);
         if (code == CLI_OK) {
             shown += show(self, page);
             open = json_is_false(json_object_get(page, "closed"));
@@ -255,8 +298,12 @@ int cli_ls(int argc, char **argv)
     cli_query(&path, "at", self.timed ? self.at : NULL);
     cli_query(&path, "clock", self.clock);
     cli_label_filter_query(&path, &self.filter);
-    int code =
-        follow_pages(&self.common, &path, self.prefix, self.limit, groups, groups ? show_grouped : show_ls, &self);
+    struct lost_pools lost = {.present = !self.timed && (self.clock == NULL || strcmp(self.clock, "platform") == 0)};
+    int code = follow_pages(&self.common, &path, self.prefix, self.limit, groups, &lost,
+                            groups ? show_grouped : show_ls, &self);
+    if (code == CLI_OK && !lost.present && json_object_size(lost.named) > 0)
+        code = CLI_NOT_FOUND;
+    json_decref(lost.named);
     free(self.last_group);
     bytes_free(&path);
     return code;
@@ -385,7 +432,7 @@ int cli_history(int argc, char **argv)
     cli_query(&path, "clock", self.clock);
     cli_query(&path, "order", self.descending ? "desc" : NULL);
     cli_label_filter_query(&path, &self.filter);
-    int code = follow_pages(&self.common, &path, self.key, self.limit, false, show_history, &self);
+    int code = follow_pages(&self.common, &path, self.key, self.limit, false, NULL, show_history, &self);
     bytes_free(&path);
     return code;
 }

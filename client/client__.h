@@ -542,6 +542,7 @@ struct scan_shard {
     struct wire_record_view view; /* the next record, where `has` */
     bool has, more, fetching;
 };
+enum scan_loss { SCAN_FAIL, SCAN_SKIP_SHARD, SCAN_READ_PRESENT };
 struct scan {
     struct job *job;
     struct scan_shard *shards;
@@ -557,8 +558,8 @@ struct scan {
      * any more. Or it has failed. Either may end the job. */
     void (*ready)(struct scan *self);
     void (*failed)(struct scan *self, const struct reply *reply);
-    /* The shard has lost that past. True: it counts as being at its end. May be NULL. */
-    bool (*survives)(struct scan *self, uint32_t shard, enum sluice_status status);
+    /* The shard has lost that past. May be NULL, which fails the scan. */
+    enum scan_loss (*lost)(struct scan *self, uint32_t shard, enum sluice_status status);
 };
 /* Reads begin after `after` (empty: at the first). False: no memory. */
 bool scan__start(struct scan *self, struct job *job, const uint32_t *shards, size_t count, const struct slice *prefix,

@@ -18,7 +18,8 @@ struct list_token {
     uint64_t at;
     uint64_t known; /* by the object clock: as of which platform time; 0: not by it */
     uint16_t after_size;
-    uint8_t unused[6];
+    uint8_t untimed;
+    uint8_t unused[5];
 };
 _Static_assert(sizeof(struct list_token) == 24, "users keep it");
 
@@ -38,6 +39,7 @@ struct list_job {
     uint64_t known; /* the cut: by platform time the same as `at` */
     bool by_object_time;
     bool resumes;
+    bool untimed;                 /* `present` of the first page */
     bool present;                 /* the caller named no time */
     struct history_stamp history; /* first the cursor's, then the current one */
     uint32_t limit, pool;
@@ -74,8 +76,10 @@ static void list_deinit(struct job *job)
 static char *next_page(const struct list_job *self)
 {
     uint8_t bytes[sizeof(struct list_token) + sizeof(self->after) + sizeof(self->history)];
-    const struct list_token token = {
-        .at = self->at, .known = self->by_object_time ? self->known : 0, .after_size = (uint16_t)self->after_size};
+    const struct list_token token = {.at = self->at,
+                                     .known = self->by_object_time ? self->known : 0,
+                                     .after_size = (uint16_t)self->after_size,
+                                     .untimed = self->untimed};
     memcpy(bytes, &token, sizeof(token));
     memcpy(bytes + sizeof(token), self->after, self->after_size);
     size_t size = sizeof(token) + self->after_size;
@@ -100,6 +104,7 @@ static bool read_cursor(struct list_job *self, const char *text)
         (self->prefix_size > 0 && memcmp(bytes + sizeof(token), self->prefix, self->prefix_size) != 0))
         return false;
     self->resumes = true;
+    self->untimed = token.untimed != 0 && !self->by_object_time;
     self->at = token.at;
     self->known = token.known;
     self->after_size = token.after_size;
@@ -270,17 +275,29 @@ static void scan_failed(struct scan *scan, const struct reply *reply)
     go(&self->job);
 }
 
-static bool survives(struct scan *scan, uint32_t shard, enum sluice_status status)
+/* Do all keys of the pool sort before the listing's position? */
+static bool has_passed(const struct list_job *self, const char *pool)
+{
+    const size_t size = strlen(pool);
+    const int order = memcmp(self->after, pool, size < self->after_size ? size : self->after_size);
+    return order > 0 || (order == 0 && self->after_size > size && (unsigned char)self->after[size] > '/');
+}
+
+static enum scan_loss on_lost(struct scan *scan, uint32_t shard, enum sluice_status status)
 {
     struct list_job *self = LIST__OF(scan, struct list_job, scan);
     const struct map *map = self->job.client->map;
-    const struct map_shard *found = self->with_gaps && !self->present ? map_shard_find(map, shard) : NULL;
-    if (found == NULL)
-        return false;
+    const struct map_shard *found = map_shard_find(map, shard);
+    if (found == NULL || strlen(map->pools[found->pool].prefix) <= self->prefix_size)
+        return SCAN_FAIL;
     const struct sluice_gap gap = {.pool = map->pools[found->pool].prefix,
                                    .until_ns = self->known,
                                    .cause = status == SLUICE_EPOCH_LOST ? SLUICE_GAP_MEMORY : SLUICE_GAP_RETENTION};
-    return strlen(gap.pool) > self->prefix_size && gaps__merge(&self->gaps, &gap);
+    if (has_passed(self, gap.pool))
+        return SCAN_SKIP_SHARD;
+    if (!self->with_gaps || self->present || !gaps__merge(&self->gaps, &gap))
+        return SCAN_FAIL;
+    return self->untimed ? SCAN_READ_PRESENT : SCAN_SKIP_SHARD;
 }
 
 static void read_on(struct list_job *self)
@@ -297,7 +314,7 @@ static void read_on(struct list_job *self)
         self->known = self->at;
     self->scan.ready = merge;
     self->scan.failed = scan_failed;
-    self->scan.survives = survives;
+    self->scan.lost = on_lost;
     if (!scan__start(&self->scan, &self->job, self->shards, self->shard_count, &prefix, &after, self->at))
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");
 }
@@ -383,6 +400,7 @@ static void list_begin(struct list_job *self, const struct sluice_list *request)
     if (request->cursor == NULL && request->start_after_size > 0)
         start_after(self, request->start_after, request->start_after_size);
     self->present = self->at == 0 && !self->by_object_time;
+    self->untimed |= self->present;
     self->start_size = self->after_size;
     memcpy(self->start, self->after, self->after_size);
     job__when_mapped(&self->job, NULL, go);

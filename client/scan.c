@@ -53,8 +53,15 @@ static void page_came(struct ask *ask, const struct reply *reply)
     shard->has = shard->more = false;
     page_drop(shard);
     bool lost = reply->status == SLUICE_GONE || reply->status == SLUICE_EPOCH_LOST;
-    if (reply->status != SLUICE_OK &&
-        !(lost && self->survives != NULL && self->survives(self, ask->shard, reply->status))) {
+    const enum scan_loss loss = lost && self->lost != NULL ? self->lost(self, ask->shard, reply->status) : SCAN_FAIL;
+    if (loss == SCAN_READ_PRESENT && (shard->query->flags & WIRE_QUERY_AT) != 0) {
+        shard->query->flags &= (uint16_t)~WIRE_QUERY_AT;
+        shard->query->at = 0;
+        shard->fetching = true;
+        ask__start(ask);
+        return;
+    }
+    if (reply->status != SLUICE_OK && loss != SCAN_SKIP_SHARD) {
         self->failed(self, reply);
         return;
     }

@@ -55,6 +55,16 @@ static int on_listed(void *arg, const char *key, struct remote_object *object)
     return 0;
 }
 
+/* The folder that leads to the pool stays visible. */
+static int on_lost(void *arg, const char *pool)
+{
+    const struct collector *self = arg;
+    char *key = cli_must(strndup(pool, self->skipped + strcspn(pool + self->skipped, "/")));
+    int error = on_listed(arg, key, NULL);
+    free(key);
+    return error;
+}
+
 /* A key's object comes before its prefix. */
 static int compare(const void *first, const void *second)
 {
@@ -72,13 +82,9 @@ int entries_list(struct entries *self, const struct entry *folder, bool top)
 {
     char *prefix = path_join(folder->key, "");
     struct collector collector = {.entries = self, .folder = folder, .skipped = strlen(prefix), .top = top};
-    struct remote_listing listing = {.prefix = prefix, .grouped = true, .at_ns = folder->at_ns};
+    struct remote_listing listing = {
+        .prefix = prefix, .partial = true, .lost = on_lost, .grouped = true, .at_ns = folder->at_ns};
     int error = strlen(prefix) < KEY_BYTES_MAX ? remote_list(&fs.remote, &listing, on_listed, &collector) : 0;
-    if (error == ESTALE) { /* only then, because a gateway of an earlier release refuses the option */
-        entries_free(self);
-        listing = (struct remote_listing){.prefix = prefix, .partial = true, .grouped = true, .at_ns = folder->at_ns};
-        error = remote_list(&fs.remote, &listing, on_listed, &collector) == 0 ? 0 : ESTALE;
-    }
     free(prefix);
     if (self->count > 0)
         qsort(self->items, self->count, sizeof(self->items[0]), compare);

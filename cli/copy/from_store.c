@@ -176,11 +176,19 @@ static int on_key(void *arg, const char *key, struct remote_object *object)
     return 0;
 }
 
+static int on_lost(void *arg, const char *pool)
+{
+    const struct walk *self = arg;
+    (void)copy_fail(self->copy, true, pool, CLI_NOT_FOUND,
+                    "this pool no longer has the copy's time, so its files may be missing");
+    return 0;
+}
+
 void store_walk(struct copy_entry *folder)
 {
     struct walk *self = cli_must(calloc(1, sizeof(*self)));
     char *prefix = path_join(folder->source, "");
-    struct remote_listing listing = {.prefix = prefix, .at_ns = folder->copy->at_ns};
+    struct remote_listing listing = {.prefix = prefix, .partial = true, .lost = on_lost, .at_ns = folder->copy->at_ns};
     self->copy = folder->copy;
     self->top = folder;
     enter(self, folder);

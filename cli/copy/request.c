@@ -91,11 +91,11 @@ const char *copy_type_name(mode_t mode)
 int copy_probe(struct copy *copy, const char *key, uint64_t at_ns, struct probe *out)
 {
     char *prefix = path_join(key, "");
-    struct remote_listing listing = {.prefix = prefix, .at_ns = at_ns, .limit = 1};
+    struct remote_listing listing = {.prefix = prefix, .partial = true, .at_ns = at_ns, .limit = 1};
     *out = (struct probe){0};
     /* The listing comes first because its errors have a message, and those of a HEAD do not. */
     int error = strlen(prefix) < KEY_BYTES_MAX ? remote_list(copy_remote(copy, NULL), &listing, NULL, NULL) : 0;
-    out->has_children = listing.count > 0;
+    out->has_children = listing.count > 0 || listing.lacking;
     free(prefix);
     out->forbidden = copy_forbidden(error);
     if ((error == 0 || out->forbidden) && key[0] != '\0')

@@ -83,7 +83,7 @@ static bool enter(struct copy_entry *folder)
     if (folder->parent->fresh)
         return true;
     char *prefix = path_join(folder->target, "");
-    struct remote_listing listing = {.prefix = prefix, .grouped = true, .limit = LISTED_MAX};
+    struct remote_listing listing = {.prefix = prefix, .partial = true, .grouped = true, .limit = LISTED_MAX};
     int error =
         strlen(prefix) < KEY_BYTES_MAX ? remote_list(copy_remote(copy, NULL), &listing, note_existing, folder) : 0;
     free(prefix);

@@ -180,17 +180,16 @@ static int each_prefix(const json_t *prefixes, remote_each each, void *arg)
     return error;
 }
 
-static int each_gap(const json_t *gaps, const char *prefix, remote_each each, void *arg)
+static int each_gap(const json_t *gaps, json_t *named, struct remote_listing *listing, void *arg)
 {
-    const size_t size = strlen(prefix);
     int error = 0;
     for (size_t i = 0; error == 0 && i < json_array_size(gaps); i++) {
         const char *pool = json_string_value(json_object_get(json_array_get(gaps, i), "pool"));
-        if (pool == NULL || strlen(pool) <= size)
+        if (pool == NULL || strlen(pool) <= strlen(listing->prefix) || json_object_get(named, pool) != NULL)
             continue;
-        char *key = cli_must(strndup(pool, size + strcspn(pool + size, "/")));
-        error = each(arg, key, NULL);
-        free(key);
+        json_object_set_new(named, pool, json_true());
+        listing->lacking = true;
+        error = listing->lost != NULL ? listing->lost(arg, pool) : 0;
     }
     return error;
 }
@@ -206,22 +205,37 @@ static int next_page(struct remote *self, struct remote__call *call, unsigned li
     return error;
 }
 
+static int next_listing_page(struct remote *self, const struct remote_listing *listing, bool gaps, json_t **page)
+{
+    struct remote__call call;
+    remote__begin(&call, "GET", "/v1/objects", NULL);
+    call.request.what = listing->prefix[0] != '\0' ? listing->prefix : NULL;
+    call.expected = gaps ? EINVAL : 0;
+    cli_query(&call.path, "prefix", listing->prefix);
+    cli_query(&call.path, "delimiter", listing->grouped ? "/" : NULL);
+    cli_query(&call.path, "gaps", gaps ? "true" : NULL);
+    if (listing->at_ns != 0 && *page == NULL)
+        remote__query_number(&call, "at", listing->at_ns);
+    int error =
+        next_page(self, &call, listing->limit != 0 ? listing->limit - (unsigned)listing->count : PAGE_ENTRIES, page);
+    return gaps && error == EINVAL ? ESTALE : error;
+}
+
 int remote_list(struct remote *self, struct remote_listing *listing, remote_each each, void *arg)
 {
+    const bool timed = listing->at_ns != 0;
+    json_auto_t *named = NULL; /* asks for gaps only after a 410: a gateway of an earlier release refuses the option */
     json_t *page = NULL;
     int error;
     listing->count = 0;
     do {
-        struct remote__call call;
-        remote__begin(&call, "GET", "/v1/objects", NULL);
-        call.request.what = listing->prefix[0] != '\0' ? listing->prefix : NULL;
-        cli_query(&call.path, "prefix", listing->prefix);
-        cli_query(&call.path, "delimiter", listing->grouped ? "/" : NULL);
-        cli_query(&call.path, "gaps", listing->partial ? "true" : NULL);
-        if (listing->at_ns != 0 && page == NULL)
-            remote__query_number(&call, "at", listing->at_ns);
-        error = next_page(self, &call, listing->limit != 0 ? listing->limit - (unsigned)listing->count : PAGE_ENTRIES,
-                          &page);
+        json_auto_t *previous = json_incref(page);
+        error = next_listing_page(self, listing, named != NULL, &page);
+        if (error == ESTALE && listing->partial && named == NULL) {
+            named = cli_must(json_object());
+            page = json_incref(previous);
+            error = next_listing_page(self, listing, true, &page);
+        }
         const json_t *objects = json_object_get(page, "objects"), *prefixes = json_object_get(page, "prefixes");
         const char *at = json_string_value(json_object_get(page, "at_ns"));
         if (at != NULL)
@@ -230,8 +244,8 @@ int remote_list(struct remote *self, struct remote_listing *listing, remote_each
             error = each_object(objects, each, arg);
         if (error == 0 && each != NULL)
             error = each_prefix(prefixes, each, arg);
-        if (error == 0 && each != NULL)
-            error = each_gap(json_object_get(page, "gaps"), listing->prefix, each, arg);
+        if (error == 0 && timed)
+            error = each_gap(json_object_get(page, "gaps"), named, listing, arg);
         listing->count += json_array_size(objects) + json_array_size(prefixes);
         listing->more = json_is_string(json_object_get(page, "cursor"));
     } while (error == 0 && listing->more && (listing->limit == 0 || listing->count < listing->limit));

@@ -57,7 +57,11 @@ int remote_download(struct remote *self, const char *key, const struct remote_ob
 typedef int (*remote_each)(void *arg, const char *key, struct remote_object *object);
 struct remote_listing {
     const char *prefix;
-    bool partial;   /* if a pool below the prefix has lost that time, its folder comes instead of ESTALE, maybe twice */
+    /* Continues past a pool below the prefix that has lost the time of the cut. Without `at_ns`, that pool is read
+     * later. Otherwise its keys may be missing, and `lost`, unless NULL, gets its prefix once. */
+    bool partial;
+    int (*lost)(void *arg, const char *pool);
+    bool lacking;   /* set if keys may be missing */
     bool grouped;   /* with the delimiter "/" */
     uint64_t at_ns; /* 0: now; then set to the time of the cut */
     unsigned limit; /* stops after so many entries; 0: none */

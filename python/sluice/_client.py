@@ -9,6 +9,7 @@ import os
 import pathlib
 import urllib.parse
 import uuid
+import warnings
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import timedelta
@@ -219,20 +220,28 @@ class Client:
 
     def list(self, prefix: str = "", *, at: Time | None = None, event_time: Time | None = None, delimiter: str | None = None,
              limit: int | None = None, labels: _labels.Filter | None = None, start_after: str | None = None,
-             clock: AtClock = "commit") -> Listing:
+             clock: AtClock = "commit", gaps: bool = False) -> Listing:
         """The objects whose keys start with the prefix, at one instant and without values.
 
         `labels` is a filter: the values that labels must have, or requirements such as "cow!=7" and "!reviewed".
         `start_after` leaves out the keys and groups up to that text, and a group that contains it.
-        `clock="source"` is as in `get`; it lists only mirrored keys, and takes no delimiter."""
+        `clock="source"` is as in `get`; it lists only mirrored keys, and takes no delimiter.
+        If a pool below the prefix no longer has the instant, a listing of the present warns and reads that pool later.
+        A listing of another time raises Gone; with `gaps`, it warns and leaves out what that pool cannot list."""
         listing = Listing()
         listing.prefixes = []
         query: dict[str, object] = {"prefix": prefix, "delimiter": delimiter, "label": _labels.requirements(labels),
                                     "start_after": start_after, **self._instant(prefix, at, event_time, clock)}
-        for page in self._source.pages("/v1/objects", query, "objects", limit):
+        present = at is None and event_time is None and clock == "commit"
+        lost: set[str] = set()
+        for page in self._source.pages("/v1/objects", query, "objects", limit, gaps or present):
+            lost.update(gap["pool"] for gap in page.get("gaps", ()))
             listing.extend(map(_objects.from_json, page["objects"]))
             listing.prefixes += page["prefixes"]
             listing._describe(page)
+        for pool in sorted(lost):
+            outcome = "are read at a later time" if present else "may be missing"
+            warnings.warn(f"the pool {pool} no longer has the listing's time, so its keys {outcome}", RuntimeWarning, stacklevel=2)
         return listing
 
     def snapshot(self, keys: Iterable[str] = (), *, prefixes: Iterable[str] = (), at: Time | None = None,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import http.client
 import io
 import itertools
@@ -10,7 +11,7 @@ from collections.abc import Generator, Iterable, Iterator, Sequence
 from typing import Any
 
 from . import _http, _large, _objects
-from ._errors import Error, Gone, NotFound
+from ._errors import Error, Gone, Invalid, NotFound
 from ._http import Request, Transport
 from ._objects import Object
 from ._source import Source, consecutive
@@ -51,11 +52,21 @@ class RemoteSource(Source):
     def __init__(self, transport: Transport) -> None:
         self.origin = self._transport = transport
 
-    def pages(self, path: str, query: dict[str, object], member: str, limit: int | None) -> Iterator[dict[str, Any]]:
+    def _page(self, path: str, query: dict[str, object], gaps: bool) -> dict[str, Any]:
+        """Asks for gaps only after a 410, because a gateway of an earlier release refuses the option."""
+        try:
+            page: dict[str, Any] = self._transport.call(Request("GET", path, query), _http.read_json)
+        except Gone:
+            if gaps:
+                with contextlib.suppress(Invalid):
+                    return self._page(path, {**query, "gaps": True}, False)
+            raise
+        return page
+
+    def pages(self, path: str, query: dict[str, object], member: str, limit: int | None, gaps: bool = False) -> Iterator[dict[str, Any]]:
         cursor = None
         while limit is None or limit > 0:
-            request = Request("GET", path, {**query, "cursor": cursor, "limit": min(limit or PAGE_MAX, PAGE_MAX)})
-            page = self._transport.call(request, _http.read_json)
+            page = self._page(path, {**query, "cursor": cursor, "limit": min(limit or PAGE_MAX, PAGE_MAX)}, gaps)
             yield page
             cursor = page.get("cursor")
             if cursor is None:

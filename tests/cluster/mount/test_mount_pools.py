@@ -5,6 +5,7 @@ import os
 
 import pytest
 from mount_kit import fails, listing
+from sluice_cli import run_cli
 from waiting import wait_for
 
 pytestmark = pytest.mark.deep
@@ -26,7 +27,7 @@ def test_a_replaced_file_keeps_its_inode_number_unless_it_is_open(store, top):
         assert frame.stat().st_ino != os.fstat(held.fileno()).st_ino
 
 
-def test_a_pool_with_a_short_history_does_not_hide_the_past_of_other_pools(store, top):
+def test_a_pool_with_a_short_history_does_not_hide_the_past_of_other_pools(store, top, mount, tmp_path):
     store.pool("farm/camera", shards=1, retention={"count": 1})
     store.put("farm/notes", b"then")
     store.put("farm/camera/frame", b"1")
@@ -43,6 +44,11 @@ def test_a_pool_with_a_short_history_does_not_hide_the_past_of_other_pools(store
     for read in (farm / "camera/frame").read_bytes, lambda: listing(farm / "camera"):
         with fails(errno.ESTALE):
             read()
+    past = mount("--at", time)
+    assert (listing(past.path / "farm"), (past.path / "farm/notes").read_bytes()) == (["camera", "notes"], b"then")
+    assert 'farm/camera"' in past.log()
+    refused = run_cli("mount", tmp_path, "--prefix", store.prefix.rstrip("/") + "/farm/camera", "--at", time, url=f"http://127.0.0.1:{store.port}", status=3)
+    assert "no longer has the time of --at" in refused.stderr
 
 
 def test_the_folder_of_a_pool_outlasts_its_expired_files(store, top):
