@@ -333,6 +333,7 @@ void archive__ask_page(struct archive_writer *self)
                                          .values = true,
                                          .truncate = true,
                                          .deleted = true,
+                                         .gaps = plan->by_pool && plan->notes,
                                          .pool = plan->pool};
         sluice_backup_list(self->client, &list, on_page, self);
         return;

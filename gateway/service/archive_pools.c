@@ -195,8 +195,19 @@ bool archive__skips_pool(struct archive_writer *self, enum sluice_status status)
     if (!plan->notes || (status == SLUICE_GONE && !plan->past))
         return false;
     const struct sluice_gap gap = {.pool = sluice__pool_prefix(self->client, plan->pool), .until_ns = plan->at};
-    note_lacking(self, &gap);
+    if (plan->gap == 0)
+        note_lacking(self, &gap);
+    self->plan.gap = plan->at;
     return true;
+}
+
+/* The pool's other shards may still have the backup's time, so the listing continues with them. */
+static bool passes_listed_gap(struct archive_writer *self, const struct sluice_gap *gap)
+{
+    if (archive__skips_pool(self, gap->cause == SLUICE_GAP_MEMORY ? SLUICE_EPOCH_LOST : SLUICE_GONE))
+        return true;
+    refuse(self, gap, "during the backup; start it again");
+    return false;
 }
 
 bool archive__passes_gap(struct archive_writer *self, const struct sluice_gap *gap)
@@ -204,6 +215,8 @@ bool archive__passes_gap(struct archive_writer *self, const struct sluice_gap *g
     struct plan *plan = &self->plan;
     const bool overtaken = self->cursor != NULL || plan->sent > 0 || plan->after != 0;
     const bool lost = gap->cause == SLUICE_GAP_MEMORY && lacks_state(plan, gap);
+    if (plan->phase == PHASE_CUT)
+        return passes_listed_gap(self, gap);
     if (gap->until_ns <= plan->gap || is_later(self))
         return true;
     /* Without the pin, a delete may be missing. A mark within a page counts versions that may have gone. */

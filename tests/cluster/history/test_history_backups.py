@@ -1,6 +1,7 @@
 """Backups while retention continues, between them and during them."""
 
 import base64
+import json
 import random
 
 import pytest
@@ -130,3 +131,32 @@ def test_a_stream_that_outruns_the_backup_neither_ends_it_nor_is_refused(options
                 restart(stored)
                 last.cli("restore", "-", input=stored.cli("backup", "--history", "-", text=False).stdout)
                 assert retained(stored, keys) == retained(last, keys) == retained(target, keys)
+
+
+@pytest.mark.deep
+def test_a_shard_that_loses_its_memory_during_a_backup_costs_no_other_shard():
+    with Site(nodes=3) as source, Site() as target:
+        pool(source, "video", kind="volatile")
+        pool(source, "live", kind="volatile", shards=3, replicas=1)
+        for number in range(30):
+            source.put(f"video/{number}", FRAME)
+            source.put(f"live/{number}", b"x")
+        with stalled_backup(source) as backup:
+            restart(source)
+            left = source.values("live/")
+            stream = backup.stdout.read()
+            assert (backup.wait(), b'"live" lost its memory' in backup.stderr.read()) == (0, True)
+        target.cli("restore", "-", input=stream)
+        assert 0 < len(left) < 30 and target.values("live/") == left
+
+
+@pytest.mark.deep
+def test_finished_and_refused_backups_leave_room_for_holds(tmp_path):
+    with Site() as site:
+        pool(site, "cam", retention={"count": 1})
+        site.put("cam/gate", b"x")
+        since = json.loads(site.cli("backup", "--json", tmp_path).stdout)["next"]
+        site.cli("purge", "cam/gate")
+        for _ in range(65):
+            assert [site.ask("GET", f"backup?{query}").status for query in ("history=true", f"since={since}")] == [200, 410]
+        site.cli("hold", "put", "audit")
