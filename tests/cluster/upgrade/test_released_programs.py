@@ -10,7 +10,7 @@ from released_data import LARGE, assert_greets, ok, wait_value
 ISOLATIONS = ["process", "inprocess"]
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def store():
     with Mixed(nodes=1) as cluster:
         cluster.wait_level(LEVEL)
