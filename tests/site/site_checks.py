@@ -162,6 +162,12 @@ def disk_use_is_within_its_limits(site):
         assert used <= stored * 1.25 + (192 << 20), f"node {node} uses {used >> 20} MiB for {stored >> 20} MiB of versions"
 
 
+@eventually
+def no_node_reports_a_stall(site):
+    stalled = [activity for node in site.store.document("cluster")["nodes"] for activity in node.get("activities", ()) if activity["stalled"]]
+    assert not stalled, stalled
+
+
 @check
 def no_process_crashed_and_no_write_failed(site):
     site.supervise()
