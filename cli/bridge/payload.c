@@ -40,7 +40,7 @@ static bool is_json(struct slice payload)
 
 static bool is_name(struct json_text token, const char *name, size_t size)
 {
-    if (token.size < size + 2 || token.size > size * ESCAPE_BYTES + 2 || *token.data != '"')
+    if (token.size < 2 || token.size - 2 < size || token.size > size * ESCAPE_BYTES + 2 || *token.data != '"')
         return false;
     if (memchr(token.data, '\\', token.size) == NULL)
         return token.size == size + 2 && memcmp(token.data + 1, name, size) == 0;

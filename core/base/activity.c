@@ -38,7 +38,7 @@ static struct activity_entry *find_or_add(struct activities *self, const struct 
     struct activity_entry *entry = NULL;
     if (sample->lambda != NULL)
         (void)snprintf(key.lambda, sizeof(key.lambda), "%s", sample->lambda);
-    HASH_FIND(hh, self->entries, &key, sizeof(key), entry);
+    HASH_FIND(hh, self->entries, &key, sizeof(key), entry); // NOLINT(clang-analyzer-core.*): the key has no padding
     if (entry != NULL)
         return entry;
     entry = calloc(1, sizeof(*entry));
