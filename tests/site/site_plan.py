@@ -40,7 +40,7 @@ class Pool:
             later = successors.setdefault(version.key, [])
             since += version.size + VERSION_OVERHEAD
             live = not later and version.digest is not None
-            replaced = later[-1] if later else version.time
+            replaced = later[-1] if later and version.digest else version.time  # a deleted key can go before it is written again
             may_go = (len(later) >= limits.get("count", len(written)),
                       limits.get("count") == 1 and not live,
                       ttl and version.time + ttl <= now,
