@@ -41,8 +41,16 @@ struct mirror_hold {
     struct disk__backlog backlog;
 };
 
+#define KNOWN_TIMES 32u
+
+/* A result of retain__time_before. */
+struct known_time {
+    uint64_t epoch, revision, time;
+};
+
 struct host__retain {
-    uint64_t count, age_ns, bytes; /* the pool's, as one shard has them; 0: no limit */
+    struct known_time known[KNOWN_TIMES]; /* the most recently used first */
+    uint64_t count, age_ns, bytes;        /* the pool's, as one shard has them; 0: no limit */
     struct expiry expiry;
     struct pins pins;
     /* The map that last changed its limits. The log names it, so that a leader which has restarted with an older map
@@ -371,7 +379,7 @@ static uint64_t time_of_minimum(const struct replica *self)
 
 /* ---- The decision ---- */
 
-uint64_t retain__time_before(const struct replica *self, uint64_t revision)
+static uint64_t read_time_before(const struct replica *self, uint64_t revision)
 {
     struct entry entry;
     uint64_t next = 0;
@@ -380,6 +388,23 @@ uint64_t retain__time_before(const struct replica *self, uint64_t revision)
         if (versions_header(self->versions, next, &entry) == SLUICE_OK)
             return entry.time - 1;
     return UINT64_MAX;
+}
+
+/* Every decision asks this for every lambda, and the storage engine reads a whole batch for its header. Lambdas that
+ * wait at a large one would keep the reactor too busy to let them pass it. A remembered time is too early at worst. */
+uint64_t retain__time_before(const struct replica *self, uint64_t revision)
+{
+    struct known_time *known = self->retain->known, wanted = {.epoch = self->epoch, .revision = revision};
+    uint32_t at = 0;
+    while (at < KNOWN_TIMES &&
+           (known[at].time == 0 || known[at].epoch != wanted.epoch || known[at].revision != revision))
+        at++;
+    wanted.time = at < KNOWN_TIMES ? known[at].time : read_time_before(self, revision);
+    if (wanted.time != UINT64_MAX) {
+        memmove(known + 1, known, lower(at, KNOWN_TIMES - 1) * sizeof(*known));
+        known[0] = wanted;
+    }
+    return wanted.time;
 }
 
 /* The earliest time to which a reader with these limits can hold retention back. */

@@ -147,6 +147,23 @@ Test(retention, gives_the_room_of_large_values_back_where_nothing_else_happens)
     cr_assert_lt(held, 3 * sizeof(value), "%llu bytes are still held", (unsigned long long)held);
 }
 
+static unsigned waiting_entry_reads;
+
+enum sluice_status __real_versions_header(struct versions *self, uint64_t revision, struct entry *out);
+enum sluice_status __wrap_versions_header(struct versions *self, uint64_t revision, struct entry *out)
+{
+    if (lambda.refused != 0 && revision == lambda.refused)
+        waiting_entry_reads++;
+    return __real_versions_header(self, revision, out);
+}
+
+Test(retention, reads_the_entry_at_which_a_lambda_waits_only_once)
+{
+    feed(3);
+    put_for(2000 * SMALL_MS);
+    cr_assert_eq(waiting_entry_reads, 1, "%u reads", waiting_entry_reads);
+}
+
 Test(retention, waits_for_a_lambda_and_then_says_what_it_has_passed)
 {
     feed(3);
