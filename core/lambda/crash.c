@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -37,9 +38,10 @@ static const int signals[] = {SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGABRT};
 static struct {
     struct lambda_host *host; /* NULL: crashes are not looked after */
     struct sigaction former[sizeof(signals) / sizeof(signals[0])];
-    pthread_t mourner;
-    sem_t happened;
-    atomic_bool taken, over, told;
+    pthread_t mourner, restarter;
+    sem_t happened; /* posted once for each of them */
+    atomic_bool taken, over, told, restart_failed;
+    int parent_death_signal;
     const struct lambda *lambda;
     char words[LAMBDA__ERROR_BYTES];
     char arguments_text[ARGUMENTS_BYTES], variable[sizeof(VARIABLE) + LAMBDA_NAME_BYTES_MAX + 32];
@@ -131,9 +133,9 @@ static void mourn(const char *how)
     say("\n");
     backtrace_symbols_fd(frames, backtrace(frames, FRAMES_MAX), STDERR_FILENO);
     sem_post(&crash.happened);
-    for (uint64_t waited = 0; waited < WAIT_NS && !atomic_load(&crash.over); waited += LOOK_NS)
+    sem_post(&crash.happened);
+    while (!atomic_load(&crash.restart_failed))
         nanosleep(&pause, NULL);
-    begin_again();
 }
 
 static void on_signal(int number)
@@ -184,6 +186,36 @@ static void *mourner(void *arg)
     return NULL;
 }
 
+/* A program inherits the priority, scheduling policy, affinity and parent-death signal of the thread that calls execve,
+ * so a lambda's thread must not call it. Nor can the mourner, which may block on a lock that the lambda holds. */
+static void *restarter(void *arg)
+{
+    const struct timespec pause = {.tv_nsec = (long)LOOK_NS};
+    (void)arg;
+    lambda__wait_wake(&crash.happened);
+    if (crash.lambda != NULL) {
+        for (uint64_t waited = 0; waited < WAIT_NS && !atomic_load(&crash.over); waited += LOOK_NS)
+            nanosleep(&pause, NULL);
+        (void)prctl(PR_SET_PDEATHSIG, (unsigned long)crash.parent_death_signal);
+        begin_again();
+    }
+    atomic_store(&crash.restart_failed, true);
+    return NULL;
+}
+
+static bool start_threads(void)
+{
+    atomic_store(&crash.restart_failed, false);
+    (void)prctl(PR_GET_PDEATHSIG, &crash.parent_death_signal);
+    if (pthread_create(&crash.restarter, NULL, restarter, NULL) != 0)
+        return false;
+    if (pthread_create(&crash.mourner, NULL, mourner, NULL) == 0)
+        return true;
+    sem_post(&crash.happened);
+    (void)pthread_join(crash.restarter, NULL);
+    return false;
+}
+
 static void arguments_read(void)
 {
     int fd = open("/proc/self/cmdline", O_RDONLY | O_CLOEXEC);
@@ -215,7 +247,7 @@ void lambda__crash_watch(struct lambda_host *host)
     }
     lambda__marks_open(host);
     sem_init(&crash.happened, 0, 0);
-    if (pthread_create(&crash.mourner, NULL, mourner, NULL) != 0) {
+    if (!start_threads()) {
         LOG_WARN("lambda", "there is no thread to look after crashes: one of a lambda ends this node for good");
         return;
     }
@@ -241,7 +273,9 @@ void lambda__crash_unwatch(struct lambda_host *host)
     crash.host = NULL;
     lambda__marks_close(host);
     sem_post(&crash.happened);
+    sem_post(&crash.happened);
     (void)pthread_join(crash.mourner, NULL);
+    (void)pthread_join(crash.restarter, NULL);
     sem_destroy(&crash.happened);
     atomic_store(&crash.over, false);
 }

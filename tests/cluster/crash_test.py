@@ -1,5 +1,6 @@
 """Lambdas that crash in the node's own process: one node starts again, the others keep out of it, and the version is not run until somebody says so."""
 
+import os
 import subprocess
 import time
 
@@ -61,6 +62,17 @@ def test_one_node_pays_for_a_crash_and_what_else_there_is_goes_on():
                 answer = client.call("DELETE", "/v1/lambdas/hostile")
                 assert answer.status == 200, answer.body
         farm.verify()
+
+
+def test_a_node_restarts_with_its_own_priority_and_processors():
+    def scheduling(pid):
+        return os.getpriority(os.PRIO_PROCESS, pid), os.sched_getscheduler(pid), os.sched_getaffinity(pid)
+
+    with Cluster(nodes=1) as cluster:
+        assert upload_lambda(cluster, "hostile", hostile(), isolation="inprocess").status == 201
+        put(cluster.http(), "in/a", b"null", "a")
+        cluster.wait_for(lambda: count(cluster, "listening on") == 2, LOOP_S, "the node does not restart")
+        assert scheduling(cluster.nodes[1].child.pid) == scheduling(0)
 
 
 def test_what_crashed_runs_again_when_it_is_told_to():
