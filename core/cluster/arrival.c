@@ -16,8 +16,8 @@
  */
 #define REPORT_PAUSE_NS    (25 * NS_PER_MS)
 #define REPORT_PAUSE_NODES 8
-/* The lead goes to whom the map prefers once that node has been there for a while; a try that failed is not repeated
- * for longer. */
+/* The lead goes to whom the map prefers once that node has been there for a while; after each failed offer the pause
+ * doubles, up to LEAD_AGAIN_NS. */
 #define LEAD_EVERY_NS   NS_PER_S
 #define LEAD_AFTER_NS   (3 * NS_PER_S)
 #define LEAD_AGAIN_NS   (30 * NS_PER_S)
@@ -226,6 +226,8 @@ static void offer_lead(void *arg, const struct host_group_status *status)
     if (!peer->up || (status->members >> preferred & 1) == 0 || leading->now < peer->up_at_ns + LEAD_AFTER_NS ||
         leading->now < peer->up_at_ns + peer->withheld_ns || leading->now < peer->lead_at_ns)
         return;
+    if (!host_peer_alive(self->host, preferred)) /* the shard would have no leader until an election */
+        return;
     peer->lead_held++;
     if (peer->lead_offers >= LEAD_OFFERS_MAX)
         return;
@@ -251,8 +253,13 @@ void arrival__offer_leads(struct participant *self, const struct map *map, uint6
     for (uint16_t node = 1; node < PARTICIPANT_NODES; node++) {
         struct participant__peer *peer = &self->peers[node];
         /* It has taken none of those that were offered a moment ago. */
-        if (peer->lead_offered && peer->lead_held >= peer->lead_held_before)
-            peer->lead_at_ns = now + LEAD_AGAIN_NS;
+        if (peer->lead_offered && peer->lead_held >= peer->lead_held_before) {
+            uint64_t pause = 2 * (peer->lead_pause_ns == 0 ? LEAD_EVERY_NS : peer->lead_pause_ns);
+            peer->lead_pause_ns = pause < LEAD_AGAIN_NS ? pause : LEAD_AGAIN_NS;
+            peer->lead_at_ns = now + peer->lead_pause_ns;
+        } else if (peer->lead_offered && now >= peer->lead_at_ns) {
+            peer->lead_pause_ns = 0;
+        }
         peer->lead_offered = peer->lead_offers > 0;
         peer->lead_held_before = peer->lead_held;
         peer->lead_held = peer->lead_offers = 0;

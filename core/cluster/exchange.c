@@ -78,6 +78,7 @@ void participant_link_up(struct participant *self, uint16_t node)
     peer->up = true;
     peer->standing = PARTICIPANT_UNASKED;
     peer->greeted = false;
+    peer->lead_at_ns = peer->lead_pause_ns = 0;
     peer->up_at_ns = self->env.monotonic_ns(self->env.arg);
     greet(self, node);
 }

@@ -32,6 +32,7 @@ struct participant__peer {
     uint64_t lead_at_ns;                               /* the lead of a shard is not offered to it before */
     uint32_t lead_offers, lead_held, lead_held_before; /* shards offered in this round; led here that are its own */
     bool lead_offered;
+    uint64_t lead_pause_ns; /* after the latest failed offer */
     uint64_t full_until_ns; /* by its latest word its disk is full, or damaged */
 };
 

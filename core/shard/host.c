@@ -509,6 +509,11 @@ void host_each_group(const struct host *self, void (*each)(void *arg, const stru
     }
 }
 
+bool host_peer_alive(const struct host *self, uint16_t node)
+{
+    return pairs_alive(&self->pairs, node, 0, host__now(self));
+}
+
 bool host_unsound(const struct host *self)
 {
     return self->figures.unreadable > 0;

@@ -248,6 +248,8 @@ void host_peer_payload(struct host *self, uint16_t from, const void *data, size_
 void host_peer_up(struct host *self, uint16_t node, bool elsewhere);
 /* The version of the peer protocol that is spoken with it; 0: none yet, or none that both understand. */
 uint8_t host_peer_version(const struct host *self, uint16_t node);
+/* Whether its heartbeats arrive. The links of a frozen or cut-off node stay up. */
+bool host_peer_alive(const struct host *self, uint16_t node);
 /* The highest that was heard of it; 0: none. */
 uint64_t host_peer_incarnation(const struct host *self, uint16_t node);
 /* The process of that incarnation: its connection closed, or (`proof`) the operating system says that it has ended. */
