@@ -104,7 +104,7 @@ $(out)/libraries-checked: scripts/check-libraries $(out)/flags
 $(out)/%.c.o: %.c $(out)/flags | $(proto_c)
 	$(call say,CC,$<)mkdir -p $(@D); $(CC) $(cflags) -c -o $@ $<
 $(out)/next/%.c.o: CFLAGS += -DSLUICE_RELEASE_NEXT
-$(out)/next/%.c.o: %.c $(out)/flags
+$(out)/next/%.c.o: %.c $(out)/flags | $(proto_c)
 	$(call say,NEXT,$<)mkdir -p $(@D); $(CC) $(cflags) -c -o $@ $<
 $(out)/%.cc.o: %.cc $(out)/flags | $(proto_c)
 	$(call say,CXX,$<)mkdir -p $(@D); $(CXX) $(cxxflags) -c -o $@ $<

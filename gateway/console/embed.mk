@@ -15,6 +15,6 @@ $(out)/gen/console/licenses.txt: $(wildcard $(console_packages:%=/usr/share/doc/
 	$(Q)tail -v -n +1 $(console_packages:%=/usr/share/doc/%/copyright) >$@
 $(out)/gen/console/files.c: scripts/embed-console $(out)/gen/console/table $(out)/gen/console/licenses.txt $(wildcard $(console_files))
 	$(call say,EMBED,$@)scripts/embed-console $(console_table) >$@
-$(out)/gen/console/files.c.o: $(out)/gen/console/files.c $(out)/flags
+$(out)/gen/console/files.c.o: $(out)/gen/console/files.c $(out)/flags | $(out)/libraries-checked
 	$(call say,CC,$<)$(CC) $(cflags) -c -o $@ $<
 $(call library,gateway/http): $(out)/gen/console/files.c.o
