@@ -86,6 +86,7 @@ struct lambda {
     struct lambda__slot *slot;
     struct lambda *next_job;      /* host->loader_lock */
     struct lambda *next_instance; /* all that are loaded; the loader's alone */
+    uint64_t retry_pause_ns;      /* after its latest failure to load; 0: none */
     uint64_t job_at_ns;           /* not before; the loader's */
     bool unload;                  /* what the job is */
     atomic_uint refs;

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "core/base/log.h"
@@ -20,6 +21,8 @@
 #define FETCH_PAUSE_NS    (500 * NS_PER_MS) /* the shard that holds the file may have no leader yet */
 #define LOADING_PAUSE_NS  (20 * NS_PER_MS)  /* its first process is still loading it */
 #define INSTANCE_PAUSE_NS (100 * NS_PER_MS) /* a former instance of the same file is still in use */
+#define RETRY_MIN_NS      (2 * NS_PER_S)    /* after a failure; it doubles */
+#define RETRY_MAX_NS      (300 * NS_PER_S)
 
 /* --- Lambdas in memory ----------------------------------------------------------------------------------------------
  */
@@ -313,10 +316,16 @@ static bool is_upcoming(const struct lambda *lambda)
     return lambda->slot->upcoming == lambda || lambda->slot->canary_upcoming == lambda;
 }
 
+/* Under the lock: has it taken its place, and failed to load? */
+static bool awaits_retry(const struct lambda *lambda)
+{
+    return lambda->state == LAMBDA__FAILED && (lambda->slot->current == lambda || lambda->slot->canary == lambda);
+}
+
 static bool still_wanted(struct lambda_host *self, const struct lambda *lambda)
 {
     pthread_mutex_lock(&self->lock);
-    bool wanted = is_upcoming(lambda);
+    bool wanted = is_upcoming(lambda) || awaits_retry(lambda);
     pthread_mutex_unlock(&self->lock);
     return wanted;
 }
@@ -347,12 +356,17 @@ static void install(struct lambda_host *self, struct lambda *lambda, enum sluice
 {
     pthread_mutex_lock(&self->lock);
     struct lambda__slot *slot = lambda->slot;
+    const bool recovered = status == SLUICE_OK && awaits_retry(lambda);
     lambda->state = status == SLUICE_OK ? LAMBDA__ACTIVE : LAMBDA__FAILED;
     snprintf(lambda->error, sizeof(lambda->error), "%s", error);
     bool wanted = is_upcoming(lambda);
     struct lambda *former = wanted ? take_place(lambda, status == SLUICE_OK) : NULL;
+    if (recovered) {
+        atomic_store(&lambda->active, true);
+        lambda__orders_follow(slot);
+    }
     pthread_mutex_unlock(&self->lock);
-    if (!wanted)
+    if (!wanted && !recovered)
         return;
     if (status == SLUICE_OK && !lambda->absent)
         lambda__print(slot, "version %llu is active", (unsigned long long)lambda->version);
@@ -371,7 +385,8 @@ static void install(struct lambda_host *self, struct lambda *lambda, enum sluice
 static void postpone(struct lambda_host *self, struct lambda *lambda, const char *error, uint64_t pause_ns)
 {
     pthread_mutex_lock(&self->lock);
-    snprintf(lambda->error, sizeof(lambda->error), "%s", error);
+    if (lambda->state != LAMBDA__FAILED)
+        snprintf(lambda->error, sizeof(lambda->error), "%s", error);
     pthread_mutex_unlock(&self->lock);
     lambda->job_at_ns = clock_monotonic_ns() + pause_ns;
     lambda__loader_push(self, lambda);
@@ -399,7 +414,13 @@ static void job_load(struct lambda_host *self, struct lambda *lambda)
         return;
     }
     install(self, lambda, status, error);
-    lambda_unref(lambda);
+    if (status == SLUICE_OK || status == SLUICE_FORBIDDEN) {
+        lambda_unref(lambda);
+        return;
+    }
+    /* It loaded when it was uploaded, so the cause may pass: a full disk, or a device or service that is not up yet. */
+    lambda->retry_pause_ns = MIN(MAX(2 * lambda->retry_pause_ns, RETRY_MIN_NS), RETRY_MAX_NS);
+    postpone(self, lambda, error, lambda->retry_pause_ns);
 }
 
 static void job_unload(struct lambda_host *self, struct lambda *lambda)

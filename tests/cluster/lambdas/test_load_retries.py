@@ -1,0 +1,46 @@
+"""A node keeps trying to load a lambda that has failed to load."""
+
+import pytest
+from harness import Cluster
+from lambda_upload import install_lambda, lambda_status
+from waiting import wait_for
+
+SOURCE = """
+from sluice_lambda import on_prefix
+GREETING = {greeting}
+@on_prefix("in/")
+def greet(event, context):
+    context.put("out", GREETING)
+"""
+
+
+def check_recovery(cluster, error, repair):
+    wait_for(lambda: lambda_status(cluster, "greet")["state"] == "failed")
+    assert error in lambda_status(cluster, "greet")["last_error"]
+    assert cluster.http().put("in/a", b"").status == 201
+    repair()
+    wait_for(lambda: cluster.http().get("out").body == b"moo", what="the waiting event has not run")
+    assert lambda_status(cluster, "greet")["state"] == "active"
+
+
+@pytest.mark.parametrize("isolation", ["process", "inprocess"])
+def test_a_lambda_loads_once_its_file_can_be_written(isolation):
+    with Cluster(nodes=1) as cluster:
+        install_lambda(cluster, "greet", SOURCE.format(greeting='"moo"'), isolation=isolation)
+        cluster.cli("lambda", "disable", "greet")
+        file = cluster.directory / "node1/lambdas/greet.1.so"
+        wait_for(lambda: not file.exists())
+        file.mkdir()
+        cluster.http().call("POST", "/v1/lambdas/greet/enable")
+        check_recovery(cluster, "can't be made", file.rmdir)
+
+
+def test_a_lambda_loads_once_what_it_needs_at_its_start_is_back(tmp_path):
+    needed = tmp_path / "greeting"
+    needed.write_text("moo")
+    with Cluster(nodes=1) as cluster:
+        install_lambda(cluster, "greet", SOURCE.format(greeting=f"open('{needed}').read()"), isolation="inprocess")
+        cluster.nodes[1].kill()
+        needed.unlink()
+        cluster.nodes[1].start()
+        check_recovery(cluster, "FileNotFoundError", lambda: needed.write_text("moo"))
