@@ -3,14 +3,17 @@
 #include "core/shard/backlog.h"
 
 #include <string.h>
+#include <sys/param.h>
 
+#include "core/shard/missed.h"
 #include "core/shard/unfinished.h"
 #include "protocol/author.h"
 #include "protocol/map.h"
 #include "protocol/permissions.h"
 
-#define REPORT_EVERY_NS (200 * NS_PER_MS)
-#define PERIOD_MIN_NS   (2 * NS_PER_S)
+#define REPORT_EVERY_NS    (200 * NS_PER_MS)
+#define SURVEYS_PER_PERIOD 4U
+#define PERIOD_MIN_NS      (2 * NS_PER_S)
 
 static uint64_t period_ns(const struct host *host)
 {
@@ -40,13 +43,14 @@ static void add(struct backlog_set *self, struct backlog backlog)
 static struct backlog_set *advance(struct host *host)
 {
     struct backlogs *self = &host->backlogs;
-    uint64_t period = host__turn(host) / period_ns(host);
-    if (period != self->period)
-        self->sets[period % 2].count = 0;
-    if (period > self->period + 1)
-        self->sets[(period + 1) % 2].count = 0;
-    self->period = period;
-    return &self->sets[period % 2];
+    /* A node that was stalled has yet to read the reports of that time. */
+    self->age_ns += MIN(host__turn(host) - self->aged_ns, period_ns(host) / 2);
+    self->aged_ns = host__turn(host);
+    if (self->age_ns >= period_ns(host)) {
+        self->age_ns = 0;
+        self->sets[++self->period % 2].count = 0;
+    }
+    return &self->sets[self->period % 2];
 }
 
 void backlog__heard(struct host *host, uint16_t from, const void *data, size_t size)
@@ -59,6 +63,18 @@ void backlog__heard(struct host *host, uint16_t from, const void *data, size_t s
     for (size_t offset = 0; offset < size; offset += sizeof(backlog)) {
         memcpy(&backlog, (const char *)data + offset, sizeof(backlog));
         add(advance(host), backlog);
+    }
+}
+
+static void publish(struct host *host, const struct backlog_set *own)
+{
+    for (uint32_t i = 0; i < own->count; i++)
+        add(advance(host), own->items[i]);
+    for (uint16_t node = 1; own->count > 0 && host->level >= BACKLOG_LEVEL && node < PAIRS_NODES_MAX; node++) {
+        struct peer_header header = {.kind = PEER_BACKLOG};
+        struct slice parts[2] = {[1] = {own->items, own->count * sizeof(own->items[0])}};
+        if (host->peer_added[node])
+            peers__send(host, node, &header, parts, 2);
     }
 }
 
@@ -79,14 +95,63 @@ void backlog__report(struct host *host, uint64_t now)
                 (void)feed->feed.settled(feed->feed.arg);
             add(&own, (struct backlog){lambda_of(feed), origin});
         }
-    for (uint32_t i = 0; i < own.count; i++)
-        add(advance(host), own.items[i]);
-    for (uint16_t node = 1; own.count > 0 && host->level >= BACKLOG_LEVEL && node < PAIRS_NODES_MAX; node++) {
-        struct peer_header header = {.kind = PEER_BACKLOG};
-        struct slice parts[2] = {[1] = {own.items, own.count * sizeof(own.items[0])}};
-        if (host->peer_added[node])
-            peers__send(host, node, &header, parts, 2);
+    publish(host, &own);
+}
+
+/* Only the leader knows, once the lambda is loaded there and its feed has found an event or the end of the log. */
+static bool knows_backlog(const struct replica *replica, const char *name)
+{
+    for (const struct host__reader *feed = replica->feeds; feed != NULL; feed = feed->feed_next)
+        if (feed->feed.lambda != NULL && strcmp(feed->feed.lambda, name) == 0)
+            return unfinished__origin(feed) != 0 || !host_feed_reading((const struct host_feed *)(const void *)feed);
+    return false;
+}
+
+/* The peer timeout can be longer than a period. */
+static bool hears_leader(const struct replica *replica, uint64_t now)
+{
+    const struct host *host = replica->host;
+    return replica__follows(replica, now) &&
+           now < host->pairs.peers[replica->paxos.leader].heard_ns + period_ns(host) / SURVEYS_PER_PERIOD;
+}
+
+static bool is_unknown(struct host *host, const struct map *map, const struct map_lambda *entry, const char *name)
+{
+    for (const struct replica *replica = host->replicas; replica != NULL; replica = replica->next) {
+        if (hears_leader(replica, host__turn(host)) || knows_backlog(replica, name))
+            continue;
+        const struct map_shard *shard = map_shard_find(map, replica->group);
+        if (replica->machine != NULL && shard != NULL && map->pools[shard->pool].kind != MAP_POOL_TRIGGER &&
+            !run_is_internal_pool(map->pools[shard->pool].prefix) && missed__has_events(replica, map, entry))
+            return true;
     }
+    return false;
+}
+
+/* Such a lambda may need all history. Two surveys in a row must find that, so that an election holds nothing back. */
+void backlog__survey(struct host *host, uint64_t now)
+{
+    struct backlogs *self = &host->backlogs;
+    if (now < self->survey_ns)
+        return;
+    self->survey_ns = now + period_ns(host) / SURVEYS_PER_PERIOD;
+    (void)advance(host);
+    const struct map *map = host->env.map == NULL ? NULL : host->env.map(host->env.arg);
+    struct backlog_set unknown = {0}, lasting = {0};
+    for (size_t i = 0; map != NULL && i < map->lambda_count; i++) {
+        const struct map_lambda *entry = &map->lambdas[i];
+        char name[MAP_LAMBDA_NAME_BYTES_MAX + 1];
+        map_cursor_name(entry->name, entry->from_ns, entry->registered_ns, name);
+        /* Each shard waits for a disabled lambda by itself. */
+        if (entry->enabled && is_unknown(host, map, entry, name))
+            add(&unknown, (struct backlog){author_feed(name, 0, 0), map_lambda_after(entry)});
+    }
+    for (uint32_t i = 0; i < unknown.count; i++)
+        for (uint32_t k = 0; k < self->unknown.count; k++)
+            if (self->unknown.items[k].lambda == unknown.items[i].lambda)
+                add(&lasting, unknown.items[i]);
+    self->unknown = unknown;
+    publish(host, &lasting);
 }
 
 /* Can the feed's lambda read the past of the feed's shard? */

@@ -27,12 +27,16 @@ struct backlog_set {
 /* The reports of the current period and of the one before it. All zero at first. */
 struct backlogs {
     struct backlog_set sets[2];
-    uint64_t period;
-    uint64_t report_ns; /* monotonic: when this node reports next */
+    struct backlog_set unknown;       /* the lambdas whose backlog the last survey could not determine */
+    uint64_t period, age_ns, aged_ns; /* the age of the period, as of a monotonic time */
+    uint64_t survey_ns;               /* monotonic: when the next survey is due */
+    uint64_t report_ns;               /* monotonic: when this node reports next */
 };
 
 /* Reports this node's backlogs, if that is due. */
 void backlog__report(struct host *host, uint64_t now);
+/* Reports the lambdas whose backlog in some shard nobody knows, if that is due. */
+void backlog__survey(struct host *host, uint64_t now);
 void backlog__heard(struct host *host, uint16_t from, const void *data, size_t size);
 /* The earliest time at which the feed's lambda may read the feed's shard for events of any shard; UINT64_MAX: it has no
  * backlog. */

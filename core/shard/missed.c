@@ -226,7 +226,7 @@ static bool is_fed(const struct replica *self, const char *name)
 }
 
 /* One team's disabled lambda must not hold back the history of another's pools. */
-static bool has_events(const struct replica *self, const struct map *map, const struct map_lambda *entry)
+bool missed__has_events(const struct replica *self, const struct map *map, const struct map_lambda *entry)
 {
     const struct map_shard *shard = map_shard_find(map, self->group);
     return entry->watch_count > 0 && (entry->placement == NULL || strcmp(entry->placement, "all") != 0) &&
@@ -244,7 +244,7 @@ bool missed__awaits_feed(const struct replica *self)
         map_cursor_name(entry->name, entry->from_ns, entry->registered_ns, name);
         if (is_fed(self, name))
             continue;
-        if (has_events(self, map, entry))
+        if (missed__has_events(self, map, entry))
             return true;
         exempt = exempt || entry->permissions != NULL;
     }
@@ -270,7 +270,7 @@ bool missed__prepare(struct replica *self, uint64_t time)
         const struct map_lambda *entry = &map->lambdas[i];
         char name[MAP_LAMBDA_NAME_BYTES_MAX + 1];
         map_cursor_name(entry->name, entry->from_ns, entry->registered_ns, name);
-        if (!has_events(self, map, entry) || map_lambda_after(entry) >= time || is_fed(self, name))
+        if (!missed__has_events(self, map, entry) || map_lambda_after(entry) >= time || is_fed(self, name))
             continue;
         struct subscriber lambda = {.name = name,
                                     .registered_ns = map_lambda_after(entry),

@@ -97,6 +97,7 @@ static uint64_t look_at(const struct host__reader *feed, uint64_t expired)
 
 void unfinished__turn(struct host *self, uint64_t now)
 {
+    backlog__survey(self, now);
     if (now < unfinished__next_ns(self))
         return;
     uint64_t origin = 0, expired = clock__before(self, self->options.retain_kept_ns);

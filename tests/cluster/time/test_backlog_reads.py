@@ -71,11 +71,12 @@ def test_a_range_has_all_that_is_retained_and_names_the_nested_pool_that_lost_ve
 
 
 @pytest.mark.deep
-def test_a_model_stays_until_the_events_of_another_node_no_longer_need_it():
+@pytest.mark.parametrize("outage", [False, True], ids=["steady", "without-quorum"])
+def test_a_model_stays_until_the_events_of_another_node_no_longer_need_it(outage):
     with Cluster(sluiced_options=SHORT_HISTORY) as cluster:
         make_pool(cluster, "models", shards=1, retention={"count": 1})
-        make_pool(cluster, "cam", shards=1)
-        make_pool(cluster, "private", shards=1, retention={"age": "5s"})
+        make_pool(cluster, "cam", shards=1, replicas=2)
+        make_pool(cluster, "private", shards=1, retention={"age": "7s"})
         http = cluster.http()
         for key in "models/m", "cam/0", "seen/full", "private/a":
             put(http, key, b"1")
@@ -86,8 +87,13 @@ def test_a_model_stays_until_the_events_of_another_node_no_longer_need_it():
         install_lambda(cluster, "look", SCORER, order="shard", isolation="process", permissions={"read": ["cam", "models"], "write": ["seen"]})
         for key in "cam/1", "cam/2", "models/m", "cam/3", "private/a":
             put(http, key, b"2")
+        leader = cluster.nodes[cluster.leader_of("cam/0")]
+        if outage:
+            leader.kill()
         wait_for(lambda: is_removed(cluster, "private/a"), what="the backlog holds back a pool that the lambda cannot read")
         assert not is_removed(cluster, "models/m")
+        if outage:
+            leader.start()
         cluster.cli("quota", "rm", "seen")
         assert [result(cluster, "look", f"seen/cam/{n}") for n in (1, 2, 3)] == [1, 1, 2]
         wait_for(lambda: is_removed(cluster, "models/m"))
