@@ -28,6 +28,7 @@
  * but where a large one ends them. */
 struct tail_bytes {
     uint64_t end, next_end;
+    uint64_t unmeasured; /* the entries up to here came before this process, or before the pool had limits */
     uint64_t since_next; /* bytes of what came beyond next_end */
 };
 
@@ -125,10 +126,8 @@ void retain__count_anew(struct replica *self)
     /* What was superseded since the last one: as if it had been now. */
     retain->samples[retain->sample_count++] =
         (struct sample){.time = host_time(self->host), .bytes = machine_superseded(self->machine)};
-    /* How large the entries until now are is not known; where little was superseded, it matters little. */
-    bool may_be_large = machine_superseded(self->machine) > self->host->options.retain_tail_bytes;
     uint64_t applied = versions_applied(self->versions, NULL);
-    retain->tail_bytes = (struct tail_bytes){.end = may_be_large ? applied : 0, .next_end = applied};
+    retain->tail_bytes = (struct tail_bytes){.unmeasured = applied, .next_end = applied};
 }
 
 static struct host__retain *state_of(struct replica *self)
@@ -610,6 +609,15 @@ static uint64_t tail_entries(const struct replica *self)
     return self->retain == NULL || self->retain->tail == 0 ? self->host->options.window : self->retain->tail;
 }
 
+/* Entries of unknown size stay in the tail only as long as little has been superseded. */
+static uint64_t tail_end(const struct replica *self)
+{
+    const struct tail_bytes *tail = &self->retain->tail_bytes;
+    bool may_be_large =
+        tail->end < tail->unmeasured && machine_superseded(self->machine) > self->host->options.retain_tail_bytes;
+    return may_be_large ? tail->unmeasured : tail->end;
+}
+
 /* Up to where entries may go though followers could still be fed from them: those that are many, a quarter of the tail
  * at a time, and large ones at once, since nothing may come after them for long. */
 uint64_t retain__compact_upto(const struct replica *self)
@@ -620,8 +628,7 @@ uint64_t retain__compact_upto(const struct replica *self)
         return self->paxos.stable - tail;
     uint64_t many = self->paxos.stable > tail ? lower(whole - 1, self->paxos.stable - tail) : 0;
     bool by_bytes = self->retain != NULL && !self->memory_only;
-    uint64_t large =
-        by_bytes ? lower(whole - 1, disk__pressed(self) ? self->paxos.stable : self->retain->tail_bytes.end) : 0;
+    uint64_t large = by_bytes ? lower(whole - 1, disk__pressed(self) ? self->paxos.stable : tail_end(self)) : 0;
     uint64_t purged = self->retain == NULL ? 0 : self->retain->purge_upto;
     if (whole <= 1)
         return purged;

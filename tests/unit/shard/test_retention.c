@@ -147,6 +147,23 @@ Test(retention, gives_the_room_of_large_values_back_where_nothing_else_happens)
     cr_assert_lt(held, 3 * sizeof(value), "%llu bytes are still held", (unsigned long long)held);
 }
 
+/* The sizes of entries are unknown after a restart too. */
+Test(retention, frees_large_values_from_before_its_start_that_small_ones_replace)
+{
+    static char value[100 * VALUE_BYTES];
+    const char *const keys[] = {"a", "b", "c", "d", "e", "f"};
+    small.nodes[1].host->options.retain_tail_bytes = sizeof(value);
+    for (size_t i = 0; i < 6; i++)
+        small_put(keys[i], value, sizeof(value));
+    host_group_retain(small.nodes[1].host, 1, &(struct host_retention){.count = 1, .map_epoch = 2});
+    retain__count_anew(small_replica(1));
+    for (size_t i = 0; i < 6; i++)
+        small_put(keys[i], value, 1);
+    small_run(3000 * SMALL_MS);
+    uint64_t held = versions_hot_bytes(small_replica(1)->versions);
+    cr_assert_lt(held, sizeof(value), "%llu bytes are still held", (unsigned long long)held);
+}
+
 static unsigned waiting_entry_reads;
 
 enum sluice_status __real_versions_header(struct versions *self, uint64_t revision, struct entry *out);
