@@ -378,6 +378,16 @@ static enum sluice_status fence(struct runs *self, const struct wire_command *co
     return change_add(facts, FEED_FACT, (struct slice){&feed->id, sizeof(feed->id)}, (struct slice){fact, size});
 }
 
+/* No new commit can precede a batch, unless a forced recovery has lost the batch's events and reuses their numbers. */
+static bool cover_is_obsolete(const struct runs *self, const struct wire_command *command)
+{
+    const struct wire_run *run = wire_run_of(command);
+    if ((run->flags & WIRE_RUN_COMMITS) == 0 || run_stamp_recovery(wire_run_map_stamp(run)) == 0)
+        return false;
+    const struct runs_feed *feed = feed_find(self, run->feed);
+    return feed != NULL && feed->fact != NULL && run_sequence_event(command->sequence) < feed->fact->covered;
+}
+
 static enum sluice_status cover(struct runs *self, const struct wire_command *command, struct runs_facts *facts)
 {
     struct runs_feed *feed = feed_get(self, wire_run_of(command)->feed);
@@ -385,7 +395,10 @@ static enum sluice_status cover(struct runs *self, const struct wire_command *co
         feed->fact = calloc(1, sizeof(*feed->fact));
     if (feed == NULL || feed->fact == NULL)
         return SLUICE_MEMORY;
-    if (run_sequence_event(command->sequence) > feed->fact->covered)
+    if (cover_is_obsolete(self, command))
+        feed->fact->covered = 0;
+    if ((wire_run_of(command)->flags & WIRE_RUN_COVERS) != 0 &&
+        run_sequence_event(command->sequence) > feed->fact->covered)
         feed->fact->covered = run_sequence_event(command->sequence);
     return change_add(facts, FEED_FACT, (struct slice){&feed->id, sizeof(feed->id)},
                       (struct slice){feed->fact, sizeof(*feed->fact) + feed->target_count * sizeof(uint32_t)});
@@ -398,7 +411,7 @@ enum sluice_status runs__apply(struct machine *self, const struct entry *entry, 
     enum sluice_status status = release(&self->runs, command, facts);
     if (status == SLUICE_OK && command->kind == WIRE_COMMAND_FENCE)
         return fence(&self->runs, command, facts);
-    if (status == SLUICE_OK && (run->flags & WIRE_RUN_COVERS) != 0)
+    if (status == SLUICE_OK && ((run->flags & WIRE_RUN_COVERS) != 0 || cover_is_obsolete(&self->runs, command)))
         status = cover(&self->runs, command, facts);
     if (status == SLUICE_OK && run->outbox_size > 0)
         return keep_outbox(&self->runs, entry, command, facts);

@@ -46,7 +46,7 @@ struct asked {
     uint64_t version;
     uint64_t stamp; /* 0: no ledger */
     uint64_t origin;
-    bool oldest;
+    bool oldest, covers;
 };
 
 static uint8_t outbox_byte(size_t offset)
@@ -80,7 +80,7 @@ static struct buf *command_of(struct asked asked)
                              .origin = {.time = asked.origin},
                              .settled = asked.settled};
     if (asked.stamp != 0) {
-        run->flags |= WIRE_RUN_LEDGER | (asked.oldest ? WIRE_RUN_OLDEST : 0);
+        run->flags |= WIRE_RUN_LEDGER | (asked.oldest ? WIRE_RUN_OLDEST : 0) | (asked.covers ? WIRE_RUN_COVERS : 0);
         command->watermark = asked.revision != 0 ? run_sequence(run_event(asked.settled + 1, 0), 0) : 0;
         memcpy(run + 1, &asked.stamp, stamp);
     }
@@ -430,4 +430,23 @@ Test(runs, a_watermark_does_not_hide_revisions_that_a_forced_recovery_uses_again
     for (uint64_t revision = 41; revision < 43; revision++)
         cr_assert_not(repeats((struct asked){
             .kind = WIRE_COMMAND_WRITE, .stamp = run_map_stamp(1, 6), .settled = 40, .revision = revision}));
+}
+
+Test(runs, a_lost_batch_does_not_cover_revisions_that_a_forced_recovery_uses_again)
+{
+    struct wire_commit commits[4];
+    struct asked asked = {.kind = WIRE_COMMAND_WRITE, .generation = 1, .stamp = 5, .revision = 91, .covers = true};
+    cr_assert_not(repeats(asked));
+    asked.stamp = run_map_stamp(1, 6);
+    cr_assert(repeats(asked));
+    cr_assert_eq(fenced(1, commits).covered, run_event(91, 0), "the batch may have survived");
+    asked.revision = 41;
+    asked.covers = false;
+    cr_assert_not(repeats(asked));
+    reload();
+    cr_assert_eq(fenced(1, commits).covered, 0);
+    asked.revision = 45;
+    asked.covers = true;
+    cr_assert_not(repeats(asked));
+    cr_assert_eq(fenced(1, commits).covered, run_event(45, 0));
 }
