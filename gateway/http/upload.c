@@ -79,7 +79,10 @@ static void on_step(void *arg, const struct sluice_answer *answer)
         upload_free(self);
         return;
     }
-    if (answer->status != SLUICE_OK) {
+    if (answer->status == SLUICE_NOT_FOUND && self->hidden) {
+        fail(self, SLUICE_UNAVAILABLE,
+             "the body paused for longer than --upload-keep-ms; nothing was stored, so send it again");
+    } else if (answer->status != SLUICE_OK) {
         fail(self, answer->status, answer->detail);
     } else if (self->id[0] != '\0') {
         drop_first(self);
