@@ -39,5 +39,9 @@ void sluice__pin_destroy(struct sluice__pin *self);
 void sluice__pin_place(struct sluice__pin *self, const struct sluice_call *call, sluice_done done, void *arg);
 /* Releases the pools before `pool` in the order of a backup, or with 0 all of them. NULL is allowed. */
 void sluice__pin_advance(struct sluice__pin *self, uint32_t pool);
+/* The data of the response's one object is the times that are pinned in the key's shard, each a uint64_t. The key is
+ * borrowed until then. */
+void sluice__pins_of(struct sluice_client *client, const struct sluice_call *call, const char *key, size_t key_size,
+                     sluice_done done, void *arg);
 
 #endif

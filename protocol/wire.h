@@ -58,6 +58,7 @@ enum wire_type {
                              a wire_record whose value is a patch of that version, with the flag PATCH, or without a
                              value where that is still the version; anything else: get it whole */
     WIRE_OUTBOX = 17,     /* body: u64 revision. Reply: the outbox that the entry left, or NOT_FOUND; see run.h */
+    WIRE_PINS = 18,       /* body: none. Reply: the times that are pinned in the shard, each a u64; see retained.h */
     WIRE_RECOVER = 24,    /* body: JSON {"keep": [nodes], "generation"}; to one of those nodes, which starts a forced
                              recovery. Reply: JSON {"generation"} */
     /* node → client */

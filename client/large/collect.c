@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "client/large/large__.h"
+#include "client/retained.h"
 #include "core/base/activity.h"
 #include "core/base/log.h"
 
@@ -30,7 +31,7 @@ struct large_collector {
     char *cursor;
     struct large__upload *due; /* PAGE_RECORDS, during a pass */
     size_t count, at;
-    uint64_t holds[MAP_HOLDS_MAX];
+    uint64_t holds[MAP_HOLDS_MAX + WIRE_RETAIN_HOLDS_MAX]; /* and pins */
     size_t hold_count;
     uint64_t needed; /* bytes of the current upload that its forks share */
     /* For large_collector_sample. */
@@ -215,6 +216,29 @@ static void next_hold(struct large_collector *self)
         read_at(self, self->holds[--self->hold_count], on_held);
 }
 
+static void on_pins(void *arg, const struct sluice_answer *answer)
+{
+    struct large_collector *self = arg;
+    if (answer->status != SLUICE_OK || answer->objects[0].data_size > WIRE_RETAIN_HOLDS_MAX * sizeof(*self->holds)) {
+        leave_record(self, answer->status != SLUICE_OK ? answer->status : SLUICE_INTERNAL);
+        return;
+    }
+    if (answer->objects[0].data_size > 0)
+        memcpy(self->holds + self->hold_count, answer->objects[0].data, answer->objects[0].data_size);
+    self->hold_count += answer->objects[0].data_size / sizeof(*self->holds);
+    next_hold(self);
+}
+
+/* A backup must not keep a disk full. */
+static void add_pins(struct large_collector *self)
+{
+    const struct large__upload *upload = current(self);
+    if (sluice__retains(self->client) && !atomic_load(&self->hurried))
+        sluice__pins_of(self->client, &admin, upload->value.key, upload->value.record.key_size, on_pins, self);
+    else
+        next_hold(self);
+}
+
 /* A history leaves out what only a hold keeps. A version moves from the first to the second, and never back. */
 static void on_history(void *arg, const struct sluice_answer *answer)
 {
@@ -229,7 +253,7 @@ static void on_history(void *arg, const struct sluice_answer *answer)
         for (size_t i = 0; i < map->hold_count && self->hold_count < MAP_HOLDS_MAX; i++)
             if (map->holds[i].time >= current(self)->value.record.from_ns)
                 self->holds[self->hold_count++] = map->holds[i].time;
-        next_hold(self);
+        add_pins(self);
     }
 }
 

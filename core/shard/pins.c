@@ -67,12 +67,26 @@ uint64_t pins__cutoff(const struct replica *replica, uint64_t limit)
     struct machine_pin pins[VERSIONS_HOLDS_MAX];
     uint64_t cutoff = UINT64_MAX;
     for (uint32_t i = machine_pins(replica->machine, pins); i-- > 0;) {
+        if (!pins[i].history)
+            continue;
         if (replica->memory_only) /* the limit is on all history in memory */
-            cutoff = pins[i].history ? limit : cutoff;
-        /* On a disk, it is on what was superseded since the pin. Even a pin without history delays the cutoff, because
-         * the collector of large objects does not see pins. */
-        else if (limit <= pins[i].time)
-            cutoff = MIN(cutoff, pins[i].history ? 0 : pins[i].time);
+            cutoff = limit;
+        else if (limit <= pins[i].time) /* on a disk, it is on what was superseded since the pin */
+            cutoff = 0;
     }
     return cutoff;
+}
+
+void pins__serve(struct replica *replica, void *link, const struct wire_header *header)
+{
+    struct machine_pin pins[VERSIONS_HOLDS_MAX];
+    uint64_t times[VERSIONS_HOLDS_MAX];
+    if (!replica->leading) {
+        serve__elsewhere(replica, link, header->request_id);
+        return;
+    }
+    const uint32_t count = machine_pins(replica->machine, pins);
+    for (uint32_t i = 0; i < count; i++)
+        times[i] = pins[i].time;
+    host_reply(replica->host, link, header, SLUICE_OK, 0, times, count * sizeof(*times));
 }

@@ -19,5 +19,7 @@ void pins__applied(struct pins *self, const struct entry *entry, const struct re
 void pins__expire(struct pins *self, struct replica *replica, uint64_t now);
 /* The latest cutoff that the pins allow, if readers may hold retention back as far as `limit`. */
 uint64_t pins__cutoff(const struct replica *replica, uint64_t limit);
+/* Responds to WIRE_PINS. */
+void pins__serve(struct replica *replica, void *link, const struct wire_header *header);
 
 #endif

@@ -11,6 +11,7 @@
 #include "core/shard/idempotency.h"
 #include "core/shard/machine_runs.h"
 #include "core/shard/mirrored.h"
+#include "core/shard/pins.h"
 #include "core/shard/purged.h"
 #include "core/shard/quota.h"
 #include "core/versions/delta.h"
@@ -621,6 +622,9 @@ void serve__message(struct host *self, void *link, const struct wire_header *hea
         break;
     case WIRE_OUTBOX:
         serve_outbox(replica, link, header, body);
+        break;
+    case WIRE_PINS:
+        pins__serve(replica, link, header);
         break;
     case WIRE_MAP_CHANGE:
         serve_map_change(replica, link, header, body);

@@ -4,10 +4,12 @@ import contextlib
 import http.client
 import json
 import socket
+import subprocess
 
 import pytest
-from harness import Cluster
+from harness import Cluster, Empty
 from large_kit import CHUNK, MIB, SIZE, append, begin, commit, content, hurry, same, stored, uploads
+from sluice_cli import start_cli
 
 pytestmark = pytest.mark.deep
 VALUE = content(1)
@@ -77,6 +79,36 @@ def test_a_running_read_renews_a_version_that_retention_has_removed():
         noticed = client.get(record).headers["Sluice-Time"]
         assert same(answer.read(), value)
         cluster.wait_for(lambda: (now := client.get(record)).body[1] == OPEN and now.headers["Sluice-Time"] > noticed, 30, "the expiry does not restart")
+
+
+def test_a_slow_backup_keeps_the_chunks_that_it_has_yet_to_read():
+    with Cluster(nodes=1, sluiced_options=("--history-ms-min", 100)) as cluster, Empty(nodes=1) as target:
+        client = cluster.http()
+        pool(cluster, "counted", count=1)
+        first, pinned = put(cluster, "first"), put(cluster, "counted/clip")
+        with start_cli("backup", "-", url=cluster.url, stdout=subprocess.PIPE) as backup:
+            assert backup.stdout.peek(1)
+            assert client.put("counted/clip", b"small").status == 200
+            later = put(cluster, "counted/clip", status=200)
+            assert client.put("counted/clip", b"small").status == 200
+            hurry(cluster)
+            cluster.wait_for(lambda: later not in uploads(cluster), 60, "a version that no backup needs stays")
+            assert uploads(cluster) == {first, pinned}
+            target.cli("restore", "-", input=backup.stdout.read())
+        assert same(target.http().get("counted/clip").body, VALUE)
+        cluster.wait_for(lambda: uploads(cluster) == {first}, 60, "the finished backup still keeps its version")
+
+
+def test_a_plain_put_whose_body_paused_too_long_can_be_retried():
+    with Cluster(nodes=1) as cluster:
+        connection = http.client.HTTPConnection("127.0.0.1", cluster.http_port, timeout=30)
+        connection.request("PUT", "/v1/objects/paused", VALUE[:-1], {"Content-Length": SIZE})
+        cluster.wait_for(lambda: len(stored(cluster)) == 1 + SIZE // CHUNK, 30, "the whole chunks are not stored")
+        hurry(cluster)
+        cluster.wait_for(lambda: not uploads(cluster), 30, "the upload does not expire")
+        connection.send(VALUE[-1:])
+        response = connection.getresponse()
+        assert response.status == 503 and b"--upload-keep-ms" in response.read()
 
 
 def test_the_disk_space_of_expired_evicted_and_purged_objects_returns():
