@@ -152,7 +152,7 @@ def full_disk(site):
 def flood(site):
     """A pool fills the disks while a lambda lags. Its new TTL, or its removal, must free them while the ballast stays."""
     large = site.random.random() < 0.3
-    reserve = max(int(node["storage"]["min_free_bytes"]) for node in site.store.document("cluster")["nodes"])
+    reserve = wait_for(lambda: max(int(node["storage"]["min_free_bytes"]) for node in site.status()["nodes"]), PATIENCE_S, "a node does not report its disk")
     site.store.call("PUT", "pools/flood", {"shards": 1})
     with ballast(site, site.nodes, reserve + (200 << 20)):
         value, refusals = site.random.randbytes(LARGE_BYTES if large else 2_000_000), 0
