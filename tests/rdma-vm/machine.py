@@ -19,7 +19,7 @@ LIBRARIES = "usr/lib/x86_64-linux-gnu"
 # What the guest's kernel needs beyond itself, each after what it depends on (modules.dep says that).
 MODULES = ("crc32_generic", "crc32c_generic", "veth", "bridge", "rdma_rxe", "rdma_ucm")
 # Debian packages of scripts/packages.txt have these.
-TOOLS = {"busybox": "busybox-static", "ip": "iproute2", "rdma": "iproute2"}
+TOOLS = {"busybox": "busybox-static", "ip": "iproute2", "rdma": "iproute2", "tc": "iproute2"}
 # Opened by name while programs run, so that ldd does not show them: the verbs of Soft-RoCE, and what ends a thread.
 DRIVER = f"/{LIBRARIES}/libibverbs/librxe-rdmav34.so"
 LOADED = (DRIVER, f"/{LIBRARIES}/libgcc_s.so.1")
