@@ -2,6 +2,7 @@
 #include <jansson.h>
 
 #include "client/client__.h"
+#include "protocol/large.h"
 #include "protocol/permissions.h"
 
 /* While leadership moves, a shard may be reported twice or not at all. */
@@ -28,7 +29,7 @@ void lambda_backfill__show(void *document, const struct map *map, const struct m
         return;
     for (size_t i = 0; i < map->shard_count; i++) {
         const struct map_pool *pool = &map->pools[map->shards[i].pool];
-        if (!permissions_allow_pool(lambda->permissions, pool->prefix, true))
+        if (large_pool_replicas(pool->prefix) != 0 || !permissions_allow_pool(lambda->permissions, pool->prefix, true))
             continue;
         const json_t *progress = progress_of(json_object_get(document, "cursors"), map->shards[i].id);
         const char *cause = json_string_value(json_object_get(progress, "gap"));

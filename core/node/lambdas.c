@@ -275,6 +275,14 @@ static enum sluice_status sink_start(struct node__lambdas *self, struct node__fe
     return status;
 }
 
+/* No chunk of a large object is an event. */
+static bool is_chunk_shard(const struct node *node, uint32_t group)
+{
+    const struct map *map = node__map(node);
+    const struct map_shard *shard = map == NULL ? NULL : map_shard_find(map, group);
+    return shard != NULL && large_pool_replicas(map->pools[shard->pool].prefix) != 0;
+}
+
 /* `from`: the first revision for a lambda that runs on every replica; 0: the shard is led here. */
 static void feed_make(struct node__lambdas *self, struct lambda *lambda, uint32_t group, uint64_t epoch, uint64_t from)
 {
@@ -282,6 +290,8 @@ static void feed_make(struct node__lambdas *self, struct lambda *lambda, uint32_
     uint64_t after = 0;
     struct lambda *canary;
     uint32_t share;
+    if (is_chunk_shard(node, group))
+        return;
     if (!lambda_canary(lambda, &canary, &share))
         return; /* asked again when it is there */
     struct node__feed *feed = calloc(1, sizeof(*feed));

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/large.h"
 #include "protocol/map.h"
 #include "protocol/permissions.h"
 
@@ -229,6 +230,8 @@ static bool is_fed(const struct replica *self, const char *name)
 bool missed__has_events(const struct replica *self, const struct map *map, const struct map_lambda *entry)
 {
     const struct map_shard *shard = map_shard_find(map, self->group);
+    if (shard != NULL && large_pool_replicas(map->pools[shard->pool].prefix) != 0)
+        return false;
     return entry->watch_count > 0 && (entry->placement == NULL || strcmp(entry->placement, "all") != 0) &&
            (shard == NULL || permissions_reach_pool(entry, map->pools[shard->pool].prefix));
 }

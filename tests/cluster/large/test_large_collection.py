@@ -7,7 +7,9 @@ import socket
 import subprocess
 
 import pytest
+from farm import install, module
 from harness import Cluster, Empty
+from lambda_upload import install_lambda, lambda_status
 from large_kit import CHUNK, MIB, SIZE, append, begin, commit, content, hurry, same, stored, uploads
 from sluice_cli import start_cli
 
@@ -97,6 +99,23 @@ def test_a_slow_backup_keeps_the_chunks_that_it_has_yet_to_read():
             target.cli("restore", "-", input=backup.stdout.read())
         assert same(target.http().get("counted/clip").body, VALUE)
         cluster.wait_for(lambda: uploads(cluster) == {first}, 60, "the finished backup still keeps its version")
+
+
+def test_collected_chunks_are_not_counted_as_events_that_a_lambda_skipped():
+    with Cluster(nodes=1, sluiced_options=("--history-ms-min", 100)) as cluster:
+        install(cluster)
+        cluster.cli("lambda", "disable", "hello")
+        assert append(cluster.http(), "abandoned", begin(cluster.http(), "abandoned"), 0, content(3, 24 * CHUNK)).status == 200
+        hurry(cluster)
+        cluster.wait_for(lambda: " freed " in cluster.nodes[1].log.read_text(), 60, "the chunks stay")
+        hurry(cluster)  # the leader forgets its exact count
+        cluster.cli("lambda", "enable", "hello")
+        cluster.http().put("hello/cow", b"cow")
+        cluster.wait_for(lambda: cluster.http().get("greetings/cow").status == 200, 30, "the lambda does not run")
+        install_lambda(cluster, "again", module("hello"), **{"from": "2020-01-01T00:00:00Z"})
+        cluster.wait_for(lambda: lambda_status(cluster, "again")["backfill"]["finished"], 30, "the backfill waits for the pool of chunks")
+        assert lambda_status(cluster, "again")["backfill"]["gap"] is None
+        assert lambda_status(cluster, "hello")["skipped"] == 0
 
 
 def test_a_plain_put_whose_body_paused_too_long_can_be_retried():
