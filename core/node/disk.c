@@ -61,10 +61,12 @@ void node__measure_disk(struct node *self, uint64_t now)
     const struct store_space space = store_space(self->store);
     const uint64_t minimum = total / 100 * self->options.free_percent_min, segment = wal_next_bytes(self->wal);
     const uint64_t reserve = space.reserve_bytes - MIN(space.reserve_bytes, space.compacting_bytes) + segment;
-    free_bytes -= MIN(free_bytes, space.queued_bytes);
+    free_bytes -= MIN(free_bytes, space.queued_bytes + disk_unapplied_bytes(self->host));
     if (free_bytes < MAX(reserve, minimum) + NEAR_BYTES)
         self->space_early_ns = now + NEAR_EVERY_NS;
     enum disk_pressure pressure = pressure_of(free_bytes, reserve, minimum);
+    if (disk_too_small(self->host, free_bytes))
+        pressure = MAX(pressure, DISK_NO_REPLICATION);
     /* Only a regular measurement ends the refusals, so that the state does not flicker. */
     if (pressure == DISK_FREE &&
         (space.low || wal_full(self->wal) || store_full(self->store) || (self->storage_full && !regular)))

@@ -19,6 +19,7 @@
 #define REBUILT_PATIENCE 5u              /* times as long, for a replica whose rebuild did not fit either */
 #define OUTDATED_BYTES   (4u << 20)      /* a smaller replica is not worth erasing */
 #define WRITE_COPIES     2u              /* in the WAL and in the storage engine */
+#define WRITE_SPARE      (24u << 20)     /* a large write leaves this much for the work that frees space */
 #define QUOTA_SPARE      16u             /* a quota counts as used up within this part of its limit */
 #define BACKLOG_PATIENCE 3u              /* times as long, for mirrors and backups, which depend on a network */
 #define REFUSED_NS       (10 * NS_PER_S) /* a blocked lambda retries more often */
@@ -60,6 +61,11 @@ void disk_report(struct host *self, enum disk_pressure pressure, uint64_t free_b
         if (disk->pressure[node] != DISK_FREE && now >= disk->told_ns[node] + HEARD_NS)
             note(self, node, DISK_FREE);
     }
+}
+
+uint64_t disk_unapplied_bytes(const struct host *self)
+{
+    return self->load_bytes - self->budget.load_bytes;
 }
 
 void disk__heard(struct host *self, uint16_t from, const void *data, size_t size)
@@ -133,9 +139,14 @@ static enum disk_pressure limit_of(const struct wire_command *command)
     return DISK_NO_DELETES;
 }
 
+static uint64_t space_for(uint64_t bytes)
+{
+    return WRITE_COPIES * bytes + MIN(bytes, WRITE_SPARE);
+}
+
 static bool fits(const struct host *self, uint64_t bytes)
 {
-    return self->disk.free_bytes == 0 || WRITE_COPIES * bytes <= self->disk.free_bytes;
+    return self->disk.free_bytes == 0 || space_for(bytes) <= self->disk.free_bytes;
 }
 
 /* Holds never yield to a full disk, so the operator must learn of them. */
@@ -185,19 +196,44 @@ static bool brings_values(const struct entry *entry)
            machine_makes_versions(command) && limit_of(command) != DISK_NO_DELETES;
 }
 
+bool disk_too_small(const struct host *self, uint64_t free_bytes)
+{
+    return space_for(self->disk.declined_bytes) > free_bytes && host__now(self) < self->disk.declined_until_ns;
+}
+
+/* One large value can use up the whole reserve. The node then counts as full for long enough to erase the replica. */
+static bool has_space(const struct replica *self, uint64_t bytes)
+{
+    struct host *host = self->host;
+    if (fits(host, bytes))
+        return own_pressure(host) < DISK_NO_REPLICATION;
+    host->disk.declined_bytes = bytes;
+    host->disk.declined_until_ns = host__now(host) + 2 * patience_ns(self);
+    return false;
+}
+
+static uint64_t bytes_after(uint64_t held, const struct paxos_message *message, const struct entry *entries)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < message->entry_count; i++)
+        if (message->first + i > held && entries[i].body != NULL)
+            bytes += entries[i].body->size;
+    return bytes;
+}
+
 bool disk__trim_accept(struct replica *self, struct paxos_message *message, const struct entry *entries)
 {
-    if (own_pressure(self->host) < DISK_NO_REPLICATION || !is_data(self)) {
+    const bool same_leader = message->ballot == self->paxos.ballot;
+    const uint64_t held = same_leader ? self->paxos.match : self->paxos.stable;
+    if (!is_data(self) || has_space(self, bytes_after(held, message, entries))) {
         self->disk.declined_ns = self->disk.outdated_ns = 0;
         return true;
     }
     const uint64_t now = host__turn(self->host);
-    const bool same_leader = message->ballot == self->paxos.ballot;
     if (same_leader && self->disk.declined_ns != 0 && now < self->disk.declined_ns + DECLINE_PAUSE_NS)
         return false;
     /* An entry that cannot commit without this follower would block the deletes behind it. Its leader takes no more. */
     const bool needed = !quorum_below(self, DISK_NO_REPLICATION);
-    const uint64_t held = same_leader ? self->paxos.match : self->paxos.stable;
     for (uint32_t i = 0; i < message->entry_count; i++) {
         const uint64_t index = message->first + i;
         if (index <= held || (needed && index > message->stable) || !brings_values(&entries[i]))
@@ -231,9 +267,9 @@ static void consider_erasing(struct replica *self, uint64_t leader_whole_from)
         host->disk.outdated = self->group + 1;
 }
 
-bool disk__declines_snapshot(struct replica *self, const struct peer_snapshot *snapshot)
+bool disk__declines_snapshot(struct replica *self, const struct peer_snapshot *snapshot, size_t size)
 {
-    if (own_pressure(self->host) < DISK_NO_REPLICATION || !is_data(self)) {
+    if (!is_data(self) || has_space(self, size)) {
         self->disk.outdated_ns = 0;
         return false;
     }

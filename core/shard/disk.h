@@ -19,6 +19,10 @@ enum disk_pressure {
 
 /* The node calls this at least once a second. `free_bytes` bounds the size of a single write. */
 void disk_report(struct host *self, enum disk_pressure pressure, uint64_t free_bytes);
+/* The entries that persistent replicas have accepted and have yet to store. */
+uint64_t disk_unapplied_bytes(const struct host *self);
+/* Has a follower recently declined values that would not fit into `free_bytes` either? */
+bool disk_too_small(const struct host *self, uint64_t free_bytes);
 /* A replica that should be erased and rebuilt, because it cannot catch up beside its outdated data. Told once. */
 bool disk_take_outdated(struct host *self, uint32_t *group);
 
@@ -27,10 +31,11 @@ bool disk_take_outdated(struct host *self, uint32_t *group);
 struct disk__host {
     uint8_t pressure[PAIRS_NODES_MAX]; /* by node, this one included */
     uint64_t told_ns[PAIRS_NODES_MAX];
-    uint64_t full;       /* a mask of the nodes that are under pressure */
-    uint64_t free_bytes; /* 0: not known */
-    uint32_t outdated;   /* a group + 1; 0: none */
-    char refusal[400];   /* the text that disk__refusal returned last */
+    uint64_t full;                              /* a mask of the nodes that are under pressure */
+    uint64_t free_bytes;                        /* 0: not known */
+    uint64_t declined_bytes, declined_until_ns; /* for disk_too_small */
+    uint32_t outdated;                          /* a group + 1; 0: none */
+    char refusal[400];                          /* the text that disk__refusal returned last */
 };
 
 /* A reader that holds retention back while space is short: where it stands, and since when. */
@@ -61,7 +66,7 @@ const char *disk__refusal(const struct replica *self, const struct wire_command 
 /* Shortens an ACCEPT to the entries that this follower has space for. False: ignore the message. */
 bool disk__trim_accept(struct replica *self, struct paxos_message *message, const struct entry *entries);
 /* True: ignore this part of a snapshot. */
-bool disk__declines_snapshot(struct replica *self, const struct peer_snapshot *snapshot);
+bool disk__declines_snapshot(struct replica *self, const struct peer_snapshot *snapshot, size_t size);
 /* At the leader: the revision from which retention has removed nothing. It permits the receiver to erase its replica,
  * so it is 0 unless the shard loses nothing by that. */
 uint64_t disk__outdated_before(const struct replica *self, uint16_t receiver);

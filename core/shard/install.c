@@ -380,7 +380,7 @@ void install__message(struct replica *self, uint16_t from, const void *data, siz
     }
     /* Who led before may have applied less than what the present leader's part goes by. */
     if (snapshot.epoch != self->epoch || self->paxos.role != PAXOS_FOLLOWER || self->paxos.leader != from ||
-        disk__declines_snapshot(self, &snapshot))
+        disk__declines_snapshot(self, &snapshot, size))
         return;
     uint64_t applied = versions_applied(self->versions, NULL);
     bool over = snapshot.type == PEER_SNAPSHOT_FINISH && snapshot.upto <= applied;

@@ -157,6 +157,21 @@ def test_the_chunks_of_a_large_object_leave_a_full_disk(disk, tmp_path_factory):
 
 
 @pytest.mark.deep
+def test_one_large_value_does_not_use_up_the_reserve_of_a_follower(disk, tmp_path_factory):
+    with cluster_on(disk, tmp_path_factory, nodes=3) as cluster:
+        cluster.wait_for_preferred_leaders()
+        key = next(f"clip{number}" for number in range(100) if cluster.leader_of(f"clip{number}") != 1)
+        (disk / "other").write_bytes(bytes(shutil.disk_usage(disk).free - 70 * MIB))
+        wait_for(lambda: int(cluster.status()["nodes"][0]["storage"]["free_bytes"]) <= 70 * MIB)
+        assert takes(cluster, key, FRAME * 68)
+        wait_for(lambda: cluster.status()["nodes"][0]["storage"]["state"] == "full")
+        assert shutil.disk_usage(disk).free > 60 * MIB
+        subprocess.run(["mount", "-o", "remount,size=400m", disk], check=True)
+        wait_for(lambda: all(replica["lag"] == 0 for shard in cluster.status()["shards"] for replica in shard["replicas"]))
+        wait_for(lambda: cluster.status()["nodes"][0]["storage"]["state"] == "ok")
+
+
+@pytest.mark.deep
 def test_a_follower_with_a_small_disk_stays_up_and_recovers_through_retention(disk, tmp_path_factory):
     def healthy():
         status = cluster.status()
