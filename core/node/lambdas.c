@@ -232,7 +232,10 @@ static enum sluice_status first_revision(struct node *node, struct node__feed *f
         status = lambda_backfill__plan(node, feed, entry, *from, &feed->backfill);
         registered = feed->backfill.first;
     }
-    if (*from < registered)
+    /* `registered` is the first entry that is left. If retention has passed it, the feed must count those before it. */
+    const bool passed =
+        !feed->everywhere && entry->from_ns == 0 && *from > 1 && registered < versions_whole_from(versions);
+    if (*from < registered && !passed)
         *from = registered;
     /* A replica that lags will apply what came before. */
     *after = map_lambda_after(entry);

@@ -104,8 +104,9 @@ def test_a_slow_backup_keeps_the_chunks_that_it_has_yet_to_read():
 def test_collected_chunks_are_not_counted_as_events_that_a_lambda_skipped():
     with Cluster(nodes=1, sluiced_options=("--history-ms-min", 100)) as cluster:
         install(cluster)
-        cluster.cli("lambda", "disable", "hello")
         assert append(cluster.http(), "abandoned", begin(cluster.http(), "abandoned"), 0, content(3, 24 * CHUNK)).status == 200
+        cluster.wait_for(lambda: cluster.http().get(stored(cluster)[-1], "?version=1").status == 410, 30, "retention does not pass the first chunk")
+        cluster.cli("lambda", "disable", "hello")
         hurry(cluster)
         cluster.wait_for(lambda: " freed " in cluster.nodes[1].log.read_text(), 60, "the chunks stay")
         hurry(cluster)  # the leader forgets its exact count
@@ -116,6 +117,8 @@ def test_collected_chunks_are_not_counted_as_events_that_a_lambda_skipped():
         cluster.wait_for(lambda: lambda_status(cluster, "again")["backfill"]["finished"], 30, "the backfill waits for the pool of chunks")
         assert lambda_status(cluster, "again")["backfill"]["gap"] is None
         assert lambda_status(cluster, "hello")["skipped"] == 0
+        chunk_shards = {each["id"] for each in cluster.status()["shards"] if each["pool"].startswith("_sluice/large")}
+        assert chunk_shards and not chunk_shards & {each["shard"] for each in lambda_status(cluster, "hello")["cursors"]}
 
 
 def test_a_plain_put_whose_body_paused_too_long_can_be_retried():

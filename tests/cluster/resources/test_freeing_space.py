@@ -93,6 +93,25 @@ def test_retention_stops_waiting_for_a_lambda_that_waits_for_space(disk, tmp_pat
 
 
 @pytest.mark.deep
+def test_events_that_retention_removed_before_a_restart_count_as_skipped(disk, tmp_path_factory):
+    with cluster_on(disk, tmp_path_factory) as cluster:
+        set_pool(cluster, "cam", retention={"count": 1})
+        set_pool(cluster, "cam/out")
+        install_lambda(cluster, "copy", COPY)
+        put_frames(cluster, ["cam/in/gate"] * 2)
+        wait_for(lambda: cluster.http().get("cam/in/gate", "?version=1").status == 410, 60, "the lambda has no cursor")
+        cluster.cli("lambda", "disable", "copy")
+        put_frames(cluster, ["cam/in/gate"] * 70)
+        leave_free(cluster, disk, 16)
+        wait_for(lambda: takes(cluster, "probe"), 90, "no space is freed")
+        cluster.nodes[1].kill(signal.SIGTERM)
+        cluster.nodes[1].start()
+        cluster.wait_ready()
+        cluster.cli("lambda", "enable", "copy")
+        wait_for(lambda: lambda_status(cluster, "copy")["skipped"] >= 69, 30, "they are not counted", show=lambda: lambda_status(cluster, "copy")["skipped"])
+
+
+@pytest.mark.deep
 def test_retention_stops_waiting_for_a_lambda_at_a_quota_on_part_of_a_pool():
     with Cluster(nodes=1, sluiced_options=("--history-ms-min", 200)) as cluster:
         set_pool(cluster, "cam", retention={"count": 1})
