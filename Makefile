@@ -50,7 +50,7 @@ say = $(if $(V),,@printf '%-7s %s\n' $(1) $(2);)
 # --- What is built -----------------------------------------------------------------------------------------------
 
 # From high to low, as the linker needs them; scripts/borders checks this order.
-folders := gateway gateway/http gateway/grpc gateway/service gateway/mirror gateway/text core/node client core/lambda core/cluster core/shard core/clock core/versions core/rdma core/consensus core/base protocol
+folders := gateway gateway/http gateway/grpc gateway/service gateway/mirror gateway/text node client core/lambda core/cluster core/shard core/clock core/versions core/rdma core/consensus core/base protocol
 protos := $(wildcard api/proto/*.proto)
 lambdas := $(patsubst lambdas/%/,%,$(sort $(dir $(wildcard lambdas/*/*.c lambdas/*/*.cc))))
 units := $(patsubst tests/unit/%/,%,$(sort $(dir $(wildcard tests/unit/*/test_*.c))))
@@ -65,9 +65,9 @@ library = $(out)/lib$(notdir $(1)).a
 
 proto_c := $(patsubst %.proto,$(out)/gen/%.pb-c.c,$(protos)) $(out)/gen/api/proto/descriptors.pb-c.c
 libraries := $(foreach d,$(folders),$(call library,$(d)))
-programs := $(if $(call sources,cli),$(out)/sluice) $(if $(call sources,core/node/main),$(out)/sluiced) \
+programs := $(if $(call sources,cli),$(out)/sluice) $(if $(call sources,node/main),$(out)/sluiced) \
             $(if $(call sources,gateway/main),$(out)/sluice-gateway) $(out)/fabric-perf
-modules := $(patsubst %,$(out)/lambdas/%.so,$(lambdas))
+modules := $(patsubst %,$(out)/lambdas/%.so,$(lambdas) python)
 unit_programs := $(patsubst %,$(out)/tests/unit-%,$(units))
 fixtures := $(addprefix $(out)/,$(addsuffix .so,$(basename $(wildcard tests/unit/*/fixtures/*.c tests/unit/*/fixtures/*.cc)))) # shared objects that tests load
 sim_program := $(if $(call sources,tests/sim),$(out)/tests/sim/sim)
@@ -94,7 +94,7 @@ units: $(patsubst %,$(out)/tests/unit-%,$(or $(UNIT),$(units)))
 quoted = '$(subst ','\'',$(1))'
 stamp = $(shell mkdir -p $(dir $(1)); printf '%s\n' $(call quoted,$(2)) | cmp -s - $(1) || printf '%s\n' $(call quoted,$(2)) >$(1))
 $(call stamp,$(out)/flags,$(CC) $(CXX) $(cflags) $(cxxflags) $(pic) $(LDFLAGS) $(libs))
-$(call stamp,$(out)/sources,$(call sources,$(folders) cli fuse core/node/main core/rdma/main gateway/main $(sort $(dir $(wildcard tests/*/*.c tests/*/main/*.c tests/sim/paxos/*.c tests/unit/*/*.c)))))
+$(call stamp,$(out)/sources,$(call sources,$(folders) cli node/main core/rdma/main gateway/main $(sort $(dir $(wildcard tests/*/*.c tests/*/main/*.c tests/sim/paxos/*.c tests/unit/*/*.c)))))
 
 # Every object waits for the generated sources, and so for this check.
 $(proto_c): | $(out)/libraries-checked
@@ -131,12 +131,12 @@ $(libraries) $(check_library): $(out)/sources
 
 # One C++ linker for all: RocksDB, RE2 and gRPC are C++ inside. What a program does not use is not linked.
 link = $(CXX) $(mode) $(LDFLAGS) -pthread -o $@ $(filter %.o,$^) $(filter %.a,$^) -Wl,--as-needed $(libs) $(LDLIBS)
-$(out)/sluice: $(call objects,cli fuse)
+$(out)/sluice: $(call objects,cli)
 $(out)/sluice $(out)/fuzz_mqtt: LDLIBS += -lmosquitto
-$(out)/sluiced: $(call objects,core/node/main)
+$(out)/sluiced: $(call objects,node/main)
 $(out)/sluice-gateway: $(call objects,gateway/main)
 $(out)/fabric-perf: $(call objects,core/rdma/main)
-$(next_release): $(out)/next/protocol/release.c.o $(call objects,core/node/main)
+$(next_release): $(out)/next/protocol/release.c.o $(call objects,node/main)
 $(check_library): $(call objects,tests/check)
 $(out)/tests/linear: $(call objects,tests/check/main) $(check_library)
 $(out)/tests/sim/sim: $(call objects,tests/sim) $(check_library)
@@ -190,19 +190,20 @@ $(programs) $(filter-out $(unit_programs),$(test_programs)): $(libraries)
 $(programs) $(test_programs): $(out)/sources
 	$(call say,LINK,$@)$(link)
 
-# A lambda is a shared object of the public ABI; lambdas/NAME/flags.mk may set LDLIBS.
+# A lambda is a shared object of the public ABI; flags.mk in its folder may set LDLIBS.
 define lambda
 LDLIBS :=
--include lambdas/$(1)/flags.mk
+-include $(2)/flags.mk
 $(out)/lambdas/$(1).so: LDLIBS := $$(LDLIBS)
 LDLIBS :=
-$(out)/lambdas/$(1).so: $(call objects,lambdas/$(1))
+$(out)/lambdas/$(1).so: $(call objects,$(2))
 endef
-$(foreach l,$(lambdas),$(eval $(call lambda,$(l))))
-$(out)/lambdas/%.o: CFLAGS += -fPIC -fvisibility=hidden
+$(foreach l,$(lambdas),$(eval $(call lambda,$(l),lambdas/$(l))))
+$(eval $(call lambda,python,python/adapter))
+$(out)/lambdas/%.o $(out)/python/adapter/%.o: CFLAGS += -fPIC -fvisibility=hidden
 $(out)/lambdas/%.o: CXXFLAGS += -fPIC -fvisibility=hidden -fno-gnu-unique
 $(modules):
-	$(call say,LAMBDA,$@)$(if $(filter %.cc.o,$^),$(CXX),$(CC)) $(mode) $(LDFLAGS) -shared -o $@ $^ -Wl,--as-needed $(LDLIBS)
+	$(call say,LAMBDA,$@)mkdir -p $(@D); $(if $(filter %.cc.o,$^),$(CXX),$(CC)) $(mode) $(LDFLAGS) -shared -o $@ $^ -Wl,--as-needed $(LDLIBS)
 
 include gateway/console/embed.mk
 include packaging/install.mk
@@ -353,10 +354,10 @@ $(out)/fuzz_http: $(patsubst %,$(out)/%.o,$(wildcard tests/unit/gateway/fake_*.c
 $(out)/fuzz_layout: $(patsubst %,$(out)/cli/%.c.o,common show remote/layout)
 $(out)/fuzz_mqtt: $(patsubst %,$(out)/cli/%.c.o,common show bridge/event_time bridge/payload bridge/topic)
 $(out)/fuzz_operand: $(patsubst %,$(out)/cli/%.c.o,common show copy/operand)
-$(out)/fuzz_options: $(out)/core/node/options.c.o
+$(out)/fuzz_options: $(out)/node/options.c.o
 $(out)/fuzz_peer: $(out)/core/shard/peer.c.o
 # These archives would take a quarter of the build's time. A fuzzer names the objects that it needs from them.
-unfuzzed := $(foreach d,core/node core/cluster core/shard core/consensus,$(call library,$(d)))
+unfuzzed := $(foreach d,node core/cluster core/shard core/consensus,$(call library,$(d)))
 $(out)/fuzz_%: $(out)/tests/fuzz/fuzz_%.c.o $(filter-out $(unfuzzed),$(libraries))
 	$(call say,LINK,$@)$(subst -no-link,,$(link))
 

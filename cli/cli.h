@@ -172,7 +172,7 @@ int cli_lambda_canary(int argc, char **argv);
 int cli_graph(int argc, char **argv);
 int cli_cluster(int argc, char **argv);
 int cli_cluster_recover(int argc, char **argv);
-int cli_mount(int argc, char **argv); /* in fuse/ */
+int cli_mount(int argc, char **argv); /* in cli/mount/ */
 int cli_up(int argc, char **argv);
 
 struct cli_command {

@@ -10,7 +10,7 @@
 #include "cli/mirror.h"
 #include "cli/quota.h"
 #include "cli/removal.h"
-#include "core/node/node.h"
+#include "node/node.h"
 
 static int version(int argc, char **argv)
 {

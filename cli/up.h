@@ -5,8 +5,8 @@
 #include <sys/types.h>
 
 #include "cli/cli.h"
-#include "core/node/options.h"
 #include "gateway/options.h"
+#include "node/options.h"
 
 #define UP_NODES_MAX     9u
 #define UP_ADDRESS_BYTES 128

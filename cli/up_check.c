@@ -2,7 +2,7 @@
 #include <stdlib.h>
 
 #include "cli/up.h"
-#include "core/node/preflight.h"
+#include "node/preflight.h"
 
 #define STAND_IN "shm:check"
 

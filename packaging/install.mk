@@ -55,7 +55,7 @@ to = $(call quoted,$(DESTDIR)$(1))
 program_names := $(notdir $(programs))
 unit_files := sluiced.service sluice-gateway.service
 configurations := sluiced.conf gateway.env
-example_files := $(filter-out lambdas/python/%,$(wildcard lambdas/*.md lambdas/*/*.* lambdas/*/*/*.*)) \
+example_files := $(wildcard lambdas/*.md lambdas/*/*.* lambdas/*/*/*.*) \
                  $(filter-out %.pyc,$(wildcard examples/*.* examples/*/*.* examples/*/*/*.*))
 documents := README.md openapi.yaml $(public_headers) $(wildcard CONTRIBUTING.md deploy/*.md docs/*.* docs/*/*.* api/proto/*.proto)
 python_files := $(patsubst python/%,%,$(wildcard $(foreach f,*.py *.pyi py.typed,python/sluice*/$(f) python/sluice/*/$(f))))

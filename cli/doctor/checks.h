@@ -6,7 +6,7 @@
 
 #include "cli/cli.h"
 #include "cli/doctor/report.h"
-#include "core/node/node.h"
+#include "node/node.h"
 
 /* --- The host ---------------------------------------------------------------------------------------------------- */
 

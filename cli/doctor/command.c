@@ -6,8 +6,8 @@
 
 #include "cli/doctor/checks.h"
 #include "core/base/log.h"
-#include "core/node/options.h"
-#include "core/node/preflight.h"
+#include "node/options.h"
+#include "node/preflight.h"
 
 #define TIMEOUT_MS 3000u
 

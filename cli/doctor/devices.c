@@ -11,7 +11,7 @@
 #include "cli/doctor/checks.h"
 #include "cli/doctor/process.h"
 #include "cli/doctor/values.h"
-#include "core/node/preflight.h"
+#include "node/preflight.h"
 
 /* A child process fills it in, because a change of user cannot be undone. */
 struct probe {

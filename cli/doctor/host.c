@@ -8,7 +8,7 @@
 #include "cli/doctor/checks.h"
 #include "cli/doctor/process.h"
 #include "cli/doctor/values.h"
-#include "core/node/preflight.h"
+#include "node/preflight.h"
 
 #define OPEN_FILES_MIN        8192
 #define THROTTLED_PERCENT_MAX 5

@@ -1,7 +1,7 @@
 /* A node's part in its cluster: it holds the replicas that the cluster map wants here, says which process speaks for
  * the node, tells and hears of the map, reports shards that have arrived, and offers the lead to whom the map prefers.
  *
- * Deterministic and without I/O, like the host that it governs: core/node drives it with real links and disks,
+ * Deterministic and without I/O, like the host that it governs: node drives it with real links and disks,
  * tests/sim with simulated ones. One thread, the host's. */
 #ifndef CLUSTER_PARTICIPANT_H
 #define CLUSTER_PARTICIPANT_H

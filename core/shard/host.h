@@ -1,7 +1,7 @@
 /* All replicas of one reactor: joins consensus, log segments, versions, watches and closed time, and answers core RPC.
  *
  * A deterministic state machine of a whole node without its I/O: messages, time and finished disk writes go in,
- * messages and records for the disk come out through `host_env`. core/node drives it with the real fabric and disk,
+ * messages and records for the disk come out through `host_env`. node drives it with the real fabric and disk,
  * tests/sim with simulated ones. One thread. */
 #ifndef SHARD_HOST_H
 #define SHARD_HOST_H

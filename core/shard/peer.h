@@ -44,7 +44,7 @@ enum peer_kind {
     PEER_DISK = 30,        /* an enum disk_pressure in 8 bytes */
     PEER_BACKLOG = 20,     /* one or more struct backlog; from cluster level 5 */
     PEER_KIND_NODE = 64,
-    PEER_KIND_REACH = 96, /* core/node/ready.c; the kinds below it are core/cluster's */
+    PEER_KIND_REACH = 96, /* node/ready.c; the kinds below it are core/cluster's */
 };
 
 struct peer_header {

@@ -234,7 +234,7 @@ static void placed(struct replica_process *self)
         host_flush(self->host);
 }
 
-/* As core/node does it. */
+/* As node does it. */
 static void round_once(struct replica_process *self)
 {
     host_begin(self->host);

@@ -45,7 +45,7 @@
 static struct {
     char directory[256];
     uint64_t versions;
-    uint64_t cache_bytes;                               /* as a node's, and dealt out as in core/node/node.c */
+    uint64_t cache_bytes;                               /* as a node's, and dealt out as in node/node.c */
     uint32_t keys, value_bytes, rounds, reads, commits; /* the last two: in each round */
     bool keep;
 } options = {"/tmp/" OWN_DIRECTORY, 200000, 256u << 20, 10000, 1024, 7, 2000, 200, false};

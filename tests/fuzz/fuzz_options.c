@@ -3,7 +3,7 @@
 
 #include "core/base/log.h"
 #include "core/base/panic.h"
-#include "core/node/options.h"
+#include "node/options.h"
 #include "protocol/size.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

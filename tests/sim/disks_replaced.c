@@ -82,7 +82,7 @@ static void roll_back(struct sim_node *node)
     sim.totals.rolled_back++;
 }
 
-/* As core/node does with an empty directory of a member. */
+/* As node does with an empty directory of a member. */
 static void replace(struct sim_node *node)
 {
     sim_say("the disk of node %u is replaced", node->id);

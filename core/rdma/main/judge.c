@@ -1,4 +1,4 @@
-/* Is a network fit to carry a cluster? Judged by the times that nodes have by default (core/node, core/shard). */
+/* Is a network fit to carry a cluster? Judged by the times that nodes have by default (node, core/shard). */
 #include <stdarg.h>
 #include <stdio.h>
 

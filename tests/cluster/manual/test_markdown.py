@@ -12,8 +12,8 @@ from pages import ROOT, anchors, blocks, prose, read, source_files
 PAGES = source_files(r"\.md$")
 COLUMNS = 120
 PROGRAMS = ("sluice", "sluiced", "sluice-gateway", "fabric-perf")
-FOLDERS = ("api", "cli", "client", "core", "deploy", "docs", "gateway", "lambdas", "packaging", "protocol", "scripts",
-           "tests")
+FOLDERS = ("api", "cli", "client", "core", "deploy", "docs", "gateway", "lambdas", "node", "packaging", "protocol",
+           "python", "scripts", "tests")
 OPTION = r"(?<![\w-])--[a-z][a-z0-9-]*"
 
 
@@ -119,7 +119,7 @@ def test_page(page):
     ("`sluice cluster remove 2 --with 3`", "sluice cluster remove has no option --with"),
     ("`sluiced --leases off`", "sluiced has no option --leases"),
     ("```text\nmake coffee V=1   # a comment\n```", "make has no target coffee"),
-    ("`core/node/missing.c`", "there is no file core/node/missing.c"),
+    ("`node/missing.c`", "there is no file node/missing.c"),
 ])
 def test_mistakes_are_found(text, error):
     assert errors_in(text) == [error]

@@ -40,7 +40,7 @@ def test_the_version_is_that_of_the_store():
 
 
 def test_the_lambda_runtime_has_every_module():
-    built_in = re.search(r"PACKAGE_MODULES([^;]*?)\n\n", (ROOT / "lambdas/python/package.c").read_text())[1]
+    built_in = re.search(r"PACKAGE_MODULES([^;]*?)\n\n", (ROOT / "python/adapter/package.c").read_text())[1]
     assert set(re.findall(r"\w+", built_in)) | {"testing", "pytest_plugin"} == {path.stem for path in (ROOT / "python/sluice").glob("*.py")}
 
 

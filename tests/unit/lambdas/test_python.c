@@ -1,4 +1,4 @@
-/* The adapter for Python, lambdas/python. */
+/* The adapter for Python, python/adapter. */
 #include <criterion/criterion.h>
 #include <fcntl.h>
 #include <stdio.h>

@@ -12,8 +12,8 @@
 #include "api/sluice.h"
 #include "core/base/clock.h"
 #include "core/base/log.h"
-#include "core/node/metrics.h"
-#include "core/node/node.h"
+#include "node/metrics.h"
+#include "node/node.h"
 #include "protocol/map.h"
 
 #define NODES_MAX   4

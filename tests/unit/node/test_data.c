@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "core/base/log.h"
-#include "core/node/node.h"
+#include "node/node.h"
 
 static char directory[64];
 

@@ -1,0 +1,177 @@
+/* The methods of Context that write. */
+#include "python/adapter/python__.h"
+
+#define LARGE_BYTES 65536u /* to copy less takes no longer than to let others run Python meanwhile */
+
+bool python_bytes_borrow(PyObject *value, Py_buffer *view)
+{
+    if (!PyUnicode_Check(value))
+        return PyObject_GetBuffer(value, view, PyBUF_SIMPLE) == 0;
+    Py_ssize_t size;
+    const char *text = PyUnicode_AsUTF8AndSize(value, &size);
+    return text != NULL && PyBuffer_FillInfo(view, value, (void *)(uintptr_t)text, size, 1, PyBUF_SIMPLE) == 0;
+}
+
+/* None is 0, and any other value must be a positive integer. `rule` says so in the error. */
+static int positive(PyObject *given, uint64_t *out, const char *rule)
+{
+    if (given == Py_None)
+        return 1;
+    PyObject *index = PyNumber_Index(given);
+    PyObject *error = index == NULL ? PyExc_TypeError : PyExc_ValueError;
+    long long number = index == NULL ? -1 : PyLong_AsLongLong(index);
+    Py_XDECREF(index);
+    if (number <= 0) {
+        PyErr_Clear();
+        PyErr_Format(error, "%s, not %R", rule, given);
+    }
+    *out = (uint64_t)number;
+    return number > 0;
+}
+
+/* Converters for "O&". */
+static int event_time(PyObject *given, void *out)
+{
+    return positive(given, out, "event_time must be whole nanoseconds since 1970, above 0 and below 2**63");
+}
+
+static int version(PyObject *given, void *out)
+{
+    return positive(given, out, "if_version must be a version above 0 (put has if_absent=True for a missing object)");
+}
+
+static int send(const struct context *self, const struct sluice_lambda_write *write, bool triggers)
+{
+    const struct sluice_host *host = self->host;
+    /* A host that a test provides need not have `write`. */
+    bool plain = write->object_time_ns == 0 && write->if_version == 0 && write->patch == 0 && write->labels == NULL;
+    if (plain && (triggers || write->flags == 0))
+        return (triggers ? host->trigger : host->put)(self->raw, write->key, write->value, write->size,
+                                                      write->content_type);
+    return plain && write->flags == SLUICE_LAMBDA_REMOVE ? host->remove(self->raw, write->key)
+                                                         : host->write(self->raw, write);
+}
+
+static PyObject *write_bytes(const struct context *self, struct sluice_lambda_write *write, PyObject *value,
+                             const char *call)
+{
+    bool triggers = strcmp(call, "trigger") == 0;
+    Py_buffer view;
+    int result;
+    if (!python_bytes_borrow(value, &view))
+        return NULL;
+    if (write->content_type == NULL && PyUnicode_Check(value))
+        write->content_type = "text/plain";
+    write->value = view.buf;
+    write->size = (uint64_t)view.len;
+    if (view.len < LARGE_BYTES) {
+        result = send(self, write, triggers);
+    } else {
+        PyThreadState *thread = PyEval_SaveThread();
+        result = send(self, write, triggers);
+        PyEval_RestoreThread(thread);
+    }
+    PyBuffer_Release(&view);
+    if (result != 0)
+        return python_refuse(result, call, write->key);
+    Py_RETURN_NONE;
+}
+
+/* The same, or a value of a class that is a codec. */
+static PyObject *write_value(PyObject *context, struct sluice_lambda_write *write, PyObject *value, const char *call)
+{
+    const struct context *self = (const struct context *)context;
+    if (!python_usable(self))
+        return NULL;
+    if (PyUnicode_Check(value) || PyObject_CheckBuffer(value))
+        return write_bytes(self, write, value, call);
+    if (!PyObject_HasAttrString(value, "encode"))
+        return PyErr_Format(
+            PyExc_TypeError,
+            "a bytes-like object is required, not '%s'; sluice.encode(value) gives bytes and a content type",
+            Py_TYPE(value)->tp_name);
+    PyObject *kind = PyObject_GetAttrString(value, "type"), *result = NULL;
+    PyObject *bytes = kind == NULL ? NULL : PyObject_CallMethod(value, "encode", NULL);
+    if (bytes != NULL && (write->content_type != NULL || (write->content_type = PyUnicode_AsUTF8(kind)) != NULL))
+        result = write_bytes(self, write, bytes, call);
+    Py_XDECREF(bytes);
+    Py_XDECREF(kind);
+    return result;
+}
+
+/* The same, with a mapping of labels or None. */
+static PyObject *write_labeled(PyObject *context, struct sluice_lambda_write *write, PyObject *value, PyObject *labels,
+                               const char *call)
+{
+    if (labels == Py_None)
+        return write_value(context, write, value, call);
+    PyObject *text = python_labels_text(labels);
+    if (text == NULL)
+        return NULL;
+    write->labels = PyBytes_AS_STRING(text);
+    PyObject *result = write_value(context, write, value, call);
+    Py_DECREF(text);
+    return result;
+}
+
+PyObject *python_put(PyObject *context, PyObject *arguments, PyObject *names)
+{
+    static char *keywords[] = {"key", "value", "content_type", "event_time", "if_version", "if_absent", "labels", NULL};
+    struct sluice_lambda_write write = {0};
+    PyObject *value, *labels = Py_None;
+    int if_absent = 0;
+    if (!PyArg_ParseTupleAndKeywords(arguments, names, "sO|z$O&O&pO", keywords, &write.key, &value, &write.content_type,
+                                     event_time, &write.object_time_ns, version, &write.if_version, &if_absent,
+                                     &labels))
+        return NULL;
+    if (if_absent && write.if_version != 0)
+        return PyErr_Format(PyExc_ValueError, "put %s: if_version and if_absent exclude each other", write.key);
+    write.flags = if_absent ? SLUICE_LAMBDA_IF_ABSENT : 0;
+    return write_labeled(context, &write, value, labels, "put");
+}
+
+PyObject *python_trigger(PyObject *context, PyObject *arguments, PyObject *names)
+{
+    static char *keywords[] = {"key", "value", "content_type", "labels", NULL};
+    struct sluice_lambda_write write = {.flags = SLUICE_LAMBDA_TRIGGER};
+    PyObject *value, *labels = Py_None;
+    if (!PyArg_ParseTupleAndKeywords(arguments, names, "sO|z$O", keywords, &write.key, &value, &write.content_type,
+                                     &labels))
+        return NULL;
+    return write_labeled(context, &write, value, labels, "trigger");
+}
+
+PyObject *python_patch(PyObject *context, PyObject *arguments, PyObject *names)
+{
+    static char *keywords[] = {"key", "patch", "format", "event_time", "if_version", "labels", NULL};
+    static const char *const formats[] = {[SLUICE_LAMBDA_APPEND] = "append",
+                                          [SLUICE_LAMBDA_MERGE] = "merge",
+                                          [SLUICE_LAMBDA_ZSTD] = "zstd",
+                                          [SLUICE_LAMBDA_CUSTOM] = "custom"};
+    struct sluice_lambda_write write = {.patch = SLUICE_LAMBDA_CUSTOM};
+    PyObject *value, *labels = Py_None;
+    const char *format;
+    if (!PyArg_ParseTupleAndKeywords(arguments, names, "sOs|$O&O&O", keywords, &write.key, &value, &format, event_time,
+                                     &write.object_time_ns, version, &write.if_version, &labels))
+        return NULL;
+    while (write.patch > 0 && strcmp(formats[write.patch], format) != 0)
+        write.patch--;
+    if (write.patch == 0)
+        return PyErr_Format(PyExc_ValueError, "patch %s: the format is append, merge, zstd or custom, not %s",
+                            write.key, format);
+    return write_labeled(context, &write, value, labels, "patch");
+}
+
+PyObject *python_remove(PyObject *context, PyObject *arguments, PyObject *names)
+{
+    static char *keywords[] = {"key", "if_version", NULL};
+    const struct context *self = (const struct context *)context;
+    struct sluice_lambda_write write = {.flags = SLUICE_LAMBDA_REMOVE};
+    if (!PyArg_ParseTupleAndKeywords(arguments, names, "s|$O&", keywords, &write.key, version, &write.if_version) ||
+        !python_usable(self))
+        return NULL;
+    int result = send(self, &write, false);
+    if (result != 0)
+        return python_refuse(result, "remove", write.key);
+    Py_RETURN_NONE;
+}
