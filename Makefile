@@ -57,8 +57,8 @@ units := $(patsubst tests/unit/%/,%,$(sort $(dir $(wildcard tests/unit/*/test_*.
 fuzzers := $(patsubst tests/fuzz/%.c,%,$(wildcard tests/fuzz/fuzz_*.c))
 single := $(basename $(wildcard tests/bench/*.c tests/cluster/*.c tests/rdma-vm/*.c)) # one file, one program
 
-# These archives include their subfolders.
-with_subfolders = $(1) $(addsuffix /*,$(filter cli client core/lambda core/versions,$(1)))
+# An archive includes its subfolders, except a program's main/. Those of gateway/ have archives of their own.
+with_subfolders = $(1) $(filter-out %/main,$(patsubst %/,%,$(wildcard $(addsuffix /*/,$(filter cli $(filter-out gateway,$(folders)),$(1))))))
 sources = $(sort $(wildcard $(foreach d,$(call with_subfolders,$(1)),$(d)/*.c $(d)/*.cc)))
 objects = $(patsubst %,$(out)/%.o,$(call sources,$(1)))
 library = $(out)/lib$(notdir $(1)).a
@@ -355,7 +355,7 @@ $(out)/fuzz_layout: $(patsubst %,$(out)/cli/%.c.o,common show remote/layout)
 $(out)/fuzz_mqtt: $(patsubst %,$(out)/cli/%.c.o,common show bridge/event_time bridge/payload bridge/topic)
 $(out)/fuzz_operand: $(patsubst %,$(out)/cli/%.c.o,common show copy/operand)
 $(out)/fuzz_options: $(out)/node/options.c.o
-$(out)/fuzz_peer: $(out)/core/shard/peer.c.o
+$(out)/fuzz_peer: $(out)/core/shard/replication/peer.c.o
 # These archives would take a quarter of the build's time. A fuzzer names the objects that it needs from them.
 unfuzzed := $(foreach d,node core/cluster core/shard core/consensus,$(call library,$(d)))
 $(out)/fuzz_%: $(out)/tests/fuzz/fuzz_%.c.o $(filter-out $(unfuzzed),$(libraries))

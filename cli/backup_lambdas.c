@@ -9,10 +9,10 @@
 
 #include "cli/backup_file.h"
 #include "core/base/crc.h"
-#include "protocol/bundle.h"
 #include "protocol/hex.h"
-#include "protocol/parked.h"
-#include "protocol/run.h"
+#include "protocol/lambda/bundle.h"
+#include "protocol/lambda/parked.h"
+#include "protocol/lambda/run.h"
 
 void backup_lambdas_free(struct backup_lambdas *self)
 {

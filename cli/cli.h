@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 #include "api/sluice_version.h"
-#include "core/base/buf.h"
+#include "core/base/memory/buf.h"
 #include "protocol/duration.h"
 
 #define CLI_RELEASE SLUICE_RELEASE

@@ -7,7 +7,7 @@
 
 #include "cli/cli.h"
 #include "core/base/clock.h"
-#include "core/base/option.h"
+#include "core/base/options/option.h"
 #include "core/base/timestamp.h"
 
 #define DEFAULT_URL        "http://127.0.0.1:8080"

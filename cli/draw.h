@@ -2,8 +2,8 @@
 #ifndef CLI_DRAW_H
 #define CLI_DRAW_H
 
-#include "core/base/buf.h"
-#include "protocol/graph.h"
+#include "core/base/memory/buf.h"
+#include "protocol/lambda/graph.h"
 
 /* One line of the tree: the vertex's name behind the branches that lead to it. `again`: it has a line of its own
  * elsewhere, with all that follows. */

@@ -12,7 +12,7 @@
 
 #include "cli/http_check.h"
 #include "core/base/clock.h"
-#include "protocol/lambda_limits.h"
+#include "protocol/lambda/lambda_limits.h"
 
 #define PAUSE_MS_FIRST     50u
 #define PAUSE_MS_MAX       2000u

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "cli/http.h"
-#include "protocol/signature.h"
+#include "protocol/lambda/signature.h"
 
 /* --- Signing ----------------------------------------------------------------------------------------------------- */
 

@@ -10,8 +10,8 @@
 #include "core/base/clock.h"
 #include "protocol/bom.h"
 #include "protocol/hex.h"
-#include "protocol/lambda_name.h"
-#include "protocol/lambda_options.h"
+#include "protocol/lambda/lambda_name.h"
+#include "protocol/lambda/lambda_options.h"
 
 #define SILENCE_SECONDS 45L /* the gateway keeps a silent stream alive every 15 to 20 */
 

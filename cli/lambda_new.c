@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "cli/cli.h"
-#include "protocol/map.h"
+#include "protocol/map/map.h"
 
 #define EMBED(name, path)                                                                                              \
     __asm__(".section .rodata\n.global " #name "\n.hidden " #name "\n" #name ":\n"                                     \

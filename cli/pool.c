@@ -5,7 +5,7 @@
 #include "cli/http.h"
 #include "core/base/clock.h"
 #include "protocol/bom.h"
-#include "protocol/labels.h"
+#include "protocol/map/labels.h"
 #include "protocol/time_unit.h"
 
 #define SHARDS_MAX   1024

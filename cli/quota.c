@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "cli/http.h"
-#include "protocol/quota.h"
+#include "protocol/map/quota.h"
 #include "protocol/size.h"
 
 #define OPTION_LIMIT 256 /* plus an enum quota_limit */

@@ -6,8 +6,8 @@
 #include "cli/bundle.h"
 #include "cli/http.h"
 #include "cli/restore.h"
-#include "protocol/map.h"
-#include "protocol/permissions.h"
+#include "protocol/lambda/permissions.h"
+#include "protocol/map/map.h"
 
 struct installer {
     const struct cli_common *common;

@@ -4,7 +4,7 @@
 
 #include "cli/http.h"
 #include "cli/restore.h"
-#include "protocol/run.h"
+#include "protocol/lambda/run.h"
 
 static int call(const struct cli_common *common, struct http_request *request)
 {

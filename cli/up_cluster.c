@@ -14,7 +14,7 @@
 #include "cli/up.h"
 #include "cli/up_hangup.h"
 #include "core/base/clock.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 
 #define READY_POLL_NS  (100 * NS_PER_MS)
 #define READY_WAIT_NS  (60 * NS_PER_S)

@@ -8,7 +8,7 @@
 #include "cli/up.h"
 #include "core/base/address.h"
 #include "core/base/clock.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/base/panic.h"
 
 #define RESTART_AFTER_MAX 86400u

@@ -13,9 +13,9 @@
 #include "cli/up.h"
 #include "cli/up_hangup.h"
 #include "core/base/clock.h"
-#include "core/base/log.h"
-#include "core/base/log_capture.h"
-#include "core/base/reload.h"
+#include "core/base/log/log.h"
+#include "core/base/log/log_capture.h"
+#include "core/base/options/reload.h"
 
 #define READY_POLL_MS  50
 #define READY_WAIT_MAX (30 * NS_PER_S)

@@ -6,7 +6,7 @@
 
 #include "client/client__.h"
 #include "core/base/panic.h"
-#include "protocol/quota.h"
+#include "protocol/map/quota.h"
 
 #define DELAY_MIN_MS       5u
 #define DELAY_MAX_MS       100u

@@ -5,7 +5,7 @@
 
 #include "api/sluice_backup.h"
 #include "client/client__.h"
-#include "protocol/signature.h"
+#include "protocol/lambda/signature.h"
 
 struct backup_job {
     struct job job;

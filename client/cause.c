@@ -8,7 +8,7 @@
 #include "client/cause__.h"
 #include "client/pipeline.h"
 #include "core/base/text.h"
-#include "protocol/permissions.h"
+#include "protocol/lambda/permissions.h"
 
 #define EPOCHS_MAX 16U /* the latest of a volatile shard, among which a feed is looked for */
 

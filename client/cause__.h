@@ -6,7 +6,7 @@
 
 #include "client/client__.h"
 #include "client/reads.h"
-#include "protocol/author.h"
+#include "protocol/lambda/author.h"
 
 struct cause_job {
     struct job job; /* its name is the key */

@@ -6,7 +6,7 @@
 
 #include "api/sluice_cause.h"
 #include "client/cause__.h"
-#include "protocol/permissions.h"
+#include "protocol/lambda/permissions.h"
 
 #define UPLOADED_AGAIN                                                                                                 \
     "The lambda has been uploaded or configured more than once, and the store does not record which upload ran. "      \

@@ -8,14 +8,14 @@
 
 #include "api/sluice.h"
 #include "client/history__.h"
-#include "core/base/buf.h"
 #include "core/base/clock.h"
 #include "core/base/drain.h"
+#include "core/base/memory/buf.h"
 #include "core/base/pattern.h"
 #include "core/base/random.h"
 #include "core/rdma/fabric.h"
-#include "protocol/map.h"
-#include "protocol/run.h"
+#include "protocol/lambda/run.h"
+#include "protocol/map/map.h"
 #include "protocol/wire.h"
 
 #define CLIENT_TIMEOUT_MS_DEFAULT 5000u

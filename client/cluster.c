@@ -7,7 +7,7 @@
 #include "client/client__.h"
 #include "client/grants__.h"
 #include "protocol/hex.h"
-#include "protocol/permissions.h"
+#include "protocol/lambda/permissions.h"
 
 #define NODES_MAX 64
 

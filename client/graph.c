@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "client/grants__.h"
-#include "protocol/graph.h"
-#include "protocol/graph_time.h"
+#include "protocol/lambda/graph.h"
+#include "protocol/lambda/graph_time.h"
 
 #define SETTLE_NS       (2 * NS_PER_S) /* so long an answer waits until the nodes have loaded the stages */
 #define SETTLE_EVERY_NS (50 * NS_PER_MS)

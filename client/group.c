@@ -6,7 +6,7 @@
 
 #include "api/sluice_group.h"
 #include "client/client__.h"
-#include "core/base/buf.h"
+#include "core/base/memory/buf.h"
 #include "core/base/panic.h"
 
 struct sluice_group {

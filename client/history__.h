@@ -1,10 +1,10 @@
 /* Ties the tokens that clients keep (epochs in ETags, cursors) to the history that they came from. See
- * protocol/map_history.h. */
+ * protocol/map/map_history.h. */
 #ifndef CLIENT_HISTORY___H
 #define CLIENT_HISTORY___H
 
 #include "api/sluice.h"
-#include "protocol/map.h"
+#include "protocol/map/map.h"
 
 #define HISTORY_DETAIL_BYTES 256u
 

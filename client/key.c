@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "client/client__.h"
-#include "protocol/signature.h"
+#include "protocol/lambda/signature.h"
 
 struct key_job {
     struct job job;

@@ -11,7 +11,7 @@
 #include "client/lambda_job__.h"
 #include "client/lambda_object__.h"
 #include "client/lambda_status__.h"
-#include "protocol/bundle.h"
+#include "protocol/lambda/bundle.h"
 
 #define SETTLE_NS       (2 * NS_PER_S) /* so long an upload waits until the nodes have loaded it */
 #define SETTLE_EVERY_NS (50 * NS_PER_MS)

@@ -2,8 +2,8 @@
 #include <jansson.h>
 
 #include "client/client__.h"
+#include "protocol/lambda/permissions.h"
 #include "protocol/large.h"
-#include "protocol/permissions.h"
 
 /* While leadership moves, a shard may be reported twice or not at all. */
 static const json_t *progress_of(const json_t *cursors, uint32_t shard)

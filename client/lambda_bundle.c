@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "client/client.h"
-#include "protocol/bundle.h"
+#include "protocol/lambda/bundle.h"
 
 static bool add_defaults(const struct bundle *bundle, json_t *manifest)
 {

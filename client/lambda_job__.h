@@ -5,7 +5,7 @@
 #include <jansson.h>
 
 #include "client/client__.h"
-#include "protocol/signature.h"
+#include "protocol/lambda/signature.h"
 
 struct lambda_job {
     struct job job;

@@ -7,7 +7,7 @@
 #include "client/lambda_job__.h"
 #include "core/base/timestamp.h"
 #include "protocol/bom.h"
-#include "protocol/bundle.h"
+#include "protocol/lambda/bundle.h"
 
 static bool take_text(struct lambda_job *self, const json_t *manifest, const char *name, const char *otherwise,
                       char *out, size_t size)

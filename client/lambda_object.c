@@ -14,7 +14,7 @@
 #include "client/client__.h"
 #include "protocol/bom.h"
 #include "protocol/hex.h"
-#include "protocol/permissions.h"
+#include "protocol/lambda/permissions.h"
 
 #define SHA256_DIGITS 64u
 

@@ -5,7 +5,7 @@
 
 #include "client/client__.h"
 #include "client/lambda_status__.h"
-#include "protocol/permissions.h"
+#include "protocol/lambda/permissions.h"
 
 const void *lambda__entry(const struct gather_node *node, const char *name)
 {

@@ -6,9 +6,9 @@
 
 #include "client/client__.h"
 #include "core/base/address.h"
-#include "core/base/log.h"
-#include "core/base/repeat.h"
-#include "protocol/generation.h"
+#include "core/base/log/log.h"
+#include "core/base/log/repeat.h"
+#include "protocol/map/generation.h"
 
 #define BACKOFF_MIN_MS 10u
 #define BACKOFF_MAX_MS 500u

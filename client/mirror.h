@@ -3,7 +3,7 @@
 #define CLIENT_MIRROR_H
 
 #include "api/sluice.h"
-#include "protocol/mirror.h"
+#include "protocol/map/mirror.h"
 
 /* Borrowed until the client is next processed. NULL: there is none yet. */
 const struct map *sluice__map(const struct sluice_client *client);

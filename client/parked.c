@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "client/grants__.h"
-#include "protocol/parked.h"
+#include "protocol/lambda/parked.h"
 
 #define SHOWN_MAX   1000u  /* with what they say: for one lambda */
 #define COUNTED_MAX 10000u /* over all lambdas */

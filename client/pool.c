@@ -10,7 +10,7 @@
 #include "core/base/text.h"
 #include "protocol/close_prefix.h"
 #include "protocol/duration.h"
-#include "protocol/pool_patch.h"
+#include "protocol/map/pool_patch.h"
 #include "protocol/time_unit.h"
 
 struct pool_job {

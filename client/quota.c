@@ -6,7 +6,7 @@
 #include "api/sluice_quota.h"
 #include "client/client__.h"
 #include "core/base/text.h"
-#include "protocol/quota.h"
+#include "protocol/map/quota.h"
 
 #define COUNT_WAIT_NS (2 * NS_PER_S)
 #define POLL_NS       (20 * NS_PER_MS)

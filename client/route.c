@@ -6,7 +6,7 @@
 
 #include "client/client__.h"
 #include "core/base/crc.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/base/panic.h"
 #include "core/base/text.h"
 

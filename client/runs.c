@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "client/runs__.h"
-#include "protocol/outbox.h"
+#include "protocol/lambda/outbox.h"
 #include "protocol/stored_type.h"
 
 #define OWN_COMMIT_INDEX 3u /* in the sequence of run_own_client; the lower ones are notes on parked events */

@@ -1,11 +1,11 @@
 /* How a node commits the runs of its lambdas, so that the effects of exactly one run of each event are applied. See
- * protocol/run.h and docs/lambdas/design.md. The rules of api/sluice.h hold. What a request points to must last until
- * `done`. */
+ * protocol/lambda/run.h and docs/lambdas/design.md. The rules of api/sluice.h hold. What a request points to must last
+ * until `done`. */
 #ifndef CLIENT_RUNS_H
 #define CLIENT_RUNS_H
 
 #include "api/sluice.h"
-#include "protocol/run.h"
+#include "protocol/lambda/run.h"
 
 /* Commits the run, or finds that another run of its event has. With OK the results in `commit` are set. CONFLICT: state
  * that the run read has changed, so it must run again. EPOCH_LOST: a later generation has taken the feed over. After

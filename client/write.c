@@ -13,7 +13,7 @@
 #include "client/client__.h"
 #include "client/large/large__.h"
 #include "core/base/crc.h"
-#include "core/base/shared.h"
+#include "core/base/memory/shared.h"
 #include "core/base/text.h"
 #include "protocol/stored_type.h"
 

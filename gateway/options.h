@@ -2,7 +2,7 @@
 #ifndef GATEWAY_OPTIONS_H
 #define GATEWAY_OPTIONS_H
 
-#include "core/base/option.h"
+#include "core/base/options/option.h"
 #include "gateway/gateway.h"
 
 /* What the rows write to. It points into itself, so it must not be copied. */

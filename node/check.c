@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "core/base/address.h"
-#include "core/base/precheck.h"
+#include "core/base/options/precheck.h"
 #include "node/node__.h"
 #include "node/preflight.h"
 

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "core/base/crc.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 
 #define SAVE_EVERY_NS (60 * NS_PER_S)
 #define SLOT_BYTES    4096

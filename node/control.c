@@ -8,7 +8,7 @@
 #include "core/versions/space.h"
 #include "node/activities.h"
 #include "node/node__.h"
-#include "protocol/generation.h"
+#include "protocol/map/generation.h"
 
 static void send_map(struct node *self, struct node__subscriber *subscriber)
 {

@@ -10,8 +10,8 @@
 #include "api/sluice.h"
 #include "core/base/address.h"
 #include "node/node__.h"
-#include "protocol/generation.h"
 #include "protocol/hex.h"
+#include "protocol/map/generation.h"
 
 #define JOIN_NS   (30 * NS_PER_S)
 #define ASK_MS    2000u

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "client/client.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "node/lambda_reads.h"
 
 #define CRASHED_MS 3000u   /* for the map's change */

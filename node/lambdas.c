@@ -7,9 +7,9 @@
 
 #include "client/large/collect.h"
 #include "core/base/address.h"
-#include "core/base/shared.h"
+#include "core/base/memory/shared.h"
 #include "node/lambda_env.h"
-#include "protocol/permissions.h"
+#include "protocol/lambda/permissions.h"
 
 enum sluice_status lambdas__create(struct node *self, char *error, size_t error_size)
 {

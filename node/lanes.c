@@ -1,7 +1,7 @@
 /* Lanes between nodes: a link of its own in each direction that is of use, by which the leader of volatile groups
  * places entries in the other's memory (host_direct_*). What ends a lane costs its groups nothing but a round trip:
  * they go on over the link that carries everything else, until the next lane is up. */
-#include "core/base/repeat.h"
+#include "core/base/log/repeat.h"
 #include "node/node__.h"
 
 #define LOOK_NS        (100 * NS_PER_MS)

@@ -3,9 +3,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "core/base/repeat.h"
+#include "core/base/log/repeat.h"
 #include "node/node__.h"
-#include "protocol/generation.h"
+#include "protocol/map/generation.h"
 
 #define DIAL_BACKOFF_MIN_NS (10 * NS_PER_MS)
 #define DIAL_BACKOFF_MAX_NS (500 * NS_PER_MS)

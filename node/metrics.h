@@ -6,7 +6,7 @@
 #include <pthread.h>
 
 #include "core/base/activity.h"
-#include "core/base/buf.h"
+#include "core/base/memory/buf.h"
 #include "core/shard/survey.h"
 
 struct node;

@@ -11,12 +11,12 @@
 #include <unistd.h>
 
 #include "core/base/address.h"
-#include "core/base/arena.h"
-#include "core/base/precheck.h"
+#include "core/base/memory/arena.h"
+#include "core/base/options/precheck.h"
 #include "node/check__.h"
 #include "node/node__.h"
 #include "node/preflight.h"
-#include "protocol/generation.h"
+#include "protocol/map/generation.h"
 
 #define SLOW_ROUND_NS NS_PER_MS
 #define POLL_BUDGET   512u

@@ -8,9 +8,9 @@
 #include <stdint.h>
 
 #include "api/sluice_status.h"
-#include "protocol/device.h"
-#include "protocol/labels.h"
-#include "protocol/lambda_limits.h"
+#include "protocol/lambda/device.h"
+#include "protocol/lambda/lambda_limits.h"
+#include "protocol/map/labels.h"
 
 struct node;
 

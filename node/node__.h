@@ -6,9 +6,9 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "core/base/buf.h"
 #include "core/base/clock.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
+#include "core/base/memory/buf.h"
 #include "core/base/panic.h"
 #include "core/base/queue.h"
 #include "core/base/random.h"
@@ -16,7 +16,7 @@
 #include "core/rdma/fabric.h"
 #include "core/shard/host.h"
 #include "core/versions/versions.h"
-#include "core/versions/wal.h"
+#include "core/versions/wal/wal.h"
 #include "node/clock_file.h"
 #include "node/metrics.h"
 #include "node/node.h"

@@ -2,7 +2,7 @@
 #ifndef NODE_OPTIONS_H
 #define NODE_OPTIONS_H
 
-#include "core/base/option.h"
+#include "core/base/options/option.h"
 #include "node/node.h"
 
 /* What the rows write to. It points into itself, so it must not be copied. */

@@ -4,8 +4,8 @@
  * connected to. */
 #include <string.h>
 
-#include "core/shard/orphans.h"
-#include "core/shard/peer.h"
+#include "core/shard/replication/peer.h"
+#include "core/shard/retention/orphans.h"
 #include "node/node__.h"
 
 #define READY_EVERY_NS (500 * NS_PER_MS)

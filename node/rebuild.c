@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "node/node__.h"
-#include "protocol/generation.h"
+#include "protocol/map/generation.h"
 
 /* Nodes that are down may know later incarnations than those that can be asked. The random part keeps two rebuilds that
  * start from the same knowledge apart. */

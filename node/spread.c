@@ -6,7 +6,7 @@
 
 #include "client/client.h"
 #include "node/lambda_env.h"
-#include "protocol/errand.h"
+#include "protocol/lambda/errand.h"
 
 #define LAG_NS    (250 * NS_PER_MS) /* so long a run waits for the replica to get to its event */
 #define SILENT_NS (3 * NS_PER_S)    /* the link to a frozen or cut-off node stays up */

@@ -21,7 +21,7 @@ struct release {
      * the leader's too, and have canaries; changes carry trace contexts; members of shards name the map that they
      * follow. 4: data directories and histories have identities. docs/upgrades.md lists all levels. */
     uint16_t level_min, level;
-    uint8_t peer_min, peer; /* core/shard/peer.h, agreed on by each two nodes */
+    uint8_t peer_min, peer; /* core/shard/replication/peer.h, agreed on by each two nodes */
     uint16_t fabric_min, fabric;
     struct release_formats formats[RELEASE_FORMATS_MAX]; /* by rising level; the last one is the latest that is read */
     uint32_t format_count;

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/author.h"
+#include "protocol/lambda/author.h"
+#include "protocol/lambda/run.h"
 #include "protocol/retained.h"
-#include "protocol/run.h"
 #include "protocol/stored_type.h"
 
 /* The smallest form of each: what a reader may look at before it has checked anything. */

@@ -7,7 +7,7 @@
 #include "api/sluice_blocking.h"
 #include "cli/cli.h"
 #include "core/base/histogram.h"
-#include "core/base/option.h"
+#include "core/base/options/option.h"
 
 #define BENCH_LIST_MAX      8u
 #define BENCH_IN_FLIGHT_MAX 4096u

@@ -5,7 +5,7 @@
 #include "cli/bench/bench.h"
 #include "core/base/address.h"
 #include "core/base/clock.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "protocol/duration.h"
 #include "protocol/size.h"
 

@@ -6,7 +6,7 @@
 
 #include "cli/bridge/metrics.h"
 #include "cli/bridge/options.h"
-#include "core/base/repeat.h"
+#include "core/base/log/repeat.h"
 
 #define BRIDGE_LOG         "mqtt"
 #define BRIDGE_MARK        "sluice-bridge" /* the user property of published messages */

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "cli/cli.h"
-#include "core/base/option.h"
+#include "core/base/options/option.h"
 
 #define IDLE_S          10u
 #define CONNECTIONS_MAX 64u

@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "core/base/buf.h"
+#include "core/base/memory/buf.h"
 
 #define PAYLOAD_CRC_BYTES 9
 

@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "core/base/buf.h"
+#include "core/base/memory/buf.h"
 
 #define TOPIC_PREFIX_BYTES_MAX 512
 #define TOPIC_HASH_DIGITS      64

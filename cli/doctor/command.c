@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "cli/doctor/checks.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "node/options.h"
 #include "node/preflight.h"
 

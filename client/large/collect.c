@@ -10,7 +10,7 @@
 #include "client/large/large__.h"
 #include "client/retained.h"
 #include "core/base/activity.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 
 #define PAGE_RECORDS  32u
 #define BATCH_CHUNKS  64u

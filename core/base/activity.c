@@ -5,7 +5,7 @@
 #include <uthash.h>
 
 #include "core/base/clock.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/base/text.h"
 
 #define LINES_MAX 8u /* that one round logs */

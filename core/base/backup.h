@@ -13,7 +13,7 @@
 #include <stdint.h>
 
 #include "api/trace.h"
-#include "core/base/buf.h"
+#include "core/base/memory/buf.h"
 
 #define BACKUP_MAGIC           0x4b424c53u /* "SLBK" */
 #define BACKUP_VERSION         1u

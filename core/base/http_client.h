@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "core/base/buf.h"
+#include "core/base/memory/buf.h"
 
 /* `text` without the white space and byte order mark that it gets when it is saved in a file. */
 struct slice http_client_trim(const char *text);

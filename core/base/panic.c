@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 
 void base_panic(const char *file, int line, const char *format, ...)
 {

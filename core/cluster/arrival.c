@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "core/cluster/participant__.h"
-#include "protocol/generation.h"
+#include "protocol/map/generation.h"
 
 #define REGISTER_EVERY_NS (200 * NS_PER_MS)
 #define SETTLE_EVERY_NS   (50 * NS_PER_MS)

@@ -8,9 +8,9 @@
 #include "core/cluster/changes__.h"
 #include "core/cluster/cluster.h"
 #include "core/cluster/quotas__.h"
-#include "protocol/mirror.h"
-#include "protocol/pool_patch.h"
-#include "protocol/quota.h"
+#include "protocol/map/mirror.h"
+#include "protocol/map/pool_patch.h"
+#include "protocol/map/quota.h"
 
 #define MAP_TEXT_BYTES_MAX (14u << 20)
 

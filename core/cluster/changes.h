@@ -2,7 +2,7 @@
 #ifndef CLUSTER_CHANGES_H
 #define CLUSTER_CHANGES_H
 
-#include "protocol/map.h"
+#include "protocol/map/map.h"
 
 struct change {
     const struct map *map;      /* in: NULL before bootstrap */

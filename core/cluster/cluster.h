@@ -24,9 +24,9 @@
 #ifndef CLUSTER_CLUSTER_H
 #define CLUSTER_CLUSTER_H
 
-#include "core/shard/machine.h"
+#include "core/shard/machine/machine.h"
 #include "core/versions/versions.h"
-#include "protocol/map.h"
+#include "protocol/map/map.h"
 
 struct cluster;
 

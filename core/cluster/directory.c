@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "core/cluster/participant__.h"
-#include "protocol/generation.h"
+#include "protocol/map/generation.h"
 
 #define MARK_EVERY_NS (500 * NS_PER_MS)
 

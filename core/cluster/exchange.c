@@ -2,9 +2,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/base/repeat.h"
+#include "core/base/log/repeat.h"
 #include "core/cluster/participant__.h"
-#include "core/shard/peer.h"
+#include "core/shard/replication/peer.h"
 
 /* Kinds of peer messages that are between nodes, above those of the shards. */
 enum exchange_kind {

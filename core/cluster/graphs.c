@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "core/cluster/changes__.h"
-#include "protocol/graph.h"
+#include "protocol/lambda/graph.h"
 
 static const json_t *stage_named(const json_t *stages, const char *name)
 {

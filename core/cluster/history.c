@@ -1,4 +1,4 @@
-/* Map changes that start a new history of the store or of some keys. See protocol/map_history.h. */
+/* Map changes that start a new history of the store or of some keys. See protocol/map/map_history.h. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "core/cluster/changes__.h"
-#include "protocol/signature.h"
+#include "protocol/lambda/signature.h"
 
 #define KEY_NAME_BYTES_MAX 64u
 

@@ -7,8 +7,8 @@
 #include "core/base/text.h"
 #include "core/cluster/changes__.h"
 #include "core/cluster/cluster.h"
-#include "protocol/permissions.h"
-#include "protocol/run.h"
+#include "protocol/lambda/permissions.h"
+#include "protocol/lambda/run.h"
 
 #define LAMBDAS_MAX 256u
 

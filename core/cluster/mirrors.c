@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "core/cluster/changes__.h"
-#include "protocol/mirror.h"
+#include "protocol/map/mirror.h"
 
 static bool same_member(const struct map_mirror *a, const struct map_mirror *b, const char *name)
 {

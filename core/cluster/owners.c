@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "core/cluster/changes__.h"
-#include "protocol/permissions.h"
+#include "protocol/lambda/permissions.h"
 
 void change__check_owner(struct edit *edit)
 {

@@ -3,10 +3,10 @@
 #define CLUSTER_PARTICIPANT_INTERNAL_H
 
 #include "core/base/clock.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/base/panic.h"
 #include "core/cluster/participant.h"
-#include "core/shard/peer.h"
+#include "core/shard/replication/peer.h"
 
 #define PARTICIPANT_NODES PAIRS_NODES_MAX
 

@@ -8,9 +8,9 @@
 #include "core/cluster/changes__.h"
 #include "core/cluster/cluster.h"
 #include "core/cluster/quotas__.h"
+#include "protocol/lambda/run.h"
 #include "protocol/large.h"
-#include "protocol/pool_patch.h"
-#include "protocol/run.h"
+#include "protocol/map/pool_patch.h"
 #include "protocol/time_unit.h"
 
 enum sluice_status change__add_shards(struct map *map, struct map_pool *pool, size_t pool_index, size_t count)

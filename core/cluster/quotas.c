@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "core/base/text.h"
-#include "protocol/quota.h"
+#include "protocol/map/quota.h"
 
 #define OWNED_MAX 32u /* quotas below the prefix of an admin, at which it can create no more */
 #define RESERVED  64u /* of QUOTAS_MAX, for admins of all keys */

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "core/cluster/changes__.h"
-#include "protocol/generation.h"
+#include "protocol/map/generation.h"
 
 /* Clients and nodes keep the map with the highest epoch, and the lost nodes may have got further than the survivors. */
 #define EPOCH_STEP (UINT64_C(1) << 20)

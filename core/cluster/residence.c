@@ -3,11 +3,11 @@
 #include <string.h>
 
 #include "core/cluster/participant__.h"
-#include "core/shard/disk.h"
-#include "core/shard/mirrored.h"
-#include "core/shard/quota.h"
-#include "protocol/generation.h"
+#include "core/shard/retention/disk.h"
+#include "core/shard/write/mirrored.h"
+#include "core/shard/write/quota.h"
 #include "protocol/large.h"
+#include "protocol/map/generation.h"
 
 #define ERASE_EVERY_NS    (50 * NS_PER_MS) /* a shard at a time */
 #define MEMBERS_MAP_LEVEL 3u               /* from it on members entries say which map they follow */

@@ -2,7 +2,7 @@
 #ifndef CLUSTER_TOPOLOGY_H
 #define CLUSTER_TOPOLOGY_H
 
-#include "protocol/map.h"
+#include "protocol/map/map.h"
 
 #define TOPOLOGY_NODES_MAX 64
 

@@ -1,6 +1,6 @@
 #include "core/lambda/activities.h"
 
-#include "core/lambda/remote__.h"
+#include "core/lambda/delivery/remote__.h"
 
 static void sample_event(const struct lambda__event *event, struct activity_sample sample, struct activities *out)
 {

@@ -7,7 +7,7 @@
 
 #include "core/base/crc.h"
 #include "core/lambda/lambda__.h"
-#include "protocol/graph.h"
+#include "protocol/lambda/graph.h"
 
 void lambda__arrivals_free(struct lambda__slot *slot)
 {

@@ -1,5 +1,5 @@
 /* The host itself: which lambdas there are by the map, its start and its end. */
-#include "core/lambda/effects__.h"
+#include "core/lambda/effects/effects__.h"
 #include "core/lambda/lambda.h"
 
 #include <errno.h>
@@ -9,12 +9,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "core/base/log.h"
-#include "core/lambda/crash__.h"
-#include "core/lambda/permit__.h"
-#include "core/lambda/remote__.h"
+#include "core/base/log/log.h"
+#include "core/lambda/delivery/remote__.h"
 #include "core/lambda/resources/resources__.h"
-#include "core/lambda/timed__.h"
+#include "core/lambda/run/crash__.h"
+#include "core/lambda/run/permit__.h"
+#include "core/lambda/timers/timed__.h"
 
 bool lambda__env_enter(struct lambda_host *self)
 {

@@ -17,14 +17,14 @@
 #include <stdint.h>
 
 #include "api/sluice_status.h"
-#include "core/base/buf.h"
+#include "core/base/memory/buf.h"
 #include "core/base/pattern.h"
 #include "core/versions/versions.h"
-#include "protocol/device.h"
-#include "protocol/map.h"
-#include "protocol/run.h"
-#include "protocol/signature.h"
-#include "protocol/wheels.h"
+#include "protocol/lambda/device.h"
+#include "protocol/lambda/run.h"
+#include "protocol/lambda/signature.h"
+#include "protocol/lambda/wheels.h"
+#include "protocol/map/map.h"
 
 #define LAMBDA_NAME_BYTES_MAX  MAP_LAMBDA_NAME_BYTES_MAX
 #define LAMBDA_FILE_BYTES_MAX  (64u << 20)
@@ -380,7 +380,7 @@ void lambda_feed_stop(struct lambda_feed *feed);
 void lambda_host_reach(struct lambda_host *self, const struct map *map, uint64_t reachable);
 
 /* The answer to env.run, any thread: OK and the effects (wire_lambda_effect), UNPROCESSABLE and why the run failed, or
- * as protocol/errand.h says; with anything else it has not run to its end, and runs here or on another node. */
+ * as protocol/lambda/errand.h says; with anything else it has not run to its end, and runs here or on another node. */
 void lambda_host_ran(struct lambda_host *self, uint64_t ticket, enum sluice_status status, const void *body,
                      size_t size);
 
@@ -393,8 +393,8 @@ typedef void (*lambda_guest_done)(void *arg, enum sluice_status status, const vo
 enum sluice_status lambda_host_run(struct lambda_host *self, const char *name, uint64_t version, uint32_t shard,
                                    uint64_t epoch, const struct version *event, const struct run_origin *origin,
                                    lambda_guest_done done, void *arg) SLUICE_MUST_CHECK;
-/* The same for a request that carries its events (protocol/errand.h), of which it takes references. INVALID: it is
- * malformed. */
+/* The same for a request that carries its events (protocol/lambda/errand.h), of which it takes references. INVALID: it
+ * is malformed. */
 enum sluice_status lambda_host_run_errand(struct lambda_host *self, uint32_t shard, struct buf *request,
                                           lambda_guest_done done, void *arg) SLUICE_MUST_CHECK;
 

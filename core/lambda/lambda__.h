@@ -16,11 +16,11 @@
 #include "core/base/clock.h"
 #include "core/base/panic.h"
 #include "core/base/pattern.h"
-#include "core/lambda/code__.h"
 #include "core/lambda/lambda.h"
-#include "protocol/author.h"
-#include "protocol/graph.h"
-#include "protocol/graph_time.h"
+#include "core/lambda/load/code__.h"
+#include "protocol/lambda/author.h"
+#include "protocol/lambda/graph.h"
+#include "protocol/lambda/graph_time.h"
 
 #define LAMBDA__OVERDUE_MAX   2u               /* runs past their deadline before a lambda is given no more threads */
 #define LAMBDA__GROWTH        4u               /* threads for each configured worker, at most */
@@ -109,7 +109,7 @@ struct lambda {
     enum lambda_placement placement;
     enum lambda__order order;
     struct lambda_options options;
-    struct json_t *permissions;  /* see protocol/permissions.h; NULL: unrestricted */
+    struct json_t *permissions;  /* see protocol/lambda/permissions.h; NULL: unrestricted */
     struct lambda_limits limits; /* in effect on this node */
     uint64_t identity;           /* under which its state is filed */
     uint64_t from_ns;            /* as in struct map_lambda */

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "core/base/text.h"
-#include "core/lambda/delivery__.h"
-#include "core/lambda/remote__.h"
+#include "core/lambda/delivery/delivery__.h"
+#include "core/lambda/delivery/remote__.h"
 #include "core/lambda/resources/resources__.h"
 
 struct lambda_log_subscription {

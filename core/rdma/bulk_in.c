@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "core/base/clock.h"
+#include "core/base/memory/shared.h"
 #include "core/base/panic.h"
-#include "core/base/shared.h"
 #include "core/rdma/fabric__provider.h"
 
 #define GRANTS_MAX      8u /* messages of one link on their way at the same time */

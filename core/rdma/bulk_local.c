@@ -5,7 +5,7 @@
  * proof, so it follows no pointer that a peer has sent. */
 #include <pthread.h>
 
-#include "core/base/shared.h"
+#include "core/base/memory/shared.h"
 #include "core/rdma/fabric__provider.h"
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;

@@ -2,9 +2,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/memory/shared.h"
 #include "core/base/panic.h"
 #include "core/base/random.h"
-#include "core/base/shared.h"
 #include "core/rdma/fabric__provider.h"
 
 #define RING_SLICE_SHARE 8u /* a slice takes so much of the ring at most, and all that are under way twice that */

@@ -13,9 +13,9 @@
 #include <unistd.h>
 
 #include "core/base/clock.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
+#include "core/base/log/repeat.h"
 #include "core/base/panic.h"
-#include "core/base/repeat.h"
 #include "core/rdma/fabric__provider.h"
 
 #define MESSAGE_BYTES_MAX_DEFAULT  (65u << 20)

@@ -14,7 +14,7 @@
 #include <stdint.h>
 
 #include "api/sluice_status.h"
-#include "core/base/buf.h"
+#include "core/base/memory/buf.h"
 
 struct fabric;
 struct fabric_link;   /* a reliable, ordered connection to one process; the fabric frees it after LINK_DOWN */
@@ -55,7 +55,7 @@ struct fabric_options {
 };
 
 /* Reads PEM files: certificates that sign the peers', our own with its chain, its key. All three or none (then *out is
- * NULL and OK is returned). New links use changed files (see core/base/reload.h). Each side must show a
+ * NULL and OK is returned). New links use changed files (see core/base/options/reload.h). Each side must show a
  * certificate that the CA has signed; names in it are not looked at, so the CA should be the cluster's own. Who comes
  * as a node needs a certificate for servers and for clients, a client one for clients (extended key usage, where it is
  * given). On failure `error` says what was expected and what came. */

@@ -3,7 +3,7 @@
 #ifndef RDMA_FABRIC_BULK_H
 #define RDMA_FABRIC_BULK_H
 
-#include "core/base/buf.h"
+#include "core/base/memory/buf.h"
 #include "core/rdma/fabric__list.h"
 #include "core/rdma/ring.h"
 

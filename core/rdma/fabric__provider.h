@@ -11,8 +11,8 @@
 
 #include "core/rdma/fabric.h"
 #include "core/rdma/fabric__bulk.h"
-#include "core/rdma/fabric__tls.h"
 #include "core/rdma/ring.h"
+#include "core/rdma/tcp/fabric__tls.h"
 #include "protocol/release.h"
 
 struct iovec;

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "core/shard/host__.h"
-#include "core/shard/machine_order.h"
+#include "core/shard/machine/machine_order.h"
 
 struct clock_command {
     struct wire_command command;

@@ -4,10 +4,10 @@
 #include <string.h>
 
 #include "core/base/crc.h"
-#include "core/shard/delivered.h"
 #include "core/shard/host__.h"
-#include "core/shard/quota.h"
-#include "core/shard/unfinished.h"
+#include "core/shard/retention/unfinished.h"
+#include "core/shard/write/delivered.h"
+#include "core/shard/write/quota.h"
 
 #define TICK_ALL_NS (250 * NS_PER_MS)
 

@@ -9,11 +9,11 @@
 #include "core/base/pattern.h"
 #include "core/clock/steady.h"
 #include "core/consensus/paxos.h"
-#include "core/shard/machine.h"
+#include "core/shard/machine/machine.h"
 #include "core/versions/versions.h"
-#include "core/versions/wal.h"
-#include "protocol/map.h"
-#include "protocol/run.h"
+#include "core/versions/wal/wal.h"
+#include "protocol/lambda/run.h"
+#include "protocol/map/map.h"
 #include "protocol/wire.h"
 
 struct host;

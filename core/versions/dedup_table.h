@@ -3,7 +3,7 @@
 #ifndef VERSIONS_DEDUP_TABLE_H
 #define VERSIONS_DEDUP_TABLE_H
 
-#include "core/base/trash.h"
+#include "core/base/memory/trash.h"
 #include "core/versions/dedup.h"
 
 /* Zeroed when empty. Records are numbered as they are added; those in [first, end) are present. */

@@ -7,7 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "core/base/buf.h"
+#include "core/base/memory/buf.h"
 
 #define ENTRY_MAGIC          0x31454c53u /* "SLE1" */
 #define ENTRY_BODY_BYTES_MAX (66u << 20)

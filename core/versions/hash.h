@@ -5,7 +5,7 @@
 #include <stdint.h>
 #include <string.h>
 
-#include "core/base/buf.h"
+#include "core/base/memory/buf.h"
 #include "core/base/text.h"
 
 static inline uint64_t hash__load(const uint8_t *bytes)

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/base/panic.h"
 #include "core/versions/memory.h"
 #include "core/versions/versions__.h"

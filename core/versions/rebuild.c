@@ -4,7 +4,7 @@
 #include <sys/param.h>
 
 #include "core/base/crc.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/versions/delta.h"
 #include "core/versions/versions__.h"
 

@@ -10,8 +10,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "core/base/memory/trash.h"
 #include "core/base/text.h"
-#include "core/base/trash.h"
 #include "core/versions/entry.h"
 #include "protocol/wire.h"
 

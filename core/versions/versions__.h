@@ -2,12 +2,12 @@
 #ifndef VERSIONS_VERSIONS___H
 #define VERSIONS_VERSIONS___H
 
+#include "core/versions/cold/fetch.h"
+#include "core/versions/cold/store.h"
 #include "core/versions/dedup_table.h"
 #include "core/versions/facts.h"
-#include "core/versions/fetch.h"
 #include "core/versions/floors.h"
-#include "core/versions/hot.h"
-#include "core/versions/store.h"
+#include "core/versions/hot/hot.h"
 #include "core/versions/survivors.h"
 #include "core/versions/versions.h"
 

@@ -5,7 +5,7 @@
 
 #include "api/proto/sluice.pb-c.h"
 #include "api/sluice.h"
-#include "core/base/buf.h"
+#include "core/base/memory/buf.h"
 #include "gateway/grpc/grpc__.h"
 
 #define CONVERT_WATCH_VALUE_MAX (1u << 20) /* larger values are left out of watch events */

@@ -6,7 +6,7 @@
 #include <protobuf-c/protobuf-c.h>
 
 #include "api/sluice_status.h"
-#include "core/base/buf.h"
+#include "core/base/memory/buf.h"
 
 /* False for a field that has its default value, unless it is the chosen member of a oneof. */
 bool document_has(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *field);

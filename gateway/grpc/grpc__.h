@@ -14,7 +14,7 @@
 #include <stdatomic.h>
 
 #include "api/sluice.h"
-#include "core/base/buf.h"
+#include "core/base/memory/buf.h"
 #include "gateway/service/auth.h"
 #include "gateway/service/data.h"
 #include "gateway/text/emit.h"

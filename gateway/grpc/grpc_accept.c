@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #include "core/base/clock.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/base/panic.h"
 
 #define SWEEP_PAUSE_FACTOR 10 /* sweeps take at most a tenth of the time */

@@ -7,7 +7,7 @@
 #include <protobuf-c/protobuf-c.h>
 
 #include "api/sluice.h"
-#include "core/base/buf.h"
+#include "core/base/memory/buf.h"
 
 /* Of one message, at all depths: generated code allocates for each field, known or not. */
 #define PROTOWIRE_FIELDS_MAX 20000u

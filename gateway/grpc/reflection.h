@@ -4,7 +4,7 @@
 #define GATEWAY_REFLECTION_H
 
 #include "api/proto/reflection.pb-c.h"
-#include "core/base/buf.h"
+#include "core/base/memory/buf.h"
 
 /* Appends the packed ServerReflectionResponse to one request: also what is wrong with it is a response. Both versions
  * of the service (v1alpha, v1) have the same messages. MEMORY alone. */

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/base/shared.h"
+#include "core/base/memory/shared.h"
 #include "gateway/http/http__.h"
 
 #define COLLECT_BYTES_MIN 4096u

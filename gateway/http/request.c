@@ -5,8 +5,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "core/base/memory/shared.h"
 #include "core/base/panic.h"
-#include "core/base/shared.h"
 #include "core/base/text.h"
 #include "gateway/http/integrity.h"
 #include "gateway/http/labels.h"

@@ -12,7 +12,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/base/panic.h"
 
 #define SEND_FLAGS    (MSG_DONTWAIT | MSG_NOSIGNAL)

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "api/sluice_group.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/base/panic.h"
 #include "gateway/http/integrity.h"
 #include "gateway/http/large.h"

@@ -6,8 +6,8 @@
 
 #include "api/sluice_version.h"
 #include "core/base/files.h"
-#include "core/base/log.h"
-#include "core/base/log_capture.h"
+#include "core/base/log/log.h"
+#include "core/base/log/log_capture.h"
 #include "gateway/options.h"
 
 static const char doc[] =

@@ -3,7 +3,7 @@
  * page as soon as it has the head of the previous one. */
 #include <sys/param.h>
 
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "gateway/mirror/remote__.h"
 #include "gateway/mirror/sender__.h"
 

@@ -6,7 +6,7 @@
 #include "api/sluice_large.h"
 #include "client/retained.h"
 #include "core/base/crc.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/base/text.h"
 #include "gateway/mirror/mirror__.h"
 

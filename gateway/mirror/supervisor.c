@@ -1,7 +1,7 @@
 /* Decides which mirrors this gateway runs. A lease only saves bandwidth: two gateways can safely run one mirror. */
 #include <stdlib.h>
 
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/base/random.h"
 #include "gateway/mirror/mirror__.h"
 

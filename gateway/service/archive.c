@@ -16,9 +16,9 @@
 #include "core/base/random.h"
 #include "gateway/text/emit.h"
 #include "gateway/text/parse.h"
+#include "protocol/lambda/parked.h"
+#include "protocol/lambda/run.h"
 #include "protocol/large.h"
-#include "protocol/parked.h"
-#include "protocol/run.h"
 
 #define PAGE_RECORDS     1000u
 #define PATIENCE_MS      60000u /* without an answer of any shard, where the caller names no time: values may be large */

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "core/base/reload.h"
+#include "core/base/options/reload.h"
 #include "core/base/text.h"
 #include "gateway/service/auth__.h"
 #include "protocol/reservation.h"

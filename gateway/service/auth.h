@@ -28,7 +28,7 @@ struct auth *auth_create_open(void);
  * in several entries. INVALID, IO or MEMORY, and `error` says where. */
 enum sluice_status auth_create_from_json(const char *text, size_t size, struct auth **out, char *error,
                                          size_t error_size) SLUICE_MUST_CHECK;
-/* The file is read again by reload_poll (core/base/reload.h), when it has changed and after reload_request. */
+/* The file is read again by reload_poll (core/base/options/reload.h), when it has changed and after reload_request. */
 enum sluice_status auth_create_from_file(const char *path, struct auth **out, char *error,
                                          size_t error_size) SLUICE_MUST_CHECK;
 /* Replaces the file's tokens. After an error the previous ones stay. */

@@ -8,8 +8,8 @@
 #include <stdint.h>
 
 #include "api/sluice.h"
-#include "core/base/buf.h"
 #include "core/base/clock.h"
+#include "core/base/memory/buf.h"
 #include "gateway/service/auth.h"
 
 #define AUTH_DIGEST_BYTES 32

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/base/log.h"
-#include "core/base/reload.h"
+#include "core/base/log/log.h"
+#include "core/base/options/reload.h"
 #include "gateway/service/auth__.h"
 #include "protocol/bom.h"
 

@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "gateway/service/auth__.h"
 
 #define ID_TIME_DIGITS  11

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/base/log.h"
-#include "core/base/reload.h"
+#include "core/base/log/log.h"
+#include "core/base/options/reload.h"
 
 #define PEM_BYTES_MAX (1u << 20)
 

@@ -3,9 +3,9 @@
 #include <string.h>
 
 #include "gateway/service/handlers__.h"
-#include "protocol/bundle.h"
-#include "protocol/lambda_name.h"
-#include "protocol/map.h"
+#include "protocol/lambda/bundle.h"
+#include "protocol/lambda/lambda_name.h"
+#include "protocol/map/map.h"
 
 /* The name of a bundle, else that of the uploaded file or of the object that holds the code. NULL: there is none. */
 static char *implied_name(const struct service_call *call, const json_t *manifest, bool *from_path)

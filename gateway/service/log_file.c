@@ -12,10 +12,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "core/base/buf.h"
 #include "core/base/clock.h"
-#include "core/base/log.h"
-#include "core/base/reload.h"
+#include "core/base/log/log.h"
+#include "core/base/memory/buf.h"
+#include "core/base/options/reload.h"
 
 #define GATHER_MS 5 /* between two batches, so that a busy gateway does not wake the writer for each line */
 #define RETRY_MS  100

@@ -1,5 +1,5 @@
 /* A file of lines that a thread of its own writes, so that a slow or full disk never delays a request. It is opened
- * again after reload_request (core/base/reload.h). Any thread may append. */
+ * again after reload_request (core/base/options/reload.h). Any thread may append. */
 #ifndef GATEWAY_SERVICE_LOG_FILE_H
 #define GATEWAY_SERVICE_LOG_FILE_H
 

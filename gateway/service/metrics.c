@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/graph_time.h"
+#include "protocol/lambda/graph_time.h"
 
 static const char *route_name(size_t route)
 {

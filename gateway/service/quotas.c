@@ -6,7 +6,7 @@
 #include "api/sluice_quota.h"
 #include "gateway/service/handlers__.h"
 #include "gateway/service/rates.h"
-#include "protocol/quota.h"
+#include "protocol/map/quota.h"
 
 /* --- Operations --- */
 

@@ -5,7 +5,7 @@
 #include <pthread.h>
 
 #include "api/sluice_quota.h"
-#include "protocol/quota.h"
+#include "protocol/map/quota.h"
 
 /* More than there can be quotas, so that the bucket that was used longest ago belongs to one that was removed. */
 #define RATES_BUCKETS_MAX (2 * (size_t)QUOTAS_MAX)

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "gateway/service/auth__.h"
 
 #define TICK_NS     (1 * NS_PER_S)

@@ -3,7 +3,7 @@
 #ifndef GATEWAY_TEXT_BATCH_BODY_H
 #define GATEWAY_TEXT_BATCH_BODY_H
 
-#include "core/base/buf.h"
+#include "core/base/memory/buf.h"
 #include "protocol/json_scan.h"
 
 #define BATCH_BODY_OUTLINE_MAX (16u << 20) /* enough for the longest keys, types and labels, all escaped */

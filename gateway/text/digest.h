@@ -3,7 +3,7 @@
 #define GATEWAY_DIGEST_H
 
 #include "api/sluice_status.h"
-#include "core/base/buf.h"
+#include "core/base/memory/buf.h"
 
 #define DIGEST_ERROR_BYTES 320u
 

@@ -3,7 +3,7 @@
 #define GATEWAY_EMIT_H
 
 #include "api/sluice.h"
-#include "core/base/buf.h"
+#include "core/base/memory/buf.h"
 
 /* A text under construction. Zero-initialise it. Running out of memory is remembered, so that it is looked at once. */
 struct emit {

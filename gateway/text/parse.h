@@ -7,7 +7,7 @@
 #include <stdint.h>
 
 #include "api/sluice.h"
-#include "core/base/buf.h"
+#include "core/base/memory/buf.h"
 
 /* Undoes percent-encoding, once, in place or elsewhere (`out` has room for `size` bytes). A plus stays a plus. False
  * where a percent sign is not followed by two hex digits, or a zero byte would come out. */

@@ -12,9 +12,9 @@
 
 #include "api/sluice_version.h"
 #include "core/base/files.h"
-#include "core/base/log.h"
-#include "core/base/log_capture.h"
-#include "core/base/reload.h"
+#include "core/base/log/log.h"
+#include "core/base/log/log_capture.h"
+#include "core/base/options/reload.h"
 #include "node/options.h"
 #include "node/preflight.h"
 

@@ -13,10 +13,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "core/base/buf.h"
 #include "core/base/clock.h"
 #include "core/base/crc.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
+#include "core/base/memory/buf.h"
 #include "core/base/panic.h"
 #include "core/rdma/fabric.h"
 #include "core/shard/host.h"

@@ -13,7 +13,7 @@
 #include "core/base/crc.h"
 #include "core/base/panic.h"
 #include "core/base/random.h"
-#include "core/shard/machine.h"
+#include "core/shard/machine/machine.h"
 
 #define RATE    UINT64_C(5000)
 #define WINDOW  (RATE * (MACHINE_ANSWER_KEPT_NS / NS_PER_S))

@@ -18,7 +18,7 @@
 
 #include "api/sluice_lambda.h"
 #include "core/base/clock.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/base/panic.h"
 #include "core/lambda/lambda.h"
 

@@ -23,12 +23,12 @@
 
 #include "core/base/clock.h"
 #include "core/base/crc.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/base/panic.h"
 #include "core/base/random.h"
-#include "core/versions/cold.h"
+#include "core/versions/cold/cold.h"
 #include "core/versions/versions.h"
-#include "core/versions/wal.h"
+#include "core/versions/wal/wal.h"
 
 enum way { WAY_SEGMENTS, WAY_ROCKSDB, WAY_RECYCLED, WAY_ALL, WAYS };
 static const char *const way_names[WAYS] = {"segments", "rocksdb", "recycled", "all"};

@@ -13,9 +13,9 @@
 #include <unistd.h>
 
 #include "api/sluice.h"
-#include "core/base/arena.h"
 #include "core/base/clock.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
+#include "core/base/memory/arena.h"
 #include "core/base/panic.h"
 #include "node/node__.h"
 

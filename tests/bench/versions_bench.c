@@ -25,12 +25,12 @@
 
 #include "core/base/clock.h"
 #include "core/base/crc.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/base/random.h"
-#include "core/versions/cold.h"
-#include "core/versions/store__.h"
+#include "core/versions/cold/cold.h"
+#include "core/versions/cold/store__.h"
 #include "core/versions/versions.h"
-#include "core/versions/wal.h"
+#include "core/versions/wal/wal.h"
 #include "protocol/wire.h"
 
 #define SHARDS        8u

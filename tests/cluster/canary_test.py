@@ -33,7 +33,7 @@ def crc32c(data):
 
 
 def place(key):
-    """Where a key stands between 0 and 1, as protocol/map.h says; the canary has those below its share."""
+    """Where a key stands between 0 and 1, as protocol/map/map.h says; the canary has those below its share."""
     mixed = crc32c(key.encode())
     mixed = (mixed ^ mixed >> 16) * 0x85EBCA6B & 0xFFFFFFFF
     mixed = (mixed ^ mixed >> 13) * 0xC2B2AE35 & 0xFFFFFFFF

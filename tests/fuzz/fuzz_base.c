@@ -6,7 +6,7 @@
 
 #include "core/base/clock.h"
 #include "core/base/crc.h"
-#include "core/base/log__.h"
+#include "core/base/log/log__.h"
 #include "core/base/panic.h"
 #include "core/base/text.h"
 

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "core/base/panic.h"
-#include "protocol/device.h"
+#include "protocol/lambda/device.h"
 #include "protocol/size.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

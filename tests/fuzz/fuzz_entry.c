@@ -7,7 +7,7 @@
 
 #include "core/base/crc.h"
 #include "core/base/panic.h"
-#include "core/versions/cold.h"
+#include "core/versions/cold/cold.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "core/base/panic.h"
-#include "protocol/errand.h"
+#include "protocol/lambda/errand.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

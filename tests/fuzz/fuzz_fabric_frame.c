@@ -6,9 +6,9 @@
 #include <string.h>
 
 #include "core/base/crc.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/base/panic.h"
-#include "core/rdma/tcp__stream.h"
+#include "core/rdma/tcp/tcp__stream.h"
 
 #define RING_BYTES   (16u << 10)
 #define MESSAGE_MAX  (64u << 10)

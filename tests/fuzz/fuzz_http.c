@@ -15,8 +15,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "core/base/buf.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
+#include "core/base/memory/buf.h"
 #include "core/base/panic.h"
 #include "gateway/gateway.h"
 #include "tests/unit/gateway/fake_sluice.h"

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "core/base/panic.h"
-#include "protocol/labels.h"
+#include "protocol/map/labels.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "core/lambda/lambda__.h"
-#include "protocol/bundle.h"
+#include "protocol/lambda/bundle.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,7 +1,7 @@
 /* Configuration files and sizes: any bytes give settings or a message, and a size keeps its value as text. */
 #include <string.h>
 
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/base/panic.h"
 #include "node/options.h"
 #include "protocol/size.h"

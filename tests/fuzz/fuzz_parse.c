@@ -9,7 +9,7 @@
 #include "gateway/text/emit.h"
 #include "gateway/text/media.h"
 #include "gateway/text/parse.h"
-#include "protocol/lambda_limits.h"
+#include "protocol/lambda/lambda_limits.h"
 
 static void try_caps(const char *text)
 {

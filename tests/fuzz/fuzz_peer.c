@@ -7,7 +7,7 @@
 
 #include "core/base/crc.h"
 #include "core/base/panic.h"
-#include "core/shard/peer.h"
+#include "core/shard/replication/peer.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

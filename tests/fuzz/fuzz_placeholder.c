@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/base/panic.h"
 #include "core/versions/corruption/placeholder.h"
 

@@ -1,7 +1,7 @@
 /* Any bytes as a timer's registration and as its stored record. A record that is accepted is written back unchanged. */
 #include <string.h>
 
-#include "core/lambda/timed__.h"
+#include "core/lambda/timers/timed__.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

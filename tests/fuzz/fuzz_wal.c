@@ -9,9 +9,9 @@
 #include <string.h>
 
 #include "core/base/crc.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/base/panic.h"
-#include "core/versions/wal_format.h"
+#include "core/versions/wal/wal_format.h"
 
 #define SEGMENT_BYTES 65536u
 #define SEGMENTS_MAX  16u

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "core/base/panic.h"
-#include "protocol/author.h"
-#include "protocol/outbox.h"
+#include "protocol/lambda/author.h"
+#include "protocol/lambda/outbox.h"
 #include "protocol/wire.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

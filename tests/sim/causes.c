@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/shard/read_author.h"
-#include "protocol/author.h"
+#include "core/shard/read/read_author.h"
+#include "protocol/lambda/author.h"
 #include "tests/sim/lambdas.h"
 
 struct search {

@@ -4,7 +4,7 @@
 #define TESTS_SIM_DISK_H
 
 #include "core/shard/host.h"
-#include "core/versions/wal.h"
+#include "core/versions/wal/wal.h"
 
 #define SIM_SECTOR_BYTES 512u
 #define SIM_SEGMENTS_MAX 4096u

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/outbox.h"
+#include "protocol/lambda/outbox.h"
 #include "tests/sim/lambdas.h"
 
 #define EXTRA_KEYS 6u

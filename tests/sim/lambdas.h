@@ -2,7 +2,7 @@
 #ifndef TESTS_SIM_LAMBDAS_H
 #define TESTS_SIM_LAMBDAS_H
 
-#include "protocol/run.h"
+#include "protocol/lambda/run.h"
 #include "tests/sim/sim.h"
 
 #define RUN_EFFECTS_MAX  3u

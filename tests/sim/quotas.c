@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "core/shard/quota.h"
+#include "core/shard/write/quota.h"
 #include "tests/sim/sim.h"
 
 /* The limits are checked for every write, and are just high enough never to refuse one for good. */

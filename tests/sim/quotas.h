@@ -2,7 +2,7 @@
 #ifndef TESTS_SIM_QUOTAS_H
 #define TESTS_SIM_QUOTAS_H
 
-#include "protocol/quota.h"
+#include "protocol/map/quota.h"
 
 extern struct map_quota sim_quota;
 bool sim_has_quota(void);

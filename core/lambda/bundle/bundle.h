@@ -6,7 +6,7 @@
 #define LAMBDA_BUNDLE_BUNDLE_H
 
 #include "core/lambda/lambda.h"
-#include "protocol/bundle.h"
+#include "protocol/lambda/bundle.h"
 
 /* All zero for a lambda that is no bundle. Paths are absolute, and borrowed from `document`. */
 struct bundle_layout {

@@ -1,12 +1,12 @@
 /* One call of host->resource, as the node handles it for both isolations. */
 #include <string.h>
 
-#include "core/base/shared.h"
+#include "core/base/memory/shared.h"
 #include "core/base/text.h"
-#include "core/lambda/effects__.h"
-#include "core/lambda/large__.h"
-#include "core/lambda/permit__.h"
+#include "core/lambda/effects/effects__.h"
 #include "core/lambda/resources/resources__.h"
+#include "core/lambda/run/large__.h"
+#include "core/lambda/run/permit__.h"
 
 /* --- Loading ----------------------------------------------------------------------------------------------------- */
 

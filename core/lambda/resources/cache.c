@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/lambda/crash__.h"
-#include "core/lambda/process__.h"
+#include "core/lambda/process/process__.h"
 #include "core/lambda/resources/resources__.h"
+#include "core/lambda/run/crash__.h"
 
 #define ENTRIES_MAX   1024u
 #define SUPERSEDED_NS (10 * NS_PER_S)  /* events of a shard that lags may still need the previous version */

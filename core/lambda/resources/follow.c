@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/lambda/effects__.h"
+#include "core/lambda/effects/effects__.h"
 #include "core/lambda/resources/resources__.h"
 
 #define KEYS_MAX          8u

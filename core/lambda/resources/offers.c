@@ -2,7 +2,7 @@
  *
  * With the event, the node offers the process its most recently used resources, if it knows that they are those of the
  * run's cut. They cannot be unloaded until the run asks for another resource, or ends. */
-#include "core/lambda/process__.h"
+#include "core/lambda/process/process__.h"
 #include "core/lambda/resources/resources__.h"
 
 static bool is_current(struct sluice_context *context, const struct resource__entry *entry)

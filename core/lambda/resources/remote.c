@@ -5,10 +5,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "core/base/shared.h"
-#include "core/lambda/process__.h"
+#include "core/base/memory/shared.h"
+#include "core/lambda/process/process__.h"
 #include "core/lambda/resources/resources__.h"
-#include "core/lambda/values__.h"
+#include "core/lambda/run/values__.h"
 
 /* Gives the process the turn until it reports `wanted`. False: it is dead, and `words` say how it ended. */
 static bool await(struct lambda__process *process, struct lambda__slot *slot, uint32_t wanted, uint64_t until_ns,

@@ -1,9 +1,9 @@
 /* Resources of a sandboxed process, on its own side: it carries out the node's orders. See remote.c. */
 #include <string.h>
 
-#include "core/lambda/loans__.h"
+#include "core/lambda/process/loans__.h"
 #include "core/lambda/resources/resources__.h"
-#include "core/lambda/values__.h"
+#include "core/lambda/run/values__.h"
 
 static struct resource__instance *instances; /* the newest first */
 

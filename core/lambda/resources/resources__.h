@@ -5,8 +5,8 @@
 #ifndef LAMBDA_RESOURCES_INTERNAL_H
 #define LAMBDA_RESOURCES_INTERNAL_H
 
-#include "core/lambda/channel__.h"
 #include "core/lambda/lambda__.h"
+#include "core/lambda/process/channel__.h"
 #include "core/lambda/resources/resources.h"
 
 #define RESOURCE__CPU             0u               /* the device that stands for the node's own memory */

@@ -1,8 +1,8 @@
 /* The system calls that a child process can make. All others fail, with EPERM unless a list here says otherwise.
  *
- * A lent value must be read-only, and out of reach once it is closed and unmapped (core/base/shared_files.c). So no
- * lambda gets chmod, which would let it open the value again for writing, nor anything that keeps a file or its pages
- * without an open description: O_PATH, O_DIRECT, splice, sendfile, MSG_ZEROCOPY and asynchronous I/O. */
+ * A lent value must be read-only, and out of reach once it is closed and unmapped (core/base/memory/shared_files.c). So
+ * no lambda gets chmod, which would let it open the value again for writing, nor anything that keeps a file or its
+ * pages without an open description: O_PATH, O_DIRECT, splice, sendfile, MSG_ZEROCOPY and asynchronous I/O. */
 #include <errno.h>
 #include <fcntl.h>
 #include <netinet/in.h>

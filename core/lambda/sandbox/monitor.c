@@ -16,8 +16,8 @@
 #include <unistd.h>
 
 #include "core/base/clock.h"
-#include "core/base/log.h"
-#include "core/lambda/channel__.h"
+#include "core/base/log/log.h"
+#include "core/lambda/process/channel__.h"
 #include "core/lambda/sandbox/sandbox__.h"
 
 #define SAMPLE_US_MIN 20000u

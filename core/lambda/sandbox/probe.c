@@ -7,8 +7,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "core/lambda/jail__.h"
 #include "core/lambda/lambda__.h"
+#include "core/lambda/sandbox/jail__.h"
 #include "core/lambda/sandbox/sandbox__.h"
 
 #define TIMEOUT_S 30

@@ -11,8 +11,8 @@
 
 #include "api/sluice_version.h"
 #include "core/base/address.h"
-#include "core/base/log.h"
-#include "core/base/option.h"
+#include "core/base/log/log.h"
+#include "core/base/options/option.h"
 #include "core/base/panic.h"
 #include "core/rdma/main/perf.h"
 #include "protocol/duration.h"

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/rdma/main/perf.h"
 
 #define POLL_BUDGET 256

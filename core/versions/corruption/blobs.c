@@ -2,8 +2,8 @@
 
 #include <string.h>
 
-#include "core/base/log.h"
-#include "core/versions/store__.h"
+#include "core/base/log/log.h"
+#include "core/versions/cold/store__.h"
 
 #define KEYS_PER_WALK 1024u /* between two checks whether the store is closing */
 

@@ -3,7 +3,7 @@
 #ifndef VERSIONS_CORRUPTION_BLOBS_H
 #define VERSIONS_CORRUPTION_BLOBS_H
 
-#include "core/versions/cold.h"
+#include "core/versions/cold/cold.h"
 
 /* Stored in place of an entry or a chunk that is known to be corrupt. It fails every check, as the original did. */
 #define BLOBS_LOST_MARK "LOST"

@@ -10,9 +10,9 @@
 #include <unistd.h>
 
 #include "core/base/clock.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
+#include "core/versions/cold/store__.h"
 #include "core/versions/memory.h"
-#include "core/versions/store__.h"
 
 #define STOP_LOOK_EVERY    4096u                                 /* extents */
 #define FLUSH_MARGIN_BYTES (2 * (uint64_t)STORE_BATCH_BYTES_MAX) /* the index thread goes on meanwhile */

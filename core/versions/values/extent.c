@@ -4,7 +4,7 @@
 #include <sys/param.h>
 
 #include "core/base/crc.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/versions/values/values.h"
 
 #define HEAD_BYTES offsetof(struct value_extent, piece_crcs)

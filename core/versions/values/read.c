@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "core/base/crc.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/versions/memory.h"
 #include "core/versions/values/values.h"
 

@@ -9,7 +9,7 @@
 
 #include <limits.h>
 
-#include "core/versions/cold.h"
+#include "core/versions/cold/cold.h"
 
 #define VALUE_FILE_SUFFIX ".values"
 #define VALUE_FILE_BYTES  (256u << 20) /* the batch that passes this size is the file's last */

@@ -9,8 +9,8 @@
 
 #include "core/base/clock.h"
 #include "core/base/files.h"
-#include "core/base/log.h"
-#include "core/versions/store__.h"
+#include "core/base/log/log.h"
+#include "core/versions/cold/store__.h"
 
 /* The most that is sent to the disk at a time. The WAL's writes queue behind it. */
 #define WRITE_BACK_BYTES (256u << 10)

@@ -4,8 +4,8 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "core/base/arena.h"
 #include "core/base/clock.h"
+#include "core/base/memory/arena.h"
 #include "core/base/random.h"
 
 #define MIB ((size_t)1 << 20)

@@ -2,7 +2,7 @@
 #include <pthread.h>
 #include <string.h>
 
-#include "core/base/buf.h"
+#include "core/base/memory/buf.h"
 
 static unsigned freed;
 static void (*heap_free)(struct buf *self);

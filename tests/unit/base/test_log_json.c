@@ -8,8 +8,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "core/base/log.h"
-#include "core/base/log_capture.h"
+#include "core/base/log/log.h"
+#include "core/base/log/log_capture.h"
 #include "core/base/panic.h"
 
 /* Runs `write` in a process with a JSON log, and returns the one record that it leaves. */

@@ -5,8 +5,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "core/base/log.h"
-#include "core/base/option.h"
+#include "core/base/log/log.h"
+#include "core/base/options/option.h"
 
 static struct settings {
     const char *data, *name;

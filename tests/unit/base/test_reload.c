@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "core/base/reload.h"
+#include "core/base/options/reload.h"
 
 static char directory[] = "/tmp/sluice-reload-XXXXXX";
 static unsigned loads;

@@ -1,6 +1,6 @@
 #include <criterion/criterion.h>
 
-#include "core/base/repeat.h"
+#include "core/base/log/repeat.h"
 
 Test(repeat, a_text_is_new_again_only_after_a_quiet_minute)
 {

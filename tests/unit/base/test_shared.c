@@ -8,8 +8,8 @@
 #include <unistd.h>
 
 #include "core/base/crc.h"
+#include "core/base/memory/shared.h"
 #include "core/base/random.h"
-#include "core/base/shared.h"
 
 #define SIZE 300001u /* not a multiple of 8 */
 

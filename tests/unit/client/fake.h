@@ -11,10 +11,10 @@
 #include <string.h>
 
 #include "api/sluice.h"
-#include "core/base/buf.h"
 #include "core/base/clock.h"
+#include "core/base/memory/buf.h"
 #include "core/rdma/fabric.h"
-#include "protocol/map.h"
+#include "protocol/map/map.h"
 #include "protocol/wire.h"
 
 extern bool fake_in_client; /* the client is at work, not the nodes before it */

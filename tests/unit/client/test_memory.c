@@ -2,7 +2,7 @@
  * The sanitizers bring an allocator of their own; there this file tests nothing, and says so. */
 #include <stdatomic.h>
 
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/base/random.h"
 #include "tests/unit/client/fake.h"
 #include "tests/unit/seed.h"

@@ -1,5 +1,5 @@
 /* Events that lambdas have parked: read from the notes in the store, replayed and skipped. */
-#include "protocol/parked.h"
+#include "protocol/lambda/parked.h"
 #include "tests/unit/client/fake.h"
 
 #define SIXTEEN "0123456789abcdef"

@@ -7,7 +7,7 @@
 #include "core/base/clock.h"
 #include "core/cluster/participant.h"
 #include "core/shard/host__.h"
-#include "core/shard/peer.h"
+#include "core/shard/replication/peer.h"
 
 static const uint8_t cluster_id[16] = {1, 2, 3};
 static struct host *host;

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "core/base/buf.h"
+#include "core/base/memory/buf.h"
 
 struct grpc_client;
 struct grpc_stream;

@@ -11,9 +11,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "core/base/buf.h"
 #include "core/base/clock.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
+#include "core/base/memory/buf.h"
 
 #define ANSWER_TIMEOUT_MS 20000
 

@@ -12,7 +12,7 @@
 #include "api/proto/reflection.pb-c.h"
 #include "api/proto/sluice.pb-c.h"
 #include "core/base/clock.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "gateway/gateway.h"
 #include "tests/unit/gateway/fake_sluice.h"
 #include "tests/unit/gateway/grpc_client.h"

@@ -13,8 +13,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "core/base/log.h"
-#include "protocol/parked.h"
+#include "core/base/log/log.h"
+#include "protocol/lambda/parked.h"
 
 /* The program of the tests is also what the host executes to run users' code. */
 __attribute__((constructor)) static void be_the_child(int argc, char **argv)

@@ -11,8 +11,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "core/lambda/jail__.h"
 #include "core/lambda/lambda__.h"
+#include "core/lambda/sandbox/jail__.h"
 #include "fake.h"
 
 #define HEADER "#include \"api/sluice_lambda.h\"\n"

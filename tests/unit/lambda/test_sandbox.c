@@ -9,8 +9,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "core/base/shared.h"
-#include "core/lambda/jail__.h"
+#include "core/base/memory/shared.h"
+#include "core/lambda/sandbox/jail__.h"
 #include "core/lambda/sandbox/sandbox__.h"
 
 /* The number of the first step that went wrong, or 0. */

@@ -7,7 +7,7 @@
 
 #include "core/lambda/lambda__.h"
 #include "fake.h"
-#include "protocol/errand.h"
+#include "protocol/lambda/errand.h"
 
 #define EVENTS_MAX  400
 #define ERRANDS_MAX (4 * EVENTS_MAX)

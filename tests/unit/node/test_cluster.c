@@ -11,10 +11,10 @@
 
 #include "api/sluice.h"
 #include "core/base/clock.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "node/metrics.h"
 #include "node/node.h"
-#include "protocol/map.h"
+#include "protocol/map/map.h"
 
 #define NODES_MAX   4
 #define PATIENCE_NS (30 * NS_PER_S)

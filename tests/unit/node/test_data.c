@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "node/node.h"
 
 static char directory[64];

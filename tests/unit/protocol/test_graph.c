@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/graph.h"
+#include "protocol/lambda/graph.h"
 
 static char error[GRAPH_ERROR_BYTES];
 

@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "protocol/labels.h"
+#include "protocol/map/labels.h"
 
 static char error[LABEL_ERROR_BYTES];
 

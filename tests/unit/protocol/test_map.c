@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/map.h"
+#include "protocol/map/map.h"
 
 static const char document[] =
     "{\"format\":1,\"epoch\":12,\"cluster\":\"000102030405060708090a0b0c0d0e0f\",\"next_shard\":8,"

@@ -13,7 +13,7 @@
 #include "core/base/crc.h"
 #include "core/base/random.h"
 #include "core/rdma/fabric__provider.h"
-#include "core/rdma/tcp__stream.h"
+#include "core/rdma/tcp/tcp__stream.h"
 #include "tests/unit/rdma/peer.h"
 #include "tests/unit/seed.h"
 

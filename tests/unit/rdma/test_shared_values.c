@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
-#include "core/base/shared.h"
+#include "core/base/memory/shared.h"
 #include "tests/unit/rdma/peer.h"
 
 #define SIZE 700000u

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
-#include "core/shard/patch__.h"
+#include "core/shard/write/patch__.h"
 #include "core/versions/delta.h"
 #include "tests/unit/shard/small.h"
 

@@ -1,7 +1,7 @@
 /* Reads by event time under retention, against a model that remembers the removed versions. */
 #include <criterion/criterion.h>
 
-#include "core/shard/machine_order.h"
+#include "core/shard/machine/machine_order.h"
 #include "tests/unit/shard/small.h"
 
 #define WRITES 150U

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "core/base/crc.h"
-#include "core/shard/machine__.h"
+#include "core/shard/machine/machine__.h"
 #include "core/versions/dedup.h"
 #include "tests/unit/shard/small.h"
 

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
-#include "core/shard/machine.h"
+#include "core/shard/machine/machine.h"
 
 #define MS UINT64_C(1000000)
 

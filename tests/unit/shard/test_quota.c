@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "core/shard/quota.h"
-#include "protocol/quota.h"
+#include "core/shard/write/quota.h"
+#include "protocol/map/quota.h"
 #include "small.h"
 
 #define VALUE_BYTES   72u

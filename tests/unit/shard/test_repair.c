@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "core/shard/repair.h"
+#include "core/shard/replication/repair.h"
 #include "protocol/release.h"
 #include "tests/unit/shard/stalls.h"
 

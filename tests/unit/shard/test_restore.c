@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
-#include "core/shard/machine.h"
+#include "core/shard/machine/machine.h"
 #include "tests/unit/shard/small.h"
 
 #define OLD UINT64_C(1000000000) /* long before the small cluster's clock */

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "core/versions/store__.h"
+#include "core/versions/cold/store__.h"
 #include "core/versions/versions__.h"
 #include "tests/unit/shard/small.h"
 

@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "core/base/crc.h"
-#include "core/shard/machine_ledger.h"
-#include "protocol/trigger_stamp.h"
+#include "core/shard/machine/machine_ledger.h"
+#include "protocol/lambda/trigger_stamp.h"
 
 #define FEED   1000u
 #define SECOND UINT64_C(1000000000)

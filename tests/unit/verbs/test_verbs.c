@@ -8,7 +8,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/base/random.h"
 #include "core/rdma/fabric__provider.h"
 #include "tests/unit/rdma/peer.h"

@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 #include "core/base/random.h"
-#include "core/versions/wal.h"
+#include "core/versions/wal/wal.h"
 
 #define DISK_SEGMENTS_MAX 256u
 

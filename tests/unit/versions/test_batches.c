@@ -5,8 +5,8 @@
 
 #include "core/base/clock.h"
 #include "core/base/random.h"
-#include "core/versions/key_filter.h"
-#include "core/versions/store__.h"
+#include "core/versions/cold/key_filter.h"
+#include "core/versions/cold/store__.h"
 #include "core/versions/versions__.h"
 #include "twin.h"
 

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "core/base/crc.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/base/random.h"
 #include "twin.h"
 

@@ -6,9 +6,9 @@
 #include <sys/param.h>
 
 #include "core/base/crc.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/base/random.h"
-#include "core/versions/store__.h"
+#include "core/versions/cold/store__.h"
 #include "core/versions/versions__.h"
 #include "twin.h"
 

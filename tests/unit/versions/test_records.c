@@ -4,7 +4,7 @@
 #include <unistd.h>
 
 #include "core/base/random.h"
-#include "core/versions/store__.h"
+#include "core/versions/cold/store__.h"
 #include "core/versions/versions__.h"
 #include "twin.h"
 

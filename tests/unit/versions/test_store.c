@@ -13,7 +13,7 @@
 
 #include "core/base/clock.h"
 #include "core/base/crc.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/base/random.h"
 #include "core/versions/versions__.h"
 #include "twin.h"

@@ -1,5 +1,5 @@
 /* A sweep starts at the oldest version that the one before it left. It must still drop everything older, whole. */
-#include "core/versions/store__.h"
+#include "core/versions/cold/store__.h"
 #include "twin.h"
 
 #define STEP 50u

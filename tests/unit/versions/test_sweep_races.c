@@ -6,8 +6,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "core/base/log.h"
-#include "core/versions/store__.h"
+#include "core/base/log/log.h"
+#include "core/versions/cold/store__.h"
 #include "core/versions/versions__.h"
 #include "twin.h"
 

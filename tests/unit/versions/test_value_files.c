@@ -10,9 +10,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/base/random.h"
-#include "core/versions/store__.h"
+#include "core/versions/cold/store__.h"
 #include "twin.h"
 
 #define GROUP 7u

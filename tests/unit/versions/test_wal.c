@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "core/base/crc.h"
-#include "core/base/log.h"
-#include "core/versions/wal_format.h"
+#include "core/base/log/log.h"
+#include "core/versions/wal/wal_format.h"
 #include "disk.h"
 #include "twin.h"
 

@@ -12,9 +12,9 @@
 
 #include "core/base/clock.h"
 #include "core/base/crc.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/base/random.h"
-#include "core/versions/wal_format.h"
+#include "core/versions/wal/wal_format.h"
 #include "twin.h"
 
 #define SEGMENT (256u << 10)

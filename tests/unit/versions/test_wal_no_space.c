@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "tests/unit/versions/disk.h"
 
 #define ENTRIES 40u

@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "core/base/crc.h"
-#include "core/base/log.h"
-#include "core/versions/wal__.h"
+#include "core/base/log/log.h"
+#include "core/versions/wal/wal__.h"
 #include "disk.h"
 #include "twin.h"
 

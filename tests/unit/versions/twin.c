@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "core/base/crc.h"
-#include "core/base/log.h"
+#include "core/base/log/log.h"
 #include "core/base/random.h"
 #include "tests/unit/seed.h"
 

@@ -1,0 +1,36 @@
+/* Between shared.c (values, and buffers that map them) and shared_files.c (memory files and their reuse). */
+#ifndef BASE_SHARED_INTERNAL_H
+#define BASE_SHARED_INTERNAL_H
+
+#include "core/base/memory/shared.h"
+
+#define SHARED__UNUSED UINT64_MAX /* as a file's writer: it holds only zeros */
+
+/* Lies at the end of a private page, so that `buf.data` is the start of the file's mapping. */
+struct shared__file {
+    struct shared__file *next; /* among the spares, or the held files */
+    size_t bytes;
+    uint64_t writer;
+    uint64_t spare_since_ns;
+    int fd;
+    _Atomic int read_fd;   /* -1: not opened yet */
+    atomic_bool lent;      /* another process may have it */
+    bool held;             /* it has outlived its value in such a process */
+    uint32_t checked, crc; /* of the first `checked` bytes */
+    struct buf buf;
+};
+_Static_assert(offsetof(struct shared__file, buf.data) == sizeof(struct shared__file), "the mapping follows");
+
+/* A file of at least `size` bytes that no other process can reach; one of this writer's if possible. NULL: none. */
+struct shared__file *shared__take(size_t size, uint64_t writer);
+void shared__give_back(struct shared__file *self);
+/* A new open file description; -1 on failure. */
+int shared__open(struct shared__file *self, int access);
+bool shared__reclaim(struct shared__file *self);
+
+/* Maps `bytes` of the file directly behind `front` bytes of private memory, and returns the address between the two.
+ * NULL on failure. */
+uint8_t *shared__map(int fd, size_t front, size_t bytes, int protection);
+void shared__unmap(uint8_t *start, size_t front, size_t bytes);
+
+#endif

@@ -1,0 +1,672 @@
+/* Events on their way from the reactor to a worker: the intake, the lines of keys, the turns of lambdas, and how far a
+ * feed got.
+ *
+ * The reactor pushes items onto a list with one atomic exchange; whoever holds the host's lock takes the whole list and
+ * puts the items where they belong. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/base/crc.h"
+#include "core/lambda/delivery/delivery__.h"
+#include "core/lambda/delivery/remote__.h"
+#include "core/lambda/run/origin__.h"
+#include "core/lambda/timers/timed__.h"
+
+static void intake_push(struct lambda_host *host, struct lambda__item *item)
+{
+    struct lambda__item *head = atomic_load_explicit(&host->intake, memory_order_relaxed);
+    do
+        item->next = head;
+    while (!atomic_compare_exchange_weak(&host->intake, &head, item));
+    if (host->options.gathers)
+        host->owed = true;
+    else
+        lambda__worker_wake(host);
+}
+
+/* A full queue must not hide newer frames from a lambda that skips, nor keep a batch from filling. */
+static uint64_t queue_bytes_max(const struct lambda *lambda)
+{
+    return lambda->host->options.queue_bytes_max * (lambda->latest ? 16 : lambda->options.batch > 1 ? 4 : 1);
+}
+
+static enum sluice_status start(struct lambda_host *self, struct lambda *lambda, uint32_t shard, uint64_t epoch,
+                                uint64_t from_revision, uint64_t tag, bool triggers, struct lambda_feed **out)
+{
+    struct lambda_feed *feed = calloc(1, sizeof(*feed));
+    if (feed == NULL)
+        return SLUICE_MEMORY;
+    uint64_t before = from_revision > 0 ? from_revision - 1 : 0;
+    feed->start = (struct lambda__item){.feed = feed, .kind = LAMBDA__ITEM_START};
+    feed->stop = (struct lambda__item){.feed = feed, .kind = LAMBDA__ITEM_STOP};
+    feed->host = self;
+    feed->slot = lambda->slot;
+    feed->serving = lambda_ref(lambda);
+    feed->registered_ns = lambda->registered_ns;
+    feed->order = feed->next_order = lambda->order;
+    feed->shard = shard;
+    feed->epoch = epoch;
+    feed->tag = tag;
+    feed->triggers = triggers;
+    feed->forgetful = triggers || lambda->placement == LAMBDA_ALL;
+    feed->queued_bytes_max = queue_bytes_max(lambda);
+    memcpy(feed->name, lambda->cursor, sizeof(feed->name));
+    feed->client = author_feed(feed->name, shard, epoch);
+    feed->parked_client = lambda__parked_client(lambda_name(lambda), shard, epoch);
+    feed->durable = before;
+    feed->marks[0] = (struct lambda__mark){.revision = before, .at_ns = clock_monotonic_ns()};
+    feed->mark_count = 1;
+    atomic_init(&feed->passed, before);
+    intake_push(self, &feed->start);
+    *out = feed;
+    return SLUICE_OK;
+}
+
+enum sluice_status lambda_feed_start(struct lambda_host *self, struct lambda *lambda, uint32_t shard, uint64_t epoch,
+                                     uint64_t from_revision, uint64_t tag, struct lambda_feed **out)
+{
+    return start(self, lambda, shard, epoch, from_revision, tag, false, out);
+}
+
+enum sluice_status lambda_feed_start_triggers(struct lambda_host *self, struct lambda *lambda, uint32_t shard,
+                                              uint64_t feed, uint64_t tag, struct lambda_feed **out)
+{
+    return start(self, lambda, shard, feed, 1, tag, true, out);
+}
+
+void lambda_feed_serve(struct lambda_feed *feed, struct lambda *lambda, struct lambda *canary, uint32_t share,
+                       struct lambda *upcoming)
+{
+    struct lambda *before = feed->serving, *canary_before = feed->canary, *upcoming_before = feed->upcoming;
+    ASSERT(lambda->slot == feed->slot && (canary == NULL || canary->slot == feed->slot));
+    feed->serving = lambda_ref(lambda);
+    feed->canary = canary == NULL ? NULL : lambda_ref(canary);
+    feed->share = share;
+    atomic_store(&feed->queued_bytes_max, queue_bytes_max(lambda));
+    feed->upcoming = upcoming == NULL ? NULL : lambda_ref(upcoming);
+    lambda_unref(before);
+    lambda_unref(canary_before);
+    lambda_unref(upcoming_before);
+    lambda__schedule_follow(feed);
+}
+
+void lambda_feed_inherits(struct lambda_feed *feed, uint64_t time)
+{
+    feed->inherited = time;
+}
+
+void lambda_feed_generation(struct lambda_feed *feed, uint64_t generation)
+{
+    feed->generation = generation;
+}
+
+void lambda__event_push(struct lambda__event *event)
+{
+    intake_push(event->item.feed->host, &event->item);
+}
+
+static bool has_room(const struct lambda_feed *feed, uint64_t bytes)
+{
+    unsigned events = atomic_load(&feed->queued_events);
+    uint64_t queued = atomic_load(&feed->queued_bytes);
+    /* One value that is larger than the bound is taken alone. */
+    return events < feed->host->options.queue_events_max &&
+           (events == 0 || queued + bytes <= atomic_load(&feed->queued_bytes_max));
+}
+
+/* The version that has the key; NULL: that one does not watch it. Where there is one alone whoever offers has seen to
+ * that. */
+static struct lambda *whose(const struct lambda_feed *feed, const struct version *version, bool replays)
+{
+    if (feed->canary == NULL && feed->upcoming == NULL)
+        return feed->serving;
+    uint32_t place = replays ? lambda__replayed_place(version->value, version->value_size)
+                             : map_key_place(version->key, version->key_size);
+    struct lambda *lambda = place < feed->share ? feed->canary : feed->serving;
+    return replays || lambda__watched(lambda, version->key, version->key_size) ? lambda : NULL;
+}
+
+/* Memory may come back without any event of this feed leaving: the keeper tells. */
+static bool refuse_starved(struct lambda_feed *feed)
+{
+    atomic_store(&feed->refused, true);
+    lambda__keeper_wake(feed->host);
+    return false;
+}
+
+static bool offer(struct lambda_feed *feed, const struct version *version, const struct run_origin *origin,
+                  bool superseded)
+{
+    ASSERT(!atomic_load(&feed->stopped));
+    bool internal = wire_key_internal(version->key, version->key_size);
+    struct lambda__fired fired;
+    bool timer = internal && lambda__schedule_watches(feed, version);
+    if (timer && !lambda__schedule_offer(feed, version, origin, &fired))
+        return refuse_starved(feed);
+    if (timer && fired.lambda == NULL)
+        return true;
+    if (timer) {
+        version = &fired.version;
+        origin = &fired.origin;
+        internal = false;
+    }
+    if (internal && (feed->serving->placement == LAMBDA_ALL || !lambda__asks_replay(feed->serving, version)))
+        return true;
+    if (internal && feed->serving->from_ns != 0 && version->time <= feed->registered_ns)
+        return true; /* a backfill does not repeat old replays */
+    struct lambda *lambda = timer ? fired.lambda : whose(feed, version, internal);
+    if (lambda == NULL)
+        return feed->upcoming == NULL || !lambda__watched(feed->upcoming, version->key, version->key_size);
+    if (!has_room(feed, version->value_size)) {
+        atomic_store(&feed->refused, true);
+        /* A worker may have made room between the two: then nobody would tell. */
+        if (!has_room(feed, version->value_size) || !atomic_exchange(&feed->refused, false))
+            return false;
+    }
+    struct lambda__event *event = lambda__event_create(feed, lambda, version, origin);
+    if (event == NULL)
+        return refuse_starved(feed);
+    event->timer = timer;
+    event->stays = timer || event->lost;
+    event->replays = internal;
+    if (event->replays)
+        lambda__origin_of_replay(event);
+    event->superseded = superseded;
+    event->late = (version->flags & (VERSION_DELAYED | VERSION_TOMBSTONE)) == VERSION_LATE;
+    atomic_fetch_add(&feed->queued_events, 1);
+    atomic_fetch_add(&feed->queued_bytes, version->value_size);
+    intake_push(feed->host, &event->item);
+    return true;
+}
+
+static bool offer_bare(struct lambda_feed *feed, const struct version *version, const struct run_origin *origin,
+                       bool superseded)
+{
+    struct version bare = *version;
+    bare.value = NULL;
+    bare.value_size = 0;
+    bare.owner = NULL;
+    return offer(feed, &bare, origin, superseded);
+}
+
+bool lambda_feed_offer(struct lambda_feed *feed, const struct version *version, const struct run_origin *origin)
+{
+    if ((version->flags & VERSION_LOST) != 0)
+        return offer_bare(feed, version, origin, false);
+    return offer(feed, version, origin, false);
+}
+
+bool lambda_feed_offer_superseded(struct lambda_feed *feed, const struct version *version,
+                                  const struct run_origin *origin)
+{
+    return offer_bare(feed, version, origin, true);
+}
+
+void lambda_feed_passed(struct lambda_feed *feed, uint64_t revision)
+{
+    uint64_t before = atomic_load(&feed->passed);
+    if (revision <= before)
+        return;
+    atomic_store(&feed->passed, revision);
+    if (revision / LAMBDA__PASSED_REPORT != before / LAMBDA__PASSED_REPORT)
+        lambda__keeper_wake(feed->host);
+}
+
+uint64_t lambda_feed_settled(struct lambda_feed *feed)
+{
+    uint64_t durable = atomic_load(&feed->durable);
+    if (atomic_load(&feed->passed) > durable && !atomic_exchange(&feed->settle, true))
+        lambda__keeper_wake(feed->host);
+    return durable;
+}
+
+void lambda_feed_reading(struct lambda_feed *feed, bool reading)
+{
+    atomic_store(&feed->reading, reading);
+}
+
+void lambda_feed_behind(struct lambda_feed *feed, uint64_t from, uint64_t upto)
+{
+    if (from > atomic_load(&feed->behind_upto) + 1 || atomic_load(&feed->behind_from) == 0)
+        atomic_store(&feed->behind_from, from);
+    atomic_store(&feed->behind_upto, upto);
+}
+
+void lambda_feed_missed(struct lambda_feed *feed, uint64_t count, bool exact)
+{
+    atomic_fetch_add(exact ? &feed->skipped : &feed->skipped_at_most, count);
+    lambda__keeper_wake(feed->host);
+}
+
+void lambda_host_alive(struct lambda_host *self)
+{
+    atomic_store(&self->alive_ns, clock_monotonic_ns());
+}
+
+void lambda_feed_stop(struct lambda_feed *feed)
+{
+    atomic_store(&feed->stopped, true);
+    lambda__schedule_follow(feed);
+    intake_push(feed->host, &feed->stop);
+}
+
+/* --- Ready ----------------------------------------------------------------------------------------------------------
+ */
+
+/* The version in service that has the event's key; NULL: none that may have it, and the feed is about to be stopped. */
+static struct lambda *in_service(const struct lambda__event *event)
+{
+    const struct lambda__slot *slot = event->item.feed->slot;
+    struct lambda *lambda = slot->current;
+    if (slot->canary != NULL && lambda_active(slot->canary)) {
+        uint32_t place = event->replays ? lambda__replayed_place(event->value, event->value_size)
+                                        : map_key_place(event->text, event->key_size);
+        lambda = place < slot->share ? slot->canary : lambda;
+    }
+    return lambda != NULL && lambda_active(lambda) && lambda_continues(lambda, event->lambda) ? lambda : NULL;
+}
+
+bool lambda__event_stays(const struct lambda__event *event)
+{
+    if (lambda_active(event->lambda) || event->item.feed->guest != NULL)
+        return true;
+    const struct lambda *heir = in_service(event);
+    return heir != NULL && !event->replays && !event->timer && !lambda__watched(heir, event->text, event->key_size);
+}
+
+/* To the next version the event is new; but what has been handled, and only waits to be sent, stays handled. */
+static void hand_on(struct lambda__event *event)
+{
+    struct lambda *heir = event->sending || lambda__event_stays(event) ? NULL : in_service(event);
+    if (heir == NULL)
+        return;
+    lambda_unref(event->lambda);
+    event->lambda = lambda_ref(heir);
+    event->attempts = 0;
+    heir->trial.events++;
+}
+
+/* True: the event waits, because it is throttled or its batch is not full. */
+static bool held_back(struct lambda__event *event)
+{
+    uint64_t due = 0;
+    if (lambda__chain_long(event) && !event->sending && !event->superseded)
+        due = lambda__chain_due(event);
+    event->gathering = due == 0 && event->lambda->options.batch > 1 && (due = lambda__batch_due(event)) != 0;
+    if (due != 0)
+        lambda__wait(event->item.feed->host, event, due);
+    return due != 0;
+}
+
+/* Its retries must not keep the workers from the feed's oldest event, which alone can make room for it. */
+static bool waits_for_older(const struct lambda__event *event)
+{
+    return event->stalled_ns != 0 && event->older != NULL && event->item.feed->oldest->state == LAMBDA__READY;
+}
+
+void lambda__event_ready(struct lambda__event *event)
+{
+    struct lambda_feed *feed = event->item.feed;
+    if (feed->gated || !lambda__event_may_begin(event)) {
+        event->state = LAMBDA__QUEUED;
+        if (feed->order == LAMBDA__BETWEEN)
+            lambda__order_settle(feed);
+        return;
+    }
+    hand_on(event);
+    if (held_back(event))
+        return;
+    struct lambda *lambda = event->lambda;
+    event->state = LAMBDA__READY;
+    event->list_next = NULL;
+    lambda->ready++;
+    if (lambda->ready_last == NULL) {
+        lambda->ready_first = lambda->ready_last = event;
+    } else if (event->sending && !waits_for_older(event)) { /* first: it may go on where no further run is allowed */
+        event->list_next = lambda->ready_first;
+        lambda->ready_first = event;
+    } else {
+        lambda->ready_last->list_next = event;
+        lambda->ready_last = event;
+    }
+    if (!lambda->in_turn) {
+        struct lambda_host *host = feed->host;
+        lambda->in_turn = true;
+        lambda->turn_next = NULL;
+        if (host->turn_last != NULL)
+            host->turn_last->turn_next = lambda;
+        else
+            host->turn_first = lambda;
+        host->turn_last = lambda;
+    }
+}
+
+static void take_event(struct lambda__event *event)
+{
+    struct lambda_feed *feed = event->item.feed;
+    ASSERT(event->revision >= feed->taken);
+    feed->taken = event->revision;
+    if (feed->guest == NULL) {
+        feed->slot->statistics.events++;
+        event->lambda->trial.events++;
+        if (event->late)
+            lambda__windows_count_late(event);
+    }
+    bool batches = event->lambda->options.batch > 1;
+    event->entered_ns = batches ? clock_monotonic_ns() : 0;
+    lambda__event_enter(event);
+    if (event->lambda->latest)
+        lambda__latest_enter(event);
+    if (batches)
+        lambda__batch_enter(event);
+}
+
+void lambda__event_discard(struct lambda__event *event)
+{
+    struct lambda_feed *feed = event->item.feed;
+    if (feed->dropped == 0 || event->revision < feed->dropped)
+        feed->dropped = event->revision;
+    lambda__event_remove(event);
+}
+
+bool lambda__feed_room(struct lambda_feed *feed)
+{
+    const struct lambda_host_options *options = &feed->host->options;
+    unsigned events = atomic_load(&feed->queued_events);
+    /* Half of it, so that the reactor is not asked for each single event. */
+    if (events > options->queue_events_max / 2 ||
+        (events > 0 && atomic_load(&feed->queued_bytes) > atomic_load(&feed->queued_bytes_max) / 2))
+        return false;
+    return atomic_load(&feed->refused) && !atomic_load(&feed->stopped) && atomic_exchange(&feed->refused, false);
+}
+
+void lambda__room_tell(struct lambda_host *self, bool told, uint64_t tag)
+{
+    if (!told || !lambda__env_enter(self))
+        return;
+    self->options.env.room(self->options.env.arg, tag);
+    lambda__env_leave(self);
+}
+
+/* --- Turns ----------------------------------------------------------------------------------------------------------
+ */
+
+bool lambda__may_run(const struct lambda_host *self, const struct lambda *lambda)
+{
+    /* What only has to be sent runs no code of the lambda's. */
+    bool sends = lambda->ready_first != NULL && lambda->ready_first->sending;
+    bool can_call =
+        lambda->overdue < LAMBDA__OVERDUE_MAX && (!lambda->isolated || lambda->running < lambda->limits.processes);
+    if (lambda->running < self->options.workers && ((can_call && !lambda->absent) || sends))
+        return true;
+    return (lambda->placement == LAMBDA_SPREAD || lambda->selects) && lambda__away_may_run(self, lambda);
+}
+
+/* A lambda with windows still runs without the value, because the event may be the one that opens a window. That run
+ * needs none of its code, so it stays on this node. */
+static void park_lost(struct lambda__event *event)
+{
+    struct lambda__slot *slot = event->item.feed->slot;
+    if (event->lambda->timed != 0)
+        return;
+    lambda__lost_error(event, slot->last_failure);
+    lambda__print(slot, "%s", slot->last_failure);
+    event->parked = event->sending = lambda__park(event, slot->last_failure, &event->outbox);
+}
+
+/* For a picked event that has no result yet. Returns the event to work on, which is `sending` if it is not to run. */
+static struct lambda__event *before_run(struct lambda__event *event)
+{
+    uint64_t covered = event->item.feed->covered;
+    event->batch_end = 0;
+    if (covered != 0 && lambda__event_number(event) <= covered) {
+        event->sending = event->outbox.committed = true;
+        return event;
+    }
+    if (event->lambda->latest || event->superseded)
+        event = lambda__latest_pick(event);
+    if (event->lost && !event->sending)
+        park_lost(event);
+    if (!event->sending && lambda__chain_long(event))
+        lambda__chain_pick(event);
+    if (!event->sending && lambda__chain_length(event) > 0)
+        lambda__chain_sample(event);
+    return event;
+}
+
+/* Takes the first ready event of the first lambda that may run. */
+static struct lambda__event *take_turn(struct lambda_host *self)
+{
+    struct lambda *before = NULL;
+    for (struct lambda *lambda = self->turn_first; lambda != NULL; before = lambda, lambda = lambda->turn_next) {
+        if (!lambda__may_run(self, lambda))
+            continue;
+        struct lambda__event *event = lambda->ready_first;
+        ASSERT(event != NULL && event->state == LAMBDA__READY);
+        lambda->ready_first = event->list_next;
+        lambda->ready--;
+        if (lambda->ready_first == NULL)
+            lambda->ready_last = NULL;
+        /* Out of its place in the turn, and to its end if there is more to do. */
+        if (before != NULL)
+            before->turn_next = lambda->turn_next;
+        else
+            self->turn_first = lambda->turn_next;
+        if (self->turn_last == lambda)
+            self->turn_last = before;
+        lambda->turn_next = NULL;
+        lambda->in_turn = lambda->ready_first != NULL;
+        if (lambda->in_turn) {
+            if (self->turn_last != NULL)
+                self->turn_last->turn_next = lambda;
+            else
+                self->turn_first = lambda;
+            self->turn_last = lambda;
+        }
+        return event;
+    }
+    return NULL;
+}
+
+struct lambda__event *lambda__pick(struct lambda_host *self)
+{
+    struct lambda__event *event;
+    do
+        event = take_turn(self);
+    while (event != NULL && lambda__unsent_withhold(event));
+    if (event == NULL)
+        return NULL;
+    struct lambda *lambda = event->lambda;
+    if (!event->sending)
+        event = before_run(event);
+    if ((event->item.feed->peers != 0 || lambda->selects) && !event->lost)
+        lambda__away_choose(event);
+    event->state = LAMBDA__HELD;
+    event->item.feed->held++;
+    lambda->running++;
+    self->held++;
+    return event;
+}
+
+/* Takes a feed's events out of the list. */
+static void ready_forget(struct lambda *lambda, const struct lambda_feed *feed)
+{
+    struct lambda__event *kept_last = NULL, **link = &lambda->ready_first;
+    while (*link != NULL) {
+        if ((*link)->item.feed == feed) {
+            *link = (*link)->list_next;
+            lambda->ready--;
+        } else {
+            kept_last = *link;
+            link = &(*link)->list_next;
+        }
+    }
+    lambda->ready_last = kept_last;
+}
+
+/* Whoever has nothing left to do leaves the turn. */
+static void turns_clear(struct lambda_host *host)
+{
+    struct lambda *last = NULL, **link = &host->turn_first;
+    while (*link != NULL) {
+        struct lambda *lambda = *link;
+        if (lambda->ready_first != NULL) {
+            last = lambda;
+            link = &lambda->turn_next;
+        } else {
+            *link = lambda->turn_next;
+            lambda->in_turn = false;
+        }
+    }
+    host->turn_last = last;
+}
+
+void lambda__turn_forget(struct lambda_feed *feed)
+{
+    for (struct lambda *lambda = feed->host->turn_first; lambda != NULL; lambda = lambda->turn_next)
+        ready_forget(lambda, feed);
+    turns_clear(feed->host);
+}
+
+void lambda__retire(struct lambda *former)
+{
+    struct lambda__event *event = former->ready_first, *next;
+    former->ready_first = former->ready_last = NULL;
+    former->ready = 0;
+    turns_clear(former->host);
+    for (; event != NULL; event = next) {
+        next = event->list_next;
+        lambda__event_ready(event);
+        lambda__worker_wake(former->host);
+    }
+}
+
+/* --- Feeds ----------------------------------------------------------------------------------------------------------
+ */
+
+static bool same_place(const struct lambda_feed *a, const struct lambda_feed *b)
+{
+    return a != b && a->shard == b->shard && a->slot == b->slot;
+}
+
+static void feed_enter(struct lambda_feed *feed)
+{
+    struct lambda_host *host = feed->host;
+    for (struct lambda_feed *other = host->feeds; other != NULL; other = other->next)
+        if (same_place(feed, other) && other->stop_seen && other->held > 0)
+            feed->gated = true;
+    feed->passed_seen = feed->durable;
+    feed->next = host->feeds;
+    host->feeds = feed;
+    lambda__order_follow(feed); /* another version may have come since it was started */
+}
+
+/* The feed is over: who waited for it begins. Apart from what each event passes. */
+__attribute__((noinline)) static void gates_open(const struct lambda_feed *feed)
+{
+    for (struct lambda_feed *other = feed->host->feeds; other != NULL; other = other->next) {
+        if (!other->gated || !same_place(feed, other))
+            continue;
+        other->gated = false;
+        for (struct lambda_feed *third = feed->host->feeds; third != NULL; third = third->next)
+            if (same_place(other, third) && third->stop_seen && third->held > 0)
+                other->gated = true;
+        for (struct lambda__event *event = other->oldest; event != NULL && !other->gated; event = event->newer)
+            if (event->state == LAMBDA__QUEUED)
+                lambda__event_ready(event);
+    }
+    lambda__keeper_wake(feed->host);
+}
+
+void lambda__feed_settle(struct lambda_feed *feed)
+{
+    if (feed->stop_seen && feed->held == 0)
+        gates_open(feed);
+    else if (feed->order == LAMBDA__BETWEEN)
+        lambda__order_settle(feed);
+}
+
+/* Drops what nobody works on; the others follow as their workers come back. */
+static void feed_stop(struct lambda_feed *feed)
+{
+    struct lambda_host *host = feed->host;
+    feed->stop_seen = true;
+    lambda__turn_forget(feed);
+    for (struct lambda__event **link = &host->waiting; *link != NULL;) {
+        if ((*link)->item.feed == feed)
+            *link = (*link)->list_next;
+        else
+            link = &(*link)->list_next;
+    }
+    feed->order = LAMBDA__BY_KEY; /* of what is left each goes by itself */
+    memset(feed->buckets, 0, sizeof(feed->buckets));
+    struct lambda__event *newest = NULL, *next;
+    for (struct lambda__event *event = feed->oldest; event != NULL; event = next) {
+        next = event->newer;
+        if (event->state == LAMBDA__HELD) {
+            lambda__line_alone(event);
+            newest = event;
+            continue;
+        }
+        if (event->node != 0)
+            lambda__away_over(event);
+        if (event->older != NULL)
+            event->older->newer = next;
+        else
+            feed->oldest = next;
+        if (next != NULL)
+            next->older = event->older;
+        atomic_fetch_sub(&feed->queued_events, 1);
+        atomic_fetch_sub(&feed->queued_bytes, event->value_size);
+        /* The cursor must not pass what was dropped: nothing from here on counts as seen. */
+        if (feed->dropped == 0 || event->revision < feed->dropped)
+            feed->dropped = event->revision;
+        event->list_next = host->garbage;
+        host->garbage = event;
+    }
+    feed->newest = newest;
+    lambda__feed_settle(feed);
+}
+
+void lambda__intake_drain(struct lambda_host *self)
+{
+    struct lambda__item *newest = atomic_exchange(&self->intake, NULL), *oldest = NULL;
+    while (newest != NULL) {
+        struct lambda__item *next = newest->next;
+        newest->next = oldest;
+        oldest = newest;
+        newest = next;
+    }
+    while (oldest != NULL) {
+        struct lambda__item *next = oldest->next;
+        switch (oldest->kind) {
+        case LAMBDA__ITEM_START:
+            feed_enter(oldest->feed);
+            break;
+        case LAMBDA__ITEM_EVENT:
+            take_event((struct lambda__event *)oldest);
+            break;
+        case LAMBDA__ITEM_STOP:
+            feed_stop(oldest->feed);
+            break;
+        }
+        oldest = next;
+    }
+}
+
+uint64_t lambda__feed_cursor(const struct lambda_feed *feed, uint64_t passed)
+{
+    uint64_t cursor = passed;
+    if (feed->taken > 0 && feed->taken - 1 > cursor)
+        cursor = feed->taken - 1; /* of the newest revision more operations may follow */
+    if (feed->oldest != NULL && feed->oldest->revision - 1 < cursor)
+        cursor = feed->oldest->revision - 1;
+    if (feed->dropped > 0 && feed->dropped - 1 < cursor)
+        cursor = feed->dropped - 1;
+    return cursor;
+}
+
+bool lambda__feed_behind(const struct lambda_feed *feed)
+{
+    return lambda__feed_cursor(feed, atomic_load(&feed->passed)) < atomic_load(&feed->behind_upto);
+}

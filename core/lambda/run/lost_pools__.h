@@ -1,0 +1,14 @@
+/* The pools that a run's reads of prefixes have left out, because their past is lost. */
+#ifndef LAMBDA_LOST_POOLS_INTERNAL_H
+#define LAMBDA_LOST_POOLS_INTERNAL_H
+
+#include "core/lambda/run/query__.h"
+
+/* The run's call, changed so that a read records such pools and continues. */
+struct lambda_call lost_pools__call(struct sluice_context *context);
+/* After that read: logs and counts the pools that are new to the run. */
+void lost_pools__report(struct sluice_context *context);
+/* Adds an object for each pool that begins with `prefix`, in order. The result is one of the ABI. */
+int lost_pools__page(const struct sluice_context *context, const char *prefix, struct lambda__page *page);
+
+#endif

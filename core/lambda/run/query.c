@@ -1,0 +1,169 @@
+#include <string.h>
+
+#include "core/base/text.h"
+#include "core/lambda/effects/effects__.h"
+#include "core/lambda/run/lost_pools__.h"
+#include "core/lambda/run/permit__.h"
+#include "core/lambda/run/query__.h"
+
+_Static_assert(sizeof(struct lambda_position) <= sizeof(struct sluice_query_position), "lambdas hold it");
+
+int lambda__page_add(struct lambda__page *page, const struct sluice_lambda_object *object)
+{
+    if (page->arena->bytes > page->bytes_max)
+        return SLUICE_LAMBDA_MEMORY;
+    struct lambda__page_item *item = lambda__arena_take(page->arena, sizeof(*item));
+    if (item == NULL)
+        return SLUICE_LAMBDA_MEMORY;
+    *item = (struct lambda__page_item){.object = *object};
+    item->object.key = lambda__arena_text(page->arena, object->key, strlen(object->key));
+    item->object.content_type = lambda__arena_text(page->arena, object->content_type, strlen(object->content_type));
+    if (object->value != NULL)
+        item->object.value = lambda__arena_text(page->arena, object->value, object->size);
+    if (item->object.key == NULL || item->object.content_type == NULL ||
+        (object->value != NULL && item->object.value == NULL))
+        return SLUICE_LAMBDA_MEMORY;
+    *(page->last != NULL ? &page->last->next : &page->first) = item;
+    page->last = item;
+    return 0;
+}
+
+static bool flags_good(const struct sluice_query *query)
+{
+    const uint32_t always = SLUICE_QUERY_VALUES | SLUICE_QUERY_KEEP;
+    uint32_t flags = query->flags & ~always;
+    switch (query->kind) {
+    case SLUICE_QUERY_AT:
+        return (flags & ~SLUICE_QUERY_PREFIX) == SLUICE_QUERY_EVENT_TIME && query->time_ns != 0;
+    case SLUICE_QUERY_NEAREST:
+        return flags == SLUICE_QUERY_EVENT_TIME && query->time_ns != 0;
+    case SLUICE_QUERY_RANGE:
+        return flags == SLUICE_QUERY_PREFIX || (flags & ~(SLUICE_QUERY_EVENT_TIME | SLUICE_QUERY_DESCENDING)) == 0;
+    default:
+        return false;
+    }
+}
+
+static bool key_good(const struct sluice_query *query)
+{
+    size_t size = strnlen(query->key, KEY_BYTES_MAX + 1);
+    return (query->flags & SLUICE_QUERY_PREFIX) != 0 ? size <= KEY_BYTES_MAX : text_key_error(query->key, size) == NULL;
+}
+
+static struct lambda_query for_env(const struct sluice_query *query)
+{
+    return (struct lambda_query){.kind = query->kind == SLUICE_QUERY_AT        ? LAMBDA_QUERY_AT
+                                         : query->kind == SLUICE_QUERY_NEAREST ? LAMBDA_QUERY_NEAREST
+                                                                               : LAMBDA_QUERY_RANGE,
+                                 .key = query->key,
+                                 .time = query->time_ns,
+                                 .tolerance = query->tolerance_ns,
+                                 .from = query->from_ns,
+                                 .to = query->to_ns,
+                                 .limit = query->limit,
+                                 .prefix = (query->flags & SLUICE_QUERY_PREFIX) != 0,
+                                 .by_object_time = (query->flags & SLUICE_QUERY_EVENT_TIME) != 0,
+                                 .descending = (query->flags & SLUICE_QUERY_DESCENDING) != 0,
+                                 .values = (query->flags & SLUICE_QUERY_VALUES) != 0};
+}
+
+struct filling {
+    struct sluice_context *context;
+    const struct sluice_query *query;
+    struct lambda_position *position;
+    struct lambda__page *page;
+    int result;
+};
+
+static bool fill(void *arg, const struct lambda_object *in)
+{
+    struct filling *self = arg;
+    const struct sluice_lambda_object object = lambda__object_view(in, in->key, in->content_type, in->value);
+    /* The position, which the lambda holds, could name other keys than the query does. */
+    self->result = permissions_allow(self->context->permissions, PERMISSION_READ, in->key, in->key_size)
+                       ? lambda__page_add(self->page, &object)
+                       : SLUICE_LAMBDA_INVALID;
+    return self->result == 0 && ++self->position->visited != self->query->limit;
+}
+
+int lambda__query_page(struct sluice_context *context, const struct sluice_query *given,
+                       struct lambda_position *position, struct lambda__page *page)
+{
+    const struct lambda_env *env = &context->host->options.env;
+    struct sluice_query query = *given;
+    query.key += query.key[0] == '/';
+    position->after[sizeof(position->after) - 1] = position->cursor[sizeof(position->cursor) - 1] = '\0';
+    if (query.kind == SLUICE_QUERY_LOST_POOLS && (query.flags & ~SLUICE_QUERY_KEEP) == 0 && query.limit == 0) {
+        position->ended = true;
+        return lost_pools__page(context, query.key, page);
+    }
+    if (!flags_good(&query) || !key_good(&query) || (query.limit != 0 && position->visited >= query.limit))
+        return SLUICE_LAMBDA_INVALID;
+    if (!lambda__permit(context, PERMISSION_READ, query.key, strlen(query.key)))
+        return SLUICE_LAMBDA_FORBIDDEN;
+    if (query.kind != SLUICE_QUERY_AT && (query.flags & SLUICE_QUERY_EVENT_TIME) != 0 &&
+        atomic_load(&context->host->level) < RUN_LEVEL) {
+        lambda__print(context->feed->slot,
+                      "nearest and ranges by event time need cluster level %u; finish upgrading the nodes", RUN_LEVEL);
+        return SLUICE_LAMBDA_UNAVAILABLE;
+    }
+    if (env->query == NULL || !lambda__env_enter(context->host))
+        return SLUICE_LAMBDA_UNAVAILABLE;
+    struct filling filling = {.context = context, .query = &query, .position = position, .page = page};
+    const struct lambda_query valid = for_env(&query);
+    const struct lambda_call call = lost_pools__call(context);
+    enum sluice_status status = env->query(env->arg, &call, &valid, position, fill, &filling);
+    lost_pools__report(context);
+    lambda__env_leave(context->host);
+    position->ended = position->cursor[0] == '\0';
+    return filling.result != 0 ? filling.result : lambda__code_of(status);
+}
+
+/* Shows one page. The position stays as it was if that fails. */
+static int show_page(lambda__page_source source, struct sluice_context *context, const struct sluice_query *query,
+                     struct lambda_position *position, sluice_visit visit, void *arg)
+{
+    bool keeps = (query->flags & SLUICE_QUERY_KEEP) != 0;
+    struct lambda__arena own = {0};
+    struct lambda__page page = {.arena = keeps ? &context->arena : &own,
+                                .bytes_max = keeps ? LAMBDA_RUN_BYTES_MAX : UINT64_MAX};
+    struct lambda_position next = *position;
+    int result = source(context, query, &next, &page);
+    if (result == 0) {
+        const struct lambda__page_item *item = page.first;
+        while (item != NULL && visit(arg, &item->object) == 0)
+            item = item->next;
+        next.ended = next.ended || item != NULL;
+        *position = next;
+    }
+    lambda__arena_free(&own);
+    return result;
+}
+
+int lambda__query_from(lambda__page_source source, struct sluice_context *context, const struct sluice_query *given,
+                       sluice_visit visit, void *arg)
+{
+    if (given == NULL || given->size != sizeof(*given) || given->key == NULL || visit == NULL)
+        return SLUICE_LAMBDA_INVALID;
+    const struct sluice_query query = *given;
+    struct lambda_position position = {0};
+    int result = 0;
+    if (query.position != NULL)
+        memcpy(&position, query.position, sizeof(position));
+    while (result == 0 && !position.ended) {
+        result = show_page(source, context, &query, &position, visit, arg);
+        if (query.position == NULL)
+            continue;
+        memcpy(query.position, &position, sizeof(position));
+        if (result == 0 && !position.ended)
+            return SLUICE_LAMBDA_MORE;
+    }
+    bool single = (query.kind == SLUICE_QUERY_AT || query.kind == SLUICE_QUERY_NEAREST) &&
+                  (query.flags & SLUICE_QUERY_PREFIX) == 0;
+    return result == 0 && single && position.visited == 0 ? SLUICE_LAMBDA_NOT_FOUND : result;
+}
+
+int lambda__query(struct sluice_context *context, const struct sluice_query *query, sluice_visit visit, void *arg)
+{
+    return lambda__query_from(lambda__query_page, context, query, visit, arg);
+}

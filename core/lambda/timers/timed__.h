@@ -1,0 +1,144 @@
+/* Timers, and the windows and fan-ins that are built on them. See docs/lambdas/design.md. */
+#ifndef LAMBDA_TIMED_INTERNAL_H
+#define LAMBDA_TIMED_INTERNAL_H
+
+#include "core/lambda/effects/effects__.h"
+
+/* --- timed.c: registrations ---------------------------------------------------------------------------------------*/
+
+#define LAMBDA__TIMED_BYTES      80u /* of a registration's text, with its NUL */
+#define LAMBDA__TIMER_NAME_BYTES 64u
+#define LAMBDA__SPAN_MIN_NS      (10 * NS_PER_MS) /* of a period, a window's size and step, and a timeout */
+#define LAMBDA__SPAN_MAX_NS      (NS_PER_S * 3600 * 24 * 366)
+#define LAMBDA__OVERLAP_MAX      100u /* sliding windows that contain one instant */
+#define LAMBDA__INPUTS_MAX       16u
+
+/* Bits of lambda.timed. */
+enum lambda__timed_kind { LAMBDA__TIMER = 1, LAMBDA__EVERY = 2, LAMBDA__WINDOW = 4, LAMBDA__FAN_IN = 8 };
+
+/* A watch of the kind MAP_WATCH_TIMED. Its text identifies it across versions of the lambda, and is frozen:
+ * "timer NAME", "every PERIOD", "window SIZE STEP" or "fan-in TIMEOUT INPUTS", in nanoseconds. The watch before a
+ * window is its pattern, and the watches before a fan-in are its inputs. Their callbacks do nothing. */
+struct lambda__timed {
+    enum lambda__timed_kind kind;
+    uint64_t span; /* the period, size or timeout */
+    uint64_t step;
+    uint32_t inputs;
+};
+/* NULL, or what is wrong with the text. */
+const char *lambda__timed_parse(const char *text, struct lambda__timed *out);
+/* The index of the first registration with this text that applies to the key; `count` if there is none. */
+size_t lambda__timed_find(const struct lambda__watch *watches, size_t count, const char *text, const char *key);
+bool lambda__timed_handles(const struct lambda *lambda, const char *text, const char *key);
+/* Adds the registering calls to a library's interface. */
+void lambda__timed_offer(struct sluice_host *host);
+/* Calls the callbacks that an event with a timer or with inputs is for. */
+int lambda__timed_call(const struct lambda__library *library, struct sluice_context *context,
+                       const struct sluice_event *event);
+/* Sets lambda.timed and lambda.timers from the map's watches. False: no memory. */
+bool lambda__timed_adopt(struct lambda *lambda) SLUICE_MUST_CHECK;
+/* NULL, or why the lambda cannot run with its registrations. */
+const char *lambda__timed_error(const struct lambda *lambda);
+
+/* --- timer_record.c: a timer as a name of state -------------------------------------------------------------------*/
+
+#define LAMBDA__STATE_TIMER 't'
+#define LAMBDA__TIMER_TYPE  "application/vnd.sluice.timer"
+
+/* The frozen start of its value, which goes on with the registration's text, the key and, from cluster level 5, a
+ * window's upstream (see upstream__.h). */
+struct lambda__timer_head {
+    uint64_t due;
+    uint64_t since;           /* the time of the run that set it; of a window, the window's start */
+    struct run_origin origin; /* of a fan-in */
+    uint32_t slot;            /* not 0: it uses a name that later timers use again, which bounds the tombstones */
+    uint16_t key_size;
+    uint8_t text_size;
+    uint8_t fired; /* this version is an event */
+};
+_Static_assert(sizeof(struct lambda__timer_head) == 56, "frozen layout");
+#define LAMBDA__UPSTREAM_BYTES 1024u /* with its NUL */
+#define LAMBDA__TIMER_BYTES                                                                                            \
+    (sizeof(struct lambda__timer_head) + LAMBDA__TIMED_BYTES + WIRE_KEY_BYTES_MAX + LAMBDA__UPSTREAM_BYTES)
+
+struct lambda__timer {
+    struct lambda__timer_head head;
+    struct lambda__timed timed;
+    char text[LAMBDA__TIMED_BYTES];
+    char key[WIRE_KEY_BYTES_MAX + 1];
+    char upstream[LAMBDA__UPSTREAM_BYTES];
+};
+/* With its namespace. */
+struct lambda__timer_name {
+    char text[LAMBDA__STATE_NAME_BYTES_MAX + 1];
+};
+/* With a head of zeros. False: the text or the key is invalid. The key may be empty. */
+bool lambda__timer_init(struct lambda__timer *self, const char *text, const char *key) SLUICE_MUST_CHECK;
+bool lambda__timer_read(struct lambda__timer *self, const void *value, uint64_t size) SLUICE_MUST_CHECK;
+size_t lambda__timer_write(const struct lambda__timer *self, uint8_t out[LAMBDA__TIMER_BYTES]);
+void lambda__timer_name(const struct lambda__timer *self, struct lambda__timer_name *out);
+
+/* --- timers.c: timers within a run. Results are those of the ABI. -------------------------------------------------*/
+
+int lambda__timer_set(struct sluice_context *context, const char *name, const char *key, uint64_t due_ns);
+int lambda__timer_cancel(struct sluice_context *context, const char *name, const char *key);
+/* Sets the timer under the name of its slot, or under a name of its own if another timer has that. */
+int lambda__timer_arm(struct sluice_context *context, struct lambda__timer *timer);
+/* Cancels the timer if its slot holds it. */
+int lambda__timer_disarm(struct sluice_context *context, const struct lambda__timer *timer);
+/* As sluice_context.load_state. Makes the run wait if it touches a timer that was due before its event. */
+int lambda__timer_load(struct sluice_context *context, const char *name, struct sluice_lambda_object *out);
+
+/* Is the event a timer's, or the replay of one? Then `view` and the context's time become the timer's. */
+bool lambda__timer_open(struct sluice_context *context, const struct lambda__event *event, struct lambda__timer *out,
+                        struct sluice_event *view);
+enum lambda__begun { LAMBDA__CALL, LAMBDA__SKIP, LAMBDA__FAIL /* context->error says why */ };
+/* Before and after the callbacks of a lambda that has `timed` registrations. `timer` is NULL for a change. */
+enum lambda__begun lambda__timed_begin(struct sluice_context *context, const struct lambda__event *event,
+                                       const struct lambda__timer *timer, struct sluice_event *view);
+bool lambda__timed_end(struct sluice_context *context, const struct lambda__event *event,
+                       const struct lambda__timer *timer) SLUICE_MUST_CHECK;
+/* LAMBDA__FAIL, with a message for the result unless the run has one. */
+enum lambda__begun lambda__timed_fail(struct sluice_context *context, const char *what, int result);
+/* Visits all results of a query as of `call`. */
+int lambda__timed_query(struct sluice_context *context, const struct lambda_call *call,
+                        const struct lambda_query *query, lambda_visit visit, void *arg);
+/* A timer's event is being parked: copies the timer to the note and removes it from the state. False: no memory. */
+bool lambda__timer_park(const struct lambda__event *event, struct json_t *note,
+                        struct lambda__outbox *outbox) SLUICE_MUST_CHECK;
+/* False, and nothing is written, if the event is no timer's. */
+bool lambda__timer_label(const struct lambda__event *event, struct lambda__label *out);
+
+/* --- windows.c, fan_in.c: the parts of lambda__timed_begin, for the registration at `index` -----------------------*/
+
+enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t index, const struct run_origin *origin);
+/* For a late event that its feed takes. */
+void lambda__windows_count_late(const struct lambda__event *event);
+enum lambda__begun lambda__window_close(struct sluice_context *context, const struct lambda__timer *timer);
+/* `timeout` is NULL for a change. */
+enum lambda__begun lambda__fan_in(struct sluice_context *context, size_t index, const struct run_origin *origin,
+                                  const struct lambda__timer *timeout, struct sluice_event *view);
+
+/* --- schedule.c: the thread that fires timers ---------------------------------------------------------------------*/
+
+enum sluice_status lambda__scheduler_start(struct lambda_host *host) SLUICE_MUST_CHECK;
+/* All feeds have been stopped. */
+void lambda__scheduler_stop(struct lambda_host *host);
+/* The others are the reactor's. The feed has other versions now, or has been stopped. */
+void lambda__schedule_follow(struct lambda_feed *feed);
+/* The event that a fired timer becomes. */
+struct lambda__fired {
+    struct lambda *lambda; /* NULL: the version is no event */
+    struct version version;
+    struct run_origin origin;
+};
+/* Is it a version of one of the lambda's timers? */
+bool lambda__schedule_watches(const struct lambda_feed *feed, const struct version *version);
+/* For such a version. False: no memory. */
+bool lambda__schedule_offer(struct lambda_feed *feed, const struct version *version, const struct run_origin *origin,
+                            struct lambda__fired *out) SLUICE_MUST_CHECK;
+/* Under host->lock, after the slots have followed the map: orders the state pool if timers need it, and the
+ * deletion of the state of removed lambdas. */
+void lambda__scheduler_map(struct lambda_host *host, const struct map *map);
+
+#endif

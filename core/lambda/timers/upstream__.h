@@ -1,0 +1,22 @@
+/* A window over the results of other lambdas waits until they have caught up. See docs/lambdas/design.md.
+ *
+ * The window's timer records its upstream: the stages that led to its first version, in pipeline order. The text is
+ * frozen. Each stage is "NAME SIZE;", where size 0 stands for the lambda's events, and any other for its open windows
+ * of that many nanoseconds. */
+#ifndef LAMBDA_UPSTREAM_INTERNAL_H
+#define LAMBDA_UPSTREAM_INTERNAL_H
+
+#include "core/lambda/timers/timed__.h"
+
+bool upstream__valid(const char *text, size_t size);
+/* Finds the upstream of the run's event. The result is one of the ABI. */
+int upstream__trace(struct sluice_context *context, char out[LAMBDA__UPSTREAM_BYTES]);
+
+/* A list of how far some upstreams have come, owned by the scheduler's thread; NULL at first. */
+struct upstream;
+/* Have all results for this window of the slot's lambda been written? Then `*after` rises to their timestamps. */
+bool upstream__passed(struct upstream **list, struct lambda__slot *slot, const struct lambda__timer *window,
+                      uint64_t *after);
+void upstream__free(struct upstream *list);
+
+#endif

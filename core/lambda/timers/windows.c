@@ -1,0 +1,170 @@
+/* Event-time windows. A window holds nothing: it is a timer that its key's first version in it sets, and its handler
+ * reads the versions from the store. */
+#include <stdio.h>
+#include <string.h>
+
+#include "core/lambda/timers/upstream__.h"
+
+#define SLOTS_MAX 65536u
+
+struct search {
+    uint64_t found; /* an event time; 0: none */
+    bool deletions;
+};
+
+static bool take_live(void *arg, const struct lambda_object *object)
+{
+    struct search *self = arg;
+    self->deletions |= object->deleted;
+    self->found = object->deleted ? 0 : object->object_time;
+    return object->deleted;
+}
+
+static bool take_first(void *arg, const struct lambda_object *object)
+{
+    (void)take_live(arg, object);
+    return false;
+}
+
+/* The highest or lowest event time within [from, to] of the event's key, as known at `at`; 0: there is none. Late
+ * versions and deletions do not count. */
+static int extreme(struct sluice_context *context, uint64_t at, uint64_t from, uint64_t to, bool highest, uint64_t *out)
+{
+    struct lambda_call call = context->call;
+    struct search search = {0};
+    struct lambda_query query = {.kind = LAMBDA_QUERY_RANGE,
+                                 .key = context->event->object.key,
+                                 .from = from,
+                                 .to = to,
+                                 .limit = 1,
+                                 .by_object_time = true,
+                                 .descending = highest};
+    call.at = at;
+    call.cut_origin = 0;
+    int result = lambda__timed_query(context, &call, &query, take_first, &search);
+    query.limit = 0;
+    if (result == 0 && search.deletions)
+        result = lambda__timed_query(context, &call, &query, take_live, &search);
+    *out = search.found;
+    return result;
+}
+
+/* `*out` is 0 if the pool of the event's key has no lateness. */
+static int lateness_of(struct sluice_context *context, uint64_t *out)
+{
+    const struct lambda_env *env = &context->host->options.env;
+    if (!lambda__env_enter(context->host))
+        return SLUICE_LAMBDA_UNAVAILABLE;
+    enum sluice_status status = env->lateness(env->arg, context->event->object.key, out);
+    lambda__env_leave(context->host);
+    return lambda__code_of(status);
+}
+
+static int require_lateness(struct sluice_context *context, uint64_t *out)
+{
+    int result = lateness_of(context, out);
+    if (result != 0 || *out != 0)
+        return result;
+    (void)snprintf(context->error, sizeof(context->error),
+                   "a window of %.1024s can never close, because its pool has no lateness; set one with `sluice pool "
+                   "set POOL --lateness DURATION`, where POOL is / for a key in the root pool",
+                   context->event->object.key);
+    return SLUICE_LAMBDA_INVALID;
+}
+
+/* Without this count, input with a wrong clock or unit would give no windows and no sign of the cause. */
+void lambda__windows_count_late(const struct lambda__event *event)
+{
+    const struct lambda *lambda = event->lambda;
+    for (size_t i = 1; i < lambda->wanted_count; i++) {
+        const struct lambda__watch *watch = &lambda->wanted[i];
+        struct lambda__timed timed;
+        if (watch->kind == MAP_WATCH_TIMED && lambda__timed_parse(watch->text, &timed) == NULL &&
+            timed.kind == LAMBDA__WINDOW && pattern_match(watch[-1].pattern, event->text, event->key_size)) {
+            lambda__count(lambda->slot, "late_versions", 1);
+            return;
+        }
+    }
+}
+
+static uint64_t closing_time(const struct lambda__timer *timer, uint64_t lateness)
+{
+    uint64_t end = timer->head.since + timer->timed.span;
+    return end > INT64_MAX || lateness > INT64_MAX - end ? INT64_MAX : end + lateness;
+}
+
+/* Windows start at multiples of the step. */
+static uint64_t first_start(const struct lambda__timed *timed, uint64_t time)
+{
+    return time < timed->span ? 0 : ((time - timed->span) / timed->step + 1) * timed->step;
+}
+
+/* Of the windows that contain the event, those from `*first` to `*last` contain no earlier version. */
+static int new_windows(struct sluice_context *context, const struct lambda__timed *timed, uint64_t *first,
+                       uint64_t *last, bool *any)
+{
+    const struct sluice_lambda_object *event = &context->event->object;
+    uint64_t time = event->object_time_ns, before, after, own;
+    *any = false;
+    *first = first_start(timed, time);
+    *last = time - time % timed->step;
+    int result = extreme(context, event->time_ns - 1, *first, time, true, &before);
+    if (result != 0 || (before != 0 && before >= *last))
+        return result;
+    if (before != 0)
+        *first = before - before % timed->step + timed->step;
+    result = extreme(context, event->time_ns - 1, time + 1, *last + timed->span - 1, false, &after);
+    if (result != 0 || (after != 0 && after < *first + timed->span))
+        return result;
+    if (after != 0)
+        *last = first_start(timed, after) - timed->step;
+    result = extreme(context, event->time_ns, time, time, true, &own);
+    *any = own != 0; /* otherwise the event is late */
+    return result;
+}
+
+enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t index, const struct run_origin *origin)
+{
+    const struct lambda__watch *watch = &context->lambda->wanted[index];
+    const struct sluice_lambda_object *event = &context->event->object;
+    struct lambda__timer timer;
+    uint64_t first, last, lateness = 0;
+    bool any = false;
+    if (event->deleted || event->object_time_ns == 0 || event->object_time_ns > INT64_MAX ||
+        !pattern_match(watch[-1].pattern, event->key, strlen(event->key)) ||
+        !lambda__timer_init(&timer, watch->text, event->key))
+        return LAMBDA__CALL;
+    int result = event->version == 0 ? SLUICE_LAMBDA_INVALID : new_windows(context, &timer.timed, &first, &last, &any);
+    if (result != 0)
+        return lambda__timed_fail(context, "opening a window", result);
+    if (!any)
+        return LAMBDA__CALL;
+    result = require_lateness(context, &lateness);
+    /* Results without an event time of their own are never late, so their windows need not wait. */
+    if (result == 0 && origin->hops > 0 && event->object_time_ns != event->time_ns)
+        result = upstream__trace(context, timer.upstream);
+    uint64_t open = timer.timed.span / timer.timed.step + lateness / timer.timed.step + 8;
+    for (uint64_t start = first; result == 0 && start <= last; start += timer.timed.step) {
+        timer.head.since = start;
+        timer.head.due = closing_time(&timer, lateness);
+        timer.head.slot = (uint32_t)(start / timer.timed.step % (open < SLOTS_MAX ? open : SLOTS_MAX) + 1);
+        result = lambda__timer_arm(context, &timer);
+    }
+    return result == 0 ? LAMBDA__CALL : lambda__timed_fail(context, "opening a window", result);
+}
+
+/* The pool's lateness may have been raised since the window was opened. */
+enum lambda__begun lambda__window_close(struct sluice_context *context, const struct lambda__timer *timer)
+{
+    struct lambda__timer later = *timer;
+    uint64_t lateness;
+    int result = require_lateness(context, &lateness);
+    if (result != 0)
+        return lambda__timed_fail(context, "closing a window", result);
+    later.head.due = closing_time(timer, lateness);
+    later.head.fired = 0;
+    if (later.head.due <= context->call.at)
+        return LAMBDA__CALL;
+    result = lambda__timer_arm(context, &later);
+    return result == 0 ? LAMBDA__SKIP : lambda__timed_fail(context, "extending a window", result);
+}

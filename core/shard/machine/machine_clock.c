@@ -1,0 +1,102 @@
+/* What a shard's log says about wrong clocks: steps of the cluster time, which must not expire idempotency records, and
+ * object times in the future, which must not affect other keys. Both begin with the first WIRE_COMMAND_CLOCK, which a
+ * leader proposes only from cluster level 4, so that earlier entries give the same state as in earlier releases. */
+#include "core/base/clock.h"
+#include "core/shard/machine/machine__.h"
+#include "core/shard/machine/machine_order.h"
+
+#define CLOCK_FACT 'K'
+#define AHEAD_FACT 'A'
+#define ORDER_FACT 'Q'
+/* A class's range is extended by this much, so that a sensor whose clock is ahead does not change the fact with each
+ * put. */
+#define AHEAD_SLACK_NS NS_PER_S
+
+_Static_assert(sizeof(struct versions_ahead) == 1024, "frozen layout");
+_Static_assert(WIRE_OPERATIONS_MAX <= 1024, "a version in memory has ten bits for its operation, beside its class");
+
+uint64_t machine_steps_noted(const struct machine *self)
+{
+    return self->clock.time;
+}
+
+bool machine_tracks_ahead(const struct machine *self)
+{
+    return self->tracks_ahead;
+}
+
+void machine__clock_apply(struct machine *self, const struct entry *entry, const struct wire_command *command,
+                          struct facts *facts)
+{
+    struct wire_operation_view view;
+    size_t offset = 0;
+    bool valid = wire_operation_next(command, &offset, &view);
+    if (valid && view.operation->key_size == strlen(MACHINE_ORDER_KEY) &&
+        memcmp(view.key, MACHINE_ORDER_KEY, view.operation->key_size) == 0) {
+        self->tracks_order = true;
+        facts__add(facts, &(char){ORDER_FACT}, 1, "\1", 1);
+    }
+    if (valid && view.operation->if_version != 0)
+        self->clock = (struct clock_fact){.time = entry->time, .skipped = view.operation->if_version};
+    self->tracks_ahead = true;
+    facts__add(facts, &(char){CLOCK_FACT}, 1, &self->clock, sizeof(self->clock));
+}
+
+bool machine__clock_load(struct machine *self, struct slice name, struct slice value, enum sluice_status *status)
+{
+    char letter = *(const char *)name.data;
+    if (name.size != 1 || (letter != CLOCK_FACT && letter != AHEAD_FACT && letter != ORDER_FACT))
+        return false;
+    self->tracks_ahead = true;
+    if (letter == CLOCK_FACT && value.size == sizeof(self->clock))
+        memcpy(&self->clock, value.data, value.size);
+    else if (letter == AHEAD_FACT && value.size == sizeof(self->ahead))
+        memcpy(&self->ahead, value.data, value.size);
+    else if (letter == ORDER_FACT && value.size == 1)
+        self->tracks_order = true;
+    else
+        *status = SLUICE_CORRUPT;
+    return true;
+}
+
+uint64_t machine__expiry_time(const struct machine *self, uint64_t time)
+{
+    /* Once the window has passed since the report, every record from before the step is old enough anyway. */
+    if (self->clock.time == 0 || time - self->clock.time >= MACHINE_ANSWER_KEPT_NS)
+        return time;
+    return time > self->clock.skipped ? time - self->clock.skipped : 0;
+}
+
+static uint32_t ahead_class(const struct version *version)
+{
+    if (version->object_time <= version->time)
+        return 0;
+    return 63 - (uint32_t)__builtin_clzll((version->object_time - version->time) | 2);
+}
+
+uint32_t machine__ahead_flags(const struct machine *self, const struct version *latest, const struct version *version)
+{
+    uint32_t own = self->tracks_ahead ? ahead_class(version) : 0, inherited = version_ahead_class(latest->flags);
+    return (own > inherited ? own : inherited) << VERSION_AHEAD_SHIFT;
+}
+
+void machine__ahead_note(struct machine *self, const struct version *made, uint32_t count, struct facts *facts)
+{
+    bool changed = false;
+    for (uint32_t i = 0; self->tracks_ahead && i < count; i++) {
+        uint32_t class = ahead_class(&made[i]);
+        uint64_t time = made[i].object_time;
+        uint64_t *first = &self->ahead.classes[class].first, *last = &self->ahead.classes[class].last;
+        if (class == 0 || (time >= *first && time <= *last))
+            continue;
+        if (*last == 0 || time < *first)
+            *first = time;
+        if (time > *last)
+            *last = time > UINT64_MAX - AHEAD_SLACK_NS ? UINT64_MAX : time + AHEAD_SLACK_NS;
+        changed = true;
+    }
+    if (!changed)
+        return;
+    facts__add(facts, &(char){AHEAD_FACT}, 1, &self->ahead, sizeof(self->ahead));
+    versions_set_ahead(self->versions, &self->ahead);
+}

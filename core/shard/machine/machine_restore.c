@@ -1,0 +1,294 @@
+/* Versions that come back from a backup, with the numbers and times that they had.
+ *
+ * What a read at an old time answers then is what it answered where the backup was made, for a key's versions are taken
+ * in without a gap, from the first that was kept. Repeating a part of a restore changes nothing. */
+#include <string.h>
+
+#include "core/shard/machine/machine__.h"
+#include "core/shard/machine/machine_order.h"
+#include "core/versions/floors.h"
+#include "protocol/retained.h"
+
+struct version machine_version_restored(const struct wire_operation_view *view, const struct entry *entry,
+                                        uint32_t operation)
+{
+    const struct wire_operation *asked = view->operation;
+    const struct wire_restored *head = wire_restored(view);
+    return (struct version){
+        .key = view->key,
+        .key_size = asked->key_size,
+        .content_type = view->content_type,
+        .content_type_size = asked->content_type_size,
+        .value = head + 1,
+        .value_size = asked->value_size - (uint32_t)sizeof(*head),
+        .flags = VERSION_RESTORED | ((head->flags & WIRE_RESTORED_TOMBSTONE) != 0 ? VERSION_TOMBSTONE : 0) |
+                 ((head->flags & WIRE_RESTORED_LATE) != 0 ? VERSION_LATE : 0) |
+                 (asked->object_time != head->time ? VERSION_OBJECT_TIME : 0),
+        .version = asked->if_version,
+        .revision = entry->index,
+        .time = head->time,
+        .object_time = asked->object_time,
+        .operation = operation,
+    };
+}
+
+static enum sluice_status only_of(const struct entry *entry, uint32_t operation, enum sluice_status status,
+                                  struct version *out)
+{
+    if (status != SLUICE_OK || (out->revision == entry->index && out->operation == operation))
+        return status;
+    version_release(out);
+    return SLUICE_NOT_FOUND;
+}
+
+enum sluice_status machine_made(struct versions *versions, const struct entry *entry,
+                                const struct wire_command *command, const struct wire_operation_view *view,
+                                uint32_t operation, bool with_value, struct version *out)
+{
+    const struct slice key = {view->key, view->operation->key_size};
+    enum sluice_status status = command->kind == WIRE_COMMAND_RESTORE
+                                    ? versions_by_version(versions, key, view->operation->if_version, with_value, out)
+                                    : versions_by_time(versions, key, entry->time, with_value, out);
+    return only_of(entry, operation, status, out);
+}
+
+enum sluice_status machine_made_here(struct versions *versions, const struct entry *entry,
+                                     const struct wire_command *command, const struct wire_operation_view *view,
+                                     uint32_t operation, struct version *out)
+{
+    const struct slice key = {view->key, view->operation->key_size};
+    uint64_t number = command->kind == WIRE_COMMAND_RESTORE ? view->operation->if_version : 0;
+    return only_of(entry, operation, versions_here(versions, key, number, entry->time, out), out);
+}
+
+const struct machine_restored *machine_restored(const struct machine *self)
+{
+    return &self->restored;
+}
+
+bool machine_restorable(const struct machine *self, uint64_t time)
+{
+    return time < self->restorable_until && time >= self->restored.time;
+}
+
+void restore__follow(struct machine *self, const struct entry *entry, const struct version *made, uint32_t made_count,
+                     struct facts *facts)
+{
+    if (entry->index == 1 || (made_count > 0 && (made->flags & VERSION_RESTORED) != 0))
+        self->restorable_until = entry->time;
+    else if (self->restorable_until != 0 && made_count > 0 && !wire_key_internal(made->key, made->key_size))
+        self->restorable_until = 0;
+    else
+        return;
+    facts__add(facts, "U", 1, &self->restorable_until, sizeof(self->restorable_until));
+}
+
+static bool same(const struct version *a, const struct version *b)
+{
+    return a->version == b->version && a->time == b->time && a->object_time == b->object_time &&
+           a->value_size == b->value_size && ((a->flags ^ b->flags) & VERSION_TOMBSTONE) == 0;
+}
+
+/* Has a later part of the restore replaced the version? A purge's floor is later than the restored cut. */
+static bool below_gap(const struct machine *self, const struct version *version)
+{
+    const struct floor *floor = floors_find(self->versions, (struct slice){version->key, version->key_size});
+    return floor != NULL && floor->mark.time <= self->restored.cut && version->time < floor->mark.time;
+}
+
+/* Is this very version there already? */
+static enum sluice_status there_already(struct machine *self, const struct version *wanted, bool *out)
+{
+    struct version found;
+    *out = false;
+    enum sluice_status status = versions_by_version(self->versions, (struct slice){wanted->key, wanted->key_size},
+                                                    wanted->version, false, &found);
+    if (status == SLUICE_GONE && self->retention.state.rule_count == 0 && !below_gap(self, wanted))
+        return SLUICE_OK; /* it never was here: the key was restored from a later version on */
+    if (status == SLUICE_GONE) {
+        /* It was there, and retention has passed it. */
+        status = versions_latest(self->versions, (struct slice){wanted->key, wanted->key_size}, false, &found);
+        *out = status == SLUICE_OK && found.version >= wanted->version;
+        if (status == SLUICE_OK)
+            version_release(&found);
+        else if (status == SLUICE_NOT_FOUND) /* with the object's deletion, which came later */
+            *out = wanted->time <= self->retention.state.purged_time && wanted->time < self->restored.time;
+        return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
+    }
+    if (status != SLUICE_OK)
+        return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
+    *out = same(&found, wanted);
+    version_release(&found);
+    return SLUICE_OK;
+}
+
+enum sluice_status machine_restored_all(struct machine *self, const struct wire_command *command, bool *out)
+{
+    const struct entry none = {0};
+    struct wire_operation_view view;
+    size_t offset = 0;
+    *out = true;
+    while (*out && wire_operation_next(command, &offset, &view)) {
+        const struct version wanted = machine_version_restored(&view, &none, 0);
+        enum sluice_status status = there_already(self, &wanted, out);
+        if (status != SLUICE_OK)
+            return status;
+    }
+    return SLUICE_OK;
+}
+
+/* Did retention remove the versions between these two while the backup was made? */
+static bool follows_gap(const struct version *latest, const struct version *version, const struct wire_restored *head)
+{
+    return wire_restored_in_order(head) && version->time <= head->cut && latest->version != 0 &&
+           version->version > latest->version + 1;
+}
+
+/* NULL, or why the version can't follow the key's latest one (number 0: there is none). */
+static const char *refusal(const struct machine *self, const struct entry *entry, const struct version *version,
+                           const struct wire_restored *head, const struct version *latest)
+{
+    const bool ordered = wire_restored_in_order(head);
+    const bool follows = latest->version + 1 == version->version || follows_gap(latest, version, head);
+    if (version->time >= entry->time)
+        return "the backup is of a time that this cluster's clocks have not reached; set them";
+    const struct floor *floor = floors_find(self->versions, (struct slice){version->key, version->key_size});
+    if (latest->version >= version->version || (floor != NULL && floor->mark.number >= version->version))
+        return "the key holds another version of that number; restore into an empty cluster";
+    if (latest->version != 0 && (latest->flags & VERSION_RESTORED) == 0)
+        return "the key was written since it was restored; restore into an empty cluster";
+    if (latest->version != 0 && (!ordered || !follows || latest->time >= version->time))
+        return "versions between what is here and the backup are missing; restore the backups of a chain in their "
+               "order";
+    if (ordered && (version->time < self->restored.time || (head->cut == 0 && version->time <= self->restored.cut)))
+        return "this cluster holds a later backup already; restore the earlier one first, into an empty cluster";
+    return NULL;
+}
+
+/* The object was deleted, retention forgot of it, and it came again: then its numbers went on from a higher one. */
+static bool came_again(const struct version *latest, const struct version *version, const struct wire_restored *head)
+{
+    const uint32_t deleted = VERSION_RESTORED | VERSION_TOMBSTONE;
+    return version->time > head->cut && (latest->flags & deleted) == deleted &&
+           version->version > latest->version + 1 && version->time > latest->time;
+}
+
+/* One operation of a restore. */
+struct taking {
+    const struct wire_restored *head;
+    bool alone;      /* in its command */
+    bool there;      /* already */
+    bool after_gap;  /* the version before it is missing */
+    bool crowded;    /* it must come again in a command of its own */
+    const char *why; /* not NULL: it is refused */
+};
+
+/* A key's history has no gaps, so its earlier versions go, as they did where the backup was made. If the shard has no
+ * room for another floor, a rule takes its place. */
+static enum sluice_status drop_earlier(struct machine *self, const struct version *latest,
+                                       const struct version *version, struct facts *facts)
+{
+    struct machine_outcome outcome = {.status = SLUICE_OK};
+    enum sluice_status status = machine__purge_key(self, latest, version, facts, &outcome);
+    if (status == SLUICE_OK && outcome.status != SLUICE_OK)
+        machine__purge(self, version->time, facts);
+    return status;
+}
+
+static enum sluice_status take(struct machine *self, const struct entry *entry, struct version *version,
+                               struct taking *taking, struct facts *facts, int64_t *live_change)
+{
+    struct version latest = {0};
+    const struct slice key = {version->key, version->key_size};
+    enum sluice_status status = there_already(self, version, &taking->there);
+    if (status != SLUICE_OK || taking->there)
+        return status;
+    status = versions_latest(self->versions, key, false, &latest);
+    if (status == SLUICE_OK && came_again(&latest, version, taking->head)) {
+        machine__purge(self, latest.time, facts);
+        version_release(&latest);
+        status = versions_latest(self->versions, key, false, &latest);
+    }
+    if (status != SLUICE_OK && status != SLUICE_NOT_FOUND)
+        return status;
+    if (status == SLUICE_NOT_FOUND)
+        latest = (struct version){0};
+    taking->why = refusal(self, entry, version, taking->head, &latest);
+    const bool skips = taking->why == NULL && follows_gap(&latest, version, taking->head);
+    /* A history that begins with a delete is that of a purged key. */
+    taking->after_gap =
+        skips || (latest.version == 0 && version->version > 1 && (version->flags & VERSION_TOMBSTONE) == 0);
+    taking->crowded = skips && !taking->alone;
+    status = skips && taking->alone ? drop_earlier(self, &latest, version, facts) : SLUICE_OK;
+    version->flags |= latest.flags & VERSION_OBJECT_TIME;
+    version->flags |= machine__ahead_flags(self, &latest, version);
+    if (taking->why == NULL && !taking->crowded)
+        machine__superseded(self, &latest);
+    *live_change += machine__live_change(self, &latest, version);
+    if (status == SLUICE_OK)
+        status = machine__mark_order(self, NULL, &latest, version);
+    version_release(&latest);
+    return status;
+}
+
+static void note(struct machine *self, const struct machine_restored *restored, struct facts *facts)
+{
+    self->restored = facts->restored = *restored;
+    facts__add(facts, "B", 1, &facts->restored, sizeof(facts->restored));
+}
+
+enum sluice_status restore__apply(struct machine *self, const struct entry *entry, const struct wire_command *command,
+                                  struct version *made, uint32_t *made_count, struct facts *facts,
+                                  struct machine_outcome *outcome)
+{
+    struct machine_restored restored = self->restored;
+    struct wire_operation_view view;
+    size_t offset = 0;
+    uint32_t count = 0;
+    int64_t live_change = 0;
+    if (wire_restore_read(command, &outcome->detail) != SLUICE_OK) {
+        outcome->status = SLUICE_INVALID;
+        return SLUICE_OK;
+    }
+    for (uint32_t number = 0; wire_operation_next(command, &offset, &view); number++) {
+        struct version version = machine_version_restored(&view, entry, number);
+        struct taking taking = {.head = wire_restored(&view), .alone = command->operation_count == 1};
+        const bool ordered = wire_restored_in_order(taking.head);
+        if (machine_prefix_closed(self, view.key, view.operation->key_size)) {
+            outcome->status = SLUICE_STALE_MAP;
+            outcome->detail = "the key belongs to another pool by now; fetch the cluster map";
+            return SLUICE_OK;
+        }
+        enum sluice_status status = take(self, entry, &version, &taking, facts, &live_change);
+        if (status != SLUICE_OK)
+            return status;
+        if (taking.crowded) {
+            outcome->status = SLUICE_UNPROCESSABLE;
+            outcome->detail = "a version that follows a gap needs a command of its own";
+            return SLUICE_OK;
+        }
+        if (taking.why != NULL || (!taking.there && ordered && version.time < restored.time)) {
+            outcome->status = SLUICE_CONFLICT;
+            outcome->operation = number;
+            outcome->detail =
+                taking.why != NULL ? taking.why : "versions of a restore come in the order of their times";
+            return SLUICE_OK;
+        }
+        if (taking.there)
+            continue;
+        made[count++] = version;
+        if (taking.head->cut > restored.cut && (!ordered || taking.after_gap))
+            restored.cut = taking.head->cut;
+        if (ordered) {
+            restored.first = restored.first == 0 ? entry->index : restored.first;
+            restored.last = entry->index;
+            restored.time = version.time;
+        }
+    }
+    *made_count = count;
+    machine__live_add(self, live_change);
+    machine__note_made(self, made, count, facts);
+    if (count > 0)
+        note(self, &restored, facts);
+    return SLUICE_OK;
+}

@@ -1,0 +1,93 @@
+#include "core/shard/read/gaps.h"
+
+#include <sys/param.h>
+
+/* A reader of more keys in one shard is assumed to have lost a version, which bounds the reactor's work. */
+#define EXAMINED_KEYS_MAX 64U
+
+struct examination {
+    struct versions *versions;
+    const struct gap_scope *scope;
+    uint64_t cutoff;
+    uint32_t keys;
+    bool lost;
+};
+
+void gaps__add(struct gap *self, uint64_t until, uint32_t flags)
+{
+    self->until = MAX(self->until, until);
+    self->flags |= flags;
+}
+
+static bool copy_first(void *out, const struct version *version)
+{
+    *(struct version *)out =
+        (struct version){.version = version->version, .revision = version->revision, .time = version->time};
+    return false;
+}
+
+/* The number, revision and time of the first version in the history of `version`'s key. */
+static bool find_oldest(struct versions *versions, const struct version *version, struct version *out)
+{
+    const struct versions_span all = {.version_to = UINT64_MAX, .time_to = UINT64_MAX};
+    *out = (struct version){0};
+    return versions_history(versions, (struct slice){version->key, version->key_size}, &all, copy_first, out) ==
+           SLUICE_OK;
+}
+
+bool gaps__only_held(struct versions *versions, const struct version *version)
+{
+    struct version oldest;
+    return find_oldest(versions, version, &oldest) && version->version < oldest.version;
+}
+
+static bool count_key(void *arg, struct slice key)
+{
+    struct examination *self = arg;
+    (void)key;
+    self->lost = self->lost || ++self->keys > EXAMINED_KEYS_MAX;
+    return !self->lost;
+}
+
+/* Retention removes a key's versions from the oldest on, so the oldest remaining one tells. */
+static bool examine_key(void *arg, const struct version *latest)
+{
+    struct examination *self = arg;
+    const struct gap_scope *scope = self->scope;
+    struct version oldest;
+    if (latest->version > 1 && (scope->pattern == NULL || pattern_match(scope->pattern, latest->key, latest->key_size)))
+        self->lost = !find_oldest(self->versions, latest, &oldest) ||
+                     (oldest.version > 1 && oldest.time <= self->cutoff &&
+                      (scope->revision != 0 ? oldest.revision > scope->revision : oldest.time > scope->time));
+    return count_key(self, (struct slice){0});
+}
+
+static bool has_lost_tombstones(const struct replica *replica, const struct gap_scope *scope)
+{
+    uint64_t map_epoch, after = 0, time = machine_retention(replica->machine, &map_epoch).purged_time;
+    if (time == 0 || scope->revision == 0)
+        return time != 0 && time >= scope->time;
+    return versions_revision_after(replica->versions, time, &after) != SLUICE_OK || after > scope->revision;
+}
+
+void gaps__add_retention(struct gap *self, const struct replica *replica, const struct gap_scope *scope,
+                         uint64_t cutoff)
+{
+    struct examination examination = {.versions = replica->versions, .scope = scope, .cutoff = cutoff};
+    const struct versions_range keys = {
+        .prefix = scope->prefix, .at = UINT64_MAX, .tombstones = true, .skipped = count_key};
+    if (has_lost_tombstones(replica, scope))
+        gaps__add(self, cutoff, WIRE_GAP_KEYS);
+    else if (versions_list(replica->versions, &keys, examine_key, &examination) != SLUICE_OK || examination.lost)
+        gaps__add(self, cutoff, 0);
+}
+
+enum sluice_status gaps__append(const struct gap *self, const struct replica *replica, struct bytes *body)
+{
+    const struct wire_record record = {.flags = WIRE_RECORD_GAP,
+                                       .shard = replica->group,
+                                       .operation = self->flags,
+                                       .epoch = replica->epoch,
+                                       .time = self->until};
+    return self->until == 0 ? SLUICE_OK : bytes_append(body, &record, sizeof(record));
+}

@@ -1,0 +1,840 @@
+/* Reads: under a lease or by asking a quorum, at a closed time, or at the stable prefix; pages. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/shard/host__.h"
+#include "core/shard/read/read_author.h"
+#include "core/shard/read/read_cut.h"
+#include "core/shard/replication/repair.h"
+#include "core/shard/retention/purged.h"
+#include "core/shard/write/delivered.h"
+#include "protocol/lambda/author.h"
+#include "protocol/stored_type.h"
+
+#define REPAIR_TRIES 3u             /* entries that one read may wait for */
+#define SKIPS_MIN    16u            /* keys that a listing skips between two looks at the clock */
+#define SEARCH_STEPS 4096u          /* versions that a read by object time skips in one round */
+#define LEAVE_NS     (2 * NS_PER_S) /* so long a read waits for another leader */
+
+/* One record with its value, or with the part of it that was asked for; the value goes out of the entry's own buffer.
+ */
+static void reply_version(struct replica *self, void *link, const struct wire_header *header,
+                          const struct wire_query *query, const struct version *version)
+{
+    struct wire_record record;
+    uint32_t offset = 0, carried = 0;
+    enum sluice_status status = SLUICE_OK;
+    uint32_t flags = object_time__reply_flags(self, header, query);
+    if (version->flags & VERSION_TOMBSTONE) {
+        status = SLUICE_DELETED;
+        flags |= WIRE_FLAG_RECORD;
+    } else if (!(query->flags & WIRE_QUERY_NO_VALUE)) {
+        if (version->value_size == 0 && large_find(version->content_type, version->content_type_size) != NULL) {
+            status = SLUICE_TOO_LARGE;
+            flags |= WIRE_FLAG_RECORD;
+        } else if (query->offset > 0 && query->offset >= version->value_size) {
+            status = SLUICE_RANGE;
+            flags |= WIRE_FLAG_RECORD;
+        } else {
+            offset = (uint32_t)query->offset;
+            uint64_t rest = version->value_size - offset;
+            carried = (uint32_t)(query->length < rest ? query->length : rest);
+        }
+    }
+    char scratch[WIRE_CONTENT_TYPE_BYTES_MAX];
+    size_t type_size = version->content_type_size;
+    const char *type = stored_type_shown(version->content_type, &type_size, header->flags, scratch);
+    serve__record(self, version, type_size, carried, &record);
+    if (query->flags & WIRE_QUERY_NO_VALUE)
+        record.flags &= (uint16_t)~WIRE_RECORD_VALUE;
+    size_t plain = sizeof(record) + record.key_size + record.content_type_size + carried;
+    const struct wire_header reply = serve__header(self->host, header->request_id, self->group, status, flags, plain);
+    const struct slice parts[3] = {{&record, sizeof(record)}, {version->key, version->key_size}, {type, type_size}};
+    uint32_t start = 0;
+    if (carried > 0)
+        start = (uint32_t)((const uint8_t *)version->value - version->owner->data) + offset - version->value_from;
+    serve__send(self->host, link, &reply, parts, 3, carried > 0 ? version->owner : NULL, start, carried);
+}
+
+/* Does the answer wait for a platform time to be closed, and for which? */
+static bool timed_read(struct replica *self, const struct wire_header *header, const struct wire_query *query,
+                       uint64_t *time)
+{
+    if (query != NULL && (query->flags & WIRE_QUERY_OBJECT_CLOCK))
+        return object_time__waits(self, header, query, time);
+    *time = query == NULL ? 0 : query->at;
+    return query != NULL && (query->flags & WIRE_QUERY_AT) != 0;
+}
+
+/* Is everything here that the client has heard of? */
+static bool has_heard(struct replica *self, const struct wire_header *header)
+{
+    return header->after == 0 || replica__closed_time(self) >= header->after;
+}
+
+/* Once `time` is closed, is all known here that was up to it? A restore alone adds to the past, and this replica may
+ * have missed some of one. */
+static bool knows_past(struct replica *self, const struct wire_header *header, uint64_t time)
+{
+    return !machine_restorable(self->machine, time) && (header->after <= time || has_heard(self, header));
+}
+
+/* Must a read that waits know that this replica still leads? */
+static bool needs_lead(struct replica *self, const struct wire_header *header, const struct wire_query *query)
+{
+    uint64_t time;
+    return !timed_read(self, header, query, &time) || !knows_past(self, header, time);
+}
+
+static struct host__waiting *wait_for_it(struct replica *self, void *link, const struct wire_header *header,
+                                         const void *body)
+{
+    size_t size = sizeof(struct host__waiting) + header->body_size;
+    if (self->waiting_count >= self->host->options.requests_max || !host__load_room(self, size)) {
+        self->host->figures.refused_busy++;
+        serve__text(self->host, link, header, SLUICE_BUSY,
+                    "as many reads wait for this shard as it takes; try again in a moment");
+        return NULL;
+    }
+    struct host__waiting *waiting = calloc(1, size);
+    const struct versions_search *search = &self->host->search;
+    if (waiting != NULL && search->key_size > 0 && (waiting->search = malloc(sizeof(*search))) != NULL)
+        *waiting->search = *search;
+    if (waiting == NULL || (search->key_size > 0 && waiting->search == NULL)) {
+        free(waiting);
+        serve__text(self->host, link, header, SLUICE_MEMORY, "the node is out of memory");
+        return NULL;
+    }
+    uint64_t timeout_ms = header->timeout_ms == 0 ? 5000 : header->timeout_ms;
+    waiting->link = link;
+    waiting->header = *header;
+    waiting->deadline_ns = host__now(self->host) + timeout_ms * NS_PER_MS;
+    waiting->body_size = header->body_size;
+    waiting->asks = needs_lead(self, header, header->type == WIRE_TIME ? NULL : body);
+    if (header->body_size > 0)
+        memcpy(waiting->body, body, header->body_size);
+    *self->waiting_tail = waiting;
+    self->waiting_tail = &waiting->next;
+    self->waiting_count++;
+    host__busy(self);
+    host__load_add(self, size);
+    self->read_bytes += size;
+    return waiting;
+}
+
+/* False: nobody can give the damaged entry, or it was damaged again and again. */
+static bool wait_for_repair(struct replica *self, void *link, const struct wire_header *header,
+                            const struct wire_query *query, uint64_t revision, uint32_t tries)
+{
+    if (tries >= REPAIR_TRIES || !repair__want(self, revision))
+        return false;
+    struct host__waiting *waiting = wait_for_it(self, link, header, query);
+    if (waiting != NULL) {
+        waiting->repair = revision;
+        waiting->tries = tries + 1;
+    }
+    return true;
+}
+
+static bool anybody_else(const struct replica *self)
+{
+    const struct host *host = self->host;
+    uint64_t others = self->paxos.members.voters & ~paxos_mask(host->options.pairs.node);
+    while (others != 0 && !pairs_alive(&host->pairs, (uint16_t)__builtin_ctzll(others), 0, host__now(host)))
+        others &= others - 1;
+    return others != 0;
+}
+
+/* What was asked for can't be read here, and nobody could mend it, so another replica answers. A follower's client is
+ * sent to the leader; a leader's waits until another one leads. `found`: only entries are damaged, not what finds them;
+ * else the node gives its leads away (host_unsound). Where nobody takes them the damage is told. */
+static void leave_it(struct replica *self, void *link, const struct wire_header *header, const struct wire_query *query,
+                     bool found)
+{
+    struct host *host = self->host;
+    uint64_t now = host__now(host);
+    bool leads = self->paxos.role == PAXOS_LEADER;
+    if (!found && host->figures.unreadable++ == 0)
+        LOG_ERROR("shard",
+                  "group=%u what finds the entries can't be read: this store is damaged; others answer instead",
+                  self->group);
+    if (leads && self->leave_ns == 0)
+        self->leave_ns = now + LEAVE_NS;
+    if (!anybody_else(self) || (leads && now >= self->leave_ns)) {
+        serve__text(host, link, header, SLUICE_CORRUPT, sluice_status_text(SLUICE_CORRUPT));
+    } else if (leads) {
+        struct host__waiting *waiting = wait_for_it(self, link, header, query);
+        if (waiting != NULL)
+            waiting->leaves = true;
+    } else {
+        serve__elsewhere(self, link, header->request_id);
+    }
+}
+
+static void resume_next_round(struct replica *self, struct host__waiting *waiting, uint32_t tries)
+{
+    waiting->resumes = true;
+    waiting->tries = tries;
+    self->host->next_tick_ns = 0;
+}
+
+/* After AGAIN: the value is being read, or a search has used up its steps; others are answered meanwhile. */
+static void wait_for_value(struct replica *self, void *link, const struct wire_header *header,
+                           const struct wire_query *query, uint32_t tries)
+{
+    struct versions_fetch *fetch = versions_awaited(self->versions);
+    struct host__waiting *waiting = wait_for_it(self, link, header, query);
+    if (waiting == NULL) {
+        versions_fetch_release(fetch);
+        return;
+    }
+    waiting->fetch = fetch;
+    waiting->tries = tries;
+    if (self->host->search.stopped)
+        resume_next_round(self, waiting, tries);
+}
+
+/* What came back from a backup is all that there is from that one's time on; before, there may have been more. */
+static bool before_restored(const struct replica *self, const struct wire_query *query)
+{
+    return (query->flags & WIRE_QUERY_AT) && self->machine != NULL && query->at < machine_restored(self->machine)->cut;
+}
+
+static enum sluice_status find_version(struct replica *self, const struct wire_query *query, bool with_value,
+                                       struct version *version)
+{
+    struct slice key = {wire_query_key(query), query->key_size};
+    enum sluice_status status;
+    if (query->flags & WIRE_QUERY_VERSION)
+        return versions_by_version(self->versions, key, query->object_version, with_value, version);
+    if (query->flags & WIRE_QUERY_OBJECT_CLOCK) {
+        uint64_t at = (query->flags & WIRE_QUERY_AT) ? query->at : host_time(self->host);
+        status = versions_by_object_time(self->versions, key, at, query->to, with_value, version);
+    } else if (query->flags & WIRE_QUERY_AT) {
+        status = versions_by_time(self->versions, key, query->at, with_value, version);
+    } else {
+        return versions_latest(self->versions, key, with_value, version);
+    }
+    return status == SLUICE_NOT_FOUND && before_restored(self, query) ? SLUICE_GONE : status;
+}
+
+/* A key that is missing here may be in a pool that the client's map lacks. True: the request has been answered. */
+static bool refuse_foreign(struct replica *self, void *link, const struct wire_header *header,
+                           const struct wire_query *query)
+{
+    struct host *host = self->host;
+    if (host->env.owns(host->env.arg, self->group, wire_query_key(query), query->key_size))
+        return false;
+    serve__text(host, link, header, SLUICE_STALE_MAP, "the key belongs to another shard by the cluster map in force");
+    return true;
+}
+
+static void serve_get(struct replica *self, void *link, const struct wire_header *header,
+                      const struct wire_query *query, uint32_t tries)
+{
+    struct version version;
+    const struct versions_manner part = {.offset = query->offset, .size = query->length};
+    versions_read_as(self->versions, &part);
+    enum sluice_status status = find_version(self, query, !(query->flags & WIRE_QUERY_NO_VALUE), &version);
+    versions_read_as(self->versions, NULL);
+    if (status == SLUICE_AGAIN) {
+        wait_for_value(self, link, header, query, tries);
+        return;
+    }
+    versions_search_with(self->versions, NULL);
+    /* The index says which entry it is, unless it is one that the version builds on. */
+    bool found = status == SLUICE_CORRUPT && find_version(self, query, false, &version) == SLUICE_OK;
+    if (found) {
+        uint64_t damaged = versions_damaged(self->versions);
+        uint64_t revision = damaged != 0 ? damaged : version.revision;
+        const bool lost = repair__lost(self, revision);
+        if (lost) {
+            char text[LOST_TEXT_BYTES];
+            repair__lost_text(&version, text);
+            serve__text(self->host, link, header, SLUICE_CORRUPT, text);
+        }
+        version_release(&version);
+        if (lost || wait_for_repair(self, link, header, query, revision, tries))
+            return;
+    }
+    if (status == SLUICE_CORRUPT) {
+        leave_it(self, link, header, query, found);
+        return;
+    }
+    if (status != SLUICE_OK) {
+        const char *text = sluice_status_text(status);
+        uint32_t flags = object_time__reply_flags(self, header, query);
+        if (!refuse_foreign(self, link, header, query))
+            host_reply(self->host, link, header, status, flags, text, strlen(text));
+        return;
+    }
+    reply_version(self, link, header, query, &version);
+    version_release(&version);
+}
+
+static void serve_author(struct replica *self, void *link, const struct wire_header *header,
+                         const struct wire_query *query, uint32_t tries)
+{
+    struct bytes body = {0};
+    uint64_t damaged;
+    enum sluice_status status = read_author__reply(self, query, header->flags, &body, &damaged);
+    if (status == SLUICE_OK) {
+        host_reply(self->host, link, header, SLUICE_OK, 0, body.data, body.size);
+    } else if (status == SLUICE_AGAIN) {
+        wait_for_value(self, link, header, query, tries);
+    } else if (status == SLUICE_CORRUPT) {
+        if (damaged == 0 || !wait_for_repair(self, link, header, query, damaged, tries))
+            leave_it(self, link, header, query, damaged != 0);
+    } else if (query->key_size == 0 || !refuse_foreign(self, link, header, query)) {
+        serve__text(self->host, link, header, status, sluice_status_text(status));
+    }
+    bytes_free(&body);
+}
+
+struct page {
+    struct replica *replica;
+    struct bytes body;
+    uint32_t left;     /* records */
+    uint64_t until_ns; /* monotonic */
+    uint32_t flags;    /* of the request */
+    bool with_values, internal, more;
+    enum sluice_status status;
+    uint64_t damaged;        /* looking for the entry that can't be read: its revision */
+    uint32_t skipped;        /* keys */
+    struct wire_query *rest; /* of a listing that has found nothing yet and yields: what is left to do */
+    const struct wire_query *query;
+    char *passed; /* by object time: the last key that was skipped */
+    size_t passed_size;
+    bool waited;                /* for a repair already */
+    char lost[LOST_TEXT_BYTES]; /* the error message, if it stopped at a lost value */
+};
+
+/* The listing from behind a key on. */
+static void page_rest(struct page *page, struct slice key)
+{
+    size_t head = wire_query_bytes(page->query) - page->query->after_size;
+    page->rest = calloc(1, wire_pad(head + key.size));
+    if (page->rest == NULL) {
+        page->status = SLUICE_MEMORY;
+        return;
+    }
+    memcpy(page->rest, page->query, head);
+    memcpy((char *)page->rest + head, key.data, key.size);
+    page->rest->after_size = (uint16_t)key.size;
+}
+
+static bool page_omits(const struct page *page, const struct version *version)
+{
+    return (!page->internal && wire_key_internal(version->key, version->key_size)) ||
+           ((version->flags & VERSION_TOMBSTONE) != 0 &&
+            purged__left_behind(page->replica, version->key, version->key_size));
+}
+
+static bool page_visit(void *arg, const struct version *version)
+{
+    struct page *page = arg;
+    if (page_omits(page, version))
+        return true;
+    size_t size =
+        wire_record_bytes(version->key_size, version->content_type_size, page->with_values ? version->value_size : 0);
+    if (page->left == 0 || (page->body.size > 0 && page->body.size + size > WIRE_PAGE_BYTES)) {
+        page->more = true;
+        return false;
+    }
+    page->status = serve__append(&page->body, page->replica, version, page->flags, page->with_values);
+    page->left = host__now(page->replica->host) < page->until_ns ? page->left - 1 : 0;
+    return page->status == SLUICE_OK;
+}
+
+/* Ends the page with a version that the query hides, so that the client continues behind it. */
+static void page_end_hidden(struct page *page, const struct version *version)
+{
+    size_t at = page->body.size;
+    page->status = serve__append(&page->body, page->replica, version, 0, false);
+    if (page->status == SLUICE_OK)
+        ((struct wire_record *)(void *)(page->body.data + at))->flags |= WIRE_RECORD_HIDDEN;
+    page->more = true;
+}
+
+/* The version's value is corrupt. The page reports it as lost, ends before it, or fails. */
+static bool corrupt_visit(struct page *page, const struct version *version)
+{
+    const uint64_t base = versions_damaged(page->replica->versions), revision = base != 0 ? base : version->revision;
+    const bool lost = repair__lost(page->replica, revision);
+    page->status = SLUICE_OK;
+    if (lost && (page->flags & WIRE_FLAG_LOST) != 0) {
+        struct version bare = *version;
+        bare.flags |= VERSION_LOST;
+        return page_visit(page, &bare);
+    }
+    page->more = page->body.size > 0 && (lost || page->waited);
+    if (page->more)
+        return false;
+    page->status = SLUICE_CORRUPT;
+    page->damaged = revision;
+    if (lost)
+        repair__lost_text(version, page->lost);
+    return false;
+}
+
+/* For a query with a cut or a label filter, whose walk has no values: only those of visible versions are read. */
+static bool sparse_visit(void *arg, const struct version *version)
+{
+    struct page *page = arg;
+    struct replica *replica = page->replica;
+    struct version whole;
+    bool seen = stored_type_matches(page->query, version->content_type, version->content_type_size);
+    if (page_omits(page, version))
+        return true;
+    if (page->left == 0) {
+        page->more = true;
+        return false;
+    }
+    if (seen && (page->query->flags & WIRE_QUERY_CUT) != 0)
+        page->status = read_cut__sees_version(replica->versions, page->query, version, &seen);
+    if (page->status != SLUICE_OK)
+        return page->status == SLUICE_CORRUPT && corrupt_visit(page, version);
+    if (!seen) {
+        if (++page->skipped < replica->host->options.scan_keys_max && host__now(replica->host) < page->until_ns)
+            return true;
+        page_end_hidden(page, version);
+        return false;
+    }
+    if (!page->with_values)
+        return page_visit(page, version);
+    page->status = versions_by_version(replica->versions, (struct slice){version->key, version->key_size},
+                                       version->version, true, &whole);
+    if (page->status != SLUICE_OK)
+        return page->status == SLUICE_CORRUPT && corrupt_visit(page, version);
+    bool more = page_visit(page, &whole);
+    version_release(&whole);
+    return more;
+}
+
+/* A page with records ends early, as it does when it is full. An empty one cannot, since a client goes on from the last
+ * record: the listing then yields, and resumes in the next round. All such listings share a round's time. */
+static bool page_skipped(void *arg, struct slice key)
+{
+    struct page *page = arg;
+    struct host *host = page->replica->host;
+    if (page->passed != NULL) {
+        memcpy(page->passed, key.data, key.size);
+        page->passed_size = key.size;
+    }
+    if (++page->skipped < host->options.scan_keys_max &&
+        (page->skipped % SKIPS_MIN != 0 ||
+         host__now(host) < (page->body.size > 0 ? page->until_ns : host__turn(host) + HOST__PAGE_NS)))
+        return true;
+    if (page->body.size > 0) {
+        page->more = true;
+        return false;
+    }
+    page_rest(page, key);
+    return false;
+}
+
+static void yield(struct replica *self, void *link, const struct wire_header *header, const struct wire_query *rest,
+                  enum sluice_status status, uint32_t tries)
+{
+    struct wire_header resumed = *header;
+    resumed.body_size = (uint32_t)wire_query_bytes(rest);
+    if (status == SLUICE_AGAIN) {
+        wait_for_value(self, link, &resumed, rest, tries);
+        return;
+    }
+    struct host__waiting *waiting = wait_for_it(self, link, &resumed, rest);
+    if (waiting != NULL)
+        resume_next_round(self, waiting, tries);
+}
+
+/* Prepares a second walk with sparse_visit, which can tell which value is corrupt. */
+static void page_restart(struct page *page)
+{
+    versions_read_as(page->replica->versions, NULL); /* a failed background read is not kept, and would be repeated */
+    page->body.size = 0;
+    page->left = page->query->limit == 0 ? UINT32_MAX : page->query->limit;
+    page->until_ns = host__now(page->replica->host) + HOST__PAGE_NS;
+    page->passed_size = 0;
+}
+
+static void reply_page(struct page *page, void *link, const struct wire_header *header, const struct wire_query *query,
+                       enum sluice_status status, uint32_t tries)
+{
+    struct host *host = page->replica->host;
+    if (status == SLUICE_AGAIN && page->body.size == 0) {
+        wait_for_value(page->replica, link, header, query, tries);
+        return;
+    }
+    if (status == SLUICE_AGAIN) { /* the next page begins with that value */
+        versions_fetch_release(versions_awaited(page->replica->versions));
+        page->more = true;
+        status = SLUICE_OK;
+    }
+    if (status == SLUICE_OK)
+        status = page->status;
+    if (status == SLUICE_CORRUPT && page->lost[0] == '\0' &&
+        wait_for_repair(page->replica, link, header, query, page->damaged, tries)) {
+        bytes_free(&page->body);
+        return;
+    }
+    uint32_t flags = (page->more ? WIRE_FLAG_MORE : 0u) | object_time__reply_flags(page->replica, header, query);
+    if (status == SLUICE_OK)
+        host_reply(host, link, header, SLUICE_OK, flags, page->body.data, page->body.size);
+    else if (page->lost[0] != '\0')
+        serve__text(host, link, header, status, page->lost);
+    else if (status == SLUICE_CORRUPT)
+        leave_it(page->replica, link, header, query, page->damaged != 0);
+    else
+        serve__text(host, link, header, status, sluice_status_text(status));
+    bytes_free(&page->body);
+}
+
+static void serve_list(struct replica *self, void *link, const struct wire_header *header,
+                       const struct wire_query *query, uint32_t tries)
+{
+    char passed[WIRE_KEY_BYTES_MAX];
+    struct page page = {.replica = self,
+                        .query = query,
+                        .passed = (query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0 ? passed : NULL,
+                        .left = query->limit == 0 ? UINT32_MAX : query->limit,
+                        .until_ns = host__now(self->host) + HOST__PAGE_NS,
+                        .with_values = (query->flags & WIRE_QUERY_VALUES) != 0,
+                        .flags = header->flags,
+                        .waited = tries > 0,
+                        .internal = (header->flags & WIRE_FLAG_ADMIN) != 0};
+    struct versions_range range = {
+        .prefix = {wire_query_key(query), query->key_size},
+        .except = {WIRE_INTERNAL_PREFIX, page.internal ? 0 : sizeof(WIRE_INTERNAL_PREFIX) - 1},
+        .after = {wire_query_after(query), query->after_size},
+        .at = (query->flags & WIRE_QUERY_AT) ? query->at : UINT64_MAX,
+        .tombstones = (query->flags & WIRE_QUERY_TOMBSTONES) != 0,
+        .values = page.with_values && query->filter_size == 0,
+        .by_object_time = (query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0,
+        .known = query->to,
+        .skip_purged = (query->flags & WIRE_QUERY_SKIP_PURGED) != 0,
+        .skipped = page_skipped,
+        .provisional = object_time__reply_flags(self, header, query) == 0,
+    };
+    versions_read_as(self->versions, &versions_patient);
+    enum sluice_status status =
+        before_restored(self, query)
+            ? SLUICE_GONE
+            : versions_list(self->versions, &range, query->filter_size > 0 ? sparse_visit : page_visit, &page);
+    if (status == SLUICE_CORRUPT && range.values) {
+        page_restart(&page);
+        range.values = false;
+        status = versions_list(self->versions, &range, sparse_visit, &page);
+    }
+    if (status == SLUICE_OK)
+        status = page.status;
+    page.status = SLUICE_OK;
+    versions_read_as(self->versions, NULL);
+    versions_search_with(self->versions, NULL);
+    /* A search holds the progress of one key, so the keys before that one must not be searched again. */
+    if (status == SLUICE_AGAIN && page.body.size == 0 && page.passed_size > 0)
+        page_rest(&page, (struct slice){passed, page.passed_size});
+    if ((status == SLUICE_OK || status == SLUICE_AGAIN) && page.rest != NULL)
+        yield(self, link, header, page.rest, status, tries);
+    else
+        reply_page(&page, link, header, query, status, tries);
+    free(page.rest);
+}
+
+static void serve_range(struct replica *self, void *link, const struct wire_header *header,
+                        const struct wire_query *query, uint32_t tries)
+{
+    uint64_t damaged = range__serve(self, link, header, query);
+    if (damaged != 0 && !wait_for_repair(self, link, header, query, damaged, tries))
+        leave_it(self, link, header, query, true);
+}
+
+static enum sluice_status walk_history(struct replica *self, const struct wire_query *query, bool values,
+                                       versions_visit visit, struct page *page)
+{
+    const struct versions_span span = {
+        .version_from = query->from,
+        .version_to = query->to,
+        .time_from = query->time_from,
+        .time_to = query->time_to,
+        .descending = (query->flags & WIRE_QUERY_DESCENDING) != 0,
+        .values = values,
+    };
+    if (query->flags & WIRE_QUERY_OBJECT_CLOCK)
+        return object_time__history(self, query, values, visit, page);
+    return versions_history(self->versions, (struct slice){wire_query_key(query), query->key_size}, &span, visit, page);
+}
+
+static void serve_history(struct replica *self, void *link, const struct wire_header *header,
+                          const struct wire_query *query, uint32_t tries)
+{
+    struct page page = {.replica = self,
+                        .query = query,
+                        .left = query->limit == 0 ? UINT32_MAX : query->limit,
+                        .until_ns = host__now(self->host) + HOST__PAGE_NS,
+                        .with_values = (query->flags & WIRE_QUERY_VALUES) != 0,
+                        .flags = header->flags,
+                        .waited = tries > 0,
+                        .internal = true};
+    struct slice key = {wire_query_key(query), query->key_size};
+    versions_read_as(self->versions, &versions_patient);
+    enum sluice_status status = (query->flags & WIRE_QUERY_CUT) != 0 || query->filter_size > 0
+                                    ? walk_history(self, query, false, sparse_visit, &page)
+                                    : walk_history(self, query, page.with_values, page_visit, &page);
+    if (status == SLUICE_CORRUPT && page.with_values) {
+        page_restart(&page);
+        status = walk_history(self, query, false, sparse_visit, &page);
+    }
+    if (status == SLUICE_OK)
+        status = page.status;
+    page.status = SLUICE_OK;
+    versions_read_as(self->versions, NULL);
+    if (status == SLUICE_OK && page.body.size == 0) {
+        struct version latest;
+        status = versions_latest(self->versions, key, false, &latest);
+        if (status == SLUICE_OK)
+            version_release(&latest);
+    }
+    if ((status == SLUICE_NOT_FOUND || status == SLUICE_GONE) && refuse_foreign(self, link, header, query))
+        bytes_free(&page.body);
+    else
+        reply_page(&page, link, header, query, status, tries);
+}
+
+/* May this read be answered from here, now? OK; AGAIN: wait; anything else is the answer. `round`: the one that a
+ * linearizable read waits for, where there is no lease. */
+static enum sluice_status read_gate(struct replica *self, const struct wire_header *header,
+                                    const struct wire_query *query, uint64_t round)
+{
+    bool stable = (header->flags & WIRE_FLAG_STABLE) != 0;
+    bool leads = self->paxos.role == PAXOS_LEADER;
+    uint64_t time;
+    bool timed = timed_read(self, header, query, &time);
+    if (timed && !replica__closed(self, time))
+        return leads ? SLUICE_AGAIN : SLUICE_NOT_LEADER;
+    if (timed ? knows_past(self, header, time) : stable && has_heard(self, header))
+        return SLUICE_OK;
+    /* Only a read that misses nothing will do: who leads may have been replaced and not have heard of it. */
+    if (!leads)
+        return SLUICE_NOT_LEADER;
+    if (!self->leading)
+        return SLUICE_AGAIN;
+    if (!self->host->options.leases_off && paxos_lease_valid(&self->paxos, host__now(self->host)))
+        return SLUICE_OK;
+    return round != 0 && round <= self->rounds_done ? SLUICE_OK : SLUICE_AGAIN;
+}
+
+void read__forget_rounds(struct replica *self)
+{
+    self->rounds_done = 0;
+    for (struct host__waiting *waiting = self->waiting; waiting != NULL; waiting = waiting->next) {
+        waiting->asks = waiting->asks || waiting->round != 0;
+        waiting->round = waiting->barrier = 0;
+    }
+}
+
+/* Without a lease a quorum is asked whether this replica still leads: one round for all reads that came by now (Raft
+ * thesis, 6.4). What is stable when it began has everything in it that was acknowledged before. */
+static bool begin_round(struct replica *self)
+{
+    struct paxos_event event = {.type = PAXOS_EVENT_READ};
+    bool wanted = false;
+    for (struct host__waiting *waiting = self->waiting; waiting != NULL; waiting = waiting->next)
+        wanted = wanted || waiting->asks;
+    if (!wanted || !self->leading)
+        return false;
+    uint64_t before = self->paxos.read_sequence;
+    replica__step(self, &event, NULL, NULL);
+    if (!self->leading || self->paxos.read_sequence == before)
+        return false;
+    self->host->figures.read_rounds++;
+    for (struct host__waiting *waiting = self->waiting; waiting != NULL; waiting = waiting->next)
+        if (waiting->asks) {
+            waiting->asks = false;
+            waiting->round = self->paxos.read_sequence;
+        }
+    return self->rounds_done >= self->paxos.read_sequence; /* there is nobody else to ask */
+}
+
+/* Does the answer depend on what was in the shard's memory before that was lost? */
+static bool is_lost(const struct replica *self, const struct wire_header *header, const struct wire_query *query)
+{
+    if (query == NULL)
+        return false;
+    uint64_t began = machine_began(self->machine);
+    if (header->type == WIRE_HISTORY) /* a later page by the object clock begins at a version that is there */
+        return (query->flags & WIRE_QUERY_RANGE) == 0 && query->object_version == 0 && query->time_from != 0 &&
+               query->time_from < began;
+    return (query->flags & WIRE_QUERY_AT) != 0 && query->at < began;
+}
+
+/* Reads that search share a round's time: once that is used up, each takes a few steps only. */
+static void search_begin(struct replica *self, const struct versions_search *before)
+{
+    struct host *host = self->host;
+    uint32_t steps = host__now(host) < host__turn(host) + HOST__PAGE_NS ? SEARCH_STEPS : SKIPS_MIN;
+    if (before != NULL)
+        host->search = *before;
+    host->search.steps = steps < host->options.scan_keys_max ? steps : host->options.scan_keys_max;
+    host->search.stopped = false;
+    versions_search_with(self->versions, &host->search);
+}
+
+static void serve_read_now(struct replica *self, void *link, const struct wire_header *header,
+                           const struct wire_query *query, uint32_t tries, const struct versions_search *search)
+{
+    self->host->figures.reads++;
+    if (is_lost(self, header, query)) {
+        serve__text(self->host, link, header, SLUICE_EPOCH_LOST,
+                    "the pool has lost its memory since that time; read at a later one");
+        return;
+    }
+    if (query != NULL && (query->flags & WIRE_QUERY_OBJECT_CLOCK) && (query->flags & WIRE_QUERY_AT))
+        search_begin(self, search);
+    switch (header->type) {
+    case WIRE_GET:
+        ((query->flags & WIRE_QUERY_AUTHOR) != 0 ? serve_author : serve_get)(self, link, header, query, tries);
+        break;
+    case WIRE_LIST:
+        serve_list(self, link, header, query, tries);
+        break;
+    case WIRE_HISTORY:
+        if ((query->flags & WIRE_QUERY_RANGE) != 0)
+            serve_range(self, link, header, query, tries);
+        else
+            serve_history(self, link, header, query, tries);
+        break;
+    default:
+        (void)host_time(self->host);
+        host_reply(self->host, link, header, SLUICE_OK, 0, NULL, 0);
+        break;
+    }
+    versions_search_with(self->versions, NULL);
+    self->host->search.key_size = 0;
+    self->host->search.stopped = false;
+}
+
+static void waiting_free(struct replica *self, struct host__waiting *waiting)
+{
+    self->waiting_count--;
+    host__load_drop(self, sizeof(*waiting) + waiting->body_size);
+    self->read_bytes -= sizeof(*waiting) + waiting->body_size;
+    versions_fetch_release(waiting->fetch);
+    free(waiting->search);
+    free(waiting);
+}
+
+/* What must be stable before this read, because it was acknowledged early. */
+static uint64_t barrier_of(struct replica *self, const struct wire_header *header, const struct wire_query *query)
+{
+    if (self->delivered == NULL || !needs_lead(self, header, query) ||
+        ((header->flags & WIRE_FLAG_STABLE) != 0 && has_heard(self, header)))
+        return 0;
+    return delivered__barrier(self, header, query);
+}
+
+void read__serve(struct replica *self, void *link, const struct wire_header *header, const uint8_t *body)
+{
+    const struct wire_query *query = NULL;
+    const char *why = "malformed";
+    if (header->type != WIRE_TIME) {
+        enum sluice_status status = wire_query_read(body, header->body_size, &query, &why);
+        if (status != SLUICE_OK) {
+            serve__text(self->host, link, header, status, why);
+            return;
+        }
+    }
+    if (trigger__refuses_read(self, header, query)) {
+        serve__text(self->host, link, header, SLUICE_TRIGGER_POOL,
+                    "a trigger pool dispatches events and stores nothing; watch the key instead");
+        return;
+    }
+    enum sluice_status gate = read_gate(self, header, query, 0);
+    uint64_t barrier = barrier_of(self, header, query);
+    if (gate == SLUICE_OK && barrier <= self->paxos.stable) {
+        serve_read_now(self, link, header, query, 0, NULL);
+    } else if (gate == SLUICE_OK || gate == SLUICE_AGAIN) {
+        struct host__waiting *waiting = wait_for_it(self, link, header, body);
+        if (waiting != NULL)
+            waiting->barrier = barrier;
+    } else {
+        serve__elsewhere(self, link, header->request_id);
+    }
+}
+
+static void look_again(struct replica *self, uint64_t now)
+{
+    struct host__waiting *list = self->waiting;
+    self->waiting = NULL;
+    self->waiting_tail = &self->waiting;
+    while (list != NULL) {
+        struct host__waiting *waiting = list;
+        list = list->next;
+        waiting->next = NULL;
+        const struct wire_query *query =
+            waiting->header.type == WIRE_TIME ? NULL : (const struct wire_query *)(const void *)waiting->body;
+        enum sluice_status gate = repair__pending(self, waiting->repair) || !versions_fetch_done(waiting->fetch)
+                                      ? SLUICE_AGAIN
+                                      : read_gate(self, &waiting->header, query, waiting->round);
+        if (gate == SLUICE_OK && waiting->barrier > self->paxos.stable)
+            gate = SLUICE_AGAIN;
+        if (waiting->leaves)
+            gate = self->paxos.role != PAXOS_LEADER ? SLUICE_NOT_LEADER
+                   : now < self->leave_ns           ? SLUICE_AGAIN
+                                                    : SLUICE_CORRUPT;
+        if (gate == SLUICE_AGAIN && now < waiting->deadline_ns) {
+            if (!waiting->asks && waiting->round == 0) /* a restore may have begun meanwhile */
+                waiting->asks = needs_lead(self, &waiting->header, query);
+            *self->waiting_tail = waiting;
+            self->waiting_tail = &waiting->next;
+            continue;
+        }
+        if (gate == SLUICE_OK && waiting->resumes && now >= waiting->deadline_ns) {
+            serve__text(
+                self->host, waiting->link, &waiting->header, SLUICE_DEADLINE,
+                waiting->search != NULL
+                    ? "the read did not get past the key's newer versions before its deadline; allow more time"
+                    : "the listing did not get past the deleted keys before its deadline; allow more time, or use a "
+                      "longer prefix");
+        } else if (gate == SLUICE_OK) {
+            struct host__waiting **again = self->waiting_tail;
+            /* Should it come to wait again, that is for what is left of its time. */
+            uint64_t left = waiting->deadline_ns > now ? (waiting->deadline_ns - now) / NS_PER_MS + 1 : 1;
+            waiting->header.timeout_ms = (uint32_t)left;
+            serve_read_now(self, waiting->link, &waiting->header, query, waiting->tries, waiting->search);
+            if (*again != NULL && (*again)->resumes)
+                (*again)->deadline_ns = waiting->deadline_ns;
+        } else if (gate == SLUICE_CORRUPT)
+            serve__text(self->host, waiting->link, &waiting->header, gate, sluice_status_text(gate));
+        else if (gate == SLUICE_AGAIN)
+            serve__text(self->host, waiting->link, &waiting->header, SLUICE_DEADLINE,
+                        waiting->fetch != NULL ? "the value could not be read from the disk before the deadline"
+                        : waiting->barrier > self->paxos.stable
+                            ? "a write with ack=delivered did not reach a quorum's disks before the read's deadline"
+                            : "the shard could not close that time, or reach its quorum, before the deadline");
+        else
+            serve__elsewhere(self, waiting->link, waiting->header.request_id);
+        waiting_free(self, waiting);
+    }
+}
+
+void read__waiting(struct replica *self, uint64_t now)
+{
+    look_again(self, now);
+    if (begin_round(self))
+        look_again(self, now);
+}
+
+void read__drop_waiting(struct replica *self, void *link)
+{
+    struct host__waiting **at = &self->waiting;
+    while (*at != NULL) {
+        struct host__waiting *waiting = *at;
+        if (link == NULL || waiting->link == link) {
+            *at = waiting->next;
+            waiting_free(self, waiting);
+        } else {
+            at = &waiting->next;
+        }
+    }
+    self->waiting_tail = at;
+}

@@ -1,0 +1,85 @@
+#include "core/shard/read/read_author.h"
+
+#include "protocol/lambda/author.h"
+
+/* An operation of an entry. */
+struct logged {
+    struct entry entry;
+    const struct wire_command *command;
+    struct wire_operation_view view;
+};
+
+/* GONE: the entry is not kept, or has no such operation. The caller releases the entry's body in any case. */
+static enum sluice_status logged_read(struct versions *versions, uint64_t revision, uint32_t operation,
+                                      struct logged *out, uint64_t *damaged)
+{
+    struct entry entry;
+    const char *why;
+    size_t offset = 0;
+    versions_read_as(versions, &versions_patient);
+    enum sluice_status status = versions_entry(versions, revision, &entry);
+    versions_read_as(versions, NULL);
+    if (status == SLUICE_CORRUPT)
+        *damaged = revision;
+    if (status != SLUICE_OK)
+        return status == SLUICE_NOT_FOUND ? SLUICE_GONE : status;
+    out->entry = entry;
+    if (entry.kind != ENTRY_COMMAND || entry.body == NULL ||
+        wire_command_read(entry.body->data, entry.body->size, &out->command, &why) != SLUICE_OK)
+        return SLUICE_GONE;
+    for (uint32_t number = 0; wire_operation_next(out->command, &offset, &out->view); number++)
+        if (number == operation)
+            return SLUICE_OK;
+    return SLUICE_GONE;
+}
+
+static enum sluice_status find_by_key(struct replica *self, const struct wire_query *query, struct logged *logged,
+                                      struct version *version, uint64_t *damaged)
+{
+    const struct slice key = {wire_query_key(query), query->key_size};
+    enum sluice_status status = (query->flags & WIRE_QUERY_VERSION) != 0
+                                    ? versions_by_version(self->versions, key, query->object_version, false, version)
+                                    : versions_latest(self->versions, key, false, version);
+    if (status != SLUICE_OK)
+        return status;
+    status = logged_read(self->versions, version->revision, version->operation, logged, damaged);
+    if (status != SLUICE_OK)
+        version_release(version);
+    return status;
+}
+
+/* The log may still hold an entry whose version retention or a purge has removed, so the index decides. */
+static enum sluice_status find_by_revision(struct replica *self, const struct wire_query *query, struct logged *logged,
+                                           struct version *version, uint64_t *damaged)
+{
+    if (query->epoch != self->epoch)
+        return SLUICE_EPOCH_LOST;
+    enum sluice_status status = logged_read(self->versions, query->from, query->operation, logged, damaged);
+    if (status != SLUICE_OK)
+        return status;
+    if (logged->command->kind != WIRE_COMMAND_WRITE)
+        return SLUICE_GONE;
+    status =
+        machine_made(self->versions, &logged->entry, logged->command, &logged->view, query->operation, false, version);
+    return status == SLUICE_NOT_FOUND ? SLUICE_GONE : status;
+}
+
+enum sluice_status read_author__reply(struct replica *self, const struct wire_query *query, uint32_t flags,
+                                      struct bytes *out, uint64_t *damaged)
+{
+    struct logged logged = {0};
+    struct version version;
+    *damaged = 0;
+    enum sluice_status status =
+        (query->key_size > 0 ? find_by_key : find_by_revision)(self, query, &logged, &version, damaged);
+    if (status == SLUICE_OK) {
+        const struct run_place place = {self->group, version.operation, version.time, version.object_time};
+        const struct wire_author author = author_of(logged.command, logged.view.operation, &place);
+        status = bytes_append(out, &author, sizeof(author));
+        if (status == SLUICE_OK)
+            status = serve__append(out, self, &version, flags, false);
+        version_release(&version);
+    }
+    buf_unref(logged.entry.body);
+    return status;
+}

@@ -1,0 +1,189 @@
+/* A report counts for one to two periods. That covers a change of leader, and a result's way to the next stage of its
+ * pipeline. A lambda that keeps up is never reported, because the minimum history covers its reads. */
+#include "core/shard/retention/backlog.h"
+
+#include <string.h>
+#include <sys/param.h>
+
+#include "core/shard/retention/missed.h"
+#include "core/shard/retention/unfinished.h"
+#include "protocol/lambda/author.h"
+#include "protocol/lambda/permissions.h"
+#include "protocol/map/map.h"
+
+#define REPORT_EVERY_NS    (200 * NS_PER_MS)
+#define SURVEYS_PER_PERIOD 4U
+#define PERIOD_MIN_NS      (2 * NS_PER_S)
+
+static uint64_t period_ns(const struct host *host)
+{
+    uint64_t period = host->options.retain_kept_ns / 4;
+    return period > PERIOD_MIN_NS ? period : PERIOD_MIN_NS;
+}
+
+static uint64_t lambda_of(const struct host__reader *feed)
+{
+    return author_feed(feed->feed.lambda, 0, 0);
+}
+
+static void add(struct backlog_set *self, struct backlog backlog)
+{
+    uint32_t at = 0;
+    while (at < self->count && self->items[at].lambda != backlog.lambda)
+        at++;
+    if (at == BACKLOG_LAMBDAS_MAX)
+        self->items[--at].lambda = 0;
+    if (at == self->count)
+        self->items[self->count++] = backlog;
+    else if (backlog.origin < self->items[at].origin)
+        self->items[at].origin = backlog.origin;
+}
+
+/* Forgets old reports, and returns the set for new ones. */
+static struct backlog_set *advance(struct host *host)
+{
+    struct backlogs *self = &host->backlogs;
+    /* A node that was stalled has yet to read the reports of that time. */
+    self->age_ns += MIN(host__turn(host) - self->aged_ns, period_ns(host) / 2);
+    self->aged_ns = host__turn(host);
+    if (self->age_ns >= period_ns(host)) {
+        self->age_ns = 0;
+        self->sets[++self->period % 2].count = 0;
+    }
+    return &self->sets[self->period % 2];
+}
+
+void backlog__heard(struct host *host, uint16_t from, const void *data, size_t size)
+{
+    struct backlog backlog;
+    if (size % sizeof(backlog) != 0 || size > BACKLOG_LAMBDAS_MAX * sizeof(backlog)) {
+        LOG_WARN("shard", "node %u sent a malformed backlog report", from);
+        return;
+    }
+    for (size_t offset = 0; offset < size; offset += sizeof(backlog)) {
+        memcpy(&backlog, (const char *)data + offset, sizeof(backlog));
+        add(advance(host), backlog);
+    }
+}
+
+static void publish(struct host *host, const struct backlog_set *own)
+{
+    for (uint32_t i = 0; i < own->count; i++)
+        add(advance(host), own->items[i]);
+    for (uint16_t node = 1; own->count > 0 && host->level >= BACKLOG_LEVEL && node < PAIRS_NODES_MAX; node++) {
+        struct peer_header header = {.kind = PEER_BACKLOG};
+        struct slice parts[2] = {[1] = {own->items, own->count * sizeof(own->items[0])}};
+        if (host->peer_added[node])
+            peers__send(host, node, &header, parts, 2);
+    }
+}
+
+void backlog__report(struct host *host, uint64_t now)
+{
+    if (now < host->backlogs.report_ns)
+        return;
+    host->backlogs.report_ns = now + REPORT_EVERY_NS;
+    struct backlog_set own = {0};
+    uint64_t recent = clock__before(host, host->options.retain_kept_ns / 2);
+    for (const struct replica *replica = host->replicas; replica != NULL; replica = replica->next)
+        for (const struct host__reader *feed = replica->feeds; feed != NULL; feed = feed->feed_next) {
+            uint64_t origin = unfinished__origin(feed);
+            if (origin == 0 || origin > recent || feed->feed.lambda == NULL || feed->feed.unawaited)
+                continue;
+            /* The lambda may have had no use for the event, and then moves its cursor only on request. */
+            if (feed->feed.settled != NULL)
+                (void)feed->feed.settled(feed->feed.arg);
+            add(&own, (struct backlog){lambda_of(feed), origin});
+        }
+    publish(host, &own);
+}
+
+/* Only the leader knows, once the lambda is loaded there and its feed has found an event or the end of the log. */
+static bool knows_backlog(const struct replica *replica, const char *name)
+{
+    for (const struct host__reader *feed = replica->feeds; feed != NULL; feed = feed->feed_next)
+        if (feed->feed.lambda != NULL && strcmp(feed->feed.lambda, name) == 0)
+            return unfinished__origin(feed) != 0 || !host_feed_reading((const struct host_feed *)(const void *)feed);
+    return false;
+}
+
+/* The peer timeout can be longer than a period. */
+static bool hears_leader(const struct replica *replica, uint64_t now)
+{
+    const struct host *host = replica->host;
+    return replica__follows(replica, now) &&
+           now < host->pairs.peers[replica->paxos.leader].heard_ns + period_ns(host) / SURVEYS_PER_PERIOD;
+}
+
+static bool is_unknown(struct host *host, const struct map *map, const struct map_lambda *entry, const char *name)
+{
+    for (const struct replica *replica = host->replicas; replica != NULL; replica = replica->next) {
+        if (hears_leader(replica, host__turn(host)) || knows_backlog(replica, name))
+            continue;
+        const struct map_shard *shard = map_shard_find(map, replica->group);
+        if (replica->machine != NULL && shard != NULL && map->pools[shard->pool].kind != MAP_POOL_TRIGGER &&
+            !run_is_internal_pool(map->pools[shard->pool].prefix) && missed__has_events(replica, map, entry))
+            return true;
+    }
+    return false;
+}
+
+/* Such a lambda may need all history. Two surveys in a row must find that, so that an election holds nothing back. */
+void backlog__survey(struct host *host, uint64_t now)
+{
+    struct backlogs *self = &host->backlogs;
+    if (now < self->survey_ns)
+        return;
+    self->survey_ns = now + period_ns(host) / SURVEYS_PER_PERIOD;
+    (void)advance(host);
+    const struct map *map = host->env.map == NULL ? NULL : host->env.map(host->env.arg);
+    struct backlog_set unknown = {0}, lasting = {0};
+    for (size_t i = 0; map != NULL && i < map->lambda_count; i++) {
+        const struct map_lambda *entry = &map->lambdas[i];
+        char name[MAP_LAMBDA_NAME_BYTES_MAX + 1];
+        map_cursor_name(entry->name, entry->from_ns, entry->registered_ns, name);
+        /* Each shard waits for a disabled lambda by itself. */
+        if (entry->enabled && is_unknown(host, map, entry, name))
+            add(&unknown, (struct backlog){author_feed(name, 0, 0), map_lambda_after(entry)});
+    }
+    for (uint32_t i = 0; i < unknown.count; i++)
+        for (uint32_t k = 0; k < self->unknown.count; k++)
+            if (self->unknown.items[k].lambda == unknown.items[i].lambda)
+                add(&lasting, unknown.items[i]);
+    self->unknown = unknown;
+    publish(host, &lasting);
+}
+
+/* Can the feed's lambda read the past of the feed's shard? */
+static bool may_read(const struct host__reader *feed)
+{
+    const struct host *host = feed->replica->host;
+    const struct map *map = host->env.map == NULL ? NULL : host->env.map(host->env.arg);
+    const struct map_shard *shard = map == NULL ? NULL : map_shard_find(map, feed->replica->group);
+    if (shard == NULL || run_is_internal_pool(map->pools[shard->pool].prefix))
+        return false;
+    for (size_t i = 0; i < map->lambda_count; i++) {
+        const struct map_lambda *entry = &map->lambdas[i];
+        char name[MAP_LAMBDA_NAME_BYTES_MAX + 1];
+        map_cursor_name(entry->name, entry->from_ns, entry->registered_ns, name);
+        if (strcmp(name, feed->feed.lambda) == 0)
+            return permissions_reach_pool(entry, map->pools[shard->pool].prefix);
+    }
+    return false;
+}
+
+uint64_t backlog__needed(const struct host__reader *feed)
+{
+    struct host *host = feed->replica->host;
+    if (feed->feed.lambda == NULL)
+        return UINT64_MAX;
+    /* After a restart, or when a lambda is enabled, its other feeds have yet to find their backlogs. */
+    bool starting = !feed->replica->memory_only && host__turn(host) < unfinished__since_ns(feed) + period_ns(host);
+    uint64_t needed = starting ? feed->feed.after : UINT64_MAX, lambda = lambda_of(feed);
+    (void)advance(host);
+    for (const struct backlog_set *set = host->backlogs.sets; set < host->backlogs.sets + 2; set++)
+        for (const struct backlog *each = set->items; each < set->items + set->count; each++)
+            if ((each->lambda == lambda || each->lambda == 0) && each->origin < needed)
+                needed = each->origin;
+    return needed != UINT64_MAX && may_read(feed) ? needed : UINT64_MAX;
+}

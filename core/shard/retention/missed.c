@@ -1,0 +1,330 @@
+/* Removed versions cannot be counted afterwards. So before the leader proposes a cutoff that passes a lambda, it
+ * tallies the lambda's events up to that cutoff. Some of them survive, for example as an object's latest version, and
+ * each one that the lambda takes later is subtracted. What remains when its feed has passed a span is the number
+ * missed.
+ *
+ * Tallies live in the leader's memory. A lambda that keeps up has none. */
+#include "core/shard/retention/missed.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "protocol/lambda/permissions.h"
+#include "protocol/large.h"
+#include "protocol/map/map.h"
+
+#define SPANS_MAX         32U
+#define ENTRIES_PER_LOOK  16U /* between two looks at the clock */
+#define ENTRIES_PER_ROUND 4096U
+
+struct span {
+    uint64_t end; /* its last revision; it begins after the previous span */
+    uint64_t events;
+};
+
+struct missed__tally {
+    struct missed__tally *next;
+    char lambda[MAP_LAMBDA_NAME_BYTES_MAX + 1];
+    uint64_t registered_ns; /* earlier versions are no events */
+    uint64_t ballot;        /* under another leader the lambda may have run on */
+    uint64_t from, upto;    /* these revisions are counted */
+    uint32_t operation;     /* of the entry `from`: the lambda had taken those before it */
+    struct span spans[SPANS_MAX];
+    uint32_t span_count;
+    struct versions_fetch *fetch; /* the entry that is being read from disk */
+    bool wanted;
+};
+
+/* A lambda as this shard sees it, with or without a feed. */
+struct subscriber {
+    const char *name;
+    uint64_t registered_ns;
+    uint64_t revision; /* of its next event, at the earliest */
+    uint32_t operation;
+    struct host__reader *feed;      /* NULL: it is disabled, is being loaded, or has failed to load */
+    const struct map_lambda *entry; /* without a feed */
+    struct pattern **patterns;      /* of `entry`, compiled when first needed; NULL where a watch is no pattern */
+};
+
+static struct missed__tally *find(const struct replica *self, const char *name, uint64_t registered_ns)
+{
+    for (struct missed__tally *tally = self->tallies; tally != NULL; tally = tally->next)
+        if (strcmp(tally->lambda, name) == 0 && tally->registered_ns == registered_ns &&
+            tally->ballot == self->paxos.ballot)
+            return tally;
+    return NULL;
+}
+
+static void drop_unwanted(struct replica *self)
+{
+    for (struct host__reader *feed = self->feeds; feed != NULL; feed = feed->feed_next)
+        if (feed->tally != NULL && !feed->tally->wanted)
+            feed->tally = NULL;
+    for (struct missed__tally **at = &self->tallies; *at != NULL;) {
+        struct missed__tally *tally = *at;
+        if (tally->wanted) {
+            tally->wanted = false;
+            at = &tally->next;
+            continue;
+        }
+        *at = tally->next;
+        versions_fetch_release(tally->fetch);
+        free(tally);
+    }
+}
+
+void missed__deinit(struct replica *self)
+{
+    drop_unwanted(self);
+}
+
+void missed__attach(struct host__reader *feed)
+{
+    if (feed->feed.lambda != NULL && !feed->feed.unawaited)
+        feed->tally = find(feed->replica, feed->feed.lambda, feed->feed.after);
+}
+
+/* ---- Counting ---- */
+
+static bool compile(struct subscriber *self)
+{
+    char error[128];
+    if (self->feed != NULL || self->patterns != NULL)
+        return true;
+    self->patterns = (struct pattern **)calloc(self->entry->watch_count, sizeof(*self->patterns));
+    for (size_t i = 0; self->patterns != NULL && i < self->entry->watch_count; i++) {
+        const struct map_watch *watch = &self->entry->watches[i];
+        if (watch->kind < MAP_WATCH_DELTAS &&
+            pattern_compile(watch->kind, watch->pattern, strlen(watch->pattern), &self->patterns[i], error,
+                            sizeof(error)) == SLUICE_MEMORY)
+            return false;
+    }
+    return self->patterns != NULL;
+}
+
+static void release(struct subscriber *self)
+{
+    for (size_t i = 0; self->patterns != NULL && i < self->entry->watch_count; i++)
+        pattern_destroy(self->patterns[i]);
+    free((void *)self->patterns);
+}
+
+static bool watches(const struct subscriber *self, struct slice key)
+{
+    if (wire_key_internal(key.data, key.size))
+        return false;
+    if (self->feed != NULL)
+        return watch__wants(self->feed, key.data, key.size);
+    for (size_t i = 0; i < self->entry->watch_count; i++)
+        if (self->patterns[i] != NULL && pattern_match(self->patterns[i], key.data, key.size))
+            return true;
+    return false;
+}
+
+/* An operation whose condition failed made no version, and so no event. */
+static uint64_t events_of(const struct replica *self, const struct subscriber *lambda, const struct entry *entry,
+                          uint32_t first)
+{
+    const struct wire_command *command = entry->time > lambda->registered_ns ? watch__command(entry) : NULL;
+    struct wire_operation_view view;
+    size_t offset = 0;
+    uint64_t events = 0;
+    for (uint32_t number = 0; command != NULL && wire_operation_next(command, &offset, &view); number++) {
+        const struct slice key = {view.key, view.operation->key_size};
+        struct version version;
+        if (number < first || !watches(lambda, key) ||
+            versions_here(self->versions, key, 0, entry->time, &version) != SLUICE_OK)
+            continue;
+        events += version.revision == entry->index && version.operation == number;
+        version_release(&version);
+    }
+    return events;
+}
+
+/* The first entry that is not counted yet. AGAIN: it is being read; NOT_FOUND: there is none. */
+static enum sluice_status next_entry(const struct replica *self, struct missed__tally *tally, struct entry *out)
+{
+    uint64_t next = 0;
+    if (!versions_fetch_done(tally->fetch))
+        return SLUICE_AGAIN;
+    if (versions_next(self->versions, tally->upto + 1, &next) != SLUICE_OK)
+        return SLUICE_NOT_FOUND;
+    versions_read_as(self->versions, &versions_patient);
+    enum sluice_status status = versions_entry(self->versions, next, out);
+    versions_read_as(self->versions, NULL);
+    if (status == SLUICE_AGAIN || tally->fetch != NULL)
+        versions_await(self->versions, &tally->fetch, status != SLUICE_AGAIN);
+    return status;
+}
+
+static void add_span(struct missed__tally *self, uint64_t events)
+{
+    if (events == 0)
+        return;
+    if (self->span_count < SPANS_MAX)
+        self->spans[self->span_count++].events = 0;
+    self->spans[self->span_count - 1].end = self->upto;
+    self->spans[self->span_count - 1].events += events;
+}
+
+/* An entry that cannot be read ends the tally: retention must go on, and the rest is reported as an upper bound. */
+static bool count_until(struct replica *self, struct missed__tally *tally, struct subscriber *lambda, uint64_t time,
+                        uint64_t until_ns)
+{
+    uint64_t events = 0;
+    bool done = false;
+    for (uint32_t read = 1; !done && read <= ENTRIES_PER_ROUND; read++) {
+        struct entry entry;
+        enum sluice_status status = next_entry(self, tally, &entry);
+        if (status != SLUICE_OK) {
+            done = status != SLUICE_AGAIN;
+            break;
+        }
+        done = entry.time > time || !compile(lambda);
+        if (!done)
+            events += events_of(self, lambda, &entry, entry.index == tally->from ? tally->operation : 0);
+        tally->upto = done ? entry.index - 1 : entry.index;
+        buf_unref(entry.body);
+        if (read % ENTRIES_PER_LOOK == 0 && host__now(self->host) > until_ns)
+            break;
+    }
+    add_span(tally, events);
+    return done;
+}
+
+static bool prepare_for(struct replica *self, struct subscriber *lambda, uint64_t time, uint64_t until_ns)
+{
+    struct missed__tally *tally = find(self, lambda->name, lambda->registered_ns);
+    uint64_t whole_from = versions_whole_from(self->versions);
+    if (tally != NULL && tally->span_count == 0 && tally->upto < lambda->revision)
+        tally = NULL; /* the lambda has caught up */
+    if (tally == NULL) {
+        if (retain__time_before(self, lambda->revision) >= time || (tally = calloc(1, sizeof(*tally))) == NULL)
+            return true;
+        strncpy(tally->lambda, lambda->name, sizeof(tally->lambda) - 1);
+        tally->registered_ns = lambda->registered_ns;
+        tally->ballot = self->paxos.ballot;
+        tally->from = lambda->revision > whole_from ? lambda->revision : whole_from;
+        tally->upto = tally->from - 1;
+        tally->operation = tally->from == lambda->revision ? lambda->operation : 0;
+        tally->next = self->tallies;
+        self->tallies = tally;
+    }
+    tally->wanted = true;
+    if (lambda->feed != NULL)
+        lambda->feed->tally = tally;
+    bool done = count_until(self, tally, lambda, time, until_ns);
+    release(lambda);
+    return done;
+}
+
+static bool is_fed(const struct replica *self, const char *name)
+{
+    for (const struct host__reader *feed = self->feeds; feed != NULL; feed = feed->feed_next)
+        if (feed->feed.lambda != NULL && strcmp(feed->feed.lambda, name) == 0)
+            return true;
+    return false;
+}
+
+/* One team's disabled lambda must not hold back the history of another's pools. */
+bool missed__has_events(const struct replica *self, const struct map *map, const struct map_lambda *entry)
+{
+    const struct map_shard *shard = map_shard_find(map, self->group);
+    if (shard != NULL && large_pool_replicas(map->pools[shard->pool].prefix) != 0)
+        return false;
+    return entry->watch_count > 0 && (entry->placement == NULL || strcmp(entry->placement, "all") != 0) &&
+           (shard == NULL || permissions_reach_pool(entry, map->pools[shard->pool].prefix));
+}
+
+bool missed__awaits_feed(const struct replica *self)
+{
+    const struct host *host = self->host;
+    const struct map *map = host->env.map == NULL ? NULL : host->env.map(host->env.arg);
+    bool exempt = false;
+    for (size_t i = 0; map != NULL && i < map->lambda_count; i++) {
+        const struct map_lambda *entry = &map->lambdas[i];
+        char name[MAP_LAMBDA_NAME_BYTES_MAX + 1];
+        map_cursor_name(entry->name, entry->from_ns, entry->registered_ns, name);
+        if (is_fed(self, name))
+            continue;
+        if (missed__has_events(self, map, entry))
+            return true;
+        exempt = exempt || entry->permissions != NULL;
+    }
+    return !exempt;
+}
+
+bool missed__prepare(struct replica *self, uint64_t time)
+{
+    struct host *host = self->host;
+    const struct map *map = host->env.map == NULL ? NULL : host->env.map(host->env.arg);
+    uint64_t until_ns = host__now(host) + HOST__PAGE_NS;
+    bool done = true;
+    for (struct host__reader *feed = self->feeds; feed != NULL; feed = feed->feed_next) {
+        struct subscriber lambda = {.name = feed->feed.lambda,
+                                    .registered_ns = feed->feed.after,
+                                    .revision = feed->next_revision,
+                                    .operation = feed->next_operation,
+                                    .feed = feed};
+        if (lambda.name != NULL && !feed->feed.unawaited)
+            done = prepare_for(self, &lambda, time, until_ns) && done;
+    }
+    for (size_t i = 0; map != NULL && i < map->lambda_count; i++) {
+        const struct map_lambda *entry = &map->lambdas[i];
+        char name[MAP_LAMBDA_NAME_BYTES_MAX + 1];
+        map_cursor_name(entry->name, entry->from_ns, entry->registered_ns, name);
+        if (!missed__has_events(self, map, entry) || map_lambda_after(entry) >= time || is_fed(self, name))
+            continue;
+        struct subscriber lambda = {.name = name,
+                                    .registered_ns = map_lambda_after(entry),
+                                    .revision = host_cursor(host, self->group, name) + 1,
+                                    .entry = entry};
+        uint64_t first = 0;
+        if (versions_revision_after(self->versions, lambda.registered_ns, &first) == SLUICE_OK &&
+            first > lambda.revision)
+            lambda.revision = first;
+        done = prepare_for(self, &lambda, time, until_ns) && done;
+    }
+    drop_unwanted(self);
+    return done;
+}
+
+/* ---- Reporting ---- */
+
+void missed__offered(struct host__reader *feed, const struct version *version)
+{
+    struct missed__tally *tally = feed->tally;
+    if (version->revision < tally->from || wire_key_internal(version->key, version->key_size))
+        return;
+    for (uint32_t i = 0; i < tally->span_count; i++)
+        if (version->revision <= tally->spans[i].end) {
+            tally->spans[i].events -= tally->spans[i].events > 0;
+            return;
+        }
+}
+
+void missed__passed(struct host__reader *feed)
+{
+    struct missed__tally *tally = feed->tally;
+    uint64_t missed = 0;
+    uint32_t passed = 0;
+    for (; passed < tally->span_count && tally->spans[passed].end < feed->next_revision; passed++)
+        missed += tally->spans[passed].events;
+    tally->span_count -= passed;
+    memmove(tally->spans, tally->spans + passed, tally->span_count * sizeof(tally->spans[0]));
+    if (missed > 0 && feed->feed.missed != NULL)
+        feed->feed.missed(feed->feed.arg, missed, true);
+}
+
+void missed__uncounted(struct host__reader *feed, uint64_t from, uint64_t upto)
+{
+    const struct missed__tally *tally = feed->tally;
+    upto = upto < feed->behind_upto ? upto : feed->behind_upto;
+    if (from > upto)
+        return;
+    uint64_t revisions = upto - from + 1;
+    if (tally != NULL && tally->from <= upto && tally->upto >= from)
+        revisions -= (tally->upto < upto ? tally->upto : upto) + 1 - (tally->from > from ? tally->from : from);
+    if (revisions > 0 && feed->feed.missed != NULL)
+        feed->feed.missed(feed->feed.arg, revisions, false);
+}

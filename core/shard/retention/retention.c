@@ -1,0 +1,746 @@
+/* What goes of a shard's history, and when. The leader says it in the log, as times before which each object keeps so
+ * many versions; every replica then drops the rest by itself, a little at a time and behind what it serves. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/shard/activities.h"
+#include "core/shard/host__.h"
+#include "core/shard/machine/idempotency.h"
+#include "core/shard/retention/expiry.h"
+#include "core/shard/retention/missed.h"
+#include "core/shard/retention/pins.h"
+#include "core/versions/floors.h"
+#include "protocol/map/mirror.h"
+
+#define SAMPLES_MAX      (2 * MACHINE_SAMPLES_MAX)
+#define SWEEP_MEMORY_NS  (500 * NS_PER_US)
+#define SWEEP_STORE_NS   (5 * NS_PER_MS)
+#define TAIL_ENTRIES_MIN 8u
+#define VOLATILE_SHARE   16u /* a full volatile pool keeps this part of the minimum history, as far as it has room */
+/* Beyond its limits, a volatile shard keeps this much of the minimum history, or all of the last RECENT_NS. */
+#define SPARE_BYTES_MAX   (UINT64_C(32) << 20)
+#define RECENT_NS         (250 * NS_PER_MS)
+#define PIN_NS_MAX        (NS_PER_S * 86400 * 7)
+#define BACKLOG_BYTES_MIN (UINT64_C(1) << 20) /* a smaller backlog is not worth giving up */
+#define COUNT_ON_NS       (200 * NS_PER_US)   /* pause between two steps of counting missed events */
+
+/* The latest entries, by size: those beyond `end` have options.retain_tail_bytes at most, and a third of that at least,
+ * but where a large one ends them. */
+struct tail_bytes {
+    uint64_t end, next_end;
+    uint64_t unmeasured; /* the entries up to here came before this process, or before the pool had limits */
+    uint64_t since_next; /* bytes of what came beyond next_end */
+};
+
+/* So many bytes had been superseded by then. */
+struct sample {
+    uint64_t time, bytes;
+};
+
+struct mirror_hold {
+    struct host_mirror limits;
+    struct disk__backlog backlog;
+};
+
+#define KNOWN_TIMES 32u
+
+/* A result of retain__time_before. */
+struct known_time {
+    uint64_t epoch, revision, time;
+};
+
+struct host__retain {
+    struct known_time known[KNOWN_TIMES]; /* the most recently used first */
+    uint64_t count, age_ns, bytes;        /* the pool's, as one shard has them; 0: no limit */
+    struct expiry expiry;
+    struct pins pins;
+    /* The map that last changed its limits. The log names it, so that a leader which has restarted with an older map
+     * does not delete objects by limits that were lifted. */
+    uint64_t expiry_epoch;
+    /* The revisions of the latest purge, as of the last look and the one before. The log is compacted up to the
+     * earlier one, by when the followers have usually got it. */
+    uint64_t purge_seen, purge_upto;
+    uint64_t map_epoch;
+    uint64_t holds[VERSIONS_HOLDS_MAX];
+    uint32_t hold_count, lambdas, mirror_count;
+    struct mirror_hold *mirrors;
+    struct disk__backlog backups;
+    struct disk__hold unfed; /* of the lambdas that are not running */
+    uint64_t due_ns;         /* monotonic: when the leader looks again */
+    uint64_t sweep_ns;       /* monotonic: when the next piece may go; UINT64_MAX: nothing does */
+    uint64_t retained;       /* versions_retained: as of which word that is */
+    uint64_t tail;           /* entries that an eighth of a volatile pool's memory holds; 0: not looked at */
+    uint64_t share;          /* budget__share and budget__tight at the last look: too costly to ask for every entry */
+    bool tight;
+    uint64_t unseen_bytes; /* of the entries that were applied since the last look */
+    struct tail_bytes tail_bytes;
+    struct sample samples[SAMPLES_MAX];
+    uint32_t sample_count;
+    uint64_t step; /* between two samples */
+    /* For retain__sample. */
+    const char *held_by; /* the readers that kept the last cutoff back; NULL: none */
+    uint64_t held_at;    /* at this time */
+    bool proposing;      /* the last look found a cutoff to commit */
+    enum sluice_status swept;
+    uint64_t sweeps; /* steps that succeeded */
+};
+
+static uint64_t every_ns(const struct replica *self)
+{
+    return self->host->options.retain_kept_ns / 16;
+}
+
+/* History is gone before that, as far as the leader has said. */
+static uint64_t dropped_before(const struct replica *self)
+{
+    uint64_t map_epoch;
+    const struct versions_retention state = machine_retention(self->machine, &map_epoch);
+    return state.rule_count > 0 && state.rules[0].keep == 1 ? state.rules[0].time : 0;
+}
+
+/* Has no cutoff reached a superseded version yet? The first stored sample is that of the first such version until the
+ * samples are thinned out, which leaves more than half of their maximum, or a first one that the cutoff has passed. */
+static bool keeps_all_superseded(const struct replica *self, const struct machine_sample *kept, uint32_t count)
+{
+    uint64_t cutoff = dropped_before(self);
+    return count > 0 && (cutoff == 0 || (count <= MACHINE_SAMPLES_MAX / 2 && cutoff < kept[0].time));
+}
+
+void retain__count_anew(struct replica *self)
+{
+    struct host__retain *retain = self->retain;
+    const struct machine_sample *kept;
+    if (retain == NULL && floors_newest(self->versions) != NULL)
+        retain = self->retain = calloc(1, sizeof(*retain));
+    if (retain == NULL)
+        return;
+    retain->step = every_ns(self) / 4 + 1;
+    retain->share = budget__share(self);
+    uint32_t kept_count = machine_samples(self->machine, &kept);
+    retain->sample_count = 0;
+    /* Bytes count from the first sample on, unless those before it are still there too. */
+    if (!self->memory_only && keeps_all_superseded(self, kept, kept_count))
+        retain->samples[retain->sample_count++] = (struct sample){0};
+    for (uint32_t i = 0; i < kept_count; i++)
+        retain->samples[retain->sample_count++] = (struct sample){.time = kept[i].time, .bytes = kept[i].bytes};
+    /* What was superseded since the last one: as if it had been now. */
+    retain->samples[retain->sample_count++] =
+        (struct sample){.time = host_time(self->host), .bytes = machine_superseded(self->machine)};
+    uint64_t applied = versions_applied(self->versions, NULL);
+    retain->tail_bytes = (struct tail_bytes){.unmeasured = applied, .next_end = applied};
+}
+
+static struct host__retain *state_of(struct replica *self)
+{
+    if (self->retain == NULL) {
+        self->retain = calloc(1, sizeof(*self->retain));
+        retain__count_anew(self);
+    }
+    return self->retain;
+}
+
+/* Is there work for retention even in a pool without limits? */
+static bool needs_state(const struct replica *self)
+{
+    uint64_t map_epoch;
+    return self->memory_only || floors_newest(self->versions) != NULL ||
+           machine_retention(self->machine, &map_epoch).hold_count > 0;
+}
+
+void retain__deinit(struct replica *self)
+{
+    missed__deinit(self);
+    if (self->retain != NULL) {
+        expiry__deinit(&self->retain->expiry);
+        free(self->retain->mirrors);
+    }
+    free(self->retain);
+    self->retain = NULL;
+}
+
+static bool set_mirrors(struct host__retain *retain, const struct host_retention *wanted)
+{
+    if (wanted->mirror_count > 0) {
+        struct mirror_hold *mirrors = reallocarray(retain->mirrors, wanted->mirror_count, sizeof(*mirrors));
+        if (mirrors == NULL)
+            return false;
+        retain->mirrors = mirrors;
+        for (uint32_t i = 0; i < wanted->mirror_count; i++) {
+            if (i >= retain->mirror_count || mirrors[i].limits.id != wanted->mirrors[i].id)
+                mirrors[i].backlog = (struct disk__backlog){0};
+            mirrors[i].limits = wanted->mirrors[i];
+        }
+    }
+    retain->mirror_count = wanted->mirror_count;
+    return true;
+}
+
+void host_group_retain(struct host *self, uint32_t group, const struct host_retention *wanted)
+{
+    struct replica *replica = host__replica(self, group);
+    bool nothing = wanted->count == 0 && wanted->age_ns == 0 && wanted->bytes == 0 && wanted->hold_count == 0 &&
+                   wanted->ttl_ns == 0 && wanted->max_bytes == 0;
+    if (replica == NULL || replica->machine == NULL || (nothing && replica->retain == NULL && !needs_state(replica)))
+        return;
+    struct host__retain *retain = state_of(replica);
+    if (retain == NULL || !set_mirrors(retain, wanted))
+        return; /* with the next map */
+    retain->count = wanted->count;
+    retain->age_ns = wanted->age_ns != 0 ? wanted->age_ns : wanted->ttl_ns;
+    retain->bytes = wanted->bytes;
+    if ((retain->expiry.ttl_ns != 0 && retain->expiry.ttl_ns != wanted->ttl_ns) ||
+        (retain->expiry.max_bytes != 0 && retain->expiry.max_bytes != wanted->max_bytes))
+        retain->expiry_epoch = wanted->map_epoch;
+    expiry__set(&retain->expiry, wanted->ttl_ns, wanted->max_bytes);
+    retain->map_epoch = wanted->map_epoch;
+    retain->lambdas = wanted->lambdas;
+    retain->hold_count = wanted->hold_count < VERSIONS_HOLDS_MAX ? wanted->hold_count : VERSIONS_HOLDS_MAX;
+    if (retain->hold_count > 0)
+        memcpy(retain->holds, wanted->holds, retain->hold_count * sizeof(retain->holds[0]));
+    retain->due_ns = 0;
+    host__busy(replica);
+}
+
+/* ---- Bytes ---- */
+
+static uint64_t lower(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static uint64_t higher(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static uint64_t spare_bytes(const struct host__retain *retain)
+{
+    return lower(SPARE_BYTES_MAX, retain->share / 16);
+}
+
+/* A few large values may fill a volatile pool's memory in no time, so it is sampled and trimmed every so many bytes. */
+static uint64_t step_bytes(const struct host__retain *retain)
+{
+    return spare_bytes(retain) / 4;
+}
+
+static bool has_limit(const struct host__retain *retain)
+{
+    return retain->count != 0 || retain->age_ns != 0 || retain->bytes != 0 || retain->expiry.max_bytes != 0;
+}
+
+/* Of what has gone one sample is enough. Where that makes no room, half of them go, and the next ones are twice as far
+ * apart: a short history is known finely, a long one roughly. */
+static void thin_out(const struct replica *self)
+{
+    struct host__retain *retain = self->retain;
+    uint64_t from = dropped_before(self);
+    uint32_t gone = 0;
+    while (gone + 1 < retain->sample_count && retain->samples[gone + 1].time <= from)
+        gone++;
+    if (gone > 0) {
+        retain->sample_count -= gone;
+        memmove(retain->samples, retain->samples + gone, retain->sample_count * sizeof(retain->samples[0]));
+        return;
+    }
+    for (uint32_t i = 0; i < SAMPLES_MAX / 2; i++)
+        retain->samples[i] = retain->samples[2 * i + 1];
+    retain->sample_count = SAMPLES_MAX / 2;
+    /* Samples that were taken for their bytes are closer than a step, which must not grow without bound for them. */
+    uint64_t span = retain->samples[SAMPLES_MAX / 2 - 1].time - retain->samples[0].time;
+    if (!self->memory_only || retain->step < lower(span / (SAMPLES_MAX / 2), every_ns(self)))
+        retain->step *= 2;
+}
+
+static void take_sample(struct replica *self, uint64_t time)
+{
+    struct host__retain *retain = self->retain;
+    uint64_t bytes = machine_superseded(self->machine);
+    const struct sample *last = retain->sample_count == 0 ? NULL : &retain->samples[retain->sample_count - 1];
+    uint64_t many = self->memory_only ? step_bytes(retain) : UINT64_MAX;
+    if (last != NULL && (bytes == last->bytes || (time < last->time + retain->step && bytes - last->bytes < many)))
+        return;
+    if (retain->sample_count == SAMPLES_MAX)
+        thin_out(self);
+    retain->samples[retain->sample_count++] = (struct sample){.time = time, .bytes = bytes};
+}
+
+static void measure_tail(struct tail_bytes *self, const struct entry *entry, uint64_t most)
+{
+    uint64_t size = entry->body == NULL ? 0 : entry->body->size;
+    self->since_next += size;
+    if (self->since_next < most / 3)
+        return;
+    self->end = size < most / 3 ? self->next_end : entry->index;
+    self->next_end = entry->index;
+    self->since_next = 0;
+}
+
+void retain__applied(struct replica *self, const struct entry *entry)
+{
+    if (self->machine == NULL ||
+        (self->retain == NULL &&
+         ((!self->memory_only && floors_newest(self->versions) == NULL) || state_of(self) == NULL)))
+        return;
+    expiry__applied(&self->retain->expiry, self, entry);
+    pins__applied(&self->retain->pins, entry, self);
+    take_sample(self, entry->time);
+    measure_tail(&self->retain->tail_bytes, entry, self->host->options.retain_tail_bytes);
+    self->retain->unseen_bytes += entry->body == NULL ? 0 : entry->body->size;
+    /* Retention's own entries must not trigger it, however small the budget is. */
+    if (self->memory_only && self->retain->unseen_bytes > step_bytes(self->retain) && watch__command(entry) != NULL) {
+        self->retain->due_ns = 0;
+        host__busy(self);
+    }
+    if (self->retain->retained == versions_retained(self->versions))
+        return;
+    /* At once: where nothing else happens, no later turn may come. */
+    self->retain->retained = versions_retained(self->versions);
+    self->retain->sweep_ns = 0;
+}
+
+/* From which time on no more than `most` bytes were superseded, as far as that is known. */
+static uint64_t time_of_bytes(const struct replica *self, uint64_t most)
+{
+    const struct host__retain *retain = self->retain;
+    uint64_t now = machine_superseded(self->machine);
+    for (uint32_t i = 0; i < retain->sample_count; i++)
+        if (now - retain->samples[i].bytes <= most)
+            return i == 0 ? 0 : retain->samples[i].time;
+    return retain->sample_count == 0 ? 0 : retain->samples[retain->sample_count - 1].time;
+}
+
+/* History before this time exceeds the pool's limits in bytes. It gets what the objects leave of the size limit. */
+static uint64_t time_of_size(const struct replica *self, uint64_t now)
+{
+    const struct host__retain *retain = self->retain;
+    uint64_t most = retain->bytes == 0 ? UINT64_MAX : retain->bytes, size = retain->expiry.max_bytes, live = 0;
+    if (size == 0)
+        return time_of_bytes(self, most);
+    (void)machine_live_bytes(self->machine, &live);
+    uint64_t time = time_of_bytes(self, lower(most, size - lower(size, live)));
+    const struct sample *last = &retain->samples[retain->sample_count - 1];
+    /* If no history is left, a later cutoff costs none, and lets the last tombstones go. */
+    return time == last->time && last->bytes == machine_superseded(self->machine) ? now : time;
+}
+
+static uint64_t superseded_since(const struct replica *self, uint64_t from)
+{
+    uint64_t before = self->retain->samples[0].bytes;
+    for (uint32_t i = 0; i < self->retain->sample_count && self->retain->samples[i].time <= from; i++)
+        before = self->retain->samples[i].bytes;
+    return machine_superseded(self->machine) - before;
+}
+
+/* Superseded, and not said to go yet, as far as that is known. */
+static uint64_t history_bytes(const struct replica *self)
+{
+    uint64_t bytes = superseded_since(self, dropped_before(self));
+    /* Under a count limit, most of that may have gone already. */
+    return self->memory_only ? lower(bytes, versions_hot_bytes(self->versions)) : bytes;
+}
+
+/* A volatile pool has a bounded memory, whatever its policy says: of history as much stays as leaves it half free, so
+ * that writes go on. */
+static uint64_t time_of_memory(const struct replica *self)
+{
+    uint64_t most = budget__share(self), held = versions_hot_bytes(self->versions);
+    if (!self->memory_only || held < most / 2)
+        return 0;
+    uint64_t history = history_bytes(self), excess = held - most / 2;
+    /* What went is given back a while later: so never all at once. */
+    uint64_t left = history > excess ? history - excess : 0;
+    return time_of_bytes(self, left > history / 4 ? left : history / 4);
+}
+
+/* How much history a volatile shard keeps for lambdas and readers: half of what its latest versions leave free. */
+static uint64_t room_bytes(const struct replica *self)
+{
+    uint64_t most = budget__share(self), latest = versions_hot_bytes(self->versions) - history_bytes(self);
+    return higher((most - lower(latest, most)) / 2, most / 32);
+}
+
+/* A volatile shard keeps the last `age_ns`, and the times at which lambdas may still read, as far as it has room. */
+static uint64_t time_of_readers(const struct replica *self, uint64_t age_ns)
+{
+    uint64_t wanted = lower(clock__before(self->host, age_ns), budget__needed(self->host));
+    return higher(wanted, time_of_bytes(self, room_bytes(self)));
+}
+
+/* The pool's limits remove nothing after this time. */
+static uint64_t time_of_minimum(const struct replica *self)
+{
+    uint64_t kept = self->host->options.retain_kept_ns, limit = clock__before(self->host, kept);
+    if (!self->memory_only)
+        return limit;
+    return higher(limit, lower(time_of_bytes(self, spare_bytes(self->retain)), time_of_readers(self, RECENT_NS)));
+}
+
+/* ---- The decision ---- */
+
+static uint64_t read_time_before(const struct replica *self, uint64_t revision)
+{
+    struct entry entry;
+    uint64_t next = 0;
+    /* The next entry's time stands in for that of a corrupt one. */
+    for (; versions_next(self->versions, revision, &next) == SLUICE_OK; revision = next + 1)
+        if (versions_header(self->versions, next, &entry) == SLUICE_OK)
+            return entry.time - 1;
+    return UINT64_MAX;
+}
+
+/* Every decision asks this for every lambda, and the storage engine reads a whole batch for its header. Lambdas that
+ * wait at a large one would keep the reactor too busy to let them pass it. A remembered time is too early at worst. */
+uint64_t retain__time_before(const struct replica *self, uint64_t revision)
+{
+    struct known_time *known = self->retain->known, wanted = {.epoch = self->epoch, .revision = revision};
+    uint32_t at = 0;
+    while (at < KNOWN_TIMES &&
+           (known[at].time == 0 || known[at].epoch != wanted.epoch || known[at].revision != revision))
+        at++;
+    wanted.time = at < KNOWN_TIMES ? known[at].time : read_time_before(self, revision);
+    if (wanted.time != UINT64_MAX) {
+        memmove(known + 1, known, lower(at, KNOWN_TIMES - 1) * sizeof(*known));
+        known[0] = wanted;
+    }
+    return wanted.time;
+}
+
+/* The earliest time to which a reader with these limits can hold retention back. */
+static uint64_t time_of_limits(const struct replica *self, uint64_t age_ns, uint64_t bytes)
+{
+    if (self->memory_only)
+        bytes = lower(bytes, room_bytes(self));
+    return higher(clock__before(self->host, age_ns), time_of_bytes(self, bytes));
+}
+
+/* Each lambda yields by itself, so a stalled one costs the others nothing. A quota on part of the pool takes events
+ * only from a lambda that waits for space, because it may be another team's. */
+static uint64_t time_of_feed(const struct replica *self, struct host__reader *reader, struct disk__shortage shortage)
+{
+    uint64_t done = reader->next_revision - 1;
+    if (reader->feed.settled != NULL)
+        done = lower(done, reader->feed.settled(reader->feed.arg));
+    const uint64_t events = retain__time_before(self, done + 1), reads = backlog__needed(reader);
+    const bool is_short =
+        shortage.disks || shortage.pool_quota ||
+        (shortage.any_quota && reader->feed.blocked != NULL && reader->feed.blocked(reader->feed.arg));
+    /* This hold moves in larger steps, which must not make a lambda that advances look stalled. */
+    const bool reads_yield = disk__overrules(self, &reader->reads, reads, is_short || shortage.lambda_refused);
+    if (disk__overrules(self, &reader->events, done, is_short && events != UINT64_MAX))
+        return UINT64_MAX;
+    return reads_yield ? events : lower(events, reads);
+}
+
+/* What a lambda is not done with is held back, within bounds. One that has no feed, since it is being loaded or since
+ * this replica has only begun to lead, may need everything. */
+static uint64_t time_of_feeds(struct replica *self, uint64_t now)
+{
+    const struct host_options *options = &self->host->options;
+    const struct disk__shortage shortage = disk__shortage(self);
+    uint64_t least = now;
+    uint32_t fed = 0;
+    for (struct host__reader *reader = self->feeds; reader != NULL; reader = reader->feed_next) {
+        if (reader->feed.unawaited)
+            continue;
+        least = lower(least, time_of_feed(self, reader, shortage));
+        fed++;
+    }
+    const bool unfed = fed < self->retain->lambdas && missed__awaits_feed(self);
+    if (!disk__overrules(self, &self->retain->unfed, 0, unfed && shortage.disks) && unfed)
+        least = 0;
+    return higher(least, time_of_limits(self, options->retain_lambda_ns, options->retain_lambda_bytes));
+}
+
+/* On full disks, a reader that stands still gives up the older half of the history since `held`, step by step. */
+static uint64_t time_of_backlog(const struct replica *self, struct disk__backlog *backlog, uint64_t position,
+                                uint64_t held)
+{
+    if (disk__shortens(self, backlog, position)) {
+        uint64_t map_epoch;
+        const struct versions_retention state = machine_retention(self->machine, &map_epoch);
+        const uint64_t passed = state.rule_count == 0 ? 0 : state.rules[state.rule_count - 1].time;
+        const uint64_t bytes = superseded_since(self, higher(held, passed));
+        if (bytes > BACKLOG_BYTES_MIN)
+            backlog->cutoff = higher(backlog->cutoff, time_of_bytes(self, bytes / 2));
+    }
+    return higher(held, backlog->cutoff);
+}
+
+/* The pinned times themselves always stay readable. */
+static uint64_t time_of_backups(const struct replica *self)
+{
+    struct machine_pin pins[VERSIONS_HOLDS_MAX];
+    const uint64_t oldest = machine_pins(self->machine, pins) == 0 ? 0 : pins[0].time;
+    const uint64_t limit = time_of_limits(self, PIN_NS_MAX, self->host->options.retain_lambda_bytes);
+    return time_of_backlog(self, &self->retain->backups, oldest, pins__cutoff(self, limit));
+}
+
+/* History that a mirror has not sent is held back, within that mirror's limits. */
+static uint64_t time_of_mirrors(const struct replica *self)
+{
+    uint64_t least = UINT64_MAX;
+    for (uint32_t i = 0; i < self->retain->mirror_count; i++) {
+        const struct host_mirror *mirror = &self->retain->mirrors[i].limits;
+        char name[MIRROR_CURSOR_BYTES];
+        size_t size = mirror_cursor_name(mirror->id, name);
+        uint64_t limit = time_of_limits(self, mirror->age_ns, mirror->bytes);
+        uint64_t sent = machine_cursor(self->machine, name, size);
+        least = lower(least, time_of_backlog(self, &self->retain->mirrors[i].backlog, sent, higher(sent, limit)));
+    }
+    return least;
+}
+
+static bool passes(const struct versions_retention *state, uint64_t time, uint64_t keep)
+{
+    for (uint32_t i = 0; i < state->rule_count; i++)
+        if (state->rules[i].time >= time && state->rules[i].keep <= keep)
+            return false;
+    return time > 0;
+}
+
+static bool reports_tombstones(const struct replica *self)
+{
+    return self->host->level >= MAP_LEVEL_EXPIRY && machine_new_tombstones(self->machine);
+}
+
+static uint32_t choose_rules(struct replica *self, const struct versions_retention *state,
+                             struct wire_retain_rule rules[2])
+{
+    struct host__retain *retain = self->retain;
+    retain->held_by = NULL;
+    uint64_t now = host_time(self->host), kept = self->host->options.retain_kept_ns;
+    uint64_t age = retain->age_ns == 0 || clock__skewed(self->host) ? 0 : clock__before(self->host, retain->age_ns);
+    uint64_t bytes = time_of_size(self, now);
+    uint64_t limit = time_of_minimum(self), memory = time_of_memory(self);
+    if (memory != 0)
+        memory = lower(memory, time_of_readers(self, kept / VOLATILE_SHARE));
+    uint64_t all = higher(lower(higher(age, bytes), limit), memory);
+    uint64_t last = retain->sample_count == 0 ? 0 : retain->samples[retain->sample_count - 1].time;
+    uint32_t count = 0;
+    /* Where nothing was superseded since the last word, another one would drop nothing; but tombstones may wait for it,
+     * and what was superseded before this process had the shard is not known. */
+    if (state->rule_count > 0 && last != 0 && last + retain->step < state->rules[0].time &&
+        (state->rules[0].keep > 1 || (!machine_purges(self->machine) && !reports_tombstones(self))))
+        return 0;
+    if (!passes(state, all, 1) && (retain->count == 0 || !passes(state, limit, retain->count)))
+        return 0;
+    const uint64_t lambdas = time_of_feeds(self, now), mirrors = time_of_mirrors(self);
+    const uint64_t feeds = lower(lower(lambdas, mirrors), time_of_backups(self));
+    retain->held_at = feeds;
+    if (feeds < (retain->count > 0 ? higher(all, limit) : all))
+        retain->held_by = feeds == lambdas   ? "a lambda to handle older events"
+                          : feeds == mirrors ? "a mirror to send older versions"
+                                             : "a backup to read older versions";
+    all = lower(all, feeds);
+    limit = lower(limit, feeds);
+    if (passes(state, all, 1))
+        rules[count++] = (struct wire_retain_rule){.time = all, .keep = 1};
+    if (retain->count > 0 && limit > all && passes(state, limit, retain->count))
+        rules[count++] = (struct wire_retain_rule){.time = limit, .keep = retain->count};
+    return count;
+}
+
+static bool same_holds(const struct host__retain *retain, const struct versions_retention *state)
+{
+    return retain->hold_count == state->hold_count &&
+           memcmp(retain->holds, state->holds, state->hold_count * sizeof(state->holds[0])) == 0;
+}
+
+static void decide(struct replica *self)
+{
+    struct host__retain *retain = self->retain;
+    struct wire_retain_rule rules[2];
+    uint64_t map_epoch = 0;
+    const struct versions_retention state = machine_retention(self->machine, &map_epoch);
+    uint32_t count = choose_rules(self, &state, rules);
+    retain->proposing = count > 0;
+    if (count > 0 && !missed__prepare(self, rules[count - 1].time)) {
+        count = 0;
+        retain->due_ns = host__now(self->host) + COUNT_ON_NS;
+    }
+    /* A hold whose time had gone before it came here is not taken, however often it is named. */
+    bool holds = !same_holds(retain, &state) && map_epoch < retain->map_epoch;
+    if ((count == 0 && !holds && map_epoch >= retain->expiry_epoch) || !replica__takes_writes(self))
+        return;
+    const struct wire_retain head = {.version = 1,
+                                     .kind = WIRE_RETAIN_RULES,
+                                     .flags = reports_tombstones(self) ? WIRE_RETAIN_TOMBSTONES : 0,
+                                     .rule_count = (uint16_t)count,
+                                     .hold_count = (uint16_t)retain->hold_count,
+                                     .map_epoch = retain->map_epoch};
+    struct wire_command *command = wire_retain_command(&head, rules, retain->holds);
+    if (command != NULL)
+        (void)replica__queue_own(self, command, command->size, ENTRY_COMMAND); /* else it is said the next time */
+    free(command);
+    self->host->next_tick_ns = 0; /* it goes with the next round */
+}
+
+bool retain__holds_follow(struct replica *self, uint64_t map_epoch)
+{
+    uint64_t known = 0;
+    if (self->retain == NULL || machine_retention(self->machine, &known).hold_count == 0)
+        return true;
+    if (self->retain->map_epoch < map_epoch || !self->leading)
+        return false;
+    if (self->retain->due_ns == 0)
+        decide(self);
+    return true;
+}
+
+/* ---- Carrying it out ---- */
+
+static void sweep(struct replica *self, uint64_t now)
+{
+    bool more = false;
+    enum sluice_status status = versions_sweep(self->versions, &more);
+    self->retain->swept = status;
+    self->retain->sweeps += status == SLUICE_OK;
+    budget__account(self);
+    if (status != SLUICE_OK)
+        LOG_DEBUG("shard", "group=%u dropping history waits: %s", self->group, sluice_status_text(status));
+    self->retain->sweep_ns =
+        more || status != SLUICE_OK ? now + (self->memory_only ? SWEEP_MEMORY_NS : SWEEP_STORE_NS) : UINT64_MAX;
+}
+
+/* So many of the latest entries stay for followers that lag, who get a snapshot beyond that. */
+static uint64_t tail_entries(const struct replica *self)
+{
+    return self->retain == NULL || self->retain->tail == 0 ? self->host->options.window : self->retain->tail;
+}
+
+/* Entries of unknown size stay in the tail only as long as little has been superseded. */
+static uint64_t tail_end(const struct replica *self)
+{
+    const struct tail_bytes *tail = &self->retain->tail_bytes;
+    bool may_be_large =
+        tail->end < tail->unmeasured && machine_superseded(self->machine) > self->host->options.retain_tail_bytes;
+    return may_be_large ? tail->unmeasured : tail->end;
+}
+
+/* Up to where entries may go though followers could still be fed from them: those that are many, a quarter of the tail
+ * at a time, and large ones at once, since nothing may come after them for long. */
+uint64_t retain__compact_upto(const struct replica *self)
+{
+    uint64_t whole = versions_whole_from(self->versions), tail = tail_entries(self);
+    /* Refused writes are no history, and would fill the budget for good. */
+    if (self->retain != NULL && self->retain->tight && self->paxos.stable > self->compacted + tail + tail / 4)
+        return self->paxos.stable - tail;
+    uint64_t many = self->paxos.stable > tail ? lower(whole - 1, self->paxos.stable - tail) : 0;
+    bool by_bytes = self->retain != NULL && !self->memory_only;
+    uint64_t large = by_bytes ? lower(whole - 1, disk__pressed(self) ? self->paxos.stable : tail_end(self)) : 0;
+    uint64_t purged = self->retain == NULL ? 0 : self->retain->purge_upto;
+    if (whole <= 1)
+        return purged;
+    return higher(higher(large, purged), many > self->compacted + tail / 4 ? many : 0);
+}
+
+uint64_t retain__pressed(struct replica *self)
+{
+    if (self->retain == NULL)
+        return 0;
+    self->retain->due_ns = 0; /* it may be all that happens here */
+    host__busy(self);
+    return history_bytes(self);
+}
+
+static bool follower_lags(const struct replica *self, uint64_t entries)
+{
+    const struct paxos *paxos = &self->paxos;
+    uint64_t others = (paxos->members.voters | paxos_learners(paxos)) & ~paxos_mask(paxos->options.node);
+    for (; others != 0; others &= others - 1)
+        if (paxos->followers[__builtin_ctzll(others)].match + entries < paxos->stable)
+            return true;
+    return false;
+}
+
+/* Versions in the tail stay in memory whatever the rules say, so a pool with limits has a long tail only on demand. */
+static uint64_t volatile_tail(const struct replica *self)
+{
+    const struct host__retain *retain = self->retain;
+    uint64_t window = self->host->options.window;
+    uint64_t least = retain->tight ? 1 : higher(1, versions_tail(self->versions, retain->share / 4, TAIL_ENTRIES_MIN));
+    uint64_t brief = higher(least, versions_tail(self->versions, spare_bytes(retain), window));
+    if (has_limit(retain) && !(self->leading && follower_lags(self, brief / 2)))
+        return brief;
+    return higher(least, versions_tail(self->versions, retain->share / 8, window));
+}
+
+static void look_at_budget(struct replica *self)
+{
+    struct host__retain *retain = self->retain;
+    budget__account(self);
+    retain->share = budget__share(self);
+    retain->tight = budget__tight(self);
+    retain->tail = volatile_tail(self);
+    retain->unseen_bytes = 0;
+    if (retain__compact_upto(self) > self->compacted)
+        host__busy(self);
+}
+
+/* Purged versions can go only with their entries, so the log keeps no tail before a purge. */
+static void look_at_purges(struct replica *self)
+{
+    struct host__retain *retain = self->retain;
+    const struct floor *newest = floors_newest(self->versions);
+    retain->purge_upto = retain->purge_seen;
+    retain->purge_seen = newest == NULL ? 0 : newest->mark.revision;
+    if (retain__compact_upto(self) > self->compacted)
+        host__busy(self);
+}
+
+void retain__turn(struct replica *self, uint64_t now)
+{
+    struct host__retain *retain = self->retain;
+    if (retain == NULL || self->machine == NULL)
+        return;
+    if (now >= retain->due_ns) {
+        retain->due_ns = now + every_ns(self) / (self->memory_only ? 8 : 1);
+        if (self->memory_only)
+            look_at_budget(self);
+        look_at_purges(self);
+        pins__expire(&retain->pins, self, now);
+        retain->sweep_ns = lower(retain->sweep_ns, now);
+        if (self->leading)
+            decide(self);
+        idempotency__lead(self);
+    }
+    expiry__turn(&retain->expiry, self, retain->map_epoch >= machine_retention_epoch(self->machine), now);
+    if (now >= retain->sweep_ns)
+        sweep(self, now);
+    /* Also where nothing else happens: a node alone hears no beats. */
+    if (retain->sweep_ns != UINT64_MAX)
+        host__busy(self);
+    host__due(self->host, retain->due_ns);
+}
+
+uint64_t retain__next_ns(const struct replica *self)
+{
+    return self->retain == NULL ? UINT64_MAX : self->retain->sweep_ns;
+}
+
+void retain__sample(const struct replica *self, struct activities *out)
+{
+    enum { SWEEP, HOLD, CUTOFF };
+    const struct host__retain *retain = self->retain;
+    if (retain == NULL)
+        return;
+    struct activity_sample sample = {
+        .kind = ACTIVITY_RETENTION, .shard = self->group, .part = SWEEP, .position = retain->sweeps};
+    if (retain->swept != SLUICE_OK)
+        activities_note(out, sample, "a retry: old versions cannot be deleted: %s", sluice_status_text(retain->swept));
+    if (!self->leading)
+        return;
+    if (retain->held_by != NULL) { /* within limits, and the reader reports its own stall */
+        sample.part = HOLD;
+        sample.position = retain->held_at;
+        sample.patience_ns = ACTIVITY_PATIENT;
+        activities_note(out, sample, "%s", retain->held_by);
+    } else if (retain->proposing) {
+        sample.part = CUTOFF;
+        sample.position = retain->retained;
+        sample.patience_ns = every_ns(self);
+        activities_note(out, sample, "the shard to commit its next cutoff");
+    }
+    expiry__sample(&retain->expiry, self, out);
+}

@@ -1,0 +1,256 @@
+/* The store's inside: queue, index thread, flush thread. Private to the files store*.c. */
+#ifndef VERSIONS_STORE___H
+#define VERSIONS_STORE___H
+
+#include <pthread.h>
+#include <semaphore.h>
+#include <stdatomic.h>
+
+#include "core/base/queue.h"
+#include "core/versions/cold/fetch.h"
+#include "core/versions/cold/records.h"
+#include "core/versions/cold/store.h"
+#include "core/versions/hot/hot.h"
+#include "core/versions/values/values.h"
+
+#define STORE_BATCH_BYTES_MAX (4u << 20)
+#define STORE_BATCH_ENTRIES   2048u
+/* Bytes in value files count so much less toward a flush: they take no memory, but hold back the WAL. */
+#define STORE_VALUE_DISCOUNT 4u
+/* Written to RocksDB's memory since the last flush: then it is flushed, so that at most twice this waits in memory. */
+#define STORE_FLUSH_BYTES (8u << 20)
+/* Nothing waits for the index, so after waking the thread lets a batch gather. */
+#define STORE_GATHER_NS 2000000
+/* If so many entries have come by then, it waits for a full batch, which costs less for each of them. */
+#define STORE_GATHER_BUSY    16u
+#define STORE_GATHER_BUSY_NS 64000000
+/* Versions or facts that are sorted at a time. */
+#define STORE_SORTED_MAX (4 * STORE_BATCH_ENTRIES)
+
+/* Is it enough for a batch? Some more comes until the index thread runs. */
+static inline bool store__gathered(uint64_t entries, uint64_t bytes)
+{
+    return entries >= STORE_BATCH_ENTRIES / 4 * 3 || bytes >= STORE_BATCH_BYTES_MAX / 2;
+}
+
+struct store_group {
+    struct store_group *next;
+    struct store *store;
+    uint32_t group;
+    uint64_t epoch;
+    _Atomic uint64_t indexed;
+    atomic_int sweep, floor_sweep; /* enum store_sweep */
+    /* Under the store's mutex. */
+    uint64_t flushing; /* the flush under way covers up to here */
+    uint64_t durable;
+    bool news;
+    bool erases; /* of a closing group: its data goes too */
+    /* The index thread's. */
+    uint64_t written, written_time;  /* in the batch that is being built */
+    uint64_t ingested;               /* of snapshots, up to here; 0: nothing since the last batch */
+    uint64_t marked;                 /* the last revision of a snapshot that a mark was made for */
+    struct store_item *first, *last; /* its entries in the batch that is being built */
+    bool touched;
+    struct store_group *next_touched;
+    struct hot_place swept; /* the next object that a sweep looks at */
+};
+
+enum store_sweep { SWEEP_IDLE, SWEEP_RUNS, SWEEP_MORE, SWEEP_DONE };
+
+/* Follows an item of this type. */
+struct item_sweep {
+    bool restart;
+    struct versions_retention retention;
+    uint64_t floor; /* not 0: the versions of `key` below this number go, and nothing else */
+    struct hot_place key;
+};
+
+/* One version of an item's entry: its record is complete but for the checksum. */
+struct item_made {
+    struct cold_record record;
+    uint64_t version;
+    uint32_t key_size;
+};
+
+enum item_type {
+    ITEM_ENTRY,
+    ITEM_INGEST,
+    ITEM_DEDUP,
+    ITEM_COMPACT,
+    ITEM_SWEEP,
+    ITEM_FINISH,
+    ITEM_REPAIR,
+    ITEM_ERASE,
+    ITEM_CLOSE,
+    ITEM_BARRIER,
+    ITEM_FLUSH,
+    ITEM_STOP
+};
+
+struct store_item {
+    enum item_type type;
+    struct store_group *group;
+    struct store_item *next; /* of the group, in a batch */
+    bool *reached; /* ITEM_BARRIER, ITEM_ERASE, ITEM_FINISH, ITEM_REPAIR: set under the store's mutex when the index
+                      thread has come here */
+    struct entry entry;  /* one reference */
+    uint64_t upto, gaps; /* ITEM_COMPACT; upto and time: ITEM_FINISH */
+    uint64_t held;       /* ITEM_INGEST, ITEM_FINISH: beyond this nothing of a snapshot was written */
+    uint64_t time;
+    const struct versions_fact *facts; /* ITEM_FINISH */
+    struct slice stale;                /* ITEM_FINISH */
+    uint32_t fact_count;
+    uint64_t cost;            /* of memory */
+    struct value_place place; /* of the entry's body, once its batch is being written */
+    uint32_t made_count;
+    uint32_t facts_size;
+    struct item_made made[]; /* then the facts: struct item_fact, name, value, each */
+};
+
+struct item_fact {
+    uint32_t name_size, value_size;
+    bool fresh;
+};
+
+/* A version or a fact of a batch, while those of its group are sorted. */
+struct store_sorted {
+    const uint8_t *name; /* a fact's value follows it */
+    const struct store_item *item;
+    uint32_t name_size;
+    uint32_t order; /* of arrival */
+    uint32_t which; /* of the item's versions; the size of a fact's value */
+    bool fresh;
+};
+
+struct store {
+    struct cold cold;
+    struct queue *queue;
+    pthread_t index_thread, flush_thread;
+    int news_fd;
+    _Atomic uint64_t rung; /* counted before each write of it, so that store_poll reads only when it has to */
+    uint64_t heard;        /* store_poll's: the sum of what it has read */
+    rocksdb_writeoptions_t *write_options;
+    atomic_uint_fast64_t behind_bytes, behind_entries;
+    atomic_int error;        /* enum sluice_status; not OK: nothing more is written */
+    pthread_mutex_t mutex;   /* groups, barriers, flush state; never held during I/O */
+    pthread_cond_t progress; /* the index thread got on, or a barrier was reached */
+    pthread_cond_t flush_wanted;
+    struct store_group *groups;
+    struct store_group *closing;    /* the index thread frees them when it reaches their ITEM_CLOSE */
+    uint64_t waiters;               /* for room */
+    uint64_t since_flush;           /* bytes written */
+    struct sweep_mark *sweep_marks; /* store_retain.c */
+    _Atomic uint64_t dropped_bytes; /* by sweeps, since space was given back last */
+    uint64_t (*free_bytes)(const char *path, uint64_t *total);
+    atomic_bool damaged; /* see store_damaged */
+    atomic_bool full;    /* the flush thread waits for room */
+    atomic_uint format;  /* the store's, for the index thread */
+    atomic_bool loaded;  /* the record cache has got what it will of the index that the start found */
+    struct fetcher *fetcher;
+    bool flush_asked, flush_runs, stop;
+    bool reclaim_asked;
+    pthread_cond_t reclaim_wanted;
+    pthread_mutex_t
+        space_mutex;         /* one measurement at a time, and the file of a pending reclaim; taken before `mutex` */
+    bool compactions_paused; /* under that one */
+    atomic_bool space_low;   /* see struct store_space, for these three */
+    atomic_uint_fast64_t reserve_bytes, compacting_bytes, background_errors;
+    atomic_bool space_wanted;
+    pthread_mutex_t rewrite_mutex; /* held while stored entries are replaced or deleted */
+    pthread_t reclaim_thread;
+    char *path;
+    struct store_item stop_item, flush_item; /* the latter is queued at most once */
+    atomic_bool flush_queued;
+    sem_t hurry;         /* ends the index thread's wait for a batch */
+    atomic_bool hurried; /* that is posted */
+    /* The index thread's. */
+    rocksdb_writebatch_t *batch;
+    struct store_group *touched;
+    struct value_writer values;
+    struct store_sorted sorted[STORE_SORTED_MAX];
+};
+
+/* store.c. Under the mutex. */
+void store__unlink_group(struct store_group **list, const struct store_group *group);
+/* store_item.c */
+/* All of an item but its versions and facts. */
+void store__item_encode(struct store *self, const struct store_item *item);
+void store__version_encode(struct store *self, const struct store_item *item, const struct item_made *made);
+void store__state_encode(struct store *self, struct store_group *group);
+void store__progress_encode(struct store *self, struct store_group *group, char kind, uint64_t revision);
+void store__fact_encode(struct store *self, uint32_t group, struct slice name, const uint8_t *value, size_t size);
+void store__entry_encode(struct store *self, uint32_t group, const struct entry *entry, bool pieces,
+                         struct value_place place);
+/* Marks an entry as gone, in the batch; `value_size`: of the last version that it had. */
+void store__entry_delete(struct store *self, uint32_t group, uint64_t revision, uint32_t value_size);
+/* store_batch.c. Adds the group's waiting entries to the batch, and frees them. */
+void store__group_encode(struct store *self, struct store_group *group);
+/* store_dedup.c */
+void store__dedup_encode(struct store *self, const struct store_item *item);
+/* store_ingest.c, for the index thread: what these items ask for. */
+void store__run_finish(struct store *self, const struct store_item *item);
+void store__run_compact(struct store *self, const struct store_item *item);
+void store__run_repair(struct store *self, const struct store_item *item);
+/* store_retain.c, likewise. */
+void store__run_sweep(struct store *self, const struct store_item *item);
+/* Versions that are older than a sweep left may come back: the next sweep searches for the oldest again. */
+void store__forget_sweep_marks(struct store *self);
+/* Adds the removal of item->stale to the batch, and writes nothing. False: the store has failed. */
+bool store__stale_encode(struct store *self, const struct store_item *item);
+/* How many versions an entry made, where that is more than one. */
+void store__count_encode(struct store *self, uint32_t group, uint64_t revision, uint32_t count);
+/* store_records.c, likewise. The batch, one of entries, was written: the record cache and the key filter take its
+ * records. */
+void store__records_written(struct store *self);
+/* Reading the index into that cache after a start. NULL: it can't be, and reads go to RocksDB. */
+struct store_load *store__load_create(const struct cold *cold);
+/* A piece of some milliseconds. False: that was the last one. */
+bool store__load_piece(struct store_load *self);
+/* NULL is fine. */
+void store__load_destroy(struct store_load *self);
+/* store_aside.c */
+bool store__was_set_aside(const char *path);
+enum sluice_status store__set_aside(const char *path, char *error, size_t error_size) SLUICE_MUST_CHECK;
+/* store_index.c */
+/* Queues an item that does not wait for a batch to gather. False: the queue is full. */
+bool store__queue_now(struct store *self, struct store_item *item);
+void store__hurry(struct store *self);
+/* Marks all keys of a kind as gone, in the batch. */
+void store__delete_kind(struct store *self, char kind, uint32_t group);
+/* Writes the batch as it is; false: it failed, and the store with it. */
+bool store__write_now(struct store *self, const char *what);
+void *store__index_run(void *arg);
+void *store__flush_run(void *arg);
+/* Keeps the first error, and wakes everybody who waits. */
+void store__fail(struct store *self, enum sluice_status status);
+void store__ring_news(struct store *self);
+/* store_space.c */
+struct store_files {
+    struct store_file {
+        uint64_t number, bytes;
+    } * items; /* by number; the caller frees them */
+    size_t count;
+    uint64_t bytes, largest_bytes;
+};
+/* The files of one kind: ".sst", ".blob" or VALUE_FILE_SUFFIX. */
+void store__files(const char *path, const char *suffix, struct store_files *out);
+/* 0 if RocksDB does not know it. */
+uint64_t store__property(const struct store *self, const char *name);
+/* Free bytes; UINT64_MAX if they are not known. */
+uint64_t store__room(const struct store *self, uint64_t *total);
+/* Before RocksDB is opened: could all tables be rewritten? */
+bool store__tables_fit(const struct store *self);
+bool store__flush_fits(const struct store *self);
+/* An estimate of the tables' size without erased groups. */
+uint64_t store__live_table_bytes(const struct store *self);
+/* Updates what store_space returns. May wait for the disk. */
+void store__measure_space(struct store *self);
+/* store_reclaim.c: has the space of what was erased given back, some time; before the store closes, gives that up. */
+bool store__reclaim_start(struct store *self);
+void store__reclaim(struct store *self);
+void store__reclaim_stop(struct store *self);
+bool store__stopping(struct store *self);
+/* Waits until all that was written is durable. */
+void store__flush_now(struct store *self);
+
+#endif

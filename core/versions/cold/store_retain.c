@@ -1,0 +1,465 @@
+/* Retention over the store: the index thread goes through the objects, in their order and a bounded piece at a time,
+ * and deletes what is not kept, the oldest first, so that what is left has no gaps whenever that ends. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/base/log/log.h"
+#include "core/base/panic.h"
+#include "core/versions/cold/store__.h"
+#include "core/versions/hash.h"
+#include "core/versions/memory.h"
+#include "core/versions/retention.h"
+
+#define SWEEP_OBJECTS     1024u
+#define SWEEP_VERSIONS    4096u
+#define MARKS             8192u
+#define MARK_NUMBER_MIN   32u /* below, a key has too few deleted records to matter */
+#define MARK_USES         256u
+#define ENTRY_COST        128u        /* what a small entry takes beside its value */
+#define RECLAIM_BYTES_MIN (64u << 20) /* dropped: then the space is asked back */
+
+static enum sluice_status queue_sweep(struct store_group *group, const struct item_sweep *sweep, uint64_t upto,
+                                      atomic_int *state)
+{
+    struct store_item *item = memory__allocate_zeroed(1, sizeof(*item) + sizeof(*sweep));
+    if (item == NULL)
+        return SLUICE_MEMORY;
+    item->type = ITEM_SWEEP;
+    item->group = group;
+    item->upto = upto;
+    memcpy(item->made, sweep, sizeof(*sweep));
+    int before = atomic_exchange(state, SWEEP_RUNS);
+    if (store__queue_now(group->store, item))
+        return SLUICE_OK;
+    atomic_store(state, before);
+    store__item_destroy(item);
+    return SLUICE_BUSY;
+}
+
+enum sluice_status store__sweep(struct store_group *group, const struct versions_retention *retention, uint64_t upto,
+                                bool restart, bool *more)
+{
+    int state = atomic_load(&group->sweep);
+    *more = state == SWEEP_RUNS;
+    if (state == SWEEP_RUNS || (state == SWEEP_DONE && !restart))
+        return SLUICE_OK;
+    const struct item_sweep sweep = {.restart = restart, .retention = *retention};
+    enum sluice_status status = queue_sweep(group, &sweep, upto, &group->sweep);
+    *more = status != SLUICE_MEMORY;
+    return status;
+}
+
+enum sluice_status store__sweep_floor(struct store_group *group, struct slice key, uint64_t floor, uint64_t upto,
+                                      bool *begun)
+{
+    int state = atomic_load(&group->floor_sweep);
+    if (state == SWEEP_RUNS)
+        return *begun ? SLUICE_OK : SLUICE_BUSY; /* with a floor that was replaced */
+    if (state == SWEEP_DONE && *begun) {
+        *begun = false;
+        return SLUICE_OK;
+    }
+    struct item_sweep sweep = {.floor = floor, .key.size = key.size};
+    memcpy(sweep.key.key, key.data, key.size);
+    enum sluice_status status = queue_sweep(group, &sweep, upto, &group->floor_sweep);
+    *begun = *begun || status == SLUICE_OK;
+    return status;
+}
+
+void store__count_encode(struct store *self, uint32_t group, uint64_t revision, uint32_t count)
+{
+    cold_key key;
+    size_t size = cold__count_key(key, group, revision);
+    const struct cold_count value = {.crc = cold__count_crc(count, key, size), .left = count};
+    rocksdb_writebatch_put(self->batch, (const char *)key, size, (const char *)&value, sizeof(value));
+}
+
+struct sweep {
+    struct store *store;
+    struct cold cold; /* as a sweep sees it */
+    uint32_t group;
+    uint64_t upto;
+    const struct versions_retention *retention;
+    rocksdb_iterator_t *iterator;
+    uint32_t dropped;
+    uint64_t bytes;
+    bool failed; /* what cannot be read stays */
+    bool atomic; /* nothing may be written before the end */
+};
+
+/* One record as the sweep meets it; number 0: none. */
+struct met {
+    uint64_t number, revision, time, object_time;
+    uint32_t value_size;
+    uint16_t flags;
+};
+
+static void meet(const struct sweep *self, struct slice key, struct met *out)
+{
+    struct cold_record record;
+    const char *type;
+    uint64_t number;
+    *out = (struct met){0};
+    if (!cold__stands_in(self->iterator, self->group, key, &number) ||
+        cold__record_here(self->iterator, &record, &type) != SLUICE_OK)
+        return;
+    *out = (struct met){.number = number,
+                        .revision = record.revision,
+                        .time = record.time,
+                        .object_time = record.object_time,
+                        .value_size = record.value_size,
+                        .flags = record.flags};
+}
+
+struct dropped {
+    uint64_t revision, time;
+    uint32_t value_size;
+};
+
+/* An entry goes with the last version that it made. How many are left is counted where there were several; a count must
+ * be written before the next version of the same entry asks for it. */
+static void drop_entry(struct sweep *self, const struct dropped *version, uint32_t versions)
+{
+    const uint64_t revision = version->revision;
+    cold_key key;
+    size_t key_size = cold__count_key(key, self->group, revision), size = 0;
+    struct cold_count count = {0};
+    char *failure = NULL;
+    struct store *store = self->store;
+    char *found = rocksdb_get(store->cold.db, store->cold.point, (const char *)key, key_size, &size, &failure);
+    if (failure != NULL) {
+        (void)cold__error(&store->cold, "reading how many versions an entry has", failure);
+        self->failed = true;
+        return;
+    }
+    if (found != NULL) {
+        if (size == sizeof(count))
+            memcpy(&count, found, sizeof(count));
+        rocksdb_free(found);
+        if (size != sizeof(count) || count.crc != cold__count_crc(count.left, key, key_size)) {
+            LOG_ERROR("store", "group=%u how many versions revision %llu has is damaged: it stays", self->group,
+                      (unsigned long long)revision);
+            return;
+        }
+        if (count.left > versions) {
+            store__count_encode(store, self->group, revision, count.left - versions);
+            self->failed = self->atomic ? self->failed : !store__write_now(store, "dropping history");
+            return;
+        }
+        rocksdb_writebatch_delete(store->batch, (const char *)key, key_size);
+    }
+    store__entry_delete(store, self->group, revision, version->value_size);
+    /* The entry's size is not known here, only whether it can have been large. The previous release needs the marks to
+     * search quickly. */
+    bool marked = revision % COLD_MARK_EVERY == 0 || size > 0 || version->value_size >= COLD_MARK_BYTES / 2;
+    if (marked && atomic_load(&store->format) >= COLD_FORMAT_VALUES) {
+        key_size = cold__mark_key(key, self->group, version->time, revision);
+        rocksdb_writebatch_delete(store->batch, (const char *)key, key_size);
+    }
+}
+
+static void drop_record(struct sweep *self, struct slice key, const struct met *version)
+{
+    cold_key name;
+    size_t size = cold__index_key(name, self->group, key, version->number);
+    records_forget(self->cold.records, (struct slice){name, size});
+    rocksdb_writebatch_delete(self->store->batch, (const char *)name, size);
+    if (version_is_clocked(version->flags)) {
+        size = cold__clock_key(name, self->group, key, version_is_delayed(version->flags), version->object_time,
+                               version->number);
+        rocksdb_writebatch_delete(self->store->batch, (const char *)name, size);
+    }
+    self->dropped++;
+    self->bytes += version->value_size + ENTRY_COST;
+}
+
+static void drop(struct sweep *self, struct slice key, const struct met *version)
+{
+    drop_record(self, key, version);
+    drop_entry(self, &(struct dropped){version->revision, version->time, version->value_size}, 1);
+}
+
+static void seek(const struct sweep *self, struct slice key, uint64_t number)
+{
+    cold_key name;
+    size_t size = cold__index_key(name, self->group, key, number);
+    rocksdb_iter_seek(self->iterator, (const char *)name, size);
+}
+
+/* What a delta builds on stays with it, back to a whole value. 0: that can't be told. */
+static uint64_t back_to_whole(const struct sweep *self, struct slice key, uint64_t first)
+{
+    struct met version;
+    seek(self, key, first);
+    meet(self, key, &version);
+    while (version.number == first && (version.flags & VERSION_DELTA)) {
+        rocksdb_iter_next(self->iterator);
+        meet(self, key, &version);
+        if (version.number != --first)
+            return 0;
+    }
+    return version.number == 0 ? 0 : first;
+}
+
+/* Versions that build on each other, as a sweep meets them. */
+struct chain {
+    uint64_t last; /* the newest one */
+    uint64_t held; /* the newest one that a hold keeps, with all before it; 0: none */
+};
+
+static bool is_held(const struct sweep *self, const struct met *version, const struct met *next)
+{
+    return next->number == version->number + 1 && retention__holds_between(self->retention, version->time, next->time);
+}
+
+/* Looks ahead, from the version where the iterator stands, and comes back there. */
+static struct chain chain_from(const struct sweep *self, struct slice key, const struct met *from)
+{
+    struct chain chain = {0};
+    struct met version = *from, next;
+    for (;; version = next) {
+        rocksdb_iter_prev(self->iterator);
+        meet(self, key, &next);
+        chain.last = version.number;
+        if (is_held(self, &version, &next))
+            chain.held = version.number;
+        if (next.number != version.number + 1 || !(next.flags & VERSION_DELTA))
+            break;
+    }
+    seek(self, key, from->number);
+    return chain;
+}
+
+/* Where the last sweep left the oldest version of a key. RocksDB keeps deleted records until it compacts them, and a
+ * search from the key's end steps over all of them. */
+struct sweep_mark {
+    uint64_t name; /* a hash of the group and the key */
+    uint64_t number, time;
+    uint64_t uses;
+};
+
+/* NULL: no memory. */
+static struct sweep_mark *mark_of(const struct sweep *self, struct slice key)
+{
+    struct store *store = self->store;
+    uint64_t name = hash_key(~(uint64_t)self->group, key);
+    if (store->sweep_marks == NULL)
+        store->sweep_marks = calloc(MARKS, sizeof(*store->sweep_marks));
+    if (store->sweep_marks == NULL)
+        return NULL;
+    struct sweep_mark *mark = &store->sweep_marks[name % MARKS];
+    if (mark->name != name)
+        *mark = (struct sweep_mark){.name = name};
+    return mark;
+}
+
+void store__forget_sweep_marks(struct store *self)
+{
+    free(self->sweep_marks);
+    self->sweep_marks = NULL;
+}
+
+static void meet_oldest(const struct sweep *self, struct slice key, struct sweep_mark *mark, struct met *out)
+{
+    cold_key name;
+    /* A restore or a snapshot may have brought older versions back, so a mark is not trusted for ever. */
+    if (mark != NULL && mark->number > MARK_NUMBER_MIN && ++mark->uses % MARK_USES != 0) {
+        rocksdb_iter_seek_for_prev(self->iterator, (const char *)name,
+                                   cold__index_key(name, self->group, key, mark->number));
+        meet(self, key, out);
+        if (out->number == mark->number && out->time == mark->time)
+            return;
+    }
+    rocksdb_iter_seek_for_prev(self->iterator, (const char *)name, cold__index_key(name, self->group, key, 0));
+    meet(self, key, out);
+}
+
+/* From the oldest version on, which is last in the index. What comes after one says until when that was there. */
+static void sweep_object(struct sweep *self, struct slice key)
+{
+    uint64_t first = 1;
+    struct met version, next;
+    struct chain chain = {0};
+    bool held_before = false, kept = false;
+    if (cold__first_kept(&self->cold, self->group, key, self->retention, &first) != SLUICE_OK || first <= 1)
+        return;
+    first = back_to_whole(self, key, first);
+    struct sweep_mark *mark = first > MARK_NUMBER_MIN ? mark_of(self, key) : NULL;
+    for (meet_oldest(self, key, mark, &version); version.number != 0; version = next) {
+        if (mark != NULL && !kept) {
+            mark->number = version.number;
+            mark->time = version.time;
+        }
+        if (version.number >= first)
+            return;
+        if (self->retention->hold_count > 0 && version.number > chain.last)
+            chain = chain_from(self, key, &version);
+        rocksdb_iter_prev(self->iterator);
+        meet(self, key, &next);
+        if (version.revision > self->upto || self->dropped >= SWEEP_VERSIONS || self->failed)
+            return;
+        if (version.number > chain.held && !held_before)
+            drop(self, key, &version);
+        else
+            kept = true;
+        held_before = is_held(self, &version, &next);
+    }
+}
+
+/* False: the piece ended before the floor. */
+static bool sweep_floor(struct sweep *self, struct slice key, uint64_t floor)
+{
+    cold_key name;
+    struct met version;
+    size_t size = cold__index_key(name, self->group, key, 0);
+    rocksdb_iter_seek_for_prev(self->iterator, (const char *)name, size);
+    for (meet(self, key, &version); version.number != 0 && version.number < floor; meet(self, key, &version)) {
+        if (self->dropped >= SWEEP_VERSIONS || self->failed)
+            return false;
+        drop(self, key, &version);
+        rocksdb_iter_prev(self->iterator);
+    }
+    return true;
+}
+
+/* Goes on to the next object; false at the end. `place` has its key then. */
+static bool next_object(struct sweep *self, struct hot_place *place, bool here)
+{
+    cold_key name;
+    struct slice key = {place->key, place->size}; /* empty: before all */
+    uint64_t number;
+    size_t size = here ? cold__index_prefix(name, self->group, key) : cold__index_end(name, self->group, key);
+    rocksdb_iter_seek(self->iterator, (const char *)name, size);
+    if (!cold__stands_at(self->iterator, self->group, &key, &number) || key.size > sizeof(place->key))
+        return false;
+    memcpy(place->key, key.data, key.size);
+    place->size = key.size;
+    return true;
+}
+
+static void ask_space_back(struct store *self, uint64_t bytes)
+{
+    uint64_t total = 0;
+    self->dropped_bytes += bytes;
+    if (self->dropped_bytes < RECLAIM_BYTES_MIN)
+        return;
+    /* Value files are cheap to free, so on a filling disk they wait for less. */
+    const uint64_t values = atomic_load(&self->values.bytes), room = store__room(self, &total);
+    if (self->dropped_bytes <
+        (store__property(self, "rocksdb.live-blob-file-size") + (values < room ? values : room)) / 4)
+        return;
+    self->dropped_bytes = 0;
+    store__reclaim(self);
+}
+
+void store__run_sweep(struct store *self, const struct store_item *item)
+{
+    struct store_group *group = item->group;
+    struct item_sweep asked;
+    memcpy(&asked, item->made, sizeof(asked));
+    struct sweep sweep = {.store = self,
+                          .cold = self->cold,
+                          .group = group->group,
+                          .upto = item->upto,
+                          .retention = &asked.retention,
+                          .iterator = rocksdb_create_iterator(self->cold.db, self->cold.walk)};
+    sweep.cold.aside = true;
+    if (asked.restart)
+        group->swept.size = 0;
+    /* Before anything is missing it is said that something may be. */
+    store__progress_encode(self, group, 'R', item->upto);
+    bool more = asked.floor != 0 ? !sweep_floor(&sweep, (struct slice){asked.key.key, asked.key.size}, asked.floor)
+                                 : next_object(&sweep, &group->swept, true);
+    for (uint32_t i = 0; asked.floor == 0 && more && i < SWEEP_OBJECTS; i++) {
+        sweep_object(&sweep, (struct slice){group->swept.key, group->swept.size});
+        if (sweep.dropped >= SWEEP_VERSIONS || sweep.failed)
+            break; /* it is looked at once more */
+        more = next_object(&sweep, &group->swept, false);
+    }
+    rocksdb_iter_destroy(sweep.iterator);
+    if (store__write_now(self, "dropping history"))
+        ask_space_back(self, sweep.bytes);
+    atomic_store(asked.floor != 0 ? &group->floor_sweep : &group->sweep,
+                 more && !sweep.failed ? SWEEP_MORE : SWEEP_DONE);
+}
+
+/* ---- What a snapshot shows to be stale: see survivors.h ---- */
+
+struct stale_head {
+    uint64_t floor, key_size;
+};
+
+enum sluice_status store__stale_add(struct bytes *stale, struct slice key, uint64_t floor)
+{
+    const struct stale_head head = {floor, key.size};
+    enum sluice_status status = bytes_reserve(stale, sizeof(head) + key.size);
+    if (status == SLUICE_OK)
+        status = bytes_append(stale, &head, sizeof(head));
+    return status == SLUICE_OK ? bytes_append(stale, key.data, key.size) : status;
+}
+
+static enum sluice_status drop_stale_records(struct sweep *self, struct slice key, uint64_t floor,
+                                             struct bytes *dropped)
+{
+    cold_key name;
+    struct met version;
+    enum sluice_status status = SLUICE_OK;
+    size_t size = cold__index_key(name, self->group, key, 0);
+    rocksdb_iter_seek_for_prev(self->iterator, (const char *)name, size);
+    for (meet(self, key, &version); status == SLUICE_OK && version.number != 0 && version.number < floor;
+         meet(self, key, &version)) {
+        drop_record(self, key, &version);
+        status = bytes_append(dropped, &(struct dropped){version.revision, version.time, version.value_size},
+                              sizeof(struct dropped));
+        rocksdb_iter_prev(self->iterator);
+    }
+    char *failure = NULL;
+    rocksdb_iter_get_error(self->iterator, &failure);
+    return failure != NULL ? cold__error(&self->store->cold, "dropping deleted objects", failure) : status;
+}
+
+static int by_revision(const void *left, const void *right)
+{
+    uint64_t a = ((const struct dropped *)left)->revision, b = ((const struct dropped *)right)->revision;
+    return (a > b) - (a < b);
+}
+
+/* Each entry's count is changed once, since the batch cannot be read back. */
+static void drop_stale_entries(struct sweep *self, struct dropped *versions, size_t count)
+{
+    if (count > 0)
+        qsort(versions, count, sizeof(*versions), by_revision);
+    for (size_t from = 0, to = 0; from < count; from = to) {
+        while (to < count && versions[to].revision == versions[from].revision)
+            to++;
+        drop_entry(self, &versions[from], (uint32_t)(to - from));
+    }
+}
+
+bool store__stale_encode(struct store *self, const struct store_item *item)
+{
+    struct sweep sweep = {.store = self,
+                          .cold = self->cold,
+                          .group = item->group->group,
+                          .atomic = true,
+                          .iterator = rocksdb_create_iterator(self->cold.db, self->cold.walk)};
+    struct bytes dropped = {0};
+    enum sluice_status status = SLUICE_OK;
+    for (size_t at = 0; status == SLUICE_OK && at < item->stale.size;) {
+        struct stale_head head;
+        const uint8_t *data = (const uint8_t *)item->stale.data + at;
+        memcpy(&head, data, sizeof(head));
+        status = drop_stale_records(&sweep, (struct slice){data + sizeof(head), head.key_size}, head.floor, &dropped);
+        at += sizeof(head) + head.key_size;
+    }
+    rocksdb_iter_destroy(sweep.iterator);
+    if (status == SLUICE_OK) {
+        drop_stale_entries(&sweep, (struct dropped *)(void *)dropped.data, dropped.size / sizeof(struct dropped));
+        self->dropped_bytes += sweep.bytes;
+    } else {
+        rocksdb_writebatch_clear(self->batch);
+        store__fail(self, status);
+    }
+    bytes_free(&dropped);
+    return status == SLUICE_OK;
+}

@@ -1,0 +1,257 @@
+/* Retention in memory: old versions leave their object and the entry that brought them. What a hold keeps of them
+ * stands aside, since the object's own versions have no gaps. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/base/panic.h"
+#include "core/versions/hot/hot.h"
+#include "core/versions/memory.h"
+#include "core/versions/retention.h"
+
+const struct hot_aside *hot_aside_find(const struct hot_object *object, uint64_t number)
+{
+    for (uint32_t i = object->aside_count; i-- > 0;)
+        if (object->aside[i].number <= number)
+            return object->aside[i].number == number ? &object->aside[i] : NULL;
+    return NULL;
+}
+
+const struct hot_aside *hot_aside_at(const struct hot_object *object, uint64_t time)
+{
+    for (uint32_t i = object->aside_count; i-- > 0;)
+        if (object->aside[i].version.time <= time)
+            return &object->aside[i];
+    return NULL;
+}
+
+enum sluice_status hot__aside_reserve(struct hot *self, struct hot_object *object, uint32_t extra)
+{
+    uint64_t wanted = (uint64_t)object->aside_count + extra, capacity = object->aside_capacity;
+    if (wanted <= capacity)
+        return SLUICE_OK;
+    capacity = wanted < 2 * capacity ? 2 * capacity : wanted;
+    struct hot_aside *grown =
+        capacity > UINT32_MAX ? NULL : memory__reallocate(object->aside, capacity * sizeof(*grown));
+    if (grown == NULL)
+        return SLUICE_MEMORY;
+    self->bytes += (capacity - object->aside_capacity) * sizeof(*grown);
+    object->aside = grown;
+    object->aside_capacity = (uint32_t)capacity;
+    return SLUICE_OK;
+}
+
+/* The oldest of the object's own versions goes there; there is room. */
+static void set_aside(struct hot_object *object)
+{
+    ASSERT(object->aside_count < object->aside_capacity);
+    if (version_is_clocked(object->versions[object->start].flags))
+        hot__clock_remove(object, object->first);
+    object->aside[object->aside_count++] =
+        (struct hot_aside){.number = object->first, .version = object->versions[object->start]};
+    object->start++;
+    object->count--;
+    object->first++;
+}
+
+void hot__set_all_aside(struct hot_object *object)
+{
+    while (object->count > 0)
+        set_aside(object);
+    object->start = 0;
+}
+
+void hot__aside_deinit(struct hot *self, struct hot_object *object)
+{
+    for (uint32_t i = 0; i < object->aside_count; i++)
+        hot__version_drop(self, &object->aside[i].version);
+    self->bytes -= object->aside_capacity * sizeof(struct hot_aside);
+    free(object->aside);
+    object->aside = NULL;
+    object->aside_count = object->aside_capacity = 0;
+}
+
+static enum sluice_status newest_at(void *arg, uint64_t time, struct retention__newest *out)
+{
+    const struct hot_object *object = arg;
+    uint32_t count = hot_count_oldest(object, time);
+    if (count == 0)
+        return SLUICE_NOT_FOUND;
+    const struct hot_version *version = &object->versions[object->start + count - 1];
+    *out = (struct retention__newest){object->first + count - 1, version->time, hot_flags(version)};
+    return SLUICE_OK;
+}
+
+static uint64_t first_kept(struct hot_object *object, const struct versions_retention *retention)
+{
+    uint64_t first;
+    enum sluice_status status = retention__first_kept(retention, newest_at, object, &first);
+    ASSERT(status == SLUICE_OK);
+    if (first < object->first)
+        first = object->first;
+    /* What a delta builds on stays with it, back to a whole value. */
+    while (first > object->first && first <= hot_last(object) && (hot_at(object, first)->flags & VERSION_DELTA))
+        first--;
+    return first;
+}
+
+/* NULL: it is not here. */
+static const struct hot_version *version_at(const struct hot_object *object, uint64_t number)
+{
+    const struct hot_aside *aside = hot_aside_find(object, number);
+    if (aside != NULL)
+        return &aside->version;
+    return object->count > 0 && number >= object->first && number <= hot_last(object) ? hot_at(object, number) : NULL;
+}
+
+static bool is_held(const struct hot_object *object, const struct versions_retention *retention, uint64_t number,
+                    uint64_t time)
+{
+    const struct hot_version *next = version_at(object, number + 1);
+    return next != NULL && retention__holds_between(retention, time, next->time);
+}
+
+/* Versions that build on each other, as a sweep meets them. */
+struct chain {
+    uint64_t last; /* the newest one */
+    uint64_t held; /* the newest one that a hold keeps, with all before it; 0: none */
+};
+
+/* Does a hold keep this version, or one that builds on it? */
+static bool is_needed(const struct hot_object *object, const struct versions_retention *retention, struct chain *chain,
+                      uint64_t number)
+{
+    if (retention->hold_count > 0 && number > chain->last) {
+        const struct hot_version *version = version_at(object, number);
+        *chain = (struct chain){.last = number};
+        for (uint64_t at = number; version != NULL; version = version_at(object, ++at)) {
+            if (at > number && !(version->flags & VERSION_DELTA))
+                break;
+            chain->last = at;
+            if (is_held(object, retention, at, version->time))
+                chain->held = at;
+        }
+    }
+    return number <= chain->held;
+}
+
+/* Holds may have been given up. */
+static uint32_t sweep_aside(struct hot *self, struct hot_object *object, const struct versions_retention *retention,
+                            uint64_t upto)
+{
+    uint32_t left = 0, dropped = 0;
+    struct chain chain = {0};
+    uint64_t held = 0; /* the one before this one, if a hold keeps it: then this one says until when it was there */
+    for (uint32_t i = 0; i < object->aside_count; i++) {
+        struct hot_aside aside = object->aside[i];
+        bool holds = is_held(object, retention, aside.number, aside.version.time);
+        if (is_needed(object, retention, &chain, aside.number) || (held != 0 && held + 1 == aside.number) ||
+            aside.version.revision > upto) {
+            object->aside[left++] = aside;
+        } else {
+            hot__slot_forget(self, aside.version.revision, object);
+            hot__version_drop(self, &aside.version);
+            dropped++;
+        }
+        held = holds ? aside.number : 0;
+    }
+    object->aside_count = left;
+    if (left == 0)
+        hot__aside_deinit(self, object);
+    return dropped;
+}
+
+static void drop_oldest(struct hot *self, struct hot_object *object)
+{
+    struct hot_version *oldest = &object->versions[object->start];
+    if (version_is_clocked(oldest->flags))
+        hot__clock_remove(object, object->first);
+    hot__version_drop(self, oldest);
+    object->start++;
+    object->count--;
+    object->first++;
+}
+
+static enum sluice_status sweep_object(struct hot *self, struct hot_object *object,
+                                       const struct versions_retention *retention, uint64_t upto, uint32_t most,
+                                       uint32_t *dropped)
+{
+    uint64_t first = first_kept(object, retention);
+    struct chain chain = {0};
+    if (object->aside_count > 0)
+        *dropped += sweep_aside(self, object, retention, upto);
+    while (object->first < first && *dropped < most) {
+        struct hot_version *oldest = &object->versions[object->start];
+        const struct hot_aside *before = hot_aside_find(object, object->first - 1);
+        bool keeps = is_needed(object, retention, &chain, object->first) ||
+                     (before != NULL && is_held(object, retention, before->number, before->version.time));
+        if (oldest->revision > upto || (object->count == 1 && object->aside_count > 0))
+            break;
+        if (keeps) {
+            enum sluice_status status = hot__aside_reserve(self, object, 1);
+            if (status != SLUICE_OK)
+                return status;
+            set_aside(object);
+            continue;
+        }
+        hot__slot_forget(self, oldest->revision, object);
+        if (object->count == 1) {
+            hot__object_destroy(self, object);
+            ++*dropped;
+            return SLUICE_OK;
+        }
+        drop_oldest(self, object);
+        ++*dropped;
+    }
+    return SLUICE_OK;
+}
+
+enum sluice_status hot_sweep(struct hot *self, const struct versions_retention *retention, uint64_t upto,
+                             struct hot_place *place, bool *more)
+{
+    uint32_t dropped = 0;
+    struct slice after = {place->key, place->size};
+    struct hot_object *object = hot_seek(self, after, false);
+    enum sluice_status status = SLUICE_OK;
+    for (uint32_t i = 0; object != NULL && i < HOT_SWEEP_OBJECTS && dropped < HOT_SWEEP_VERSIONS; i++) {
+        struct hot_object *next = hot_next(object);
+        uint64_t objects = self->objects;
+        status = sweep_object(self, object, retention, upto, HOT_SWEEP_VERSIONS, &dropped);
+        if (self->objects == objects && (status != SLUICE_OK || dropped >= HOT_SWEEP_VERSIONS))
+            break; /* the next piece looks at this one again */
+        object = next;
+    }
+    *more = object != NULL;
+    place->size = 0;
+    if (object != NULL) {
+        memcpy(place->key, hot_key(object), object->key_size);
+        place->size = object->key_size;
+    }
+    return status;
+}
+
+bool hot_sweep_floor(struct hot *self, struct slice key, uint64_t floor)
+{
+    struct hot_object *object = hot_find(self, key);
+    uint32_t dropped = 0;
+    if (object == NULL)
+        return false;
+    for (; dropped < object->aside_count && object->aside[dropped].number < floor; dropped++) {
+        hot__slot_forget(self, object->aside[dropped].version.revision, object);
+        hot__version_drop(self, &object->aside[dropped].version);
+    }
+    object->aside_count -= dropped;
+    if (object->aside_count == 0)
+        hot__aside_deinit(self, object);
+    else
+        memmove(object->aside, object->aside + dropped, object->aside_count * sizeof(*object->aside));
+    for (; object->first < floor && dropped < HOT_SWEEP_VERSIONS; dropped++) {
+        hot__slot_forget(self, object->versions[object->start].revision, object);
+        /* A snapshot leaves out the tombstone if retention has dropped it. */
+        if (object->count == 1) {
+            hot__object_destroy(self, object);
+            return false;
+        }
+        drop_oldest(self, object);
+    }
+    return object->first < floor;
+}

@@ -1,0 +1,51 @@
+#include "protocol/lambda/author.h"
+
+#define FNV_BASIS UINT64_C(0xcbf29ce484222325)
+#define FNV_PRIME UINT64_C(0x100000001b3)
+
+struct wire_author author_of(const struct wire_command *command, const struct wire_operation *operation,
+                             const struct run_place *place)
+{
+    const struct wire_run *run = wire_run_of(command);
+    struct wire_author author = {
+        .client = command->client, .sequence = command->sequence, .origin = run_origin_of(command, place)};
+    if (run != NULL)
+        author.flags = WIRE_AUTHOR_RUN | ((run->flags & WIRE_RUN_COVERS) != 0 ? WIRE_AUTHOR_BATCH : 0);
+    else if (author.origin.time != place->time)
+        author.flags = WIRE_AUTHOR_EARLY_RUN;
+    if ((operation->flags & WIRE_EXPIRED) != 0)
+        author.flags |= WIRE_AUTHOR_EXPIRY;
+    if (operation->kind != WIRE_DELETE && (operation->flags & WIRE_OBJECT_TIME) == 0)
+        author.flags |= WIRE_AUTHOR_UNTIMED;
+    return author;
+}
+
+bool author_read(const void *data, size_t size, struct wire_author *author, struct wire_record_view *record)
+{
+    size_t offset = sizeof(*author);
+    if (size <= offset || wire_record_next(data, size, &offset, record) != 1 || offset != size)
+        return false;
+    memcpy(author, data, sizeof(*author));
+    return true;
+}
+
+static uint64_t hash_number(uint64_t hash, uint64_t number, unsigned bytes)
+{
+    for (unsigned i = 0; i < bytes; i++)
+        hash = (hash ^ (uint8_t)(number >> (8 * i))) * FNV_PRIME;
+    return hash;
+}
+
+/* FNV-1a of the name with its zero byte, the shard and the epoch, then the finalizer of splitmix64. */
+uint64_t author_feed(const char *name, uint32_t shard, uint64_t epoch)
+{
+    uint64_t hash = FNV_BASIS;
+    do
+        hash = hash_number(hash, (uint8_t)*name, 1);
+    while (*name++ != '\0');
+    hash = hash_number(hash_number(hash, shard, 4), epoch, 8);
+    hash = (hash ^ (hash >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
+    hash = (hash ^ (hash >> 27)) * UINT64_C(0x94d049bb133111eb);
+    hash ^= hash >> 31;
+    return hash == 0 ? 1 : hash;
+}

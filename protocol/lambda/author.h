@@ -1,0 +1,37 @@
+/* Who wrote a version, as its log entry tells. From RUN_LEVEL on. Frozen layout, little-endian. */
+#ifndef SLUICE_AUTHOR_H
+#define SLUICE_AUTHOR_H
+
+#include "protocol/lambda/run.h"
+
+/* A flag of a WIRE_GET's query, alone or with WIRE_QUERY_VERSION. The reply is a wire_author and a wire_record without
+ * a value, also for a tombstone. A query without a key asks for the version that operation `operation` of revision
+ * `from` made in the shard's epoch `epoch`; GONE if the shard does not have it. */
+#define WIRE_QUERY_AUTHOR 4096U
+
+#define WIRE_AUTHOR_RUN       1U  /* an effect of a lambda */
+#define WIRE_AUTHOR_EARLY_RUN 2U  /* an effect from below RUN_LEVEL, which knows only its origin's time */
+#define WIRE_AUTHOR_BATCH     4U  /* the commit of a batch; the batch's other effects have no mark */
+#define WIRE_AUTHOR_EXPIRY    8U  /* the leader's own delete */
+#define WIRE_AUTHOR_UNTIMED   16U /* a put or patch without an object time */
+
+struct wire_author {
+    uint64_t client, sequence; /* as in wire_command */
+    struct run_origin origin;  /* as run_origin_of gives it */
+    uint32_t flags;            /* WIRE_AUTHOR_... */
+    uint32_t reserved;
+};
+_Static_assert(sizeof(struct wire_author) == 56, "frozen layout");
+
+/* Of the version that `operation` of a checked command made at `place`. */
+struct wire_author author_of(const struct wire_command *command, const struct wire_operation *operation,
+                             const struct run_place *place);
+/* Takes a reply apart; `record` borrows from `data`, which is 8-byte aligned. False: it is malformed. */
+bool author_read(const void *data, size_t size, struct wire_author *author,
+                 struct wire_record_view *record) SLUICE_MUST_CHECK;
+
+/* The ID of a feed, and so the client ID of its effects; never 0. `name` is that of its cursor. Frozen: nodes of
+ * different releases must agree on it. */
+uint64_t author_feed(const char *name, uint32_t shard, uint64_t epoch);
+
+#endif

@@ -1,0 +1,131 @@
+#include "protocol/lambda/outbox.h"
+
+#define ITEM_REMOVE   1u
+#define ITEM_INTERNAL 2u
+#define ITEM_TRACED   4u /* the write carries the head's trace context */
+
+struct head {
+    struct run_origin origin;
+    struct sluice_trace trace;
+    uint8_t map_stamp[6];
+};
+_Static_assert(sizeof(struct head) == 64, "frozen layout");
+
+/* Followed by the key, the content type and the value or the source's key, then padding to 8. */
+struct item {
+    uint64_t client, sequence;
+    uint64_t if_version, object_time;
+    uint64_t source_version;
+    uint32_t value_size;
+    uint16_t key_size;
+    uint8_t content_type_size;
+    uint8_t marks; /* ITEM_... */
+    uint8_t flags, codec;
+    uint8_t content_type_size_high; /* with labels, a content type can exceed 255 bytes */
+    uint8_t reserved[5];
+};
+_Static_assert(sizeof(struct item) == 56, "frozen layout");
+
+static uint8_t *append(uint8_t *at, const void *bytes, size_t size)
+{
+    if (size > 0)
+        memcpy(at, bytes, size);
+    return at + size;
+}
+
+static size_t item_write(const struct lambda_write *write, uint8_t *out)
+{
+    bool named = write->source_version != 0;
+    const struct item item = {
+        .client = write->client,
+        .sequence = write->sequence,
+        .if_version = write->if_version,
+        .object_time = write->object_time,
+        .source_version = write->source_version,
+        .value_size = (uint32_t)(named ? write->source_size : write->value_size),
+        .key_size = (uint16_t)write->key_size,
+        .content_type_size = (uint8_t)write->content_type_size,
+        .marks = (uint8_t)((write->remove ? ITEM_REMOVE : 0) | (write->internal ? ITEM_INTERNAL : 0) |
+                           (write->trace != NULL ? ITEM_TRACED : 0)),
+        .flags = write->flags,
+        .codec = write->codec,
+        .content_type_size_high = (uint8_t)(write->content_type_size >> 8),
+    };
+    if (out != NULL) {
+        out = append(out, &item, sizeof(item));
+        out = append(out, write->key, item.key_size);
+        out = append(out, write->content_type, write->content_type_size);
+        (void)append(out, named ? write->source : write->value, item.value_size);
+    }
+    return sizeof(item) + wire_pad((size_t)item.key_size + write->content_type_size + item.value_size);
+}
+
+size_t outbox_write(const struct lambda_write *writes, size_t count, uint8_t *out)
+{
+    struct head head = {0};
+    size_t size = sizeof(head);
+    for (size_t i = 0; i < count; i++) {
+        if (writes[i].trigger)
+            continue;
+        if (writes[i].trace != NULL)
+            head.trace = *writes[i].trace;
+        size += item_write(&writes[i], out == NULL ? NULL : out + size);
+    }
+    if (size == sizeof(head))
+        return 0;
+    head.origin = writes[0].origin;
+    memcpy(head.map_stamp, &writes[0].map_stamp, sizeof(head.map_stamp));
+    if (out != NULL)
+        memcpy(out, &head, sizeof(head));
+    return size;
+}
+
+int outbox_next(const void *data, size_t size, size_t *offset, struct lambda_write *out)
+{
+    const char *bytes = data;
+    struct head head;
+    struct item item;
+    if (size < sizeof(head))
+        return -1;
+    if (*offset == 0)
+        *offset = sizeof(head);
+    if (*offset == size)
+        return 0;
+    if (*offset > size || size - *offset < sizeof(item))
+        return -1;
+    memcpy(&head, bytes, sizeof(head));
+    memcpy(&item, bytes + *offset, sizeof(item));
+    size_t type_size = (size_t)item.content_type_size_high << 8 | item.content_type_size;
+    size_t length = wire_pad((size_t)item.key_size + type_size + item.value_size);
+    if (length > size - *offset - sizeof(item))
+        return -1;
+    const char *key = bytes + *offset + sizeof(item), *type = key + item.key_size;
+    const char *value = type + type_size;
+    bool named = item.source_version != 0;
+    *out = (struct lambda_write){
+        .client = item.client,
+        .sequence = item.sequence,
+        .origin = head.origin,
+        .trace = (item.marks & ITEM_TRACED) != 0
+                     ? (const struct sluice_trace *)(const void *)(bytes + offsetof(struct head, trace))
+                     : NULL,
+        .remove = (item.marks & ITEM_REMOVE) != 0,
+        .internal = (item.marks & ITEM_INTERNAL) != 0,
+        .codec = item.codec,
+        .flags = item.flags,
+        .if_version = item.if_version,
+        .object_time = item.object_time,
+        .key = key,
+        .key_size = item.key_size,
+        .content_type = type,
+        .content_type_size = type_size,
+        .value = named ? NULL : value,
+        .value_size = named ? 0 : item.value_size,
+        .source_version = item.source_version,
+        .source = named ? value : NULL,
+        .source_size = named ? item.value_size : 0,
+    };
+    memcpy(&out->map_stamp, head.map_stamp, sizeof(head.map_stamp));
+    *offset += sizeof(item) + length;
+    return 1;
+}

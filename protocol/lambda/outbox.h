@@ -1,0 +1,16 @@
+/* An outbox: the writes of a committed run that were not part of the commit itself. A shard keeps it, without reading
+ * it, until they have been sent. Any node can send them, because each carries its identity. Frozen layout. */
+#ifndef SLUICE_OUTBOX_H
+#define SLUICE_OUTBOX_H
+
+#include "protocol/lambda/run.h"
+
+/* Writes the outbox to `out`, which is zeroed, and returns its size: 0 if there is nothing to keep. With NULL it only
+ * returns the size. Triggers are left out, because they are sent at most once. All writes share the first's origin. */
+size_t outbox_write(const struct lambda_write *writes, size_t count, uint8_t *out);
+
+/* Reads the next write, which borrows from `data`: start with *offset = 0. Returns 1, 0 at the end, or -1 if the
+ * outbox is malformed. The value is NULL if the write names a source. */
+int outbox_next(const void *data, size_t size, size_t *offset, struct lambda_write *out);
+
+#endif

@@ -1,0 +1,84 @@
+#include "protocol/lambda/run.h"
+
+static const char *checks_error(const struct wire_run *run)
+{
+    const uint8_t *end = wire_run_outbox(run);
+    const struct wire_check *check = wire_run_checks(run);
+    for (uint32_t i = 0; i < run->check_count; i++, check = wire_check_next(check)) {
+        size_t left = (size_t)(end - (const uint8_t *)check);
+        if (left < sizeof(*check) || check->key_size == 0 || check->key_size > WIRE_KEY_BYTES_MAX ||
+            wire_pad(check->key_size) > left - sizeof(*check))
+            return "a check of a run is malformed";
+    }
+    return (const uint8_t *)check == end ? NULL : "bytes follow the last check of a run";
+}
+
+const char *wire_run_error(const struct wire_command *command)
+{
+    const struct wire_run *run = wire_run_of(command);
+    bool needs_run = command->kind == WIRE_COMMAND_COMMIT || command->kind == WIRE_COMMAND_FENCE;
+    if (run == NULL)
+        return needs_run ? "this kind of command needs a run header" : NULL;
+    if (!needs_run && command->kind != WIRE_COMMAND_WRITE && command->kind != WIRE_COMMAND_CURSOR)
+        return "this kind of command has no run header";
+    size_t left = command->size - sizeof(*command);
+    if (left < sizeof(*run) || run->size < wire_run_head_size(run) || run->size > left || run->size % 8 != 0 ||
+        wire_pad(run->outbox_size) > run->size - wire_run_head_size(run))
+        return "the size of a run header does not fit its parts";
+    const uint32_t known = WIRE_RUN_COMMITS | WIRE_RUN_LISTS | WIRE_RUN_COVERS | WIRE_RUN_LEDGER | WIRE_RUN_OLDEST;
+    if ((run->flags & ~known) != 0 || run->check_count > RUN_CHECKS_MAX)
+        return "a run header has an unknown flag, or too many checks";
+    bool commits = (run->flags & WIRE_RUN_COMMITS) != 0;
+    bool may_commit = command->kind == WIRE_COMMAND_WRITE || command->kind == WIRE_COMMAND_COMMIT;
+    if (commits ? !may_commit || command->client == 0 : run->size != wire_run_head_size(run))
+        return "only a commit with a client ID has checks or an outbox";
+    return checks_error(run);
+}
+
+/* The finalizer of splitmix64. */
+static uint64_t mix(uint64_t hash)
+{
+    hash = (hash ^ (hash >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
+    hash = (hash ^ (hash >> 27)) * UINT64_C(0x94d049bb133111eb);
+    return hash ^ hash >> 31;
+}
+
+struct run_origin run_origin_of(const struct wire_command *command, const struct run_place *place)
+{
+    static const uint8_t no_key[sizeof(command->idempotency)];
+    const struct wire_run *run = wire_run_of(command);
+    if (run != NULL && run->origin.id != 0)
+        return run->origin;
+    /* Below RUN_LEVEL an effect carries only the origin's time, in place of the digest of an idempotency key. */
+    bool timed = memcmp(command->idempotency, no_key, sizeof(no_key)) == 0 && command->request_digest != 0 &&
+                 command->request_digest < place->time;
+    return (struct run_origin){
+        .time = timed ? command->request_digest : place->time,
+        .object_time = place->object_time,
+        .id = mix(mix(place->time) ^ ((uint64_t)place->shard << 32 | place->operation)) | 1,
+    };
+}
+
+bool run_write_refused(enum sluice_status status)
+{
+    switch (status) {
+    case SLUICE_INVALID:
+    case SLUICE_UNAUTHENTICATED:
+    case SLUICE_FORBIDDEN:
+    case SLUICE_NOT_FOUND:
+    case SLUICE_DELETED:
+    case SLUICE_METHOD_NOT_ALLOWED:
+    case SLUICE_CONFLICT:
+    case SLUICE_GONE:
+    case SLUICE_CONDITION_FAILED:
+    case SLUICE_TOO_LARGE:
+    case SLUICE_UNSUPPORTED_MEDIA:
+    case SLUICE_RANGE:
+    case SLUICE_UNPROCESSABLE:
+    case SLUICE_IDEMPOTENCY_MISMATCH:
+    case SLUICE_TRIGGER_POOL:
+        return true;
+    default:
+        return false;
+    }
+}

@@ -1,0 +1,273 @@
+/* What the runs of lambdas send to shards, from cluster level 4 on. Frozen layouts, little-endian.
+ *
+ * A command of version 2 has a `wire_run` between its header and its operations. docs/lambdas/design.md explains the
+ * protocol. A *feed* is one lambda's subscription to one shard in one epoch. Its ID is also the client ID of its
+ * effects, whose sequence numbers consist of the event's revision, the event's operation and the effect's index. */
+#ifndef SLUICE_RUN_H
+#define SLUICE_RUN_H
+
+#include "protocol/bench.h"
+#include "protocol/lambda/wheels.h"
+#include "protocol/large.h"
+#include "protocol/map/mirror.h"
+#include "protocol/reservation.h"
+#include "protocol/wire.h"
+
+#define RUN_LEVEL           4u
+#define RUN_LEDGER_LEVEL    5u /* see WIRE_RUN_LEDGER */
+#define RUN_COMMAND_VERSION 2u
+#define RUN_CHECKS_MAX      256u
+#define RUN_TARGETS_MAX     8192u /* shards that one feed has ever committed in */
+/* The pool that holds the state and the timers of all lambdas. One lambda's keys share a shard. */
+#define RUN_STATE_POOL     "_sluice/state"
+#define RUN_STATE_SHARDS   4u
+#define RUN_STATE_AFFINITY "(_sluice/state/[^/]+)/.*"
+/* That pool, WHEELS_POOL, RESERVATION_POOL and those of chunks and of benchmarks keep no history, so they stay out of
+ * whatever covers "all pools" and does not name them. */
+static inline bool run_is_internal_pool(const char *prefix)
+{
+    return strcmp(prefix, RUN_STATE_POOL) == 0 || strcmp(prefix, WHEELS_POOL) == 0 ||
+           strcmp(prefix, RESERVATION_POOL) == 0 || strcmp(prefix, MIRROR_POOL) == 0 ||
+           large_pool_replicas(prefix) != 0 || bench_is_pool(prefix);
+}
+
+/* An event's number within its feed, and the parts of a sequence number. */
+static inline uint64_t run_event(uint64_t revision, uint32_t operation)
+{
+    return revision << 10 | operation;
+}
+static inline uint64_t run_event_revision(uint64_t event)
+{
+    return event >> 10;
+}
+static inline uint64_t run_sequence(uint64_t event, uint32_t index)
+{
+    return event << 10 | index;
+}
+static inline uint64_t run_sequence_event(uint64_t sequence)
+{
+    return sequence >> 10;
+}
+/* The client ID of a feed's commits that are not an effect of the lambda. */
+static inline uint64_t run_own_client(uint64_t feed)
+{
+    return feed == UINT64_MAX ? 1 : feed + 1;
+}
+
+/* Identifies a cluster map in 48 bits. A later map has a higher stamp. */
+static inline uint64_t run_map_stamp(uint64_t recovery, uint64_t epoch)
+{
+    return recovery << 34 | epoch;
+}
+/* The generation of the last forced recovery. */
+static inline uint64_t run_stamp_recovery(uint64_t stamp)
+{
+    return stamp >> 34;
+}
+
+/* The write from outside that started a pipeline. */
+struct run_origin {
+    uint64_t time;
+    uint64_t object_time;
+    uint64_t id;         /* distinguishes origins that have the same time; never 0 */
+    uint32_t hops;       /* lambda runs between the origin and this write */
+    uint32_t cycle_hops; /* those of them that were stages in a marked cycle of a graph */
+};
+_Static_assert(sizeof(struct run_origin) == 32, "frozen layout");
+
+/* The shard records that the event has been handled, whether it applies the operations or refuses them. It keeps the
+ * outbox. It answers EPOCH_LOST if the feed is fenced and CONFLICT if a check fails, and then changes nothing. */
+#define WIRE_RUN_COMMITS 1u
+#define WIRE_RUN_LISTS   2u /* of WIRE_COMMAND_FENCE: the reply is a wire_fenced */
+/* With WIRE_RUN_COMMITS, for a batch: every earlier event of the feed belongs to this run or is finished. */
+#define WIRE_RUN_COVERS 4u
+/* From RUN_LEDGER_LEVEL on: the shard keeps the command's identity and outbox without a time limit, until the event is
+ * finished or the feed no longer exists. A uint64_t precedes the checks: the stamp of a map that is no older than the
+ * feed. */
+#define WIRE_RUN_LEDGER 8u
+/* With WIRE_RUN_LEDGER: the oldest unfinished event of a feed needs this command, so the shard takes it however much it
+ * holds. In a commit it also says that all earlier events are finished. */
+#define WIRE_RUN_OLDEST 16u
+
+/* Followed by the checks, then the outbox (protocol/lambda/outbox.h), then padding to 8. */
+struct wire_run {
+    uint32_t size; /* of this struct and what follows it */
+    uint32_t outbox_size;
+    uint32_t flags; /* WIRE_RUN_... */
+    uint32_t check_count;
+    uint64_t feed;
+    uint64_t generation; /* of the process that runs the feed; a later one has a higher number */
+    uint64_t settled;    /* the events up to this revision are finished: their outboxes can be dropped */
+    struct run_origin origin;
+};
+_Static_assert(sizeof(struct wire_run) == 72, "frozen layout");
+
+/* The key's latest version, which may be a tombstone, must have this number; 0: it has none. Followed by the key, then
+ * padding to 8. */
+struct wire_check {
+    uint64_t version;
+    uint32_t key_size;
+    uint32_t reserved;
+};
+_Static_assert(sizeof(struct wire_check) == 16, "frozen layout");
+
+/* What a shard knows of a feed. Followed by the commits, then the targets (uint32_t). */
+struct wire_fenced {
+    uint64_t cursor;
+    uint64_t covered; /* the highest event that was committed here with WIRE_RUN_COVERS; 0: none */
+    uint32_t commit_count;
+    uint32_t target_count;
+};
+struct wire_commit {
+    uint64_t event;
+    uint64_t outbox; /* the revision that WIRE_OUTBOX asks for; 0: no effect is left to send */
+};
+_Static_assert(sizeof(struct wire_fenced) == 24 && sizeof(struct wire_commit) == 16, "frozen layout");
+
+/* Follows a wire_lambda_effect whose key_size has WIRE_EFFECT_MORE set. An older release refuses that size. */
+#define WIRE_EFFECT_MORE 0x80000000u
+struct wire_effect_more {
+    uint64_t if_version, object_time, read_version;
+    uint8_t codec, flags;
+    uint8_t was_read;
+    uint8_t state; /* 1: no effect, but a name of state that the run has used */
+    uint8_t was_live, changed;
+    uint8_t reserved[2];
+};
+_Static_assert(sizeof(struct wire_effect_more) == 32, "frozen layout");
+/* In wire_lambda_run.reserved: a run_origin follows the value. */
+#define WIRE_LAMBDA_RUN_ORIGIN 1u
+
+/* Of a command that wire_command_read has accepted; NULL if it is of version 1. */
+static inline const struct wire_run *wire_run_of(const struct wire_command *command)
+{
+    return command->version == RUN_COMMAND_VERSION ? (const struct wire_run *)(const void *)(command + 1) : NULL;
+}
+static inline size_t wire_command_head_size(const struct wire_command *command)
+{
+    return sizeof(*command) + (command->version == RUN_COMMAND_VERSION ? wire_run_of(command)->size : 0);
+}
+static inline bool wire_command_in_ledger(const struct wire_command *command)
+{
+    return command->version == RUN_COMMAND_VERSION && (wire_run_of(command)->flags & WIRE_RUN_LEDGER) != 0;
+}
+/* Without the checks and the outbox. */
+static inline size_t wire_run_head_size(const struct wire_run *run)
+{
+    return sizeof(*run) + ((run->flags & WIRE_RUN_LEDGER) != 0 ? sizeof(uint64_t) : 0);
+}
+/* 0 without WIRE_RUN_LEDGER. */
+static inline uint64_t wire_run_map_stamp(const struct wire_run *run)
+{
+    return (run->flags & WIRE_RUN_LEDGER) != 0 ? *(const uint64_t *)(const void *)(run + 1) : 0;
+}
+static inline const struct wire_check *wire_run_checks(const struct wire_run *run)
+{
+    return (const struct wire_check *)(const void *)((const uint8_t *)run + wire_run_head_size(run));
+}
+static inline const char *wire_check_key(const struct wire_check *check)
+{
+    return (const char *)(check + 1);
+}
+static inline const struct wire_check *wire_check_next(const struct wire_check *check)
+{
+    return (const struct wire_check *)(const void *)(wire_check_key(check) + wire_pad(check->key_size));
+}
+static inline const uint8_t *wire_run_outbox(const struct wire_run *run)
+{
+    return (const uint8_t *)run + run->size - wire_pad(run->outbox_size);
+}
+
+/* For wire_command_read: what is wrong with the run header of a command whose size is checked; NULL: nothing. */
+const char *wire_run_error(const struct wire_command *command);
+
+/* The origin of the version that an operation of this command made. `place` identifies the version in the cluster. */
+struct run_place {
+    uint32_t shard, operation;
+    uint64_t time, object_time;
+};
+struct run_origin run_origin_of(const struct wire_command *command, const struct run_place *place);
+
+/* One effect. */
+struct lambda_write {
+    uint64_t client;    /* wire_command.client: the same on every node that handles this lambda, shard and epoch */
+    uint64_t sequence;  /* of the effect: the same when the run is repeated */
+    uint64_t watermark; /* wire_command.watermark */
+    uint64_t map_stamp; /* as in struct run_feed */
+    struct run_origin origin;
+    const struct sluice_trace *trace; /* of the run; NULL: none */
+    uint32_t timeout_ms; /* wire_command.deadline is the present HLC and this: a write that is held up for longer than
+                            the watermark stays behind could otherwise apply again what its shard has forgotten */
+    bool oldest;         /* see WIRE_RUN_OLDEST */
+    bool remove;
+    bool trigger;  /* dispatch only, at most once: never sent again */
+    bool internal; /* the key is below _sluice/ */
+    bool probe;    /* with `remove`: changes nothing. CONDITION_FAILED, or what the first write of this identity got */
+    uint8_t codec; /* enum wire_codec if the value is a patch; else 0 */
+    uint8_t flags; /* WIRE_IF_..., WIRE_OBJECT_TIME */
+    uint64_t if_version, object_time;
+    const char *key;
+    size_t key_size;
+    const char *content_type;
+    size_t content_type_size;
+    const void *value;
+    uint64_t value_size;
+    struct sluice_value *owner; /* NULL, or a buffer that starts with the value, so that the value is not copied */
+    /* If not 0, the value equals that of this version of `source`, and an outbox names it instead of holding it. */
+    uint64_t source_version;
+    const char *source;
+    size_t source_size;
+    uint64_t *made; /* if not NULL, receives the number of the version that has replaced a live one, where known */
+};
+
+/* A feed, as one process runs it. */
+struct run_feed {
+    const char *name; /* of its cursor */
+    uint32_t shard;
+    uint64_t id;
+    uint64_t generation; /* 0: nobody can repeat its events, or the cluster is below RUN_LEVEL */
+    uint64_t settled;
+    uint64_t map_stamp; /* see WIRE_RUN_LEDGER; 0: its commands do not have that flag */
+};
+
+/* A key of RUN_STATE_POOL that a run has read, and perhaps changed. */
+struct run_state {
+    const char *key;
+    size_t key_size;
+    uint64_t version; /* as in wire_check. After a commit: the key's version now, or RUN_VERSION_UNKNOWN */
+    bool changed, removed;
+    const char *content_type;
+    const void *value;
+    size_t value_size;
+};
+#define RUN_VERSION_UNKNOWN UINT64_MAX
+
+/* The result of one run, on its way to become the only one that counts for its event. */
+struct run_commit {
+    struct run_feed feed;
+    uint64_t event;
+    uint64_t watermark;
+    bool oldest;        /* see WIRE_RUN_OLDEST */
+    bool covers;        /* see WIRE_RUN_COVERS */
+    bool inherited;     /* an earlier generation may have run the event */
+    bool deterministic; /* every run has the same effects, so that only state needs a commit */
+    struct run_origin origin;
+    struct run_state *states;
+    size_t state_count;
+    const struct lambda_write *writes;
+    size_t write_count;
+
+    /* Results. The caller sends the writes that are left, in order. */
+    bool first_sent;                 /* writes[0] was part of the commit ... */
+    enum sluice_status first_status; /* ... with this result */
+    bool preceded;                   /* another run had committed: this one's writes and state are void ... */
+    void *outbox;                    /* ... and these are left of the other's. Heap, the caller's; NULL: none */
+    size_t outbox_size;
+    uint64_t covered; /* if the other run was a batch: its last event */
+    uint64_t fresh;   /* if `inherited`: no earlier generation has committed this event or a later one */
+};
+
+/* Would the same write be refused for ever? Any other failure is a matter of time. */
+bool run_write_refused(enum sluice_status status);
+
+#endif

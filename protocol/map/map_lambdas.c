@@ -1,0 +1,256 @@
+/* What a cluster map's document says of lambdas, their graphs and who may sign them. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "protocol/lambda/graph.h"
+#include "protocol/lambda/permissions.h"
+#include "protocol/lambda/signature.h"
+#include "protocol/map/map__.h"
+#include "protocol/wire.h"
+
+#define LAMBDAS_MAX 4096u
+
+const char *map_lambda_name_error(const char *name)
+{
+    size_t size = name == NULL ? 0 : strlen(name);
+    _Static_assert(MAP_LAMBDA_NAME_BYTES_MAX == 48, "as the sentence says");
+    return size > 0 && size <= MAP_LAMBDA_NAME_BYTES_MAX && name[0] != '.' &&
+                   strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.") == size
+               ? NULL
+               : "a lambda's name has 1 to 48 of the characters a-z A-Z 0-9 _ - . and does not begin with a dot";
+}
+
+bool map_watch_is_fan_in(int kind, const char *pattern)
+{
+    return kind == MAP_WATCH_TIMED && strncmp(pattern, "fan-in ", 7) == 0;
+}
+
+bool map_loads(const char *selector, bool compute, const char *labels)
+{
+    return selector[0] == '\0' ? !compute : selector_matches(selector, labels);
+}
+
+uint64_t map_loaders(const struct map *self, const char *selector)
+{
+    uint64_t mask = 0;
+    for (size_t i = 0; i < self->node_count; i++) {
+        const struct map_node *node = &self->nodes[i];
+        if (node->id < 64 && (node->state == MAP_NODE_UP || node->state == MAP_NODE_DRAINING) &&
+            map_loads(selector, node->compute, node->labels))
+            mask |= UINT64_C(1) << node->id;
+    }
+    return mask;
+}
+
+static enum sluice_status read_watches(const struct map__reading *reading, const json_t *item,
+                                       struct map_lambda *lambda)
+{
+    const json_t *array = NULL;
+    enum sluice_status status = map__array_of(reading, item, "a lambda", "watches", MAP__ITEMS_MAX,
+                                              sizeof(*lambda->watches), &lambda->watches, &array);
+    for (size_t i = 0; status == SLUICE_OK && i < json_array_size(array); i++) {
+        const json_t *entry = json_array_get(array, i);
+        uint64_t kind = 0, last = reading->map->level < MAP_LEVEL_DELTAS ? WIRE_PATTERN_REGEX : MAP_WATCH_DELTAS;
+        last = reading->map->level >= MAP_LEVEL_IDENTITY ? MAP_WATCH_TIMED : last;
+        lambda->watch_count = i + 1;
+        status = map__number_of(reading, entry, "a watch", "kind", WIRE_PATTERN_KEY, last, &kind);
+        lambda->watches[i].kind = (int)kind;
+        if (status == SLUICE_OK)
+            status =
+                map__text_of(reading, entry, "a watch", "pattern", WIRE_KEY_BYTES_MAX, &lambda->watches[i].pattern);
+    }
+    return status;
+}
+
+static enum sluice_status read_sha256(const struct map__reading *reading, const json_t *item, struct map_lambda *lambda)
+{
+    const char *text = json_string_value(json_object_get(item, "sha256"));
+    if (text == NULL || strlen(text) != sizeof(lambda->sha256) - 1 ||
+        strspn(text, "0123456789abcdef") != sizeof(lambda->sha256) - 1)
+        return map__refuse(reading, "cluster map: a lambda needs \"sha256\", 64 hexadecimal digits");
+    memcpy(lambda->sha256, text, sizeof(lambda->sha256));
+    return SLUICE_OK;
+}
+
+static enum sluice_status check_timed(const struct map__reading *reading, const struct map_lambda *lambda)
+{
+    for (size_t i = 0; i < lambda->watch_count; i++) {
+        const char *text = lambda->watches[i].pattern;
+        if (lambda->watches[i].kind != MAP_WATCH_TIMED)
+            continue;
+        if (strcmp(lambda->placement, "all") == 0)
+            return map__refuse(reading, "lambda %.64s: the placement \"all\" allows no timers, windows or fan-in",
+                               lambda->name);
+        if ((strncmp(text, "window ", 7) == 0 || map_watch_is_fan_in(MAP_WATCH_TIMED, text)) &&
+            (lambda->options.batch > 1 || strcmp(map_lambda_order(lambda), "latest") == 0))
+            return map__refuse(reading,
+                               "lambda %.64s: windows and fan-in need a run for every event, so they allow neither "
+                               "batches nor the order \"latest\"",
+                               lambda->name);
+    }
+    return SLUICE_OK;
+}
+
+static enum sluice_status check_selector(const struct map__reading *reading, const struct map_lambda *lambda)
+{
+    if (lambda->options.selector[0] == '\0')
+        return SLUICE_OK;
+    if (strcmp(lambda->placement, "all") == 0)
+        return map__refuse(reading,
+                           "lambda %.64s: the placement \"all\" runs on every replica, so it allows no selector",
+                           lambda->name);
+    for (size_t i = 0; i < lambda->watch_count; i++)
+        if (lambda->watches[i].kind == MAP_WATCH_DELTAS)
+            return map__refuse(reading,
+                               "lambda %.64s: a delta codec runs on the replicas of its pool, so it allows no selector",
+                               lambda->name);
+    return SLUICE_OK;
+}
+
+static enum sluice_status read_permissions(const struct map__reading *reading, const json_t *item,
+                                           struct map_lambda *lambda)
+{
+    char error[PERMISSIONS_ERROR_BYTES];
+    enum sluice_status status = permissions_read(json_object_get(item, "permissions"), &lambda->permissions, error);
+    if (status == SLUICE_MEMORY)
+        return map__no_memory(reading);
+    const char *why = status != SLUICE_OK
+                          ? error
+                          : permissions_sandbox_error(lambda->permissions, lambda->isolation, &lambda->options.limits);
+    return why == NULL ? SLUICE_OK : map__refuse(reading, "lambda %.64s: %s", lambda->name, why);
+}
+
+static enum sluice_status read_lambda(const struct map__reading *reading, const json_t *item,
+                                      struct map_lambda *lambda);
+
+static enum sluice_status read_canary(const struct map__reading *reading, const json_t *item, struct map_lambda *lambda)
+{
+    uint64_t share = 0;
+    if (json_object_get(item, "canary") != NULL)
+        return map__refuse(reading, "cluster map: the canary of lambda %.64s has one itself", lambda->name);
+    enum sluice_status status = map__number_of(reading, item, "a canary", "share", 1, MAP_SHARE_WHOLE - 1, &share);
+    if (status != SLUICE_OK)
+        return status;
+    lambda->canary = calloc(1, sizeof(*lambda->canary));
+    if (lambda->canary == NULL)
+        return map__no_memory(reading);
+    lambda->canary->share = (uint32_t)share;
+    status = read_lambda(reading, item, lambda->canary);
+    if (status == SLUICE_OK && strcmp(lambda->canary->name, lambda->name) != 0)
+        status = map__refuse(reading, "cluster map: the canary of lambda %.64s is called otherwise", lambda->name);
+    return status;
+}
+
+static enum sluice_status read_lambda(const struct map__reading *reading, const json_t *item, struct map_lambda *lambda)
+{
+    char error[LAMBDA_OPTION_ERROR_BYTES];
+    const json_t *enabled = json_object_get(item, "enabled");
+    enum sluice_status status = map__text_of(reading, item, "a lambda", "name", MAP__NAME_BYTES_MAX, &lambda->name);
+    if (status == SLUICE_OK && (lambda->name[0] == '\0' || !map__prefix_good(lambda->name)))
+        status = map__refuse(reading, "cluster map: a lambda has a name that is none");
+    if (status == SLUICE_OK && !json_is_boolean(enabled))
+        status = map__refuse(reading, "cluster map: lambda %.64s needs \"enabled\", true or false", lambda->name);
+    lambda->enabled = json_is_true(enabled);
+    if (status == SLUICE_OK)
+        status = map__number_of(reading, item, "a lambda", "version", 1, UINT64_MAX, &lambda->version);
+    if (status == SLUICE_OK)
+        status = read_sha256(reading, item, lambda);
+    if (status == SLUICE_OK)
+        status = map__text_of(reading, item, "a lambda", "config", WIRE_BODY_BYTES_MAX, &lambda->config);
+    if (status == SLUICE_OK)
+        status = map__text_of(reading, item, "a lambda", "placement", MAP__NAME_BYTES_MAX, &lambda->placement);
+    if (status == SLUICE_OK)
+        status = map__text_of(reading, item, "a lambda", "isolation", MAP__NAME_BYTES_MAX, &lambda->isolation);
+    if (status == SLUICE_OK)
+        status = map__number_of(reading, item, "a lambda", "registered_ns", 0, UINT64_MAX, &lambda->registered_ns);
+    if (status == SLUICE_OK)
+        status = map__number_of(reading, item, "a lambda", "size", 0, UINT64_MAX, &lambda->size);
+    if (status == SLUICE_OK)
+        status = read_watches(reading, item, lambda);
+    if (status == SLUICE_OK && json_object_get(item, "order") != NULL)
+        status = map__text_of(reading, item, "a lambda", "order", MAP__NAME_BYTES_MAX, &lambda->order);
+    if (status == SLUICE_OK && json_object_get(item, "image") != NULL)
+        status = map__text_of(reading, item, "a lambda", "image", MAP__NAME_BYTES_MAX, &lambda->image);
+    if (status == SLUICE_OK && json_object_get(item, "crashed") != NULL)
+        status = map__text_of(reading, item, "a lambda", "crashed", WIRE_BODY_BYTES_MAX, &lambda->crashed);
+    if (status == SLUICE_OK && json_object_get(item, "before") != NULL)
+        status = map__text_of(reading, item, "a lambda", "before", WIRE_BODY_BYTES_MAX, &lambda->before);
+    if (status == SLUICE_OK && json_object_get(item, "signature") != NULL)
+        status = map__text_of(reading, item, "a lambda", "signature", SIGNATURE_TEXT_BYTES, &lambda->signature);
+    if (status == SLUICE_OK && json_object_get(item, "signed_by") != NULL)
+        status = map__text_of(reading, item, "a lambda", "signed_by", MAP__NAME_BYTES_MAX, &lambda->signed_by);
+    if (status == SLUICE_OK && json_object_get(item, "identity") != NULL)
+        status = map__number_of(reading, item, "a lambda", "identity", 0, UINT64_MAX, &lambda->identity);
+    if (status == SLUICE_OK && json_object_get(item, "from") != NULL)
+        status = map__number_of(reading, item, "a lambda", "from", 0, UINT64_MAX, &lambda->from_ns);
+    if (status == SLUICE_OK && !lambda_options_read(&lambda->options, item, error, sizeof(error)))
+        status = map__refuse(reading, "cluster map: lambda %.64s: %s", lambda->name, error);
+    if (status == SLUICE_OK)
+        status = check_timed(reading, lambda);
+    if (status == SLUICE_OK)
+        status = check_selector(reading, lambda);
+    if (status == SLUICE_OK)
+        status = read_permissions(reading, item, lambda);
+    if (status == SLUICE_OK && json_object_get(item, "canary") != NULL)
+        status = read_canary(reading, json_object_get(item, "canary"), lambda);
+    return status;
+}
+
+enum sluice_status map__read_lambdas(const struct map__reading *reading, const json_t *document)
+{
+    struct map *map = reading->map;
+    const json_t *array = NULL;
+    enum sluice_status status =
+        map__array_of(reading, document, "it", "lambdas", LAMBDAS_MAX, sizeof(*map->lambdas), &map->lambdas, &array);
+    for (size_t i = 0; status == SLUICE_OK && i < json_array_size(array); i++) {
+        status = read_lambda(reading, json_array_get(array, i), &map->lambdas[i]);
+        if (status == SLUICE_OK && map_lambda_find(map, map->lambdas[i].name) != NULL)
+            status = map__refuse(reading, "cluster map: lambda %.64s is there twice", map->lambdas[i].name);
+        map->lambda_count = i + 1;
+    }
+    return status;
+}
+
+/* Who has no graphs does not speak of them. */
+enum sluice_status map__read_graphs(const struct map__reading *reading, const json_t *document)
+{
+    struct map *map = reading->map;
+    const json_t *array = NULL;
+    if (json_object_get(document, "graphs") == NULL)
+        return SLUICE_OK;
+    enum sluice_status status =
+        map__array_of(reading, document, "it", "graphs", MAP_GRAPHS_MAX, sizeof(*map->graphs), &map->graphs, &array);
+    for (size_t i = 0; status == SLUICE_OK && i < json_array_size(array); i++) {
+        const json_t *item = json_array_get(array, i);
+        struct map_graph *graph = &map->graphs[i];
+        status = map__text_of(reading, item, "a graph", "name", MAP__NAME_BYTES_MAX, &graph->name);
+        if (status == SLUICE_OK && map_graph_find(map, graph->name) != NULL)
+            status = map__refuse(reading, "cluster map: graph %.64s is there twice", graph->name);
+        map->graph_count = i + 1;
+        if (status == SLUICE_OK)
+            status = map__text_of(reading, item, "a graph", "document", GRAPH_BYTES_MAX, &graph->document);
+    }
+    return status;
+}
+
+enum sluice_status map__read_keys(const struct map__reading *reading, const json_t *document)
+{
+    struct map *map = reading->map;
+    const json_t *array = NULL;
+    if (json_object_get(document, "lambda_keys") == NULL)
+        return SLUICE_OK;
+    enum sluice_status status =
+        map__array_of(reading, document, "it", "lambda_keys", MAP_KEYS_MAX, sizeof(*map->keys), &map->keys, &array);
+    for (size_t i = 0; status == SLUICE_OK && i < json_array_size(array); i++) {
+        const json_t *item = json_array_get(array, i);
+        struct map_key *key = &map->keys[i];
+        const char *text = json_string_value(json_object_get(item, "public_key"));
+        status = map__text_of(reading, item, "a key", "name", MAP__NAME_BYTES_MAX, &key->name);
+        if (status == SLUICE_OK && map_key_find(map, key->name) != NULL)
+            status = map__refuse(reading, "cluster map: key %.64s is there twice", key->name);
+        map->key_count = i + 1;
+        if (status == SLUICE_OK && (text == NULL || !signature_key_parse(text, key->bytes)))
+            status = map__refuse(reading, "cluster map: key %.64s needs \"public_key\", an Ed25519 key", key->name);
+    }
+    return status;
+}
