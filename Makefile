@@ -166,7 +166,7 @@ $(out)/tests/unit-shard: LDFLAGS += -Wl,--wrap=versions_header
 # A sweep deletes between two steps of a read (test_sweep_races.c).
 $(out)/tests/unit-versions: LDFLAGS += -Wl,--wrap=rocksdb_write,--wrap=rocksdb_get_pinned,--wrap=rocksdb_create_iterator,--wrap=rocksdb_create_snapshot,--wrap=log_write
 # The CLI is a program and no archive: its tests see what its commands share.
-$(out)/tests/unit-cli: $(patsubst %,$(out)/cli/%.c.o,common draw show sse remote/layout)
+$(out)/tests/unit-cli: $(patsubst %,$(out)/cli/%.c.o,common/common lambda/draw common/show common/sse remote/layout)
 # So is fabric-perf.
 $(out)/tests/unit-rdma: $(out)/core/rdma/main/judge.c.o
 # A card made of memory stands in for libibverbs and librdmacm, between peers like those of the other providers' tests.
@@ -351,9 +351,9 @@ fuzz: ## run the fuzzers: MINUTES=60 in all, or SECONDS=10 each (FUZZ="name ..."
 fuzzers: $(addprefix $(out)/,$(fuzzers))
 # The gateway is fuzzed in front of the store in memory of its unit tests.
 $(out)/fuzz_http: $(patsubst %,$(out)/%.o,$(wildcard tests/unit/gateway/fake_*.c))
-$(out)/fuzz_layout: $(patsubst %,$(out)/cli/%.c.o,common show remote/layout)
-$(out)/fuzz_mqtt: $(patsubst %,$(out)/cli/%.c.o,common show bridge/event_time bridge/payload bridge/topic)
-$(out)/fuzz_operand: $(patsubst %,$(out)/cli/%.c.o,common show copy/operand)
+$(out)/fuzz_layout: $(patsubst %,$(out)/cli/%.c.o,common/common common/show remote/layout)
+$(out)/fuzz_mqtt: $(patsubst %,$(out)/cli/%.c.o,common/common common/show bridge/event_time bridge/payload bridge/topic)
+$(out)/fuzz_operand: $(patsubst %,$(out)/cli/%.c.o,common/common common/show copy/operand)
 $(out)/fuzz_options: $(out)/node/options.c.o
 $(out)/fuzz_peer: $(out)/core/shard/replication/peer.c.o
 # These archives would take a quarter of the build's time. A fuzzer names the objects that it needs from them.

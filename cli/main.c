@@ -1,15 +1,15 @@
 /* sluice: the command line. Picks the command and lists what there is; each group of commands has a file. */
 #include <string.h>
 
+#include "cli/admin/mirror.h"
+#include "cli/admin/quota.h"
 #include "cli/bench/command.h"
 #include "cli/bridge/command.h"
-#include "cli/cause.h"
+#include "cli/common/http.h"
 #include "cli/copy/command.h"
 #include "cli/doctor/command.h"
-#include "cli/http.h"
-#include "cli/mirror.h"
-#include "cli/quota.h"
-#include "cli/removal.h"
+#include "cli/lambda/cause.h"
+#include "cli/objects/removal.h"
 #include "node/node.h"
 
 static int version(int argc, char **argv)

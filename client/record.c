@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "client/client__.h"
-#include "client/reads.h"
+#include "client/objects/reads.h"
 #include "core/base/text.h"
 #include "protocol/stored_type.h"
 

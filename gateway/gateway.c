@@ -25,9 +25,9 @@
 #include "gateway/http/listener.h"
 #include "gateway/loop.h"
 #include "gateway/mirror/mirror.h"
-#include "gateway/service/audit.h"
-#include "gateway/service/certificate.h"
-#include "gateway/service/token_feed.h"
+#include "gateway/service/auth/audit.h"
+#include "gateway/service/auth/certificate.h"
+#include "gateway/service/auth/token_feed.h"
 
 #define CONNECTIONS_DEFAULT 20000u
 #define MEMORY_DEFAULT      (UINT64_C(1) << 30)

@@ -3,7 +3,7 @@
 #include "client/large/collect.h"
 #include "core/lambda/activities.h"
 #include "core/shard/activities.h"
-#include "node/lambda_env.h"
+#include "node/lambda/lambda_env.h"
 
 #define SAMPLE_EVERY_NS (900 * NS_PER_MS)
 #define SHOWN_MAX       32u /* of each kind */

@@ -5,7 +5,7 @@
 
 #include "client/large/collect.h"
 #include "core/versions/space.h"
-#include "node/lambda_env.h"
+#include "node/lambda/lambda_env.h"
 #include "node/node__.h"
 
 #define LOOK_EVERY_NS NS_PER_S

@@ -11,9 +11,9 @@ EMULATOR ?=
 version := $(shell sed -n 's/.*SLUICE_RELEASE "\(.*\)"/\1/p' api/sluice_version.h)
 
 # `sluice lambda new` embeds these files.
-$(out)/cli/lambda_new.c.o: $(wildcard cli/templates/*) api/sluice_lambda.h api/sluice_lambda.hpp
+$(out)/cli/lambda/lambda_new.c.o: $(wildcard cli/templates/*) api/sluice_lambda.h api/sluice_lambda.hpp
 # `sluice lambda put` embeds these.
-$(out)/cli/bundle_wheels.c.o: cli/bundle_resolve.py cli/bundle_bytecode.py
+$(out)/cli/lambda/bundle_wheels.c.o: cli/lambda/bundle_resolve.py cli/lambda/bundle_bytecode.py
 
 # --- libsluice.so ----------------------------------------------------------------------------------------------------
 

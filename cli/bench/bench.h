@@ -5,7 +5,7 @@
 #include <signal.h>
 
 #include "api/sluice_blocking.h"
-#include "cli/cli.h"
+#include "cli/common/cli.h"
 #include "core/base/histogram.h"
 #include "core/base/options/option.h"
 

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "cli/bridge/store.h"
-#include "cli/gap.h"
+#include "cli/common/gap.h"
 
 #define STATE_NAME   "cursor"
 #define GAP_PAUSE_NS (60 * NS_PER_S) /* a stream that outruns the broker has gaps all the time */

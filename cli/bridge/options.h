@@ -1,7 +1,7 @@
 #ifndef CLI_BRIDGE_OPTIONS_H
 #define CLI_BRIDGE_OPTIONS_H
 
-#include "cli/cli.h"
+#include "cli/common/cli.h"
 
 #define BRIDGE_LIST_MAX 64
 

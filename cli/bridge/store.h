@@ -3,7 +3,7 @@
 #define CLI_BRIDGE_STORE_H
 
 #include "cli/bridge/bridge.h"
-#include "cli/http.h"
+#include "cli/common/http.h"
 
 enum store_result {
     STORE_DONE,

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "cli/cli.h"
+#include "cli/common/cli.h"
 #include "core/base/text.h"
 #include "protocol/wire.h"
 

@@ -2,7 +2,7 @@
 #ifndef CLI_COPY_REPORT_H
 #define CLI_COPY_REPORT_H
 
-#include "cli/cli.h"
+#include "cli/common/cli.h"
 
 enum copy_kind { COPY_FILE, COPY_LINK, COPY_FOLDER, COPY_KINDS };
 

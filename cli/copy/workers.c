@@ -3,7 +3,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 
-#include "cli/cli.h"
+#include "cli/common/cli.h"
 
 /* The walk runs this far ahead of the transfers, so the progress of most trees has a total almost at once. */
 #define JOBS_MAX 32768

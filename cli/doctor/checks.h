@@ -4,7 +4,7 @@
 
 #include <sys/types.h>
 
-#include "cli/cli.h"
+#include "cli/common/cli.h"
 #include "cli/doctor/report.h"
 #include "node/node.h"
 

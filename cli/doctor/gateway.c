@@ -1,9 +1,9 @@
 /* Asks the gateway, once for each subject and within a deadline, and explains why it gave no answer. */
 #include <time.h>
 
+#include "cli/common/http.h"
 #include "cli/doctor/checks.h"
 #include "cli/doctor/values.h"
-#include "cli/http.h"
 #include "core/base/clock.h"
 
 #define GRACE_MS 500 /* for the gateway to report its own timeout */

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/cli.h"
+#include "cli/common/cli.h"
 
 /* The API sends large numbers as strings. 0 if the member is missing. */
 static inline long long member_number(const json_t *object, const char *name)

@@ -7,8 +7,8 @@
 #include <syslog.h>
 #include <unistd.h>
 
-#include "cli/gap.h"
-#include "cli/http.h"
+#include "cli/common/gap.h"
+#include "cli/common/http.h"
 #include "cli/mount/draft.h"
 #include "cli/mount/file.h"
 #include "cli/mount/pages.h"

@@ -3,7 +3,7 @@
 #include <poll.h>
 #include <string.h>
 
-#include "cli/http.h"
+#include "cli/common/http.h"
 #include "cli/mount/fs.h"
 #include "core/base/clock.h"
 #include "core/base/crc.h"

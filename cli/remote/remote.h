@@ -7,7 +7,7 @@
 #include <stdatomic.h>
 
 #include "api/sluice_large.h"
-#include "cli/cli.h"
+#include "cli/common/cli.h"
 
 #define REMOTE_TAG_BYTES   48
 #define REMOTE_ID_BYTES    33

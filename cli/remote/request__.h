@@ -1,7 +1,7 @@
 #ifndef CLI_REMOTE_REQUEST_H
 #define CLI_REMOTE_REQUEST_H
 
-#include "cli/http.h"
+#include "cli/common/http.h"
 #include "cli/remote/remote.h"
 
 struct remote__call {

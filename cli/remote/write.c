@@ -4,7 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cli/labels.h"
+#include "cli/common/labels.h"
 #include "cli/remote/request__.h"
 #include "core/base/clock.h"
 #include "core/base/random.h"

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/admin/retained.h"
 #include "client/large/large__.h"
-#include "client/retained.h"
 #include "core/base/activity.h"
 #include "core/base/log/log.h"
 

@@ -121,7 +121,7 @@ struct lambda_writer {
     struct lambda_object timer;             /* the record of the timer that it handled, or all zero */
 };
 
-/* As struct pipeline_progress in client/pipeline.h. */
+/* As struct pipeline_progress in client/lambda/pipeline.h. */
 struct lambda_progress {
     uint64_t identity, oldest, now;
     bool stopped, timed;
@@ -162,7 +162,7 @@ struct lambda_env {
     /* OK: applied, now or earlier. What its shard refuses is final; UNAVAILABLE, BUSY, OUTCOME_UNKNOWN, DEADLINE and
      * what is inside (NOT_LEADER, STALE_MAP …) is asked again with the same sequence. */
     enum sluice_status (*write)(void *arg, const struct lambda_call *call, const struct lambda_write *write);
-    /* As sluice__run_commit and sluice__run_outbox in client/runs.h. */
+    /* As sluice__run_commit and sluice__run_outbox in client/lambda/runs.h. */
     enum sluice_status (*commit)(void *arg, const struct lambda_call *call, struct run_commit *commit);
     enum sluice_status (*outbox)(void *arg, const struct lambda_call *call, uint32_t shard, uint64_t revision,
                                  struct lambda_object *out);

@@ -10,7 +10,7 @@
 #include "gateway/grpc/grpc.h"
 #include "gateway/grpc/grpc__core.h"
 #include "gateway/grpc/grpc_accept.h"
-#include "gateway/service/certificate.h"
+#include "gateway/service/auth/certificate.h"
 
 #define STREAMS_MAX        4096               /* of one connection */
 #define RECEIVE_BYTES_MAX  ((int)(65u << 20)) /* a value, and some room for a clear refusal of a larger one */

@@ -15,7 +15,7 @@
 
 #include "api/sluice.h"
 #include "core/base/memory/buf.h"
-#include "gateway/service/auth.h"
+#include "gateway/service/auth/auth.h"
 #include "gateway/service/data.h"
 #include "gateway/text/emit.h"
 

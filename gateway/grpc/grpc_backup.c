@@ -8,8 +8,8 @@
 #include "core/base/panic.h"
 #include "gateway/grpc/grpc__.h"
 #include "gateway/grpc/protowire.h"
-#include "gateway/service/archive.h"
-#include "gateway/service/restore_gate.h"
+#include "gateway/service/backup/archive.h"
+#include "gateway/service/backup/restore_gate.h"
 #include "protocol/json_scan.h"
 
 #define PART_BYTES ((size_t)1 << 20) /* clients take messages of 4 MiB unless they say otherwise */

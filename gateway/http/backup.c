@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "gateway/http/stream.h"
-#include "gateway/service/archive.h"
-#include "gateway/service/restore_gate.h"
+#include "gateway/service/backup/archive.h"
+#include "gateway/service/backup/restore_gate.h"
 
 struct backup_state {
     struct stream stream;

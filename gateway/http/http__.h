@@ -10,7 +10,7 @@
 
 #include "core/base/clock.h"
 #include "gateway/http/http.h"
-#include "gateway/service/auth.h"
+#include "gateway/service/auth/auth.h"
 #include "gateway/service/data.h"
 #include "gateway/service/metrics.h"
 #include "gateway/text/emit.h"

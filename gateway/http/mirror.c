@@ -1,6 +1,6 @@
 /* The requests that another cluster's gateway makes for its mirrors. */
 #include "gateway/http/http__.h"
-#include "gateway/service/mirrors.h"
+#include "gateway/service/admin/mirrors.h"
 
 static void on_response(void *arg, const struct sluice_answer *answer)
 {

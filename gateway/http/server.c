@@ -16,7 +16,7 @@
 #include "gateway/http/linger.h"
 #include "gateway/http/listener.h"
 #include "gateway/http/send_ring.h"
-#include "gateway/service/certificate.h"
+#include "gateway/service/auth/certificate.h"
 
 #define CUT_LINES_MAX     100u
 #define ARRIVING_CHECK_NS NS_PER_S

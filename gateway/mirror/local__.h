@@ -6,7 +6,7 @@
 #include <stdatomic.h>
 
 #include "api/sluice_blocking.h"
-#include "client/mirror.h"
+#include "client/admin/mirror.h"
 #include "core/base/clock.h"
 #include "gateway/mirror/mirror.h"
 

@@ -4,7 +4,7 @@
 
 #include "api/sluice_backup.h"
 #include "api/sluice_large.h"
-#include "client/retained.h"
+#include "client/admin/retained.h"
 #include "core/base/crc.h"
 #include "core/base/log/log.h"
 #include "core/base/text.h"

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gateway/service/grants.h"
-#include "gateway/service/quotas.h"
+#include "gateway/service/admin/quotas.h"
+#include "gateway/service/auth/grants.h"
 
 bool service_refuse(struct service_call *self, enum sluice_status status, const char *format, ...)
 {

@@ -12,7 +12,7 @@
 #include <jansson.h>
 
 #include "core/base/timestamp.h"
-#include "gateway/service/audit.h"
+#include "gateway/service/auth/audit.h"
 #include "gateway/service/operations.h"
 #include "gateway/service/service.h"
 

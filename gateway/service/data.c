@@ -2,9 +2,9 @@
 
 #include "api/sluice_large.h"
 #include "core/base/text.h"
-#include "gateway/service/archive.h"
-#include "gateway/service/mirrors.h"
-#include "gateway/service/quotas.h"
+#include "gateway/service/admin/mirrors.h"
+#include "gateway/service/admin/quotas.h"
+#include "gateway/service/backup/archive.h"
 #include "gateway/service/rules.h"
 #include "gateway/service/times.h"
 

@@ -6,8 +6,8 @@
 #include "api/sluice_large.h"
 #include "api/sluice_removal.h"
 #include "api/sluice_reservation.h"
-#include "gateway/service/handlers__.h"
-#include "gateway/service/quotas.h"
+#include "gateway/service/admin/handlers__.h"
+#include "gateway/service/admin/quotas.h"
 
 #define NODE_MAX 63u
 

@@ -7,7 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "gateway/service/auth.h"
+#include "gateway/service/auth/auth.h"
 
 #define OPERATIONS_MAX 128u
 

@@ -5,7 +5,7 @@
 #include "api/sluice_group.h"
 #include "core/base/clock.h"
 #include "core/base/queue.h"
-#include "gateway/service/audit.h"
+#include "gateway/service/auth/audit.h"
 #include "gateway/service/pace.h"
 
 #define JOBS_MAX 65536u

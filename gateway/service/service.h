@@ -7,7 +7,7 @@
 #include <stdint.h>
 
 #include "api/sluice.h"
-#include "gateway/service/auth.h"
+#include "gateway/service/auth/auth.h"
 #include "gateway/service/budget.h"
 #include "gateway/service/config.h"
 #include "gateway/service/metrics.h"

@@ -13,7 +13,7 @@
 #include "core/base/panic.h"
 #include "core/base/pattern.h"
 #include "core/base/text.h"
-#include "gateway/service/grants.h"
+#include "gateway/service/auth/grants.h"
 #include "gateway/service/interest.h"
 
 #define READY_DEFAULT_MS 5000u

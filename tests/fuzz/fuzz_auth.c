@@ -4,7 +4,7 @@
 
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
-#include "gateway/service/auth__.h"
+#include "gateway/service/auth/auth__.h"
 
 #define TOKENS "{\"tokens\":[{\"sha256\":\"" ZEROS ZEROS "\",\"role\":\"admin\"}]}"
 #define ZEROS  "00000000000000000000000000000000"

@@ -7,7 +7,7 @@
 #include "cli/bridge/event_time.h"
 #include "cli/bridge/payload.h"
 #include "cli/bridge/topic.h"
-#include "cli/cli.h"
+#include "cli/common/cli.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
 

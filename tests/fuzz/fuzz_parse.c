@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "api/trace.h"
-#include "client/watch__.h"
+#include "client/watch/watch__.h"
 #include "core/base/panic.h"
 #include "gateway/text/emit.h"
 #include "gateway/text/media.h"

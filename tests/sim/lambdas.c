@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/runs.h"
+#include "client/lambda/runs.h"
 #include "tests/sim/lambdas.h"
 
 #define NAME         "counter"

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "client/mirror.h"
+#include "client/admin/mirror.h"
 #include "protocol/stored_type.h"
 
 #define KEYS         2U

@@ -6,7 +6,7 @@ import pytest
 from bundle_kit import ask, folder, lambda_files, refused, wheel
 from harness import ROOT, Empty
 
-resolution_record = runpy.run_path(str(ROOT / "cli/bundle_resolve.py"))["resolution_record"]
+resolution_record = runpy.run_path(str(ROOT / "cli/lambda/bundle_resolve.py"))["resolution_record"]
 
 
 @pytest.fixture(scope="module")

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/cli.h"
-#include "cli/draw.h"
+#include "cli/common/cli.h"
+#include "cli/lambda/draw.h"
 
 static struct graph *graph;
 

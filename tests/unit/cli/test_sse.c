@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/http.h"
+#include "cli/common/http.h"
 #include "core/base/random.h"
 #include "tests/unit/seed.h"
 

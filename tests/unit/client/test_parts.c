@@ -1,5 +1,5 @@
 /* Parts that stand alone: timers, opaque texts, positions of watches. */
-#include "client/watch__.h"
+#include "client/watch/watch__.h"
 #include "tests/unit/client/fake.h"
 #include "tests/unit/seed.h"
 

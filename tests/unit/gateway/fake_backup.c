@@ -1,7 +1,7 @@
 /* The calls of api/sluice_backup.h for a cluster that records no histories. The fake sluice_pool_put answers with the
  * document that it is given. */
 #include "api/sluice_backup.h"
-#include "client/retained.h"
+#include "client/admin/retained.h"
 #include "core/base/panic.h"
 
 void sluice_backup_state(struct sluice_client *client, const struct sluice_backup_state *request, sluice_done done,

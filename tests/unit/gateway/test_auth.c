@@ -1,7 +1,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-#include "gateway/service/auth.h"
+#include "gateway/service/auth/auth.h"
 
 #define FARM  "farm-token-0123456789"
 #define ADMIN "admin-token-0123456789"

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "core/base/text.h"
-#include "gateway/service/auth__.h"
+#include "gateway/service/auth/auth__.h"
 
 #define ROOT   "root-token-0123456789"
 #define TOKENS "{\"tokens\":[{\"token\":\"" ROOT "\",\"role\":\"admin\"}]}"

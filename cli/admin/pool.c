@@ -1,0 +1,509 @@
+/* pool: pools and their policies. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "cli/common/http.h"
+#include "core/base/clock.h"
+#include "protocol/bom.h"
+#include "protocol/map/labels.h"
+#include "protocol/time_unit.h"
+
+#define SHARDS_MAX   1024
+#define REPLICAS_MAX 7
+
+enum {
+    OPTION_KIND = 256,
+    OPTION_SHARDS,
+    OPTION_REPLICAS,
+    OPTION_AFFINITY,
+    OPTION_SELECTOR,
+    OPTION_LATENESS,
+    OPTION_TTL,
+    OPTION_MAX_BYTES,
+    OPTION_HISTORY_AGE,
+    OPTION_EVENT_TIME_UNIT,
+    OPTION_POLICY,
+    OPTION_FORCE
+};
+
+struct pool {
+    struct cli_common common;
+    const char *prefix;
+    json_t *policy;
+    json_t *retention; /* the members that options give */
+    bool force;
+    bool partial; /* set, not put */
+};
+
+static error_t parse_prefix(int key, char *arg, struct argp_state *state)
+{
+    struct pool *self = state->input;
+    switch (key) {
+    case ARGP_KEY_INIT:
+        state->child_inputs[0] = &self->common;
+        return 0;
+    case ARGP_KEY_ARG:
+        if (self->prefix != NULL)
+            argp_error(state, "one PREFIX was expected; came another: %s", arg);
+        self->prefix = arg;
+        return 0;
+    case ARGP_KEY_END:
+        if (self->prefix == NULL)
+            argp_error(state, "a PREFIX was expected; / is the root pool");
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+static error_t parse_none(int key, char *arg, struct argp_state *state)
+{
+    struct pool *self = state->input;
+    switch (key) {
+    case ARGP_KEY_INIT:
+        state->child_inputs[0] = &self->common;
+        return 0;
+    case ARGP_KEY_ARG:
+        argp_error(state, "no argument was expected; came: %s", arg);
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+/* The root's path is %2F; another prefix is a path without a slash at either end. */
+static void pool_path(struct bytes *out, const char *prefix)
+{
+    const char *begin = prefix + strspn(prefix, "/");
+    size_t length = strlen(begin);
+    while (length > 0 && begin[length - 1] == '/')
+        length--;
+    char *bare = cli_must(strndup(begin, length));
+    cli_must_status(bytes_printf(out, "/v1/pools/"));
+    cli_encode(out, length == 0 ? "/" : bare, true);
+    free(bare);
+}
+
+/* "shards" is a count, or the list of their numbers. */
+static const char *shards_text(const json_t *pool, char scratch[CLI_NUMBER_BYTES])
+{
+    const json_t *shards = json_object_get(pool, "shards");
+    if (!json_is_array(shards))
+        return cli_member(pool, "shards", scratch);
+    snprintf(scratch, CLI_NUMBER_BYTES, "%zu", json_array_size(shards));
+    return scratch;
+}
+
+static void lateness_text(const json_t *pool, char scratch[CLI_NUMBER_BYTES])
+{
+    const char *text = cli_member(pool, "lateness", scratch);
+    char *end = NULL;
+    double ns = strtod(text, &end);
+    if (end == text || *end != '\0' || ns == 0)
+        snprintf(scratch, CLI_NUMBER_BYTES, "-");
+    else
+        snprintf(scratch, CLI_NUMBER_BYTES, "%g s", ns / 1e9);
+}
+
+static void add_row(struct cli_table *table, const json_t *pool)
+{
+    char scratch[CLI_NUMBER_BYTES];
+    const char *prefix = cli_member(pool, "prefix", scratch);
+    cli_table_cell(table, *prefix == '\0' ? "/" : prefix);
+    cli_table_cell(table, cli_member(pool, "kind", scratch));
+    cli_table_cell(table, shards_text(pool, scratch));
+    cli_table_cell(table, cli_member(pool, "replicas", scratch));
+    cli_table_cell(table, cli_member(pool, "affinity", scratch));
+    lateness_text(pool, scratch);
+    cli_table_cell(table, scratch);
+    cli_table_cell(table, cli_member(pool, "state", scratch));
+}
+
+static void show_selector(const json_t *pool)
+{
+    const char *selector = json_string_value(json_object_get(pool, "selector"));
+    const char *prefix = json_string_value(json_object_get(pool, "prefix"));
+    long long misplaced = json_integer_value(json_object_get(pool, "misplaced_replicas"));
+    long long missing = json_integer_value(json_object_get(pool, "missing_replicas"));
+    if (selector == NULL || prefix == NULL)
+        return;
+    printf("pool %s selects the nodes with %s", *prefix == '\0' ? "/" : prefix, selector);
+    if (misplaced + missing > 0)
+        printf(", but too few match: %lld of its replicas are on other nodes, and %lld are missing", misplaced,
+               missing);
+    putchar('\n');
+}
+
+static void show_expiry(const json_t *pool)
+{
+    char size[CLI_NUMBER_BYTES];
+    const json_t *retention = json_object_get(pool, "retention");
+    const char *ttl = json_string_value(json_object_get(retention, "ttl"));
+    const char *prefix = json_string_value(json_object_get(pool, "prefix"));
+    bool sized = json_object_get(retention, "max_bytes") != NULL;
+    if (prefix == NULL || (ttl == NULL && !sized))
+        return;
+    printf("pool %s deletes ", *prefix == '\0' ? "/" : prefix);
+    if (ttl != NULL) {
+        char duration[DURATION_TEXT_BYTES];
+        duration_format(strtoull(ttl, NULL, 10), duration);
+        printf("objects after %s", duration);
+    }
+    if (sized) {
+        cli_member_size(retention, "max_bytes", size);
+        printf("%sits oldest objects beyond %s", ttl != NULL ? ", and " : "", size);
+    }
+    putchar('\n');
+}
+
+static void show_pools(const json_t *pools)
+{
+    static const char *const heading[] = {"PREFIX", "KIND", "SHARDS", "REPLICAS", "AFFINITY", "LATENESS", "STATE"};
+    struct cli_table table = {.columns = 7};
+    size_t i;
+    const json_t *pool;
+    for (size_t k = 0; k < 7; k++)
+        cli_table_cell(&table, heading[k]);
+    if (json_is_object(pools))
+        add_row(&table, pools);
+    json_array_foreach(pools, i, pool) add_row(&table, pool);
+    cli_table_print(&table);
+    show_selector(pools);
+    json_array_foreach(pools, i, pool) show_selector(pool);
+    show_expiry(pools);
+    json_array_foreach(pools, i, pool) show_expiry(pool);
+}
+
+static int show_answer(const struct pool *self, const char *path)
+{
+    json_t *json = NULL;
+    int code = http_get_json(&self->common, path, self->prefix, &json);
+    if (code != CLI_OK)
+        return code;
+    const json_t *list = json_object_get(json, "pools");
+    if (!self->common.json) {
+        show_pools(list != NULL ? list : json);
+    } else if (json_is_array(list)) {
+        size_t i;
+        const json_t *pool;
+        json_array_foreach(list, i, pool) cli_print_json(pool);
+    } else {
+        cli_print_json(json);
+    }
+    json_decref(json);
+    return CLI_OK;
+}
+
+static int pool_ls(int argc, char **argv)
+{
+    static const struct argp argp = {.parser = parse_none,
+                                     .children = cli_common_child,
+                                     .doc = "Lists the pools and their policies.\v"
+                                            "Example:\n"
+                                            "  sluice pool ls\n" CLI_EXIT_DOC};
+    struct pool self = {0};
+    cli_parse(&argp, argc, argv, &self);
+    return show_answer(&self, "/v1/pools");
+}
+
+static int pool_get(int argc, char **argv)
+{
+    static const struct argp argp = {
+        .parser = parse_prefix,
+        .children = cli_common_child,
+        .args_doc = "PREFIX",
+        .doc = "Shows one pool.\vExamples:\n  sluice pool get /\n  sluice pool get farm/frames --json\n" CLI_EXIT_DOC};
+    struct pool self = {0};
+    struct bytes path = {0};
+    cli_parse(&argp, argc, argv, &self);
+    pool_path(&path, self.prefix);
+    int code = show_answer(&self, cli_text(&path));
+    bytes_free(&path);
+    return code;
+}
+
+/* --- put and set ------------------------------------------------------------------------------------------------- */
+
+#define CREATION_OPTIONS 4 /* the first rows, which `set` lacks */
+static const struct argp_option put_options[] = {
+    {"kind", OPTION_KIND, "KIND", 0,
+     "persistent (default), volatile (in memory) or trigger (events that are not stored)", 0},
+    {"shards", OPTION_SHARDS, "N", 0, "Number of independent logs over which keys are spread (default: 8)", 0},
+    {"replicas", OPTION_REPLICAS, "N", 0, "Copies of each shard (default: 3)", 0},
+    {"affinity", OPTION_AFFINITY, "REGEX", 0, "Place keys with the same first capture group in the same shard", 0},
+    {"selector", OPTION_SELECTOR, "SELECTOR", 0,
+     "Keep the replicas on the nodes with these labels, such as disk=ssd; '' removes the selector. Changing it "
+     "does not move the chunks of values over 64 MiB",
+     0},
+    {"lateness", OPTION_LATENESS, "DURATION", 0,
+     "How far an event time may lag before the version is marked late, such as 2s; a number alone is seconds", 0},
+    {"ttl", OPTION_TTL, "DURATION", 0, "Delete each object this long after its latest write, such as 90s, 12h or 30d",
+     0},
+    {"max-bytes", OPTION_MAX_BYTES, "SIZE", 0,
+     "Delete the oldest objects while the pool holds more than this, such as 500MB or 20GiB", 0},
+    {"history-age", OPTION_HISTORY_AGE, "DURATION", 0,
+     "Keep a version this long after it is overwritten or deleted (default: the TTL, or forever)", 0},
+    {"event-time-unit", OPTION_EVENT_TIME_UNIT, "s|ms|us|ns", 0,
+     "Unit of event times that are whole numbers without one. It stays until you change it; '' removes it", 0},
+    {"policy", OPTION_POLICY, "JSON", 0, "The policy as in the REST API; other options are added to it", 0},
+    {0},
+};
+
+/* As nanoseconds in text. A limit that deletes data needs a unit, because 7 may be meant as days. */
+static json_t *duration_of(const struct argp_state *state, const char *option, const char *text, uint64_t bare_ns)
+{
+    uint64_t ns = 0;
+    if (!duration_parse(text, bare_ns, &ns))
+        argp_error(state, "%s: expected " DURATION_EXPECTED "%s, but got: %s", option,
+                   bare_ns == DURATION_NEEDS_UNIT ? ", with its unit" : "", text);
+    return json_sprintf("%llu", (unsigned long long)ns);
+}
+
+static void add_retention(const struct argp_state *state, struct pool *self)
+{
+    json_t *given = json_object_get(self->policy, "retention");
+    if (json_object_size(self->retention) == 0)
+        return;
+    if (given != NULL && (self->partial || !json_is_null(given)) &&
+        json_object_update_missing(self->retention, given) != 0)
+        argp_error(state, "--policy: \"retention\" must be an object");
+    json_object_set(self->policy, "retention", self->retention);
+}
+
+static error_t parse_put(int key, char *arg, struct argp_state *state)
+{
+    struct pool *self = state->input;
+    json_error_t error;
+    json_t *policy;
+    char selector[SELECTOR_BYTES], why[LABEL_ERROR_BYTES];
+    switch (key) {
+    case OPTION_KIND:
+        json_object_set_new(self->policy, "kind", json_string(arg));
+        return 0;
+    case OPTION_SHARDS:
+        json_object_set_new(self->policy, "shards",
+                            json_integer((json_int_t)cli_number(state, "--shards", arg, 1, SHARDS_MAX)));
+        return 0;
+    case OPTION_REPLICAS:
+        json_object_set_new(self->policy, "replicas",
+                            json_integer((json_int_t)cli_number(state, "--replicas", arg, 1, REPLICAS_MAX)));
+        return 0;
+    case OPTION_AFFINITY:
+        json_object_set_new(self->policy, "affinity", json_string(arg));
+        return 0;
+    case OPTION_SELECTOR:
+        if (!selector_parse(arg, selector, why))
+            argp_error(state, "--selector: %s", why);
+        json_object_set_new(self->policy, "selector", json_string(selector));
+        return 0;
+    case OPTION_LATENESS:
+        json_object_set_new(self->policy, "lateness", duration_of(state, "--lateness", arg, NS_PER_S));
+        return 0;
+    case OPTION_EVENT_TIME_UNIT:
+        if (*arg != '\0' && time_unit_parse(arg, strlen(arg)) == 0)
+            argp_error(state, "--event-time-unit: " TIME_UNIT_NAMES " was expected; came: %s", arg);
+        json_object_set_new(self->policy, "event_time_unit", json_string(arg));
+        return 0;
+    case OPTION_TTL:
+        json_object_set_new(self->retention, "ttl", duration_of(state, "--ttl", arg, DURATION_NEEDS_UNIT));
+        return 0;
+    case OPTION_MAX_BYTES:
+        if (json_object_set_new(self->retention, "max_bytes", json_string(arg)) != 0)
+            argp_error(state, "--max-bytes: expected a size such as 500MB or 20GiB");
+        return 0;
+    case OPTION_HISTORY_AGE:
+        json_object_set_new(self->retention, "age", duration_of(state, "--history-age", arg, DURATION_NEEDS_UNIT));
+        return 0;
+    case ARGP_KEY_SUCCESS:
+        add_retention(state, self);
+        if (self->partial && json_object_size(self->policy) == 0)
+            argp_error(state, "name a setting to change, such as --lateness 2s");
+        return 0;
+    case OPTION_POLICY:
+        policy = bom_json_load(arg, strlen(arg), JSON_REJECT_DUPLICATES, &error);
+        if (!json_is_object(policy))
+            argp_error(state, "--policy: a JSON object was expected: %s",
+                       policy == NULL ? error.text : "this is another value");
+        json_object_update_missing(self->policy, policy);
+        json_decref(policy);
+        return 0;
+    default:
+        return parse_prefix(key, arg, state);
+    }
+}
+
+/* `*out` is NULL if there is no such pool. Returns an exit code. */
+static int get_if_present(const struct pool *self, const char *path, json_t **out)
+{
+    struct http_request request = {.method = "GET", .path = path, .what = self->prefix, .quiet = {403, 404}};
+    struct http_answer answer = {0};
+    int code = http_call(&self->common, &request, &answer);
+    *out = code == CLI_OK ? http_json(&self->common, &answer) : NULL;
+    code = answer.status == 403 || answer.status == 404 ? CLI_OK : code;
+    http_answer_free(&answer);
+    return code;
+}
+
+static const json_t *setting_of(const json_t *policy, const char *parent, const char *name)
+{
+    return json_object_get(parent != NULL ? json_object_get(policy, parent) : policy, name);
+}
+
+/* Names the settings that the put changed without naming them, with their former values. */
+static void tell_resets(const struct pool *self, const json_t *before, const json_t *after)
+{
+    static const struct {
+        const char *parent, *name;
+        bool is_duration;
+    } settings[] = {{"retention", "count", false}, {"retention", "age", true},        {"retention", "bytes", false},
+                    {"retention", "ttl", true},    {"retention", "max_bytes", false}, {NULL, "lateness", true},
+                    {"deltas", "codecs", false},   {"deltas", "lambda", false},       {"deltas", "chain", false}};
+    struct bytes list = {0};
+    for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++) {
+        const char *parent = settings[i].parent, *name = settings[i].name;
+        const json_t *old = setting_of(before, parent, name);
+        if (old == NULL || setting_of(self->policy, parent, name) != NULL ||
+            json_equal(old, setting_of(after, parent, name)))
+            continue;
+        char duration[DURATION_TEXT_BYTES];
+        char *text = cli_must(json_is_string(old) ? strdup(json_string_value(old)) : json_dumps(old, JSON_ENCODE_ANY));
+        duration_format(strtoull(text, NULL, 10), duration);
+        cli_must_status(bytes_printf(&list, "%s%s%s%s (was %s)", list.size > 0 ? ", " : "",
+                                     parent != NULL ? parent : "", parent != NULL ? "." : "", name,
+                                     settings[i].is_duration ? duration : text));
+        free(text);
+    }
+    if (list.size > 0)
+        cli_complain(&self->common, "warning: this reset %s; `sluice pool set` changes only what you name",
+                     cli_text(&list));
+    bytes_free(&list);
+}
+
+static int send_policy(const struct argp *argp, int argc, char **argv, bool partial)
+{
+    struct pool self = {.policy = cli_must(json_object()), .retention = cli_must(json_object()), .partial = partial};
+    struct bytes path = {0};
+    struct http_answer answer = {0};
+    json_t *before = NULL;
+    cli_parse(argp, argc, argv, &self);
+    pool_path(&path, self.prefix);
+    char *body = cli_must(json_dumps(self.policy, JSON_COMPACT));
+    struct http_request request = {.method = partial ? "PATCH" : "PUT",
+                                   .path = cli_text(&path),
+                                   .what = self.prefix,
+                                   .repeatable = true,
+                                   .quiet = {partial ? 405 : 0}};
+    int code = partial ? CLI_OK : get_if_present(&self, request.path, &before);
+    if (code == CLI_OK) {
+        http_add_json(&self.common, &request, body);
+        code = http_call(&self.common, &request, &answer);
+    }
+    if (partial && answer.status == 405)
+        cli_complain(&self.common, "this gateway is of an earlier release; upgrade it, or put the whole policy");
+    json_t *json = code == CLI_OK ? http_json(&self.common, &answer) : NULL;
+    if (json != NULL && self.common.json) {
+        cli_print_json(json);
+    } else if (json != NULL) {
+        const json_t *pool = json_object_get(json, "pool");
+        show_pools(pool != NULL ? pool : json);
+    } else if (code == CLI_OK) {
+        code = CLI_ERROR;
+    }
+    if (json != NULL)
+        tell_resets(&self, before, json);
+    json_decref(json);
+    json_decref(before);
+    json_decref(self.policy);
+    json_decref(self.retention);
+    free(body);
+    http_answer_free(&answer);
+    bytes_free(&path);
+    return code;
+}
+
+static int pool_put(int argc, char **argv)
+{
+    static const struct argp argp = {
+        .options = put_options,
+        .parser = parse_put,
+        .children = cli_common_child,
+        .args_doc = "PREFIX",
+        .doc =
+            "Creates a pool for the keys under PREFIX, or replaces an existing pool's retention, lateness and deltas.\v"
+            "It resets those that you omit, and says so; `sluice pool set` keeps them.\n"
+            "A pool's kind, shards, replicas and affinity cannot change. A new pool needs a PREFIX that has no "
+            "versions yet. A selector stays until you give another one, which moves the replicas.\n"
+            "Examples:\n"
+            "  sluice pool put farm/frames --kind volatile --shards 4\n"
+            "  sluice pool put farm/camera --shards 1 --ttl 7d --max-bytes 20GB\n"
+            "  sluice pool put farm/recent --selector disk=ssd\n"
+            "  sluice pool put bell --kind trigger --shards 1\n"
+            "  sluice pool put farm/herd --affinity 'farm/herd/(cow[0-9]+)/.*'\n" CLI_EXIT_DOC};
+    return send_policy(&argp, argc, argv, false);
+}
+
+static int pool_set(int argc, char **argv)
+{
+    static const struct argp argp = {
+        .options = put_options + CREATION_OPTIONS,
+        .parser = parse_put,
+        .children = cli_common_child,
+        .args_doc = "PREFIX",
+        .doc = "Changes the settings that you name in an existing pool, and keeps all others.\v"
+               "0 removes a limit, and so does null in --policy.\n"
+               "Examples:\n"
+               "  sluice pool set farm/camera --lateness 2s\n"
+               "  sluice pool set farm/camera --ttl 0 --max-bytes 50GB\n"
+               "  sluice pool set / --policy '{\"retention\": {\"count\": 100}}'\n" CLI_EXIT_DOC};
+    return send_policy(&argp, argc, argv, true);
+}
+
+/* --- rm ---------------------------------------------------------------------------------------------------------- */
+
+static const struct argp_option rm_options[] = {
+    {"force", OPTION_FORCE, NULL, 0, "Also delete all of its objects and versions permanently", 0},
+    {0},
+};
+
+static error_t parse_rm(int key, char *arg, struct argp_state *state)
+{
+    struct pool *self = state->input;
+    if (key != OPTION_FORCE)
+        return parse_prefix(key, arg, state);
+    self->force = true;
+    return 0;
+}
+
+static int pool_rm(int argc, char **argv)
+{
+    static const struct argp argp = {.options = rm_options,
+                                     .parser = parse_rm,
+                                     .children = cli_common_child,
+                                     .args_doc = "PREFIX",
+                                     .doc = "Removes an empty pool.\v"
+                                            "Examples:\n"
+                                            "  sluice pool rm farm/frames\n"
+                                            "  sluice pool rm farm/frames --force\n" CLI_EXIT_DOC};
+    struct pool self = {0};
+    struct bytes path = {0};
+    cli_parse(&argp, argc, argv, &self);
+    pool_path(&path, self.prefix);
+    cli_query(&path, "force", self.force ? "true" : NULL);
+    struct http_request request = {.method = "DELETE", .path = cli_text(&path), .what = self.prefix};
+    int code = http_do(&self.common, &request, NULL, "removed");
+    bytes_free(&path);
+    return code;
+}
+
+int cli_pool(int argc, char **argv)
+{
+    static const struct cli_command commands[] = {
+        {"ls", "list the pools", pool_ls},
+        {"get", "show a pool", pool_get},
+        {"put", "create a pool or replace its policy", pool_put},
+        {"set", "change some settings of a pool", pool_set},
+        {"rm", "remove a pool", pool_rm},
+        {0},
+    };
+    return cli_dispatch("sluice pool", "A pool is a key prefix with a storage policy.\n", commands, argc, argv);
+}

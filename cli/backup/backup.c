@@ -1,0 +1,529 @@
+/* backup: the store as it is or was, as one checked stream, into a folder or to standard output. */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "cli/backup/backup_chain.h"
+#include "cli/backup/backup_lambdas.h"
+#include "cli/backup/backup_notes.h"
+#include "cli/common/http.h"
+#include "cli/common/partial.h"
+#include "core/base/clock.h"
+#include "protocol/bom.h"
+
+#define SILENCE_SECONDS 600 /* a block may be of many shards' answers, each of which may take the timeout */
+#define ATTEMPTS_MAX    3
+
+enum {
+    OPTION_AT = 256,
+    OPTION_HISTORY,
+    OPTION_SINCE,
+    OPTION_MANIFEST,
+    OPTION_VERIFY,
+    OPTION_NO_LAMBDAS,
+    OPTION_OR_FULL
+};
+
+struct backup {
+    struct cli_common common;
+    char at[CLI_TIME_BYTES];
+    bool history, verify, no_lambdas, or_full;
+    const char *since, *manifest;
+    char **paths;
+    size_t path_count;
+
+    FILE *out;
+    struct backup_reader reader;
+    struct bytes pending; /* what came and is no whole block yet */
+    struct bytes held;    /* whole blocks behind the last mark: written with the next one */
+    uint64_t held_versions;
+    char mark[4096]; /* from where the stream can be had again */
+    struct backup_reader marked;
+    json_t *begin, *end;
+    struct backup_lambdas lambdas;
+    struct backup_notes notes;
+    json_t *held_notes; /* of `held` */
+    struct backup_progress progress;
+    bool failed;
+    bool gone; /* what was asked for is kept no longer */
+};
+
+static const struct argp_option backup_options[] = {
+    {"at", OPTION_AT, "TIME", 0, "Back up the store as it was at TIME (default: now)", 0},
+    {"history", OPTION_HISTORY, NULL, 0, "Include every retained version, not only the latest of each object", 0},
+    {"since", OPTION_SINCE, "MANIFEST", 0,
+     "Make an incremental backup that continues this one: a manifest, or a folder for its latest backup", 0},
+    {"or-full", OPTION_OR_FULL, NULL, 0, "With --since: make a full backup if that backup cannot be continued", 0},
+    {"no-lambdas", OPTION_NO_LAMBDAS, NULL, 0, "Leave out lambdas, graphs and signing keys", 0},
+    {"manifest", OPTION_MANIFEST, "FILE", 0, "Write the manifest to FILE (default: beside the backup)", 0},
+    {"verify", OPTION_VERIFY, NULL, 0, "Check that the given backups can be restored; needs no store", 0},
+    {0},
+};
+
+static error_t parse_backup(int key, char *arg, struct argp_state *state)
+{
+    struct backup *self = state->input;
+    switch (key) {
+    case ARGP_KEY_INIT:
+        state->child_inputs[0] = &self->common;
+        return 0;
+    case OPTION_AT:
+        cli_store_time(state, arg, self->at);
+        return 0;
+    case OPTION_HISTORY:
+        self->history = true;
+        return 0;
+    case OPTION_SINCE:
+        self->since = arg;
+        return 0;
+    case OPTION_MANIFEST:
+        self->manifest = arg;
+        return 0;
+    case OPTION_VERIFY:
+        self->verify = true;
+        return 0;
+    case OPTION_NO_LAMBDAS:
+        self->no_lambdas = true;
+        return 0;
+    case OPTION_OR_FULL:
+        self->or_full = true;
+        return 0;
+    case ARGP_KEY_ARGS:
+        self->paths = state->argv + state->next;
+        self->path_count = (size_t)(state->argc - state->next);
+        return 0;
+    case ARGP_KEY_END:
+        if (self->path_count == 0)
+            argp_error(state, "a folder for the backup was expected, or - for standard output");
+        if (!self->verify && self->path_count > 1)
+            argp_error(state, "one place for the backup was expected; came another: %s", self->paths[1]);
+        if (self->history && self->since != NULL && !self->or_full)
+            argp_error(state, "--history and --since exclude each other: what came since holds all versions");
+        if (self->or_full && self->since == NULL)
+            argp_error(state, "--or-full needs --since");
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+/* --- What comes --------------------------------------------------------------------------------------------------- */
+
+static bool write_held(struct backup *self)
+{
+    if (fwrite(self->held.data, 1, self->held.size, self->out) != self->held.size) {
+        cli_complain(&self->common, "the backup cannot be written: %s", strerror(errno));
+        self->failed = true;
+        return false;
+    }
+    for (size_t i = 0; i < json_array_size(self->held_notes); i++)
+        backup_notes_take(&self->notes, &self->common, json_array_get(self->held_notes, i), 0);
+    json_array_clear(self->held_notes);
+    self->progress.bytes += self->held.size;
+    self->progress.versions += self->held_versions;
+    self->held.size = 0;
+    self->held_versions = 0;
+    backup_progress(&self->progress, false);
+    return true;
+}
+
+/* One whole block, checked already. */
+static bool take_block(struct backup *self, const struct backup_block *block, const uint8_t *body)
+{
+    json_error_t error;
+    cli_must_status(bytes_append(&self->held, block, sizeof(*block)));
+    cli_must_status(bytes_append(&self->held, body, block->body_size));
+    self->held_versions += block->count;
+    if (block->kind == BACKUP_BEGIN) {
+        self->begin = json_loadb((const char *)body, block->body_size, 0, &error);
+        self->held_notes = cli_must(json_array());
+        backup_lambdas_start(&self->lambdas, self->begin);
+        if (self->history && backup_time(self->begin, "cut_ns") != 0 && !backup_has_notes(self->begin))
+            cli_complain(&self->common,
+                         "below cluster level 5, pools with retention are backed up without their older versions");
+    }
+    if (block->kind == BACKUP_NOTE)
+        json_array_append_new(self->held_notes, json_loadb((const char *)body, block->body_size, 0, &error));
+    if (block->kind == BACKUP_LAMBDAS)
+        backup_lambdas_take(&self->lambdas, body, block->body_size, 0);
+    if (block->kind == BACKUP_END)
+        self->end = json_loadb((const char *)body, block->body_size, 0, &error);
+    if (block->kind == BACKUP_MARK && block->body_size < sizeof(self->mark)) {
+        memcpy(self->mark, body, block->body_size);
+        self->mark[block->body_size] = '\0';
+        self->marked = self->reader;
+    }
+    return block->kind == BACKUP_RECORDS || block->kind == BACKUP_CHUNK || block->kind == BACKUP_NOTE ||
+           write_held(self);
+}
+
+static bool on_data(void *arg, const char *data, size_t size)
+{
+    struct backup *self = arg;
+    size_t at = 0;
+    cli_must_status(bytes_append(&self->pending, data, size));
+    while (self->pending.size - at >= sizeof(struct backup_block)) {
+        struct backup_block block;
+        const char *why = NULL;
+        const uint8_t *head = self->pending.data + at, *body = head + sizeof(block);
+        bool good = backup_block_read(&self->reader, head, &block, &why) == SLUICE_OK;
+        if (good && self->pending.size - at - sizeof(block) < block.body_size)
+            break;
+        good = good && backup_body_read(&self->reader, &block, body, &why) == SLUICE_OK;
+        if (!good) {
+            cli_complain(&self->common, "%s sent a damaged block: %s", self->common.url, why);
+            return false; /* it is asked for again */
+        }
+        at += sizeof(block) + block.body_size;
+        if (!take_block(self, &block, body))
+            return false;
+    }
+    memmove(self->pending.data, self->pending.data + at, self->pending.size - at);
+    self->pending.size -= at;
+    return true;
+}
+
+/* Asks until the end has come; a stream that broke is gone on with from its last mark, as long as blocks come. */
+static int transfer(struct backup *self, const char *since)
+{
+    int code = CLI_OK;
+    bool lambdas = !self->no_lambdas, notes = true;
+    uint64_t heard_ns = clock_monotonic_ns(), patience_ns = 2 * self->common.timeout_ms * NS_PER_MS;
+    while (self->end == NULL && !self->failed) {
+        struct bytes path = {0};
+        struct http_answer answer = {0};
+        uint64_t before = self->progress.bytes;
+        cli_must_status(bytes_printf(&path, "/v1/backup"));
+        if (self->mark[0] != '\0') {
+            cli_query(&path, "cursor", self->mark);
+        } else {
+            cli_query(&path, "at", self->at[0] != '\0' ? self->at : NULL);
+            cli_query(&path, "history", self->history && since == NULL ? "true" : NULL);
+            cli_query(&path, "since", since);
+            cli_query(&path, "lambdas", lambdas ? "true" : NULL);
+            cli_query(&path, "notes", notes ? "true" : NULL);
+        }
+        struct http_request request = {
+            .method = "GET", .path = cli_text(&path), .silence_s = SILENCE_SECONDS, .sink = on_data, .arg = self};
+        /* A token without the admin role, or a gateway of an earlier release, still gives a backup of the objects. */
+        bool asks_lambdas = lambdas && self->mark[0] == '\0';
+        bool asks_notes = notes && self->mark[0] == '\0';
+        request.quiet[0] = asks_lambdas || asks_notes ? 400 : 0;
+        request.quiet[1] = asks_lambdas ? 403 : 0;
+        code = http_call(&self->common, &request, &answer);
+        long status = answer.status;
+        bool refused = status >= 400 && status < 500 && status != 429;
+        self->gone = status == 410;
+        http_answer_free(&answer);
+        bytes_free(&path);
+        if (asks_notes && status == 400) {
+            notes = false;
+            continue;
+        }
+        if (asks_lambdas && (status == 400 || status == 403)) {
+            lambdas = false;
+            continue;
+        }
+        if (self->end != NULL || self->failed || refused || self->mark[0] == '\0')
+            break;
+        self->reader = self->marked;
+        json_array_clear(self->held_notes);
+        self->pending.size = self->held.size = 0;
+        self->held_versions = 0;
+        if (self->progress.bytes > before)
+            heard_ns = clock_monotonic_ns();
+        if (clock_monotonic_ns() - heard_ns > patience_ns)
+            break;
+        nanosleep(&(struct timespec){.tv_sec = 1}, NULL);
+    }
+    if (self->end != NULL && !lambdas && !self->no_lambdas)
+        cli_complain(&self->common, "the backup has no lambdas: they need a token with the admin role and a gateway of "
+                                    "this release; --no-lambdas turns this warning off");
+    return self->failed ? CLI_ERROR : self->end != NULL ? CLI_OK : code != CLI_OK ? code : CLI_UNAVAILABLE;
+}
+
+/* What went wrong has been said; this is what can be done. */
+static void complain_none(const struct backup *self, const char *since, int code)
+{
+    if (since != NULL && self->gone)
+        cli_complain(&self->common,
+                     "there is no backup: the previous one cannot be continued; make a full one, without --since");
+    else if (code == CLI_UNAVAILABLE)
+        cli_complain(&self->common,
+                     "there is no backup: the store sent nothing for %g s. \"sluice cluster\" shows whether a shard "
+                     "has no leader; if it only has much to do, begin later or allow more with --timeout (at most 60)",
+                     self->common.timeout_ms / 1000.0);
+    else
+        cli_complain(&self->common, "there is no backup");
+}
+
+/* --- Where it goes ------------------------------------------------------------------------------------------------ */
+
+/* "next" of a manifest, or of a folder's latest backup; heap, NULL after a complaint. */
+static char *read_since(const struct backup *self)
+{
+    struct stat about;
+    struct bytes text = {0};
+    char *next = NULL;
+    if (stat(self->since, &about) == 0 && S_ISDIR(about.st_mode)) {
+        struct backup_link *links;
+        size_t count;
+        char *paths[] = {(char *)(uintptr_t)self->since};
+        if (backup_links_read(&self->common, paths, 1, &links, &count)) {
+            cli_must_status(
+                bytes_printf(&text, "%s-%llu", links[count - 1].id, (unsigned long long)links[count - 1].at));
+            uint64_t history = backup_time(links[count - 1].begin, "history");
+            if (history != 0)
+                cli_must_status(bytes_printf(&text, "-%llu", (unsigned long long)history));
+            next = cli_must(strdup(cli_text(&text)));
+        }
+        backup_links_free(links, count);
+    } else if (cli_read_file(&self->common, self->since, &text)) {
+        json_error_t error;
+        json_t *manifest = bom_json_load((const char *)text.data, text.size, 0, &error);
+        const char *found = json_string_value(json_object_get(manifest, "next"));
+        if (found != NULL)
+            next = cli_must(strdup(found));
+        else
+            cli_complain(&self->common, "%s is no manifest of a backup", self->since);
+        json_decref(manifest);
+    }
+    bytes_free(&text);
+    return next;
+}
+
+/* A backup holds every object, so only its owner may read it, whatever the folder and the umask allow. */
+static FILE *create_private(const char *path, int flags)
+{
+    int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | flags, 0600);
+    return fd < 0 ? NULL : cli_must(fdopen(fd, "w"));
+}
+
+static bool write_private_json(const json_t *json, const char *path)
+{
+    FILE *file = create_private(path, O_TRUNC);
+    if (file == NULL)
+        return false;
+    bool good = json_dumpf(json, file, JSON_INDENT(2)) == 0;
+    return fclose(file) == 0 && good;
+}
+
+static bool sync_folder(const char *path)
+{
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return errno == EACCES; /* a drop box can be written but not opened */
+    bool good = fsync(fd) == 0 || errno == EINVAL;
+    (void)close(fd);
+    return good;
+}
+
+static bool write_manifest(const struct backup *self, const char *path, const char *file)
+{
+    json_t *manifest = json_copy(self->begin);
+    json_object_del(manifest, "content");
+    json_object_update(manifest, self->end);
+    json_object_set_new(manifest, "bytes", json_sprintf("%llu", (unsigned long long)self->progress.bytes));
+    if (self->notes.unreadable > 0)
+        json_object_set_new(manifest, "unreadable", json_sprintf("%llu", (unsigned long long)self->notes.unreadable));
+    if (file != NULL)
+        json_object_set_new(manifest, "file", json_string(file));
+    bool good = path == NULL || write_private_json(manifest, path);
+    if (!good)
+        cli_complain(&self->common, "%s cannot be written: %s", path, strerror(errno));
+    if (self->common.json && strcmp(self->paths[0], "-") != 0)
+        cli_print_json(manifest);
+    json_decref(manifest);
+    return good;
+}
+
+/* The file gets its name once it is whole and on the disk. */
+static int finish(struct backup *self, const char *partial)
+{
+    struct bytes name = {0}, path = {0}, manifest = {0};
+    const char *at = json_string_value(json_object_get(self->begin, "at"));
+    const char *kind = json_string_value(json_object_get(self->begin, "kind"));
+    cli_must_status(bytes_printf(&name, "%s-%s.sluice", at != NULL ? at : "backup", kind != NULL ? kind : "backup"));
+    for (char *c = (char *)name.data; c < (char *)name.data + name.size; c++)
+        if (*c == ':') /* not every file system and archiver takes it */
+            *c = '-';
+    cli_must_status(bytes_printf(&path, "%s/%s", self->paths[0], cli_text(&name)));
+    if (access(cli_text(&path), F_OK) == 0) { /* another backup of the same time, which later ones may continue */
+        name.size -= strlen(".sluice");
+        path.size = 0;
+        cli_must_status(bytes_printf(&name, "-%.8s.sluice", backup_text(self->begin, "id")));
+        cli_must_status(bytes_printf(&path, "%s/%s", self->paths[0], cli_text(&name)));
+    }
+    cli_must_status(bytes_printf(&manifest, "%.*s.json", (int)(path.size - strlen(".sluice")), cli_text(&path)));
+    bool good = fflush(self->out) == 0 && fsync(fileno(self->out)) == 0 && rename(partial, cli_text(&path)) == 0 &&
+                sync_folder(self->paths[0]);
+    if (!good)
+        cli_complain(&self->common, "%s cannot be written: %s", cli_text(&path), strerror(errno));
+    good = good && write_manifest(self, self->manifest != NULL ? self->manifest : cli_text(&manifest), cli_text(&name));
+    if (good && !self->common.json)
+        printf("%s: %llu versions as of %s\n", cli_text(&path), (unsigned long long)self->progress.versions,
+               at != NULL ? at : "?");
+    bytes_free(&name);
+    bytes_free(&path);
+    bytes_free(&manifest);
+    return good ? CLI_OK : CLI_ERROR;
+}
+
+static int make(struct backup *self, const char *since)
+{
+    struct bytes partial = {0};
+    bool piped = strcmp(self->paths[0], "-") == 0;
+    if (!piped && mkdir(self->paths[0], 0700) != 0 && errno != EEXIST) {
+        cli_complain(&self->common, "%s: %s", self->paths[0], strerror(errno));
+        return CLI_ERROR;
+    }
+    cli_must_status(bytes_printf(&partial, "%s/.partial-%d", self->paths[0], (int)getpid()));
+    self->out = piped ? stdout : create_private(cli_text(&partial), O_EXCL);
+    if (self->out == NULL) {
+        cli_complain(&self->common, "%s: %s", cli_text(&partial), strerror(errno));
+        bytes_free(&partial);
+        return CLI_ERROR;
+    }
+    partial_guard(piped ? NULL : cli_text(&partial));
+    int code = transfer(self, since);
+    backup_progress(&self->progress, true);
+    if (code == CLI_OK && piped && fflush(stdout) != 0) {
+        cli_complain(&self->common, "the backup cannot be written: %s", strerror(errno));
+        code = CLI_ERROR;
+    } else if (code == CLI_OK && piped)
+        code = write_manifest(self, self->manifest, NULL) ? CLI_OK : CLI_ERROR;
+    else if (code == CLI_OK)
+        code = finish(self, cli_text(&partial));
+    if (!piped) {
+        fclose(self->out);
+        if (code != CLI_OK)
+            (void)unlink(cli_text(&partial));
+    }
+    partial_guard(NULL);
+    if (code == CLI_OK && !backup_lambdas_complete(&self->common, &self->lambdas, "the backup has every object, but"))
+        code = CLI_ERROR;
+    bytes_free(&partial);
+    return code == CLI_OK ? backup_notes_verdict(&self->notes, &self->common, "the backup") : code;
+}
+
+static void free_attempt(struct backup *self)
+{
+    backup_lambdas_free(&self->lambdas);
+    backup_notes_free(&self->notes);
+    json_decref(self->held_notes);
+    json_decref(self->begin);
+    json_decref(self->end);
+    bytes_free(&self->pending);
+    bytes_free(&self->held);
+}
+
+/* Retention or a pool removal can overtake a running backup. One of the present can start again, unless part of it has
+ * gone to standard output. */
+static int make_with_retries(const struct backup *options, const char *since)
+{
+    bool repeatable = options->at[0] == '\0' && strcmp(options->paths[0], "-") != 0;
+    for (unsigned attempts = 1;;) {
+        struct backup self = *options;
+        int code = make(&self, since);
+        bool started = self.begin != NULL, made = self.end != NULL;
+        free_attempt(&self);
+        if (self.gone && started && repeatable && attempts++ < ATTEMPTS_MAX) {
+            cli_complain(&self.common, "starting again");
+        } else if (self.gone && !started && since != NULL && self.or_full) {
+            cli_complain(&self.common, "making a full backup instead");
+            since = NULL;
+        } else {
+            if (!made)
+                complain_none(&self, since, code);
+            return code;
+        }
+    }
+}
+
+static bool is_continued(const struct backup_link *links, size_t count, size_t index)
+{
+    for (size_t i = 0; i < count; i++)
+        if (strcmp(links[i].since, links[index].id) == 0)
+            return true;
+    return false;
+}
+
+/* The latest chain must be complete. Of an older one, the first backups may have been deleted already. */
+static bool verify_chains(const struct backup *self, const struct backup_link *links, size_t count)
+{
+    const struct backup_link **chain = NULL;
+    bool good = backup_links_choose(&self->common, links, count, 0, &chain) > 0;
+    for (size_t i = 0; good && i < count; i++) {
+        if (i < count - 1 && is_continued(links, count, i))
+            continue;
+        struct backup_notes notes = {0};
+        struct backup_chain checked = {
+            .common = &self->common, .links = chain, .length = backup_links_follow(links, count, i, chain)};
+        if (checked.length == 0)
+            cli_complain(&self->common, "%s cannot be restored: an earlier backup of its chain is missing",
+                         links[i].path);
+        else
+            good = backup_chain_check(&checked, !self->no_lambdas, &notes) != 0 &&
+                   (backup_notes_verdict(&notes, &self->common, links[i].path) == CLI_OK || i < count - 1);
+        backup_notes_free(&notes);
+        backup_chain_close(&checked);
+    }
+    free(chain);
+    return good;
+}
+
+static int verify(const struct backup *self)
+{
+    struct backup_link *links;
+    size_t count, sound = 0;
+    bool good = backup_links_read(&self->common, self->paths, self->path_count, &links, &count);
+    for (size_t i = 0; good && i < count; i++) {
+        uint64_t versions, bytes;
+        if (backup_file_verify(&self->common, links[i].path, &versions, &bytes)) {
+            sound++;
+            printf("%s: sound, %llu versions, %llu bytes\n", links[i].path, (unsigned long long)versions,
+                   (unsigned long long)bytes);
+        }
+    }
+    good = good && sound == count && verify_chains(self, links, count);
+    backup_links_free(links, count);
+    return good ? CLI_OK : CLI_ERROR;
+}
+
+int cli_backup(int argc, char **argv)
+{
+    static const struct argp argp = {
+        .options = backup_options,
+        .parser = parse_backup,
+        .children = cli_common_child,
+        .args_doc = "FOLDER|-",
+        .doc =
+            "Backs up the whole store as of one instant, while it keeps serving: objects, deletes, version numbers, "
+            "timestamps and pools, with lambdas, graphs and signing keys.\v"
+            "A backup is one file with checksums, readable only by its owner, and a manifest beside it. An "
+            "incremental backup holds every version since the previous backup, so any moment in between can be "
+            "restored. After a restore or a pool removal the next backup must be a full one. --timeout limits how "
+            "long the store may send nothing (default: 60 seconds), not the whole backup.\n" CLI_TIME_DOC "Examples:\n"
+            "  sluice backup /backups/farm\n"
+            "  sluice backup --since /backups/farm --or-full /backups/farm\n"
+            "  sluice backup --history /backups/farm\n"
+            "  sluice backup --at -1h - | zstd > hour-ago.zst\n"
+            "  sluice backup --verify /backups/farm\n" CLI_EXIT_DOC};
+    struct backup self = {.common.timeout_ms = CLI_PATIENCE_MS, .progress = {.verb = "backed up"}};
+    char *since = NULL;
+    cli_parse(&argp, argc, argv, &self);
+    if (self.verify)
+        return verify(&self);
+    if (self.since != NULL) {
+        since = read_since(&self);
+        if (since == NULL)
+            return CLI_ERROR;
+    }
+    int code = make_with_retries(&self, since);
+    free(since);
+    return code;
+}

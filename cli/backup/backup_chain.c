@@ -1,0 +1,382 @@
+/* A store of cluster level 4 refuses an incremental backup across a restore or a pool removal. Earlier releases wrote
+ * them, so the reader looks for both. */
+#include "cli/backup/backup_chain.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <uthash.h>
+
+#include "cli/backup/backup_lambdas.h"
+#include "core/base/clock.h"
+#include "core/base/crc.h"
+#include "protocol/large.h"
+
+/* The latest version so far of a key that an incremental backup changes. */
+struct backup_chain_key {
+    UT_hash_handle hh;
+    uint64_t version, time; /* 0: none yet */
+    bool deleted;
+    char key[];
+};
+
+/* --- Pools --- */
+
+json_t *backup_pools(const json_t *begin)
+{
+    return json_object_get(json_object_get(begin, "content"), "pools");
+}
+
+json_t *backup_pool(const json_t *begin, const char *prefix)
+{
+    json_t *pool;
+    size_t i;
+    json_array_foreach(backup_pools(begin), i, pool)
+    {
+        if (strcmp(backup_text(pool, "prefix"), prefix) == 0 && strcmp(backup_text(pool, "state"), "live") == 0)
+            return pool;
+    }
+    return NULL;
+}
+
+bool backup_pools_alike(const json_t *pool, const json_t *other)
+{
+    return strcmp(backup_text(pool, "kind"), backup_text(other, "kind")) == 0 &&
+           json_equal(json_object_get(pool, "shards"), json_object_get(other, "shards")) &&
+           strcmp(backup_text(pool, "affinity"), backup_text(other, "affinity")) == 0;
+}
+
+static bool stores_versions(const json_t *pool)
+{
+    return strcmp(backup_text(pool, "state"), "live") == 0 && strcmp(backup_text(pool, "kind"), "trigger") != 0;
+}
+
+static bool removed_by(const json_t *pool, const json_t *later)
+{
+    return stores_versions(pool) && !backup_pools_alike(pool, backup_pool(later, backup_text(pool, "prefix")));
+}
+
+bool backup_chain_removes(const struct backup_chain *self, size_t index, const json_t *pool)
+{
+    for (size_t i = index + 1; i < self->length; i++)
+        if (removed_by(pool, self->links[i]->begin))
+            return true;
+    return false;
+}
+
+size_t backup_chain_replaces(const struct backup_chain *self, const char *prefix)
+{
+    return (size_t)json_integer_value(json_object_get(self->replaced, prefix));
+}
+
+/* The member for the innermost pool that holds the key. */
+static const json_t *of_pool(const json_t *pools, const char *key, size_t size)
+{
+    for (size_t end = size; pools != NULL && end-- > 0;) {
+        const json_t *found = end == 0 || key[end] == '/' ? json_object_getn(pools, key, end) : NULL;
+        if (found != NULL)
+            return found;
+    }
+    return NULL;
+}
+
+static bool in_removed_pool(const struct backup_chain *self, const struct backup_view *view)
+{
+    return json_is_true(of_pool(self->removed, view->key, view->record.key_size));
+}
+
+/* --- Notes --- */
+
+static void forget_notes(struct backup_chain *self)
+{
+    const json_t *pool;
+    size_t i;
+    json_decref(self->gaps);
+    json_decref(self->renewed);
+    self->gaps = cli_must(json_object());
+    json_array_foreach(backup_pools(self->file.begin), i, pool)
+    {
+        if (stores_versions(pool))
+            json_object_set_new(self->gaps, backup_text(pool, "prefix"), json_null());
+    }
+    self->renewed = cli_must(json_copy(self->gaps));
+}
+
+static void take_note(struct backup_chain *self)
+{
+    const json_t *note = self->file.note;
+    if (json_object_get(note, "pool") == NULL)
+        return;
+    json_object_set_new(self->gaps, backup_text(note, "pool"), json_integer((json_int_t)backup_time(note, "until_ns")));
+    if (backup_note_is(note, "replaced"))
+        json_object_set_new(self->renewed, backup_text(note, "pool"), json_true());
+}
+
+const json_t *backup_chain_note(const struct backup_chain *self)
+{
+    const json_t *note = self->file.note;
+    const char *key = backup_text(note, "key");
+    const json_t *removed = key[0] != '\0' ? of_pool(self->removed, key, strlen(key))
+                                           : json_object_get(self->removed, backup_text(note, "pool"));
+    return json_is_true(removed) ? NULL : note;
+}
+
+/* In a history with notes, each pool has a cut of its own, and a block has versions of one pool. */
+static uint64_t cut_of(const struct backup_chain *self, const struct backup_view *view)
+{
+    const json_t *begin = self->file.begin;
+    if (!backup_has_notes(begin) || strcmp(backup_text(begin, "kind"), "cut") == 0)
+        return backup_time(begin, "cut_ns");
+    return (uint64_t)json_integer_value(of_pool(self->gaps, view->key, view->record.key_size));
+}
+
+/* --- Pools that are left out --- */
+
+static void find_removed_pools(struct backup_chain *self)
+{
+    const json_t *pool;
+    size_t i;
+    bool any = false;
+    json_decref(self->removed);
+    self->removed = cli_must(json_object());
+    json_array_foreach(backup_pools(self->file.begin), i, pool)
+    {
+        bool removed = self->links != NULL && (backup_chain_removes(self, self->next - 1, pool) ||
+                                               backup_chain_replaces(self, backup_text(pool, "prefix")) >= self->next);
+        if (stores_versions(pool))
+            json_object_set_new(self->removed, backup_text(pool, "prefix"), json_boolean(removed));
+        any = any || removed;
+    }
+    if (any)
+        return;
+    json_decref(self->removed);
+    self->removed = NULL;
+}
+
+/* The objects of a removed pool can be left out only if the removal is known in advance. Its time is not recorded. */
+static bool pools_continue(const struct backup_chain *self, bool foreseen)
+{
+    const json_t *pool;
+    size_t i;
+    bool inside = self->at != 0 && self->at < backup_time(self->file.begin, "at_ns");
+    json_array_foreach(backup_pools(self->previous), i, pool)
+    {
+        if (!removed_by(pool, self->file.begin) || (foreseen && !inside))
+            continue;
+        cli_complain(self->common, "%s: the pool \"%s\" was removed at an unknown time after the backup of %s; %s",
+                     self->file.path, backup_text(pool, "prefix"), backup_text(self->previous, "at"),
+                     inside ? "restore to the time of one of the two backups"
+                            : "restore these backups from separate files");
+        return false;
+    }
+    return true;
+}
+
+/* --- Backups --- */
+
+static bool take_begin(struct backup_chain *self, bool first_of_file)
+{
+    const json_t *begin = self->file.begin;
+    const char *since = backup_text(begin, "since"), *path = self->file.path;
+    if (self->previous != NULL && strcmp(since, backup_text(self->previous, "id")) != 0) {
+        cli_complain(self->common, "%s: the backup of %s does not continue the one before it, of %s", path,
+                     backup_text(begin, "at"), backup_text(self->previous, "at"));
+        return false;
+    }
+    if (self->previous == NULL && self->at != 0 && self->at < backup_earliest(begin)) {
+        cli_complain(self->common, "%s: no backup here reaches that time; the first is of %s", path,
+                     backup_text(begin, "at"));
+        return false;
+    }
+    find_removed_pools(self);
+    forget_notes(self);
+    bool needed = self->at == 0 || self->at > backup_time(self->previous, "at_ns");
+    return !needed || pools_continue(self, first_of_file);
+}
+
+/* The rule of the shards: a key's versions have no gaps, except where retention has removed them. */
+static bool continues_key(const struct backup_chain *self, const struct backup_view *view)
+{
+    const struct backup_record *record = &view->record;
+    struct backup_chain_key *key = NULL;
+    char time[CLOCK_TEXT_BYTES];
+    HASH_FIND(hh, self->keys, view->key, record->key_size, key);
+    if (key == NULL)
+        return true;
+    bool follows = record->version == key->version + 1 ||
+                   ((key->deleted || record->time <= self->cut) && record->version > key->version);
+    if (key->version != 0 && !json_is_true(of_pool(self->renewed, view->key, record->key_size)) &&
+        (!follows || record->time <= key->time)) {
+        clock_format_rfc3339(record->time, time);
+        cli_complain(self->common,
+                     "%s belongs to another history than the backups before it: version %llu of \"%.*s\", written at "
+                     "%s, cannot follow version %llu. Only the earlier backups can be restored; make a full backup",
+                     self->file.path, (unsigned long long)record->version, (int)record->key_size, view->key, time,
+                     (unsigned long long)key->version);
+        return false;
+    }
+    key->version = record->version;
+    key->time = record->time;
+    key->deleted = (record->flags & BACKUP_DELETED) != 0;
+    return true;
+}
+
+static bool wanted(const struct backup_chain *self, const struct backup_view *view)
+{
+    return (self->at == 0 || view->record.time <= self->at) && !in_removed_pool(self, view);
+}
+
+static void take_chunk(struct backup_chain *self)
+{
+    struct backup_view view;
+    size_t offset = 0;
+    (void)backup_record_next(self->file.body.data, self->file.body.size, &offset, &view); /* the body was checked */
+    self->chunk_wanted = wanted(self, &view);
+    self->cut = cut_of(self, &view);
+    self->chunk_bytes += view.record.value_size;
+    self->chunk_crc = crc32c_extend(self->chunk_crc, view.value, view.record.value_size);
+}
+
+static bool has_chunks(struct backup_chain *self, const struct backup_view *view)
+{
+    const struct sluice_large *large = large_find(view->content_type, view->record.content_type_size);
+    bool good = large == NULL || (large_size(large) == self->chunk_bytes && large_crc(large) == self->chunk_crc);
+    if (!good)
+        cli_complain(self->common, "%s: the chunks of \"%.*s\", version %llu, do not have its size and checksum",
+                     self->file.path, (int)view->record.key_size, view->key, (unsigned long long)view->record.version);
+    self->chunk_bytes = self->chunk_crc = 0;
+    return good;
+}
+
+static bool take_records(struct backup_chain *self)
+{
+    struct backup_file *file = &self->file;
+    struct backup_view view;
+    struct bytes body = {0};
+    uint32_t count = 0;
+    for (size_t offset = 0; backup_record_next(file->body.data, file->body.size, &offset, &view);) {
+        if (!has_chunks(self, &view))
+            return false;
+        if (!wanted(self, &view))
+            continue;
+        if (count == 0)
+            self->cut = cut_of(self, &view);
+        if (!continues_key(self, &view))
+            return false;
+        count++;
+    }
+    if (count == file->block.count)
+        return true;
+    for (size_t offset = 0; backup_record_next(file->body.data, file->body.size, &offset, &view);)
+        if (wanted(self, &view))
+            cli_must_status(backup_record_append(&body, &view));
+    file->block = backup_block_make(BACKUP_RECORDS, file->block.id, file->block.number, body.data, body.size, count);
+    bytes_free(&file->body);
+    file->body = body;
+    return true;
+}
+
+int backup_chain_next(struct backup_chain *self)
+{
+    struct backup_file *file = &self->file;
+    if (file->file != NULL && file->block.kind == BACKUP_END) {
+        json_decref(self->previous);
+        self->previous = json_incref(file->begin);
+    }
+    int more = file->file == NULL ? 0 : backup_file_next(self->common, file);
+    bool opens = more == 0 && self->next < (self->links == NULL ? 1 : self->length);
+    if (opens) {
+        backup_file_close(file);
+        if (!backup_file_open(self->common, file, self->links == NULL ? "-" : self->links[self->next]->path))
+            return -1;
+        self->next++;
+        more = backup_file_next(self->common, file);
+    }
+    self->chunk_wanted = false;
+    if (more == 1 && file->note != NULL)
+        take_note(self);
+    if (more == 1 && file->block.kind == BACKUP_CHUNK)
+        take_chunk(self);
+    if (more == 1 && file->block.kind == BACKUP_BEGIN)
+        return take_begin(self, opens) ? 1 : -1;
+    if (more == 1 && file->block.kind == BACKUP_RECORDS)
+        return take_records(self) ? 1 : -1;
+    return more;
+}
+
+void backup_chain_close(struct backup_chain *self)
+{
+    struct backup_chain_key *key = self->keys;
+    HASH_CLEAR(hh, self->keys);
+    while (key != NULL) {
+        struct backup_chain_key *next = key->hh.next;
+        free(key);
+        key = next;
+    }
+    backup_file_close(&self->file);
+    json_decref(self->previous);
+    json_decref(self->removed);
+    json_decref(self->replaced);
+    json_decref(self->gaps);
+    json_decref(self->renewed);
+}
+
+/* --- Checking --- */
+
+static void follow_key(struct backup_chain *self, const struct backup_view *view)
+{
+    struct backup_chain_key *key = NULL;
+    size_t size = view->record.key_size;
+    HASH_FIND(hh, self->keys, view->key, size, key);
+    if (key != NULL)
+        return;
+    key = cli_must(calloc(1, sizeof(*key) + size));
+    memcpy(key->key, view->key, size);
+    HASH_ADD_KEYPTR(hh, self->keys, key->key, size, key);
+}
+
+/* Memory then depends on the keys that changed, not on the size of the full backup. */
+static bool follow_keys(struct backup_chain *self, size_t index)
+{
+    struct backup_file file;
+    struct backup_view view;
+    int more = -1;
+    if (!backup_file_open(self->common, &file, self->links[index]->path))
+        return false;
+    while ((more = backup_file_next(self->common, &file)) == 1) {
+        if (backup_note_is(file.note, "replaced") && json_equal(file.begin, self->links[index]->begin))
+            json_object_set_new(self->replaced, backup_text(file.note, "pool"), json_integer((json_int_t)index));
+        for (size_t offset = 0;
+             file.block.kind == BACKUP_RECORDS && backup_record_next(file.body.data, file.body.size, &offset, &view);)
+            follow_key(self, &view);
+    }
+    backup_file_close(&file);
+    return more == 0;
+}
+
+uint64_t backup_chain_check(struct backup_chain *chain, bool lambdas, struct backup_notes *notes)
+{
+    chain->replaced = cli_must(json_object());
+    struct backup_chain self = {.common = chain->common,
+                                .links = chain->links,
+                                .length = chain->length,
+                                .at = chain->at,
+                                .replaced = json_incref(chain->replaced)};
+    struct backup_lambdas found = {0};
+    const struct backup_file *file = &self.file;
+    int more = 1;
+    for (size_t i = 1; more == 1 && i < self.length; i++)
+        more = follow_keys(&self, i) ? 1 : -1;
+    while (more == 1 && (more = backup_chain_next(&self)) == 1) {
+        if (file->block.kind == BACKUP_BEGIN)
+            backup_lambdas_start(&found, file->begin);
+        else if (notes != NULL && backup_chain_note(&self) != NULL)
+            backup_notes_take(notes, self.common, file->note, 0);
+        else if (file->block.kind == BACKUP_LAMBDAS && lambdas)
+            backup_lambdas_take(&found, file->body.data, file->body.size, 0);
+    }
+    bool good = more == 0 && (!lambdas || backup_lambdas_complete(self.common, &found, file->path));
+    uint64_t at = good ? backup_time(self.previous, "at_ns") : 0;
+    backup_lambdas_free(&found);
+    backup_chain_close(&self);
+    return at;
+}

@@ -1,0 +1,271 @@
+#include "cli/backup/backup_file.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "core/base/clock.h"
+
+#define SHOW_NS (NS_PER_S / 2)
+
+bool backup_file_open(const struct cli_common *common, struct backup_file *self, const char *path)
+{
+    *self = (struct backup_file){.path = path, .file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re")};
+    if (self->file == NULL)
+        cli_complain(common, "%s: %s", path, strerror(errno));
+    return self->file != NULL;
+}
+
+void backup_file_close(struct backup_file *self)
+{
+    if (self->file != NULL && self->file != stdin)
+        fclose(self->file);
+    json_decref(self->begin);
+    json_decref(self->note);
+    bytes_free(&self->body);
+    *self = (struct backup_file){0};
+}
+
+static int damaged(const struct cli_common *common, const struct backup_file *self, const char *why)
+{
+    cli_complain(common, "%s is damaged: at byte %llu %s", self->path, (unsigned long long)self->offset, why);
+    return -1;
+}
+
+int backup_file_next(const struct cli_common *common, struct backup_file *self)
+{
+    uint8_t head[sizeof(struct backup_block)];
+    const char *why = NULL;
+    json_error_t error;
+    size_t got = fread(head, 1, sizeof(head), self->file);
+    if (got == 0 && !self->reader.open && self->offset > 0 && !ferror(self->file))
+        return 0;
+    if (got < sizeof(head))
+        return damaged(common, self, ferror(self->file) ? "it cannot be read" : "it ends before the backup does");
+    if (backup_block_read(&self->reader, head, &self->block, &why) != SLUICE_OK)
+        return damaged(common, self, why);
+    self->body.size = 0;
+    cli_must_status(bytes_reserve(&self->body, (size_t)self->block.body_size + 1));
+    self->body.size = fread(self->body.data, 1, self->block.body_size, self->file);
+    if (self->body.size < self->block.body_size)
+        return damaged(common, self, "it ends before the backup does");
+    if (backup_body_read(&self->reader, &self->block, self->body.data, &why) != SLUICE_OK)
+        return damaged(common, self, why);
+    if (self->block.kind == BACKUP_BEGIN) {
+        json_decref(self->begin);
+        self->begin = json_loadb((const char *)self->body.data, self->body.size, 0, &error);
+        if (!json_is_object(self->begin))
+            return damaged(common, self, "its first block is no JSON document");
+    }
+    json_decref(self->note);
+    self->note =
+        self->block.kind == BACKUP_NOTE ? json_loadb((const char *)self->body.data, self->body.size, 0, &error) : NULL;
+    if (self->block.kind == BACKUP_NOTE && !json_is_object(self->note))
+        return damaged(common, self, "a note is no JSON document");
+    self->offset += sizeof(head) + self->block.body_size;
+    return 1;
+}
+
+bool backup_file_verify(const struct cli_common *common, const char *path, uint64_t *versions, uint64_t *bytes)
+{
+    struct backup_file file;
+    int more = -1;
+    *versions = *bytes = 0;
+    if (!backup_file_open(common, &file, path))
+        return false;
+    while ((more = backup_file_next(common, &file)) == 1)
+        *versions += file.block.count;
+    *bytes = file.offset;
+    backup_file_close(&file);
+    return more == 0;
+}
+
+/* --- Chains ------------------------------------------------------------------------------------------------------- */
+
+const char *backup_text(const json_t *document, const char *name)
+{
+    const char *text = json_string_value(json_object_get(document, name));
+    return text != NULL ? text : "";
+}
+
+uint64_t backup_time(const json_t *document, const char *name)
+{
+    return strtoull(backup_text(document, name), NULL, 10);
+}
+
+bool backup_has_notes(const json_t *begin)
+{
+    return json_is_true(json_object_get(begin, "notes"));
+}
+
+uint64_t backup_earliest(const json_t *begin)
+{
+    return backup_has_notes(begin) && strcmp(backup_text(begin, "kind"), "history") == 0 ? 0
+                                                                                         : backup_time(begin, "cut_ns");
+}
+
+static bool read_link(const struct cli_common *common, const char *path, struct backup_link *out)
+{
+    struct backup_file file;
+    if (!backup_file_open(common, &file, path))
+        return false;
+    bool good = backup_file_next(common, &file) == 1;
+    if (good) {
+        *out = (struct backup_link){.at = backup_time(file.begin, "at_ns"), .cut = backup_time(file.begin, "cut_ns")};
+        backup_id_text(file.block.id, out->id);
+        snprintf(out->since, sizeof(out->since), "%s", backup_text(file.begin, "since"));
+        out->begin = json_incref(file.begin);
+        out->path = cli_must(strdup(path));
+    }
+    backup_file_close(&file);
+    return good;
+}
+
+static int by_time(const void *a, const void *b)
+{
+    const struct backup_link *left = a, *right = b;
+    return left->at < right->at ? -1 : left->at > right->at;
+}
+
+static bool add_link(const struct cli_common *common, const char *path, struct backup_link **out, size_t *count)
+{
+    *out = cli_must(reallocarray(*out, *count + 1, sizeof(**out)));
+    if (!read_link(common, path, &(*out)[*count]))
+        return false;
+    ++*count;
+    return true;
+}
+
+static bool add_folder(const struct cli_common *common, const char *path, struct backup_link **out, size_t *count)
+{
+    DIR *folder = opendir(path);
+    bool good = folder != NULL;
+    if (!good)
+        cli_complain(common, "%s: %s", path, strerror(errno));
+    for (const struct dirent *entry; good && (entry = readdir(folder)) != NULL;) {
+        size_t length = strlen(entry->d_name);
+        struct bytes name = {0};
+        if (length < 8 || entry->d_name[0] == '.' || strcmp(entry->d_name + length - 7, ".sluice") != 0)
+            continue;
+        cli_must_status(bytes_printf(&name, "%s/%s", path, entry->d_name));
+        good = add_link(common, cli_text(&name), out, count);
+        bytes_free(&name);
+    }
+    if (folder != NULL)
+        closedir(folder);
+    return good;
+}
+
+bool backup_links_read(const struct cli_common *common, char *const *paths, size_t path_count, struct backup_link **out,
+                       size_t *count)
+{
+    bool good = true;
+    *out = NULL;
+    *count = 0;
+    for (size_t i = 0; good && i < path_count; i++) {
+        struct stat about;
+        bool folder = stat(paths[i], &about) == 0 && S_ISDIR(about.st_mode);
+        good = folder ? add_folder(common, paths[i], out, count) : add_link(common, paths[i], out, count);
+    }
+    if (good && *count == 0) {
+        cli_complain(common, "%s holds no backup (files whose names end with .sluice)", paths[0]);
+        good = false;
+    }
+    if (good)
+        qsort(*out, *count, sizeof(**out), by_time);
+    return good;
+}
+
+void backup_links_free(struct backup_link *links, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        free(links[i].path);
+        json_decref(links[i].begin);
+    }
+    free(links);
+}
+
+static size_t find(const struct backup_link *links, size_t count, const char *id)
+{
+    size_t i = 0;
+    while (i < count && strcmp(links[i].id, id) != 0)
+        i++;
+    return i;
+}
+
+/* Back from `last` to one that stands by itself. 0: one is missing, `*broken` goes on from it. */
+static size_t follow(const struct backup_link *links, size_t count, size_t last, const struct backup_link **chain,
+                     size_t *broken)
+{
+    size_t length = 0;
+    for (size_t at = last; length < count;) {
+        chain[length++] = &links[at];
+        if (links[at].since[0] == '\0') {
+            for (size_t i = 0; i < length / 2; i++) {
+                const struct backup_link *other = chain[i];
+                chain[i] = chain[length - 1 - i];
+                chain[length - 1 - i] = other;
+            }
+            return length;
+        }
+        *broken = at;
+        at = find(links, count, links[at].since);
+        if (at == count)
+            return 0;
+    }
+    return 0;
+}
+
+size_t backup_links_follow(const struct backup_link *links, size_t count, size_t last, const struct backup_link **out)
+{
+    size_t broken;
+    return follow(links, count, last, out, &broken);
+}
+
+size_t backup_links_choose(const struct cli_common *common, const struct backup_link *links, size_t count, uint64_t at,
+                           const struct backup_link ***out)
+{
+    size_t broken = count, partial = count;
+    *out = cli_must(calloc(count + 1, sizeof(struct backup_link *)));
+    for (size_t last = at == 0 ? count - 1 : 0; last < count; last++) {
+        if (links[last].at < at)
+            continue;
+        size_t length = follow(links, count, last, *out, &broken);
+        if (length > 0 && (at == 0 || (*out)[0]->cut <= at))
+            return length;
+        if (length > 0 && partial == count && backup_earliest((*out)[0]->begin) <= at)
+            partial = last;
+    }
+    if (partial < count)
+        return follow(links, count, partial, *out, &broken);
+    if (broken < count && find(links, count, links[broken].since) == count)
+        cli_complain(common,
+                     "%s goes on from the backup %s, which is not here: without it nothing after it can be "
+                     "restored; give its file too",
+                     links[broken].path, links[broken].since);
+    else
+        cli_complain(common, "no backup here reaches that time; they are of %llu to %llu ns",
+                     (unsigned long long)(links[0].cut != 0 ? links[0].cut : links[0].at),
+                     (unsigned long long)links[count - 1].at);
+    free(*out);
+    *out = NULL;
+    return 0;
+}
+
+void backup_progress(struct backup_progress *self, bool last)
+{
+    char size[CLI_NUMBER_BYTES], rate[CLI_NUMBER_BYTES];
+    uint64_t now = clock_monotonic_ns();
+    if (self->begun_ns == 0)
+        self->begun_ns = now;
+    if (isatty(STDERR_FILENO) == 0 || (!last && now < self->shown_ns + SHOW_NS))
+        return;
+    self->shown_ns = now;
+    cli_size_text(self->bytes, size);
+    cli_size_text(self->bytes * 1000 / ((now - self->begun_ns) / NS_PER_MS + 1), rate);
+    fprintf(stderr, "\r%s %llu versions, %s, %s a second   %s", self->verb, (unsigned long long)self->versions, size,
+            rate, last ? "\n" : "");
+}

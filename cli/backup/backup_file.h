@@ -1,0 +1,60 @@
+/* Backup files: read block by block, and put into the order in which they go on from each other. */
+#ifndef CLI_BACKUP_FILE_H
+#define CLI_BACKUP_FILE_H
+
+#include "cli/common/cli.h"
+#include "core/base/backup.h"
+
+/* A file, or standard input for "-", that is being read. Zero-initialise it. */
+struct backup_file {
+    const char *path;
+    FILE *file;
+    struct backup_reader reader;
+    struct backup_block block; /* the current one … */
+    struct bytes body;         /* … and its body, checked */
+    uint64_t offset;           /* of the next block */
+    json_t *begin;             /* the document of the backup that is being read */
+    json_t *note;              /* that of the current block, if it is a NOTE */
+};
+/* False after a complaint. */
+bool backup_file_open(const struct cli_common *common, struct backup_file *self, const char *path);
+/* 1: the next block is there; 0: the file ended where a backup did; -1: after a complaint that names file and place. */
+int backup_file_next(const struct cli_common *common, struct backup_file *self);
+void backup_file_close(struct backup_file *self);
+
+/* Members of a backup's documents: "" and 0 where they are missing. Times are nanoseconds, written as text. */
+const char *backup_text(const json_t *document, const char *name);
+uint64_t backup_time(const json_t *document, const char *name);
+/* Do NOTE blocks say what each pool of this backup lacks? */
+bool backup_has_notes(const json_t *begin);
+/* The earliest time to which a chain that starts with this backup can be restored, at least in part. */
+uint64_t backup_earliest(const json_t *begin);
+
+struct backup_link {
+    char *path;
+    char id[BACKUP_ID_TEXT_BYTES], since[BACKUP_ID_TEXT_BYTES]; /* since: empty where it stands by itself */
+    uint64_t at, cut;
+    json_t *begin;
+};
+/* What the paths hold, files or folders of them, by rising time: heap; false after a complaint. */
+bool backup_links_read(const struct cli_common *common, char *const *paths, size_t path_count, struct backup_link **out,
+                       size_t *count);
+void backup_links_free(struct backup_link *links, size_t count);
+/* The chain that ends with links[last], oldest first, into `out`, which has room for `count`. 0: one is missing. */
+size_t backup_links_follow(const struct backup_link *links, size_t count, size_t last, const struct backup_link **out);
+/* The backups that have to be restored for `at` (0: the latest there is), in their order; the array is on the heap.
+ * 0 after a complaint: nothing reaches it, or one is missing between. */
+size_t backup_links_choose(const struct cli_common *common, const struct backup_link *links, size_t count, uint64_t at,
+                           const struct backup_link ***out);
+
+/* Reads the whole file; false after a complaint. */
+bool backup_file_verify(const struct cli_common *common, const char *path, uint64_t *versions, uint64_t *bytes);
+
+/* One line on a terminal, written over and over. */
+struct backup_progress {
+    uint64_t versions, bytes, begun_ns, shown_ns;
+    const char *verb;
+};
+void backup_progress(struct backup_progress *self, bool last);
+
+#endif

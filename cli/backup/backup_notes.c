@@ -1,0 +1,53 @@
+#include "cli/backup/backup_notes.h"
+
+#include <string.h>
+
+bool backup_note_is(const json_t *note, const char *kind)
+{
+    return strcmp(backup_text(note, "note"), kind) == 0;
+}
+
+static void say_once(struct backup_notes *self, const struct cli_common *common, const json_t *note, const char *text)
+{
+    const char *pool = backup_text(note, "pool");
+    struct bytes message = {0};
+    cli_must_status(bytes_printf(&message, "the pool \"%s\" %s", pool[0] != '\0' ? pool : "/", text));
+    if (self->said == NULL)
+        self->said = cli_must(json_object());
+    if (json_object_get(self->said, cli_text(&message)) == NULL)
+        cli_complain(common, "%s", cli_text(&message));
+    json_object_set_new(self->said, cli_text(&message), json_true());
+    bytes_free(&message);
+}
+
+void backup_notes_take(struct backup_notes *self, const struct cli_common *common, const json_t *note, uint64_t at)
+{
+    if (backup_note_is(note, "unreadable")) {
+        if (at != 0 && at < backup_time(note, "time_ns"))
+            return;
+        self->unreadable++;
+        cli_complain(common, "version %s of \"%s\" is not in the backup: its value was corrupt on all replicas",
+                     backup_text(note, "version"), backup_text(note, "key"));
+    } else if (backup_note_is(note, "incomplete") || (at != 0 && at < backup_time(note, "until_ns"))) {
+        self->incomplete = true;
+        say_once(self, common, note, "may lack objects of that time: their versions were gone before the backup");
+    } else if (backup_note_is(note, "lost")) {
+        say_once(self, common, note, "lost its memory during the backup, which lacks some or all of its objects");
+    } else if (backup_note_is(note, "overtaken")) {
+        say_once(self, common, note, "could not hold all its older versions until the backup had read them");
+    }
+}
+
+int backup_notes_verdict(const struct backup_notes *self, const struct cli_common *common, const char *what)
+{
+    if (self->unreadable == 0 && !self->incomplete)
+        return CLI_OK;
+    cli_complain(common, "%s lacks what is listed above, and has everything else", what);
+    return self->unreadable > 0 ? CLI_ERROR : CLI_NOT_FOUND;
+}
+
+void backup_notes_free(struct backup_notes *self)
+{
+    json_decref(self->said);
+    self->said = NULL;
+}

@@ -1,0 +1,21 @@
+/* The NOTE blocks of backups, which say what a backup lacks. */
+#ifndef CLI_BACKUP_NOTES_H
+#define CLI_BACKUP_NOTES_H
+
+#include "cli/backup/backup_file.h"
+
+/* Zero at first. */
+struct backup_notes {
+    json_t *said;        /* the messages that were printed, as keys */
+    uint64_t unreadable; /* versions */
+    bool incomplete;     /* a pool lacks objects of the wanted time */
+};
+
+bool backup_note_is(const json_t *note, const char *kind);
+/* Tells the user what the note means. `at` is the time to restore if that lies within the note's backup, or else 0. */
+void backup_notes_take(struct backup_notes *self, const struct cli_common *common, const json_t *note, uint64_t at);
+/* The exit code for `what`, which has succeeded otherwise; it prints the reason. */
+int backup_notes_verdict(const struct backup_notes *self, const struct cli_common *common, const char *what);
+void backup_notes_free(struct backup_notes *self);
+
+#endif

@@ -1,0 +1,362 @@
+/* restore: backups back into an empty store, whatever its size. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "cli/backup/restore.h"
+#include "cli/common/http.h"
+#include "core/base/clock.h"
+
+#define SILENCE_SECONDS 600 /* the store may have to examine every key before a restore continues */
+
+enum { OPTION_AT = 256, OPTION_NO_LAMBDAS, OPTION_ONLY_LAMBDAS, OPTION_NO_SELECTORS };
+
+struct restore {
+    struct cli_common common;
+    char at_text[CLI_TIME_BYTES];
+    uint64_t at; /* 0: everything */
+    bool no_lambdas, only_lambdas, no_selectors;
+    char **paths;
+    size_t path_count;
+
+    struct backup_chain chain;
+    uint64_t last_at; /* of the last backup in a chain of files */
+    json_t *begins;   /* of the backups so far */
+    /* A run is what the store admits at once: a chain of files, or one backup of a stream. It is named after its first
+     * backup. */
+    char run[BACKUP_ID_TEXT_BYTES];
+    bool unannounced;                       /* the gateway is of a release that knows no runs */
+    struct backup_lambdas lambdas, earlier; /* of the latest backup and of the one before */
+    struct backup_notes notes;
+    bool known; /* the current backup is a link of the chain, not one of a stream */
+    struct backup_progress progress;
+};
+
+static const struct argp_option restore_options[] = {
+    {"at", OPTION_AT, "TIME", 0, "Restore the store as it was at TIME (default: the latest backup)", 0},
+    {"no-lambdas", OPTION_NO_LAMBDAS, NULL, 0, "Leave out lambdas, graphs and signing keys", 0},
+    {"only-lambdas", OPTION_ONLY_LAMBDAS, NULL, 0,
+     "Install only lambdas, graphs and signing keys; the store may have data", 0},
+    {"no-selectors", OPTION_NO_SELECTORS, NULL, 0,
+     "Leave out the selectors of pools and lambdas, for a cluster whose nodes lack those labels", 0},
+    {0},
+};
+
+static error_t parse_restore(int key, char *arg, struct argp_state *state)
+{
+    struct restore *self = state->input;
+    switch (key) {
+    case ARGP_KEY_INIT:
+        state->child_inputs[0] = &self->common;
+        return 0;
+    case OPTION_AT:
+        cli_store_time(state, arg, self->at_text);
+        return 0;
+    case OPTION_NO_LAMBDAS:
+        self->no_lambdas = true;
+        return 0;
+    case OPTION_ONLY_LAMBDAS:
+        self->only_lambdas = true;
+        return 0;
+    case OPTION_NO_SELECTORS:
+        self->no_selectors = true;
+        return 0;
+    case ARGP_KEY_ARGS:
+        self->paths = state->argv + state->next;
+        self->path_count = (size_t)(state->argc - state->next);
+        return 0;
+    case ARGP_KEY_END:
+        if (self->path_count == 0)
+            argp_error(state, "a folder of backups was expected, or files, or - for standard input");
+        if (self->no_lambdas && self->only_lambdas)
+            argp_error(state, "--no-lambdas and --only-lambdas exclude each other");
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+/* --- Runs --- */
+
+static uint64_t until(const struct restore *self, uint64_t backup_at)
+{
+    return self->at != 0 && self->at < backup_at ? self->at : backup_at;
+}
+
+/* `name` and `id`: the parameter that links the run to another backup; an empty ID is left out. */
+static int send_step(struct restore *self, const char *step, uint64_t until_ns, bool final, const char *name,
+                     const char *id)
+{
+    struct http_answer answer = {0};
+    struct bytes path = {0};
+    if (self->unannounced)
+        return CLI_OK;
+    cli_must_status(bytes_printf(&path, "/v1/restore?step=%s&until=%llu&final=%s", step, (unsigned long long)until_ns,
+                                 final ? "true" : "false"));
+    cli_query(&path, "backup", self->run);
+    cli_query(&path, name, id[0] != '\0' ? id : NULL);
+    struct http_request request = {
+        .method = "POST", .path = cli_text(&path), .repeatable = true, .silence_s = SILENCE_SECONDS, .quiet = {400}};
+    int code = http_call(&self->common, &request, &answer);
+    if (answer.status == 400 && strstr(cli_text(&answer.body), "step") != NULL) {
+        cli_complain(&self->common, "this gateway is of an earlier release and cannot check that the store is empty");
+        self->unannounced = true;
+        code = CLI_OK;
+    } else if (answer.status == 400) {
+        cli_complain(&self->common, "the gateway refuses the restore: %s", cli_text(&answer.body));
+    }
+    http_answer_free(&answer);
+    bytes_free(&path);
+    return code;
+}
+
+static int begin_run(struct restore *self, const json_t *begin, const char *since, uint64_t last_at, bool final)
+{
+    snprintf(self->run, sizeof(self->run), "%s", backup_text(begin, "id"));
+    return send_step(self, "begin", until(self, last_at), final, "since", since);
+}
+
+static int end_run(struct restore *self, bool final)
+{
+    const json_t *begin;
+    const char *whole = "";
+    uint64_t at = 0;
+    size_t i;
+    json_array_foreach(self->begins, i, begin)
+    {
+        at = backup_time(begin, "at_ns");
+        if (until(self, at) == at)
+            whole = backup_text(begin, "id");
+    }
+    return send_step(self, "end", until(self, at), final, "last", whole);
+}
+
+/* --- Blocks --- */
+
+static int send_versions(struct restore *self, const struct backup_file *file)
+{
+    struct http_answer answer = {0};
+    struct bytes path = {0}, whole = {0};
+    cli_must_status(bytes_printf(&path, "/v1/restore?cut=%llu", (unsigned long long)self->chain.cut));
+    cli_query(&path, "backup", self->unannounced ? NULL : self->run);
+    cli_must_status(bytes_reserve(&whole, sizeof(file->block) + file->body.size));
+    cli_must_status(bytes_append(&whole, &file->block, sizeof(file->block)));
+    cli_must_status(bytes_append(&whole, file->body.data, file->body.size));
+    struct http_request request = {.method = "POST",
+                                   .path = cli_text(&path),
+                                   .what = file->path,
+                                   .body = whole.data,
+                                   .body_size = whole.size,
+                                   .repeatable = true};
+    http_add(&self->common, &request, "Content-Type", "application/vnd.sluice.backup");
+    int code = http_call(&self->common, &request, &answer);
+    http_answer_free(&answer);
+    self->progress.versions += file->block.count;
+    self->progress.bytes += whole.size;
+    backup_progress(&self->progress, false);
+    bytes_free(&whole);
+    bytes_free(&path);
+    return code;
+}
+
+/* Call it right after the step "begin", in which the gateway checks that no client has written to the store. */
+static int clear_pool(const struct restore *self, const char *pool)
+{
+    int code = restore_pools_clear(&self->common, pool, !self->unannounced);
+    if (code != CLI_OK)
+        cli_complain(&self->common, "a backup replaces the pool \"%s\", which cannot be emptied here", pool);
+    return code;
+}
+
+/* Pools of later backups are created first: afterwards the enclosing pool might hold versions under their prefixes. */
+static int begin_files(struct restore *self)
+{
+    const struct backup_chain *chain = &self->chain;
+    /* The root pool cannot be emptied. Under this name, a store that has what came before its replacement refuses. */
+    int code = begin_run(self, chain->links[backup_chain_replaces(chain, "")]->begin, "", self->last_at, true);
+    for (void *at = json_object_iter(chain->replaced); code == CLI_OK && at != NULL;
+         at = json_object_iter_next(chain->replaced, at))
+        if (json_object_iter_key(at)[0] != '\0')
+            code = clear_pool(self, json_object_iter_key(at));
+    for (size_t i = 0; code == CLI_OK && i < chain->length; i++) {
+        json_t *begin = restore_begin_dup(chain->links[i]->begin, !self->no_selectors);
+        code = restore_pools_create(chain, i, begin);
+        json_decref(begin);
+    }
+    return code;
+}
+
+/* A backup that was not known in advance: from standard input, or appended to a file. */
+static int begin_streamed(struct restore *self, const json_t *begin)
+{
+    int code = self->run[0] != '\0' ? end_run(self, false) : CLI_OK;
+    if (code == CLI_OK)
+        code = begin_run(self, begin, backup_text(begin, "since"), backup_time(begin, "at_ns"), false);
+    return code == CLI_OK ? restore_pools_create(&self->chain, self->chain.length, begin) : code;
+}
+
+static int take_begin(struct restore *self, const json_t *original)
+{
+    const struct backup_chain *chain = &self->chain;
+    self->known = chain->links != NULL && json_equal(original, chain->links[chain->next - 1]->begin);
+    json_t *begin = restore_begin_dup(original, !self->no_selectors);
+    int code = self->known || self->only_lambdas ? CLI_OK : begin_streamed(self, begin);
+    json_array_append_new(self->begins, begin);
+    backup_lambdas_free(&self->earlier);
+    self->earlier = self->lambdas;
+    self->lambdas = (struct backup_lambdas){.keep = true};
+    backup_lambdas_start(&self->lambdas, begin);
+    return code;
+}
+
+static int take_note(struct restore *self, const json_t *note)
+{
+    const char *pool = backup_text(note, "pool");
+    backup_notes_take(&self->notes, &self->common, note, self->at);
+    if (!backup_note_is(note, "replaced") || self->known)
+        return CLI_OK;
+    if (pool[0] != '\0') {
+        /* The run may have begun hours ago. As a final step, this also refuses a store that has a later backup. */
+        const json_t *begin = self->chain.file.begin;
+        int code = begin_run(self, begin, backup_text(begin, "since"), backup_time(begin, "at_ns"), true);
+        return code == CLI_OK ? clear_pool(self, pool) : code;
+    }
+    cli_complain(&self->common,
+                 "the backup of %s replaces the root pool; restore its chain from separate files into an empty store",
+                 backup_text(self->chain.file.begin, "at"));
+    return CLI_ERROR;
+}
+
+static int take_blocks(struct restore *self)
+{
+    const struct backup_file *file = &self->chain.file;
+    int more = 1, code = CLI_OK;
+    while (code == CLI_OK && (more = backup_chain_next(&self->chain)) == 1) {
+        if (self->at != 0 && self->at <= backup_time(self->chain.previous, "at_ns"))
+            continue; /* the rest of a stream is later than --at */
+        if (file->block.kind == BACKUP_BEGIN)
+            code = take_begin(self, file->begin);
+        else if (backup_chain_note(&self->chain) != NULL && !self->only_lambdas)
+            code = take_note(self, file->note);
+        else if (file->block.kind == BACKUP_LAMBDAS && !self->no_lambdas)
+            backup_lambdas_take(&self->lambdas, file->body.data, file->body.size, self->at);
+        else if ((file->block.count > 0 || self->chain.chunk_wanted) && !self->only_lambdas)
+            code = send_versions(self, file);
+    }
+    if (code == CLI_OK && more == 0 && self->at > backup_time(self->chain.previous, "at_ns")) {
+        cli_complain(&self->common, "no backup here reaches that time; the last is of %s",
+                     backup_text(self->chain.previous, "at"));
+        return CLI_ERROR;
+    }
+    return code != CLI_OK ? code : more == 0 ? CLI_OK : CLI_ERROR;
+}
+
+/* --- The whole --- */
+
+/* A backup has the lambdas of the moment at which it was made. Code uploaded after --at may be the mistake. */
+static int install_lambdas(const struct restore *self)
+{
+    bool too_new = self->at != 0 && self->lambdas.newest_ns > self->at;
+    const struct backup_lambdas *chosen =
+        too_new && backup_lambdas_list(&self->earlier, "lambdas") != NULL ? &self->earlier : &self->lambdas;
+    size_t lambdas = json_array_size(backup_lambdas_list(chosen, "lambdas"));
+    size_t graphs = json_array_size(backup_lambdas_list(chosen, "graphs"));
+    size_t keys = json_array_size(backup_lambdas_list(chosen, "keys"));
+    if (backup_lambdas_list(chosen, "lambdas") == NULL) {
+        cli_complain(&self->common, "the backup of %s was made without lambdas", backup_text(chosen->begin, "at"));
+        return self->only_lambdas ? CLI_ERROR : CLI_OK;
+    }
+    if (too_new)
+        cli_complain(&self->common, "a lambda was uploaded after that time; lambdas are taken from the backup of %s",
+                     backup_text(chosen->begin, "at"));
+    if (lambdas + graphs + keys == 0)
+        return CLI_OK;
+    if (self->at != 0 && self->at != backup_time(chosen->begin, "at_ns") && json_object_size(chosen->state) > 0)
+        cli_complain(&self->common, "the state of lambdas is that of the backup of %s, not that of the restored time",
+                     backup_text(chosen->begin, "at"));
+    int code = restore_state(&self->common, chosen, self->only_lambdas);
+    if (code == CLI_OK)
+        code = restore_lambdas(&self->common, chosen);
+    if (code == CLI_OK)
+        fprintf(stderr, "installed %zu lambdas, %zu graphs and %zu signing keys\n", lambdas, graphs, keys);
+    else
+        cli_complain(&self->common,
+                     "not all lambdas were installed; fix the cause and run sluice restore --only-lambdas");
+    return code;
+}
+
+static int restore(struct restore *self)
+{
+    int code = self->chain.links != NULL && !self->only_lambdas ? begin_files(self) : CLI_OK;
+    if (code == CLI_OK)
+        code = take_blocks(self);
+    backup_progress(&self->progress, true);
+    if (code == CLI_OK && !self->only_lambdas)
+        code = end_run(self, true);
+    if (code == CLI_OK && !self->only_lambdas)
+        code = restore_pools_finish(&self->chain, self->begins);
+    if (code != CLI_OK) {
+        cli_complain(&self->common, self->progress.versions == 0
+                                        ? "nothing was restored"
+                                        : "the restore is incomplete; fix the cause and run the same command again");
+        return code;
+    }
+    if (!self->only_lambdas)
+        printf("%llu versions are restored\n", (unsigned long long)self->progress.versions);
+    code = self->no_lambdas ? CLI_OK : install_lambdas(self);
+    return code == CLI_OK ? backup_notes_verdict(&self->notes, &self->common, "the restored store") : code;
+}
+
+/* Every file is checked before the first version is sent. */
+static int restore_files(struct restore *self)
+{
+    struct backup_link *links;
+    const struct backup_link **chain = NULL;
+    size_t count;
+    int code = CLI_ERROR;
+    if (backup_links_read(&self->common, self->paths, self->path_count, &links, &count))
+        self->chain.length = backup_links_choose(&self->common, links, count, self->at, &chain);
+    self->chain.links = chain;
+    self->last_at = self->chain.length > 0 ? backup_chain_check(&self->chain, false, NULL) : 0;
+    if (self->last_at != 0)
+        code = restore(self);
+    else
+        cli_complain(&self->common, "nothing was restored");
+    free(chain);
+    backup_links_free(links, count);
+    return code;
+}
+
+int cli_restore(int argc, char **argv)
+{
+    static const struct argp argp = {
+        .options = restore_options,
+        .parser = parse_restore,
+        .children = cli_common_child,
+        .args_doc = "FOLDER|FILE...|-",
+        .doc = "Restores backups into an empty store, which may have other nodes and shards than the original. Objects "
+               "keep their version numbers and timestamps. Pools, lambdas, graphs and signing keys are restored too.\v"
+               "From a folder, the latest backup is restored together with those that it continues. Files are checked "
+               "before the first write; standard input is checked block by block. A store that has data is refused, "
+               "unless it holds an earlier part of the same restore: after an interruption, run the same command "
+               "again. The token needs the admin role. --timeout applies to each block (default: 60 "
+               "seconds).\n" CLI_TIME_DOC "Examples:\n"
+               "  sluice restore /backups/farm\n"
+               "  sluice restore --at 2026-11-23T02:40:00Z /backups/farm\n"
+               "  zstdcat hour-ago.zst | sluice restore -\n" CLI_EXIT_DOC};
+    struct restore self = {.common.timeout_ms = CLI_PATIENCE_MS, .progress = {.verb = "restored"}};
+    cli_parse(&argp, argc, argv, &self);
+    if (self.at_text[0] != '\0' && !clock_parse(self.at_text, strlen(self.at_text), &self.at)) {
+        cli_complain(&self.common, "--at is a time, not \"%s\"", self.at_text);
+        return CLI_USAGE;
+    }
+    self.chain = (struct backup_chain){.common = &self.common, .at = self.at};
+    self.begins = cli_must(json_array());
+    bool piped = self.path_count == 1 && strcmp(self.paths[0], "-") == 0;
+    int code = piped ? restore(&self) : restore_files(&self);
+    backup_chain_close(&self.chain);
+    backup_lambdas_free(&self.lambdas);
+    backup_lambdas_free(&self.earlier);
+    backup_notes_free(&self.notes);
+    json_decref(self.begins);
+    return code;
+}

@@ -1,0 +1,312 @@
+/* Options that every command takes, and arguments that several understand. */
+#include <ctype.h>
+#include <errno.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cli/common/cli.h"
+#include "core/base/clock.h"
+#include "core/base/options/option.h"
+#include "core/base/timestamp.h"
+
+#define DEFAULT_URL        "http://127.0.0.1:8080"
+#define DEFAULT_TIMEOUT_MS 5000u
+#define TIMEOUT_MS_MAX     60000u
+
+enum { OPTION_URL = 1000, OPTION_JSON, OPTION_TIMEOUT };
+
+void *cli_must(void *memory)
+{
+    if (memory == NULL) {
+        fputs("sluice: no memory could be had\n", stderr);
+        exit(CLI_ERROR);
+    }
+    return memory;
+}
+
+void cli_must_status(enum sluice_status status)
+{
+    if (status != SLUICE_OK)
+        cli_must(NULL);
+}
+
+void cli_complain(const struct cli_common *common, const char *format, ...)
+{
+    struct bytes text = {0};
+    char *message = NULL;
+    va_list arguments;
+    va_start(arguments, format);
+    int length = vasprintf(&message, format, arguments);
+    va_end(arguments);
+    if (length < 0)
+        cli_must(NULL);
+    if (common != NULL && common->divert != NULL) {
+        common->divert(message);
+        free(message);
+        return;
+    }
+    fflush(stdout);
+    cli_must_status(bytes_printf(&text, "%s: %s\n", common != NULL ? common->command : "sluice", message));
+    flockfile(stderr);
+    cli_print_text(stderr, (const char *)text.data, text.size);
+    funlockfile(stderr);
+    bytes_free(&text);
+    free(message);
+}
+
+/* --- options ----------------------------------------------------------------------------------------------------- */
+
+void (*cli_shift_times)(const struct cli_common *common);
+static bool by_object_clock;
+static char not_a_commit_time[TIMESTAMP_ERROR_BYTES]; /* an error, unless a later option selects the object clock */
+
+static void set_url(const struct argp_state *state, struct cli_common *common, const char *url)
+{
+    if (strncmp(url, "http://", 7) != 0 && strncmp(url, "https://", 8) != 0)
+        argp_error(state, "an address like %s was expected as the store's URL; came: %s", DEFAULT_URL, url);
+    size_t length = strlen(url);
+    while (length > 0 && url[length - 1] == '/')
+        length--;
+    if (length >= sizeof(common->url))
+        argp_error(state, "the store's URL is longer than %zu bytes", sizeof(common->url) - 1);
+    memcpy(common->url, url, length);
+    common->url[length] = '\0';
+}
+
+static void set_timeout(const struct argp_state *state, struct cli_common *common, const char *text)
+{
+    uint64_t ns = 0;
+    if (!duration_parse(text, NS_PER_S, &ns) || ns < NS_PER_MS || ns > TIMEOUT_MS_MAX * NS_PER_MS)
+        argp_error(state, "--timeout: seconds from 0.001 to %u were expected, such as 5, 2s or 500ms; came: %s",
+                   TIMEOUT_MS_MAX / 1000, text);
+    common->timeout_ms = (uint32_t)(ns / NS_PER_MS);
+}
+
+static error_t parse_common(int key, char *arg, struct argp_state *state)
+{
+    struct cli_common *common = state->input;
+    switch (key) {
+    case OPTION_URL:
+        set_url(state, common, arg);
+        return 0;
+    case OPTION_JSON:
+        common->json = true;
+        return 0;
+    case OPTION_TIMEOUT:
+        set_timeout(state, common, arg);
+        return 0;
+    case ARGP_KEY_SUCCESS: {
+        const char *given = getenv("SLUICE_URL");
+        if (common->url[0] == '\0')
+            set_url(state, common, given != NULL && *given != '\0' ? given : DEFAULT_URL);
+        return 0;
+    }
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+static const struct argp_option common_options[] = {
+    {NULL, 0, NULL, 0, "Common options:", 100},
+    {"json", OPTION_JSON, NULL, 0, "Print JSON, one document per line", 100},
+    {"url", OPTION_URL, "URL", 0, "Gateway URL (overrides SLUICE_URL)", 100},
+    {"timeout", OPTION_TIMEOUT, "DURATION", 0, "How long to keep trying, at most 60s (default: 5s)", 100},
+    {0},
+};
+static const struct argp common_argp = {.options = common_options, .parser = parse_common};
+const struct argp_child cli_common_child[] = {{&common_argp, 0, NULL, 100}, {0}};
+
+void cli_parse(const struct argp *argp, int argc, char **argv, void *input)
+{
+    struct cli_common *common = input;
+    common->command = argv[0];
+    if (common->timeout_ms == 0)
+        common->timeout_ms = DEFAULT_TIMEOUT_MS;
+    argp_err_exit_status = CLI_USAGE;
+    error_t failed = argp_parse(argp, argc, argv, 0, NULL, input);
+    if (failed != 0) {
+        cli_complain(common, "%s", strerror(failed));
+        exit(CLI_ERROR);
+    }
+    if (not_a_commit_time[0] != '\0' && !by_object_clock) {
+        cli_complain(common, "%s", not_a_commit_time);
+        exit(CLI_USAGE);
+    }
+    if (cli_shift_times != NULL)
+        cli_shift_times(common);
+}
+
+/* --- arguments --------------------------------------------------------------------------------------------------- */
+
+const char *cli_clock(const struct argp_state *state, const char *text)
+{
+    if (strcmp(text, "platform") != 0 && strcmp(text, "object") != 0)
+        argp_error(state, "--clock: platform or object was expected; came: %s", text);
+    by_object_clock = strcmp(text, "object") == 0;
+    return text;
+}
+
+const char *cli_at_clock(const struct argp_state *state, const char *text)
+{
+    by_object_clock = strcmp(text, "object") == 0;
+    if (!by_object_clock && strcmp(text, "platform") != 0 && strcmp(text, "source") != 0)
+        argp_error(state, "--clock: source, platform or object was expected; came: %s", text);
+    return text;
+}
+
+void cli_tell_open(const struct cli_common *common)
+{
+    cli_complain(common, "this may still change: versions with such object times may come until the pool's lateness "
+                         "has passed; ask for an earlier time, or give the pool a lateness");
+}
+
+/* Stands in for the store's time until that is known. A machine without a battery starts in 1970. */
+static uint64_t present_ns(void)
+{
+    const uint64_t now = clock_realtime_ns(), year_2020 = 1577836800 * NS_PER_S;
+    return now > year_2020 ? now : year_2020;
+}
+
+bool cli_age(const char *text, uint64_t *out_ns)
+{
+    return text[0] == '-' && isdigit((unsigned char)text[1]) && duration_parse(text + 1, DURATION_NEEDS_UNIT, out_ns) &&
+           *out_ns < present_ns();
+}
+
+static struct timestamp convert_time(const struct argp_state *state, const char *text, char out[CLI_TIME_BYTES])
+{
+    struct timestamp time = {.ns = present_ns(), .form = TIMESTAMP_CALENDAR};
+    const char *why = NULL;
+    uint64_t age = 0;
+    if (cli_age(text, &age))
+        time.ns -= age;
+    else if (strcmp(text, "now") != 0)
+        why = timestamp_parse(text, strlen(text), &time);
+    if (why != NULL)
+        argp_error(state, "\"%s\": %s\n(a time was expected, or \"now\", or an age such as -5m, in ms, s, m, h or d)",
+                   text, why);
+    /* The gateway may take a small number for a version, or for a time in the pool's unit. */
+    if (time.form == TIMESTAMP_BARE || time.ns >= TIMESTAMP_SMALL || time.ns == 0)
+        snprintf(out, CLI_TIME_BYTES, "%llu", (unsigned long long)time.ns);
+    else if (time.form == TIMESTAMP_DECIMAL)
+        snprintf(out, CLI_TIME_BYTES, "%llu.%09u", (unsigned long long)(time.ns / NS_PER_S),
+                 (unsigned)(time.ns % NS_PER_S));
+    else
+        clock_format_rfc3339(time.ns, out);
+    return time;
+}
+
+void cli_read_time(const struct argp_state *state, const char *text, char out[CLI_TIME_BYTES])
+{
+    (void)timestamp_check_commit(convert_time(state, text, out), not_a_commit_time);
+}
+
+void cli_time(const struct argp_state *state, const char *text, char out[CLI_TIME_BYTES])
+{
+    (void)convert_time(state, text, out);
+}
+
+uint64_t cli_number(const struct argp_state *state, const char *name, const char *text, uint64_t low, uint64_t high)
+{
+    char *end = NULL;
+    errno = 0;
+    unsigned long long value = strtoull(text, &end, 10);
+    if (*text < '0' || *text > '9' || *end != '\0' || errno != 0 || value < low || value > high)
+        argp_error(state, "%s: a number from %llu to %llu was expected; came: %s", name, (unsigned long long)low,
+                   (unsigned long long)high, text);
+    return value;
+}
+
+uint64_t cli_duration(const struct argp_state *state, const char *name, const char *text, uint64_t unit_ns,
+                      uint64_t low, uint64_t high)
+{
+    char error[OPTION_ERROR_BYTES];
+    uint64_t count = 0;
+    if (!option_parse_duration(text, unit_ns, low, high, &count, error))
+        argp_error(state, "%s: %s", name, error);
+    return count;
+}
+
+const char *cli_duration_text(const char *text, char scratch[DURATION_TEXT_BYTES])
+{
+    uint64_t ns = 0;
+    if (duration_parse_stored(text, DURATION_NEEDS_UNIT, &ns) || !duration_parse(text, DURATION_NEEDS_UNIT, &ns))
+        return text;
+    duration_format(ns, scratch);
+    return scratch;
+}
+
+const char *cli_content_type(const char *path)
+{
+    static const struct {
+        const char *extension, *type;
+    } known[] = {{"avif", "image/avif"},
+                 {"bin", "application/octet-stream"},
+                 {"csv", "text/csv"},
+                 {"gif", "image/gif"},
+                 {"gz", "application/gzip"},
+                 {"htm", "text/html"},
+                 {"html", "text/html"},
+                 {"jpeg", "image/jpeg"},
+                 {"jpg", "image/jpeg"},
+                 {"js", "text/javascript"},
+                 {"json", "application/json"},
+                 {"md", "text/markdown"},
+                 {"mp3", "audio/mpeg"},
+                 {"mp4", "video/mp4"},
+                 {"ndjson", "application/x-ndjson"},
+                 {"pdf", "application/pdf"},
+                 {"png", "image/png"},
+                 {"svg", "image/svg+xml"},
+                 {"tar", "application/x-tar"},
+                 {"txt", "text/plain"},
+                 {"wasm", "application/wasm"},
+                 {"wav", "audio/wav"},
+                 {"webm", "video/webm"},
+                 {"webp", "image/webp"},
+                 {"xml", "application/xml"},
+                 {"yaml", "application/yaml"},
+                 {"yml", "application/yaml"},
+                 {"zip", "application/zip"}};
+    const char *name = strrchr(path, '/');
+    const char *dot = strrchr(name != NULL ? name : path, '.');
+    for (size_t i = 0; dot != NULL && i < sizeof(known) / sizeof(known[0]); i++)
+        if (strcasecmp(dot + 1, known[i].extension) == 0)
+            return known[i].type;
+    return "application/octet-stream";
+}
+
+/* --- URLs -------------------------------------------------------------------------------------------------------- */
+
+void cli_encode(struct bytes *out, const char *text, bool slashes)
+{
+    for (const char *at = text; *at != '\0'; at++) {
+        unsigned char c = (unsigned char)*at;
+        bool plain = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
+                     strchr("-._~", c) != NULL || (c == '/' && !slashes);
+        cli_must_status(plain ? bytes_append(out, &c, 1) : bytes_printf(out, "%%%02X", c));
+    }
+}
+
+void cli_query(struct bytes *url, const char *name, const char *value)
+{
+    if (value == NULL)
+        return;
+    bool first = url->size == 0 || memchr(url->data, '?', url->size) == NULL;
+    cli_must_status(bytes_printf(url, "%c%s=", first ? '?' : '&', name));
+    cli_encode(url, value, true);
+}
+
+void cli_key_path(struct bytes *out, const char *prefix, const char *key)
+{
+    cli_must_status(bytes_printf(out, "%s", prefix));
+    cli_encode(out, key[0] == '/' ? key + 1 : key, false);
+}
+
+const char *cli_text(struct bytes *bytes)
+{
+    cli_must_status(bytes_reserve(bytes, 1));
+    bytes->data[bytes->size] = '\0';
+    return (const char *)bytes->data;
+}

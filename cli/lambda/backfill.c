@@ -1,0 +1,74 @@
+/* Follows the backfill that `sluice lambda put --from` has started. */
+#include <string.h>
+#include <unistd.h>
+
+#include "cli/common/http.h"
+
+#define POLL_US       200000u
+#define POLLS_PER_LOG 25u /* between progress lines where standard error is no terminal */
+
+static void show_progress(const char *name, const json_t *backfill, unsigned poll)
+{
+    json_int_t done = json_integer_value(json_object_get(backfill, "done"));
+    json_int_t total = json_integer_value(json_object_get(backfill, "total"));
+    bool terminal = isatty(STDERR_FILENO) != 0;
+    /* The cursor stays at the start of the line, so that whatever is printed next replaces it. */
+    if (total > 0 && (terminal || poll % POLLS_PER_LOG == 0))
+        (void)fprintf(stderr, "%s: backfill %lld%%, %lld of %lld log entries%s", name, 100 * done / total, done, total,
+                      terminal ? "\033[K\r" : "\n");
+}
+
+/* Once for each stall. */
+static void show_stall(const struct cli_common *common, const char *name, const json_t *status, bool *shown)
+{
+    const char *cause = json_string_value(json_object_get(status, "last_error"));
+    const bool stalled = cause != NULL && json_integer_value(json_object_get(status, "stalled")) > 0;
+    if (stalled && !*shown)
+        cli_complain(common, "%s: %s", name, cause);
+    *shown = stalled;
+}
+
+/* An exit code, or -1 while the backfill goes on. */
+static int outcome_of(const struct cli_common *common, const char *name, const json_t *status, bool *gap_shown)
+{
+    const json_t *backfill = json_object_get(status, "backfill");
+    const char *gap = json_string_value(json_object_get(backfill, "gap"));
+    const char *state = json_string_value(json_object_get(status, "state"));
+    const char *error = json_string_value(json_object_get(status, "error"));
+    if (gap != NULL && !*gap_shown)
+        cli_complain(common, "%s: %s", name, gap);
+    *gap_shown = *gap_shown || gap != NULL;
+    if (backfill == NULL || state == NULL || strcmp(state, "failed") == 0 || strcmp(state, "disabled") == 0) {
+        cli_complain(common, "%s: the backfill has stopped: %s", name,
+                     error != NULL ? error : "the lambda was disabled or replaced");
+        return CLI_ERROR;
+    }
+    if (!json_is_true(json_object_get(backfill, "finished")))
+        return -1;
+    if (isatty(STDERR_FILENO))
+        (void)fputs("\033[K", stderr);
+    if (!common->json)
+        printf("%s: backfill finished%s, %lld events parked; it now handles new changes\n", name,
+               *gap_shown ? " with gaps" : "", json_integer_value(json_object_get(status, "parked")));
+    return CLI_OK;
+}
+
+int cli_follow_backfill(const struct cli_common *common, const char *name, const char *path)
+{
+    bool gap_shown = false, stall_shown = false;
+    int code = -1;
+    (void)fflush(stdout);
+    for (unsigned poll = 0; code < 0; poll++) {
+        json_t *status = NULL;
+        code = http_get_json(common, path, name, &status);
+        if (code == CLI_OK)
+            code = outcome_of(common, name, status, &gap_shown);
+        if (code < 0) {
+            show_stall(common, name, status, &stall_shown);
+            show_progress(name, json_object_get(status, "backfill"), poll);
+            usleep(POLL_US);
+        }
+        json_decref(status);
+    }
+    return code;
+}

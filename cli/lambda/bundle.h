@@ -1,0 +1,26 @@
+/* Uploading bundles (protocol/lambda/bundle.h). Functions that return an int give an exit code, after a complaint. */
+#ifndef CLI_BUNDLE_H
+#define CLI_BUNDLE_H
+
+#include "cli/common/cli.h"
+#include "protocol/lambda/bundle.h"
+
+struct cli_bundle {
+    const char *path;        /* a folder, or one Python file */
+    const char *environment; /* replaces that of the manifest; or NULL */
+    const char *secret;      /* a file that must not be packed, or NULL */
+};
+
+/* Resolves the requirements, stores the wheels, and makes the archive. */
+int cli_bundle_pack(const struct cli_common *common, const struct cli_bundle *bundle, struct bytes *archive);
+
+bool cli_folder_holds(const char *folder, const char *name);
+
+/* Gives the lock of a folder whose wheels are now in the store, or NULL if it asks for no packages. */
+int cli_wheels_provide(const struct cli_common *common, const char *folder, const json_t *manifest, json_t **lock);
+/* Creates WHEELS_POOL, unless it exists. */
+int cli_wheels_pool(const struct cli_common *common);
+/* Writes one key of that pool. */
+int cli_wheels_put(const struct cli_common *common, const char *key, const void *data, size_t size);
+
+#endif

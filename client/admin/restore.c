@@ -1,0 +1,323 @@
+/* Versions from a backup on their way to the shards that hold their keys now. Each shard gets its own in their order,
+ * one command at a time, all shards at once. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/admin/retained.h"
+#include "client/large/large__.h"
+#include "core/base/crc.h"
+#include "core/base/text.h"
+#include "protocol/retained.h"
+#include "protocol/stored_type.h"
+
+#define COMMAND_BYTES    (1u << 20) /* that a command takes, or one version */
+#define COMMAND_VERSIONS (WIRE_OPERATIONS_MAX / 4)
+#define LEAD_MAX_NS      (3 * NS_PER_S) /* a backup that is no further ahead of the cluster's clocks is waited for */
+#define LEAD_SLACK_NS    NS_PER_S       /* the latest timestamp seen can be this far ahead of a shard's clock */
+#define RETRY_NS         (250 * NS_PER_MS)
+#define RETRIES_MAX      ((LEAD_MAX_NS + LEAD_SLACK_NS) / RETRY_NS)
+
+struct part {
+    struct restore_job *restore;
+    struct ask ask;
+    uint32_t shard;
+    struct wire_command *command; /* under way */
+    size_t next, *items;          /* of this shard, in order */
+    size_t count, first;          /* first: of the command under way */
+    size_t most;                  /* versions in the next command */
+    struct timer again;
+    uint32_t retries; /* of the command under way */
+};
+
+struct restore_job {
+    struct job job;
+    const struct sluice_version *versions;
+    size_t count;
+    struct part *parts;
+    size_t part_count, left;
+    bool traces; /* the cluster keeps them */
+    uint64_t step_ns;
+    uint64_t until_ns; /* the deadline of its commands; 0: none */
+};
+
+static void restore_deinit(struct job *job)
+{
+    struct restore_job *self = (struct restore_job *)job;
+    for (size_t i = 0; i < self->part_count; i++) {
+        ask__cancel(&self->parts[i].ask);
+        timer__stop(&job->client->timers, &self->parts[i].again);
+        free(self->parts[i].command);
+        free(self->parts[i].items);
+    }
+    free(self->parts);
+}
+
+static struct stored_type type_of(const struct part *part, const struct sluice_version *version)
+{
+    return (struct stored_type){.type = version->content_type,
+                                .type_size = version->content_type_size,
+                                .labels = version->labels,
+                                .labels_size = version->labels_size,
+                                .trace = part->restore->traces ? version->trace : NULL};
+}
+
+static size_t operation_bytes(const struct part *part, const struct sluice_version *version)
+{
+    const struct stored_type type = type_of(part, version);
+    return wire_operation_bytes(version->key_size, stored_type_size(&type),
+                                sizeof(struct wire_restored) + version->data_size);
+}
+
+/* Versions of one key follow each other: a command names a key at most once. */
+static bool named_before(const struct part *part, const struct sluice_version *versions, size_t from, size_t to)
+{
+    const struct sluice_version *version = &versions[part->items[to]];
+    for (size_t i = from; i < to; i++) {
+        const struct sluice_version *other = &versions[part->items[i]];
+        if (other->key_size == version->key_size && memcmp(other->key, version->key, version->key_size) == 0)
+            return true;
+    }
+    return false;
+}
+
+static uint8_t *put(const struct part *part, uint8_t *at, const struct sluice_version *version)
+{
+    const struct stored_type type = type_of(part, version);
+    size_t type_size = stored_type_size(&type);
+    const struct wire_operation operation = {
+        .kind = WIRE_PUT,
+        .flags = WIRE_OBJECT_TIME,
+        .key_size = (uint16_t)version->key_size,
+        .content_type_size = (uint16_t)type_size,
+        .value_size = (uint32_t)(sizeof(struct wire_restored) + version->data_size),
+        .size = (uint32_t)operation_bytes(part, version),
+        .if_version = version->version,
+        .object_time = version->object_time_ns,
+    };
+    const uint64_t cut = version->ordered && !sluice__retains(part->restore->job.client) ? 0 : version->cut_ns;
+    const struct wire_restored head = {.time = version->time_ns,
+                                       .cut = cut,
+                                       .flags = (version->deleted ? WIRE_RESTORED_TOMBSTONE : 0) |
+                                                (version->late ? WIRE_RESTORED_LATE : 0) |
+                                                (version->ordered && cut != 0 ? WIRE_RESTORED_ORDERED : 0)};
+    uint8_t *value = at + wire_operation_value_offset(version->key_size, type_size);
+    memcpy(at, &operation, sizeof(operation));
+    memcpy(at + sizeof(operation), version->key, version->key_size);
+    stored_type_put(&type, at + sizeof(operation) + version->key_size);
+    const struct sluice_large *large = large_find((char *)at + sizeof(operation) + version->key_size, type_size);
+    if (large != NULL) { /* its chunks are placed as its pool is here */
+        large_restored_id(large, (char *)(uintptr_t)large->id);
+        (void)large__place(part->restore->job.client, version->key, version->key_size, (char *)(uintptr_t)large->id);
+    }
+    memcpy(value, &head, sizeof(head));
+    if (version->data_size > 0)
+        memcpy(value + sizeof(head), version->data, version->data_size);
+    return at + operation.size;
+}
+
+/* The next command of this shard. False: no memory. */
+static bool build(struct part *part)
+{
+    const struct sluice_version *versions = part->restore->versions;
+    size_t size = sizeof(struct wire_command), end = part->next;
+    /* The comparison of each key with all before it is what the bound on their number is for. */
+    while (end < part->count && end - part->next < part->most &&
+           (end == part->next || size + operation_bytes(part, &versions[part->items[end]]) <= COMMAND_BYTES) &&
+           !named_before(part, versions, part->next, end))
+        size += operation_bytes(part, &versions[part->items[end++]]);
+    free(part->command);
+    part->command = calloc(1, size);
+    if (part->command == NULL)
+        return false;
+    *part->command = (struct wire_command){.version = 1,
+                                           .kind = WIRE_COMMAND_RESTORE,
+                                           .operation_count = (uint16_t)(end - part->next),
+                                           .size = (uint32_t)size,
+                                           .deadline = part->restore->until_ns};
+    uint8_t *at = (uint8_t *)(part->command + 1);
+    part->first = part->next;
+    for (; part->next < end; part->next++)
+        at = put(part, at, &versions[part->items[part->next]]);
+    return true;
+}
+
+static void send_next(struct part *part);
+
+static void send_again(struct timer *timer)
+{
+    struct part *part = LIST__OF(timer, struct part, again);
+    part->next = part->first;
+    send_next(part);
+}
+
+/* A shard refuses versions that are not in its past. Clocks differ a little, so a fresh backup can have some. */
+static bool waits_for_clock(struct part *part)
+{
+    struct sluice_client *client = part->restore->job.client;
+    uint64_t newest = 0, now = client->seen_time;
+    for (size_t i = part->first; i < part->next; i++) {
+        uint64_t time = part->restore->versions[part->items[i]].time_ns;
+        newest = time > newest ? time : newest;
+    }
+    if (part->retries == RETRIES_MAX || newest + LEAD_SLACK_NS < now || newest > now + LEAD_MAX_NS)
+        return false;
+    part->retries++;
+    part->again.fire = send_again;
+    timer__set(&client->timers, &part->again, clock_monotonic_ns() + RETRY_NS);
+    return true;
+}
+
+static void came(struct ask *ask, const struct reply *reply)
+{
+    struct part *part = ask->owner;
+    struct restore_job *self = part->restore;
+    if (reply->status == SLUICE_OK) {
+        ask->client->restored_time = ask->client->seen_time;
+        group__publish_times(ask->client);
+        part->retries = 0;
+        part->most = part->most < COMMAND_VERSIONS / 2 ? part->most * 2 : COMMAND_VERSIONS;
+        send_next(part);
+        return;
+    }
+    if (reply->status == SLUICE_UNPROCESSABLE && part->next - part->first > 1) { /* see WIRE_RESTORED_ORDERED */
+        part->most = (part->next - part->first) / 2;
+        send_again(&part->again);
+        return;
+    }
+    if (reply->status == SLUICE_CONFLICT && waits_for_clock(part))
+        return;
+    if (reply->status != SLUICE_CONFLICT) {
+        /* Whether it was applied or not: it may be repeated. */
+        job__fail_reply(&self->job, reply);
+        return;
+    }
+    const struct sluice_version *first = &self->versions[part->items[part->first]];
+    const struct sluice_object object = {.key = first->key,
+                                         .key_size = first->key_size,
+                                         .content_type = "",
+                                         .version = first->version,
+                                         .shard = part->shard};
+    const struct sluice_answer answer = {
+        .status = reply->status, .detail = reply->detail, .objects = &object, .object_count = 1};
+    job__answer(&self->job, &answer);
+}
+
+static void send_next(struct part *part)
+{
+    struct restore_job *self = part->restore;
+    if (part->next == part->count) {
+        if (--self->left > 0)
+            return;
+        const struct sluice_answer answer = {.status = SLUICE_OK,
+                                             .detail = sluice_status_text(SLUICE_OK),
+                                             .at_ns = self->job.client->seen_time,
+                                             .durable = true};
+        job__answer(&self->job, &answer);
+        return;
+    }
+    if (!build(part)) {
+        job__refuse(&self->job, SLUICE_MEMORY, "no memory for the versions");
+        return;
+    }
+    job__ask(&self->job, &part->ask, WIRE_WRITE, came);
+    part->ask.owner = part;
+    write__ask(&part->ask, part->command, part->shard);
+    part->ask.deadline_ns = clock_monotonic_ns() + self->step_ns;
+    ask__start(&part->ask);
+}
+
+static struct part *part_of(struct restore_job *self, uint32_t shard)
+{
+    for (size_t i = 0; i < self->part_count; i++)
+        if (self->parts[i].shard == shard)
+            return &self->parts[i];
+    struct part *part = &self->parts[self->part_count];
+    *part = (struct part){
+        .restore = self, .shard = shard, .most = COMMAND_VERSIONS, .items = malloc(self->count * sizeof(size_t))};
+    if (part->items == NULL)
+        return NULL;
+    self->part_count++;
+    return part;
+}
+
+static void go(struct job *job)
+{
+    struct restore_job *self = (struct restore_job *)job;
+    self->traces = client__traces(job->client);
+    self->parts = calloc(job->client->map->shard_count + 1, sizeof(*self->parts));
+    bool good = self->parts != NULL;
+    for (size_t i = 0; good && i < self->count; i++) {
+        const struct route *route = route__of_key(job->client, self->versions[i].key, self->versions[i].key_size);
+        if (route == NULL) {
+            job__refuse(job, SLUICE_UNAVAILABLE, "no live pool holds one of the keys now; try again");
+            return;
+        }
+        if (self->versions[i].labels_size > 0 && !client__labels(job->client)) {
+            job__refuse(job, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
+            return;
+        }
+        struct part *part = part_of(self, route->id);
+        good = part != NULL;
+        if (good)
+            part->items[part->count++] = i;
+    }
+    if (!good) {
+        job__refuse(job, SLUICE_MEMORY, "no memory for the versions");
+        return;
+    }
+    self->left = self->part_count;
+    for (size_t i = 0, count = self->part_count; i < count; i++)
+        send_next(&self->parts[i]);
+}
+
+static const char *version_error(const struct sluice_version *version)
+{
+    const char *why = text_key_error(version->key, version->key_size);
+    if (why != NULL)
+        return why;
+    if (version->content_type_size > WIRE_CONTENT_TYPE_BYTES_MAX || version->data_size > WIRE_VALUE_BYTES_MAX)
+        return "a version's content type has at most 255 bytes, and its value 64 MiB";
+    struct sluice_labels labels;
+    why = sluice_labels_read(version->labels, version->labels_size, &labels);
+    if (why != NULL)
+        return why;
+    if (version->version == 0 || version->time_ns == 0 || version->object_time_ns == 0)
+        return "a version from a backup has a number and both times";
+    if ((version->deleted || version->data_size > 0) &&
+        large_find(version->content_type, version->content_type_size) != NULL)
+        return "a version with the descriptor of a large object is no tombstone, and has no value of its own";
+    return version->deleted && version->data_size > 0 ? "a tombstone has no value" : NULL;
+}
+
+void restore__until(struct sluice_client *client, const struct sluice_call *call, const struct sluice_version *versions,
+                    size_t count, uint64_t until_ns, sluice_done done, void *arg)
+{
+    struct restore_job *self = job__create(client, sizeof(*self), call, done, arg, restore_deinit);
+    if (self == NULL)
+        return;
+    self->versions = versions;
+    self->count = count;
+    self->until_ns = until_ns;
+    self->step_ns = job__left_ns(&self->job);
+    job__when_mapped(&self->job, NULL, go);
+}
+
+void sluice_restore(struct sluice_client *client, const struct sluice_call *call, const struct sluice_version *versions,
+                    size_t count, sluice_done done, void *arg)
+{
+    const char *why = !call->admin ? "bringing versions back needs admin" : count == 0 ? "no version came" : NULL;
+    bool large = false;
+    for (size_t i = 0; why == NULL && i < count; i++) {
+        why = version_error(&versions[i]);
+        large = large || large_find(versions[i].content_type, versions[i].content_type_size) != NULL;
+    }
+    if (why != NULL) {
+        struct job *job = job__create(client, sizeof(*job), call, done, arg, NULL);
+        if (job != NULL)
+            job__refuse(job, SLUICE_INVALID, "%s", why);
+    } else if (large) {
+        large__restore(client, call, versions, count, done, arg);
+    } else {
+        restore__until(client, call, versions, count, 0, done, arg);
+    }
+}

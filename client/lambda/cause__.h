@@ -1,0 +1,57 @@
+/* The job of sluice_cause. cause.c finds the lambda and its event, and cause_cut.c then finds what the run read. */
+#ifndef CLIENT_CAUSE___H
+#define CLIENT_CAUSE___H
+
+#include <jansson.h>
+
+#include "client/client__.h"
+#include "client/objects/reads.h"
+#include "protocol/lambda/author.h"
+
+struct cause_job {
+    struct job job; /* its name is the key */
+    struct change change;
+    struct ask ask;
+    struct wire_query *query;
+    uint64_t version; /* that was asked for */
+    json_t *document;
+    bool broken; /* the document lacks a part, because memory ran out */
+
+    struct wire_author author; /* of the result */
+    uint64_t time;             /* of the result */
+    char lambda[MAP_LAMBDA_NAME_BYTES_MAX + 1];
+    uint64_t replayed_time; /* of the event that a replay's note names */
+    bool batch;
+    bool brief; /* of sluice__writer */
+    bool timer; /* the event is a timer's record */
+
+    struct read_cut cut;
+    bool presumed;     /* an upload with other options may have made the run */
+    json_t *also;      /* NULL: the cut is the event's */
+    bool more;         /* `also` is incomplete */
+    uint32_t pool;     /* whose versions are being read; see sluice_pool_after */
+    struct job *range; /* that reads them; NULL: none */
+    struct timer limit;
+};
+
+/* Sets a member of the document. Takes `value`; NULL stands for a failed allocation. */
+void cause__set(struct cause_job *self, const char *name, json_t *value);
+/* Adds a sentence to the document's "reason". */
+void cause__explain(struct cause_job *self, const char *sentence);
+/* NULL: no memory. */
+json_t *cause__time(uint64_t time_ns);
+json_t *cause__object(const struct sluice_object *object);
+/* May the caller learn of this key? */
+bool cause__readable(const struct cause_job *self, const char *key, size_t size);
+/* Replaces the job's query and ask by a get of the key, for the caller to complete and start. False: the job has
+ * failed. */
+bool cause__get(struct cause_job *self, const char *key, size_t size, uint16_t flags,
+                void (*done)(struct ask *ask, const struct reply *reply)) SLUICE_MUST_CHECK;
+/* Answers, which ends the job. */
+void cause__finish(struct cause_job *self);
+
+/* These add the cut and finish: of a run whose event has this commit time, and of a timer's run. */
+void cause__cut_of_event(struct cause_job *self, uint64_t time_ns);
+void cause__cut_of_timer(struct cause_job *self);
+
+#endif

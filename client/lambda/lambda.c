@@ -1,0 +1,645 @@
+/* Lambdas: an upload is tried on a node first, kept as an object, then named in the map, which is what makes nodes load
+ * it. */
+#include <jansson.h>
+#include <openssl/err.h>
+#include <openssl/evp.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/grants__.h"
+#include "client/lambda/lambda_job__.h"
+#include "client/lambda/lambda_object__.h"
+#include "client/lambda/lambda_status__.h"
+#include "protocol/lambda/bundle.h"
+
+#define SETTLE_NS       (2 * NS_PER_S) /* so long an upload waits until the nodes have loaded it */
+#define SETTLE_EVERY_NS (50 * NS_PER_MS)
+#define PARKED_MS       2000u /* so long a status waits for what is parked */
+
+static void lambda_deinit(struct job *job)
+{
+    struct lambda_job *self = (struct lambda_job *)job;
+    if (self->put != NULL)
+        self->put->done = job__nothing;
+    if (self->notes != NULL)
+        self->notes->done = job__nothing;
+    timer__stop(&job->client->timers, &self->again);
+    ask__cancel(&self->check);
+    image__deinit(&self->image);
+    change__deinit(&self->change);
+    gather__deinit(&self->gather);
+    json_decref(self->config);
+    json_decref(self->watches);
+    json_decref(self->overrides);
+    json_decref(self->permissions);
+    json_decref(self->warning);
+    sluice_value_unref(self->file);
+    sluice_value_unref(self->former);
+    free(self->check_body);
+    free(self->made_of);
+    free(self->crashed);
+    free(self->reconfig);
+}
+
+struct lambda_job *lambda_job__create(struct sluice_client *client, const struct sluice_call *call, const char *name,
+                                      sluice_done done, void *arg)
+{
+    struct lambda_job *self = job__create_named(client, sizeof(*self), call, name, done, arg, lambda_deinit);
+    if (self == NULL || name == NULL || map_lambda_name_error(name) == NULL)
+        return self;
+    job__refuse(&self->job, SLUICE_INVALID, "%s", map_lambda_name_error(name));
+    return NULL;
+}
+
+/* --- Get --- */
+
+static json_t *whole_json(const struct lambda_job *self, const struct map_lambda *lambda,
+                          const struct sluice_answer *notes)
+{
+    json_t *document = lambda__json(&self->gather, lambda);
+    if (document != NULL && notes->status == SLUICE_OK)
+        parked__show(document, &self->job, lambda, notes);
+    if (document != NULL && self->job.grants != NULL)
+        lambda_status__hide_shards(document, self->job.client->map, lambda);
+    return document;
+}
+
+static void notes_known(void *arg, const struct sluice_answer *notes)
+{
+    struct lambda_job *self = arg;
+    self->notes = NULL;
+    const struct map *map = self->job.client->map;
+    if (self->job.name != NULL) {
+        const struct map_lambda *lambda = grants__lambda(&self->job, self->job.name);
+        if (lambda == NULL)
+            job__fail(&self->job, SLUICE_NOT_FOUND, "there is no such lambda");
+        else
+            job__answer_document(&self->job, whole_json(self, lambda, notes));
+        return;
+    }
+    json_t *list = json_array();
+    for (size_t i = 0; i < map->lambda_count; i++)
+        if (grants_own_lambda(self->job.grants, &map->lambdas[i]))
+            json_array_append_new(list, whole_json(self, &map->lambdas[i], notes));
+    job__answer_document(&self->job, json_pack("{s:o}", "lambdas", list));
+}
+
+/* Where a shard that may hold notes does not answer, the rest is told without them. */
+static void statuses_known(struct gather *gather)
+{
+    struct lambda_job *self = LIST__OF(gather, struct lambda_job, gather);
+    uint64_t now = clock_monotonic_ns();
+    uint64_t half_ms = self->job.deadline_ns > now ? (self->job.deadline_ns - now) / NS_PER_MS / 2 : 0;
+    self->notes = parked__list(&self->job, self->job.name, half_ms < PARKED_MS ? (uint32_t)half_ms + 1 : PARKED_MS,
+                               NULL, notes_known, self);
+    if (self->notes == NULL)
+        notes_known(self, &(struct sluice_answer){.status = SLUICE_BUSY});
+}
+
+static void gather_statuses(struct lambda_job *self, void (*done)(struct gather *gather))
+{
+    size_t size = self->job.name == NULL ? 0 : strlen(self->job.name);
+    self->gather.prompt = true;
+    if (!gather__start(&self->gather, &self->job, WIRE_LAMBDA_STATUS, self->job.name, size, done))
+        job__fail(&self->job, SLUICE_MEMORY, "no memory for the request");
+}
+
+static void get_go(struct job *job)
+{
+    struct lambda_job *self = (struct lambda_job *)job;
+    bool missing = self->job.name != NULL && grants__lambda(job, self->job.name) == NULL;
+    if (missing && change__renew(&self->change, job, get_go))
+        return;
+    if (missing)
+        job__fail(job, SLUICE_NOT_FOUND, "there is no such lambda");
+    else
+        gather_statuses(self, statuses_known);
+}
+
+void sluice_lambda_get(struct sluice_client *client, const struct sluice_call *call, const char *name, sluice_done done,
+                       void *arg)
+{
+    struct lambda_job *self = lambda_job__create(client, call, name, done, arg);
+    if (self != NULL)
+        job__later(&self->job, get_go);
+}
+
+/* --- Delete, enable, disable --- */
+
+static void changed_shows(struct job *job)
+{
+    struct lambda_job *self = (struct lambda_job *)job;
+    const struct map_lambda *lambda = map_lambda_find(job->client->map, self->job.name);
+    job__answer_document(job, lambda == NULL ? json_pack("{s:s, s:b}", "name", self->job.name, "deleted", 1)
+                                             : json_pack("{s:s, s:I, s:s, s:b}", "name", self->job.name, "version",
+                                                         (json_int_t)lambda->version, "sha256", lambda->sha256,
+                                                         "enabled", lambda->enabled ? 1 : 0));
+}
+
+static void changed(struct ask *ask, const struct reply *reply)
+{
+    struct lambda_job *self = ask->owner;
+    if (reply->status == SLUICE_OK || change__was_done(&self->change, reply))
+        job__when_changed(&self->job, changed_shows);
+    else
+        job__fail_reply(&self->job, reply);
+}
+
+static void send_change(struct lambda_job *self, json_t *document)
+{
+    if (!change__send(&self->change, &self->job, document, changed))
+        job__fail(&self->job, SLUICE_MEMORY, "no memory; nothing was changed");
+}
+
+static void delete_lambda(struct job *job, bool force, void (*go)(struct job *job))
+{
+    struct lambda_job *self = (struct lambda_job *)job;
+    if (!grants__admit(job, &self->change, go))
+        return;
+    self->change.there = map_lambda_find(job->client->map, job->name) != NULL;
+    if (self->change.there || !change__renew(&self->change, job, go))
+        send_change(self, json_pack("{s:s, s:s, s:o*}", "change", "lambda_delete", "name", job->name, "force",
+                                    force ? json_true() : NULL));
+}
+
+static void delete_go(struct job *job)
+{
+    delete_lambda(job, false, delete_go);
+}
+
+static void delete_forced_go(struct job *job)
+{
+    delete_lambda(job, true, delete_forced_go);
+}
+
+void sluice_lambda_delete(struct sluice_client *client, const struct sluice_call *call, const char *name, bool force,
+                          sluice_done done, void *arg)
+{
+    struct lambda_job *self = lambda_job__create(client, call, name, done, arg);
+    if (self != NULL)
+        job__later(&self->job, force ? delete_forced_go : delete_go);
+}
+
+static void enable_go(struct job *job)
+{
+    struct lambda_job *self = (struct lambda_job *)job;
+    if (grants__admit(job, &self->change, enable_go))
+        send_change(self,
+                    json_pack("{s:s, s:s, s:b}", "change", "lambda_enable", "name", self->job.name, "enabled", 1));
+}
+
+static void disable_go(struct job *job)
+{
+    struct lambda_job *self = (struct lambda_job *)job;
+    if (grants__admit(job, &self->change, disable_go))
+        send_change(self,
+                    json_pack("{s:s, s:s, s:b}", "change", "lambda_enable", "name", self->job.name, "enabled", 0));
+}
+
+static void crashed_go(struct job *job)
+{
+    struct lambda_job *self = (struct lambda_job *)job;
+    send_change(self, json_pack("{s:s, s:s, s:b, s:I, s:s}", "change", "lambda_enable", "name", self->job.name,
+                                "enabled", 0, "version", (json_int_t)self->version, "crashed", self->crashed));
+}
+
+void sluice__lambda_crashed(struct sluice_client *client, const struct sluice_call *call, const char *name,
+                            uint64_t version, const char *words, sluice_done done, void *arg)
+{
+    struct lambda_job *self = lambda_job__create(client, call, name, done, arg);
+    if (self == NULL)
+        return;
+    self->version = version;
+    self->crashed = strdup(words);
+    if (self->crashed == NULL)
+        job__refuse(&self->job, SLUICE_MEMORY, "no memory; nothing was changed");
+    else
+        job__later(&self->job, crashed_go);
+}
+
+/* --- Upload --- */
+
+static void uploaded_answer(struct lambda_job *self, const char *state)
+{
+    job__answer_document(&self->job, json_pack("{s:s, s:I, s:s, s:s, s:O*}", "name", self->job.name, "version",
+                                               (json_int_t)self->version, "sha256", self->sha256, "state", state,
+                                               "warning", self->warning));
+}
+
+/* What a node says of the version that was uploaded. */
+static const char *upload_state(const struct lambda_job *self, const json_t *entry)
+{
+    const json_t *its = self->share == 0 ? entry : json_object_get(entry, "canary");
+    const char *state = json_string_value(json_object_get(its, "state"));
+    bool seen = json_integer_value(json_object_get(its, "version")) == (json_int_t)self->version;
+    return seen && state != NULL ? state : "loading";
+}
+
+/* As the map has it; NULL: not at all, or an earlier one. */
+static const struct map_lambda *upload_find(const struct lambda_job *self)
+{
+    const struct map_lambda *lambda = map_lambda_find(self->job.client->map, self->job.name);
+    if (lambda != NULL && self->share != 0 && lambda->version < self->version)
+        lambda = lambda->canary;
+    return lambda == NULL || lambda->version < self->version ? NULL : lambda;
+}
+
+/* Waits for a moment until all nodes that answer have loaded it, so that who uploads sees whether that went well. */
+static void settling(struct gather *gather)
+{
+    struct lambda_job *self = LIST__OF(gather, struct lambda_job, gather);
+    struct sluice_client *client = self->job.client;
+    const char *state = NULL;
+    for (size_t i = 0; i < gather->count; i++) {
+        const json_t *entry = lambda__entry(&gather->nodes[i], self->job.name);
+        if (gather->nodes[i].json == NULL)
+            continue;
+        const char *its = upload_state(self, entry);
+        state = state == NULL ? its : lambda__worse_state(state, its);
+    }
+    bool settled = state != NULL && strcmp(state, "loading") != 0;
+    uint64_t now = clock_monotonic_ns();
+    if (settled || now >= self->settled_by_ns)
+        uploaded_answer(self, state == NULL ? "loading" : state);
+    else
+        timer__set(&client->timers, &self->again, now + SETTLE_EVERY_NS);
+}
+
+static void settle_again(struct timer *timer)
+{
+    gather_statuses(LIST__OF(timer, struct lambda_job, again), settling);
+}
+
+static bool is_bundle(const struct lambda_job *self)
+{
+    return bundle_is(sluice_value_data(self->file), self->file_size);
+}
+
+static void named_shows(struct job *job)
+{
+    struct lambda_job *self = (struct lambda_job *)job;
+    if (upload_find(self) == NULL) {
+        job__fail(job, SLUICE_CONFLICT, "the lambda was removed by somebody else meanwhile");
+        return;
+    }
+    /* The nodes take about as long to load it as the validation did. */
+    uint64_t load_ns = self->options.limits.load_timeout_ms != 0 || is_bundle(self) ? 2 * self->checked_ns : 0;
+    uint64_t by = clock_monotonic_ns() + SETTLE_NS + load_ns;
+    self->again.fire = settle_again;
+    self->settled_by_ns = by < job->deadline_ns ? by : job->deadline_ns - NS_PER_MS;
+    gather_statuses(self, settling);
+}
+
+static void conflict_shows(struct job *job)
+{
+    struct lambda_job *self = (struct lambda_job *)job;
+    const struct map_lambda *lambda = upload_find(self);
+    if (lambda != NULL && lambda->version == self->version && strcmp(lambda->sha256, self->sha256) == 0)
+        named_shows(job);
+    else
+        job__fail(job, SLUICE_CONFLICT, self->conflict);
+}
+
+static void named(struct ask *ask, const struct reply *reply)
+{
+    struct lambda_job *self = ask->owner;
+    if (reply->status == SLUICE_OK) {
+        job__when_changed(&self->job, named_shows);
+    } else if (reply->status == SLUICE_CONFLICT && ask->maybe_applied) {
+        /* Perhaps it is our own first attempt that is in the way. */
+        snprintf(self->conflict, sizeof(self->conflict), "%s", reply->detail);
+        job__when_changed(&self->job, conflict_shows);
+    } else {
+        job__fail_reply(&self->job, reply);
+    }
+}
+
+static void kept(void *arg, const struct sluice_answer *answer)
+{
+    struct lambda_job *self = arg;
+    self->put = NULL;
+    if (answer->status != SLUICE_OK) {
+        job__fail(&self->job, answer->status, answer->detail);
+        return;
+    }
+    self->version = answer->objects[0].version;
+    json_t *document = json_pack(
+        "{s:s, s:s, s:I, s:s, s:s*, s:s, s:s*, s:I}", "change", self->share == 0 ? "lambda_put" : "lambda_canary_put",
+        "name", self->job.name, "version", (json_int_t)self->version, "sha256", self->sha256, "placement",
+        self->placement[0] == '\0' ? NULL : self->placement, "isolation", self->isolation, "order",
+        self->order[0] == '\0' ? NULL : self->order, "size", (json_int_t)self->file_size);
+    bool again = self->made_of != NULL && !self->unnamed;
+    if (json_object_set(document, "config", self->config) != 0 ||
+        json_object_set(document, "watches", self->watches) != 0 ||
+        !lambda_options_write(&self->options, again, document) ||
+        json_object_set(document, "permissions", self->permissions != NULL ? self->permissions : json_null()) != 0 ||
+        (self->from_ns != 0 &&
+         json_object_set_new(document, "from", json_sprintf("%llu", (unsigned long long)self->from_ns)) != 0) ||
+        (self->identity[0] != '\0' && json_object_set_new(document, "identity", json_string(self->identity)) != 0) ||
+        (self->idle && json_object_set_new(document, "enabled", json_false()) != 0) ||
+        (self->share != 0 && json_object_set_new(document, "share", json_integer(self->share)) != 0) ||
+        (self->signature[0] != '\0' && json_object_set_new(document, "signature", json_string(self->signature)) != 0) ||
+        (again && json_object_set_new(document, "after", json_integer((json_int_t)self->made_of_version)) != 0)) {
+        json_decref(document);
+        document = NULL;
+    }
+    if (self->unnamed) {
+        job__answer_document(&self->job, document);
+        return;
+    }
+    if (!change__send(&self->change, &self->job, document, named))
+        job__fail(&self->job, SLUICE_MEMORY, "no memory; the lambda before stays in service");
+}
+
+static void put_file(struct lambda_job *self, const char *beside, struct sluice_value *file, size_t size,
+                     sluice_done done)
+{
+    char key[sizeof(LAMBDA__KEY_PREFIX) + MAP_LAMBDA_NAME_BYTES_MAX + sizeof(LAMBDA__IN_SERVICE)];
+    uint64_t now = clock_monotonic_ns();
+    uint64_t left_ms = self->job.deadline_ns > now ? (self->job.deadline_ns - now) / NS_PER_MS : 0;
+    snprintf(key, sizeof(key), LAMBDA__KEY_PREFIX "%s%s", self->job.name, beside);
+    const struct sluice_operation operation = {
+        .kind = SLUICE_PUT,
+        .key = key,
+        .key_size = strlen(key),
+        .content_type = "application/x-sharedlib",
+        .content_type_size = strlen("application/x-sharedlib"),
+        .data_size = size,
+        .value = file,
+    };
+    const struct sluice_write request = {
+        .call = {.timeout_ms = left_ms == 0 ? 1 : (uint32_t)left_ms, .admin = true},
+        .operations = &operation,
+        .operation_count = 1,
+    };
+    self->put = write__start(self->job.client, &request, done, self);
+    if (self->put == NULL)
+        job__fail(&self->job, SLUICE_BUSY, "too much is in flight; the lambda before stays in service, try again");
+}
+
+static void keep(struct lambda_job *self)
+{
+    put_file(self, "", self->file, self->file_size, kept);
+}
+
+static void former_kept(void *arg, const struct sluice_answer *answer)
+{
+    struct lambda_job *self = arg;
+    self->put = NULL;
+    if (answer->status == SLUICE_OK)
+        keep(self);
+    else
+        job__fail(&self->job, answer->status, answer->detail);
+}
+
+static void former_fetched(struct image *image, const struct reply *failed, struct sluice_value *file, size_t size)
+{
+    struct lambda_job *self = LIST__OF(image, struct lambda_job, image);
+    self->former = file;
+    if (failed == NULL)
+        put_file(self, LAMBDA__IN_SERVICE, file, size, former_kept);
+    else if (failed->status == SLUICE_CONFLICT)
+        keep(self); /* gone: then it was put there when an earlier canary came */
+    else
+        job__fail_reply(&self->job, failed);
+}
+
+/* A pool's retention never drops the newest version of an object, which will be the canary's file. So that of the
+ * version in service is put beside it first, for nodes that have yet to load it. */
+static void keep_both(struct lambda_job *self)
+{
+    const struct map_lambda *lambda = map_lambda_find(self->job.client->map, self->job.name);
+    if (lambda == NULL)
+        job__fail(&self->job, SLUICE_CONFLICT, "the lambda was removed by somebody else meanwhile");
+    else if (!image__fetch(&self->image, &self->job, self->job.name, lambda->version, former_fetched))
+        job__fail(&self->job, SLUICE_MEMORY, "no memory; the lambda before stays in service");
+}
+
+/* What it registers that not all nodes know yet, as a message; NULL: nothing. */
+static const char *is_ahead(const struct lambda_job *self)
+{
+    const json_t *watch;
+    size_t i;
+    uint32_t level = self->job.client->map->level;
+    json_array_foreach(self->watches, i, watch)
+    {
+        json_int_t kind = json_integer_value(json_object_get(watch, "kind"));
+        if (kind == MAP_WATCH_DELTAS && level < MAP_LEVEL_DELTAS)
+            return "delta codecs are offered once all nodes run a release that knows them";
+        if (kind == MAP_WATCH_TIMED && level < MAP_LEVEL_IDENTITY)
+            return "timers, windows and fan-in need cluster level 4; finish upgrading the nodes";
+        if (kind == MAP_WATCH_TIMED && self->options.batch > 1)
+            return "timers, windows and fan-in work on single events; upload this lambda without batch";
+    }
+    return NULL;
+}
+
+/* An upload inherits nothing from the version in service, so a forgotten option can end its isolation. */
+static void warn_if_leaving_sandbox(struct lambda_job *self)
+{
+    const struct map_lambda *serving = map_lambda_find(self->job.client->map, self->job.name);
+    if (serving == NULL || strcmp(serving->isolation, "process") != 0 || strcmp(self->isolation, "inprocess") != 0)
+        return;
+    json_decref(self->warning);
+    self->warning =
+        json_string("the previous version ran in a sandbox, but this one runs in the node's process, with all "
+                    "its privileges; to keep the sandbox, upload it with --isolation process "
+                    "(\"isolation\": \"process\")");
+}
+
+static void upload_go(struct job *job);
+
+static void checked(struct ask *ask, const struct reply *reply)
+{
+    struct lambda_job *self = ask->owner;
+    /* Tracebacks are longer than other answers' words. */
+    char *words = reply->status == SLUICE_UNPROCESSABLE && (reply->flags & WIRE_FLAG_RECORD) == 0
+                      ? text__dup((const char *)reply->body, reply->body_size)
+                      : NULL;
+    if (words != NULL && words[0] != '\0') {
+        job__fail(&self->job, reply->status, words);
+        free(words);
+        return;
+    }
+    free(words);
+    if (reply->status != SLUICE_OK) {
+        job__fail_reply(&self->job, reply);
+        return;
+    }
+    json_t *answer = json_loadb((const char *)reply->body, reply->body_size, 0, NULL);
+    json_t *watches = json_object_get(answer, "watches");
+    json_decref(self->watches); /* it may be tried again */
+    const char *isolation = json_string_value(json_object_get(answer, "isolation"));
+    bool apart = isolation != NULL && strcmp(isolation, "process") == 0;
+    self->watches = json_is_array(watches) ? json_incref(watches) : NULL;
+    json_decref(self->warning);
+    self->warning = json_incref(json_object_get(answer, "warning"));
+    self->checked_ns = clock_monotonic_ns() - self->checked_ns;
+    json_decref(answer);
+    if (self->isolation[0] == '\0')
+        snprintf(self->isolation, sizeof(self->isolation), apart ? "process" : "inprocess");
+    warn_if_leaving_sandbox(self);
+    if (self->watches == NULL)
+        job__fail(&self->job, SLUICE_INTERNAL, "the node's answer cannot be read");
+    else if (!lambda_job__watches_permitted(self) || !lambda_job__name_permitted(self) ||
+             (is_ahead(self) && change__await_nodes(&self->job, upload_go)))
+        return;
+    else if (is_ahead(self))
+        job__fail(&self->job, SLUICE_UNPROCESSABLE, is_ahead(self));
+    else if (apart && strcmp(self->isolation, "inprocess") == 0)
+        job__fail(
+            &self->job, SLUICE_UNPROCESSABLE,
+            "the nodes run lambdas in processes of their own alone: say \"isolation\":\"process\" or nothing, or start "
+            "the nodes with allow-inprocess = yes");
+    else if (self->share != 0)
+        keep_both(self);
+    else
+        keep(self);
+}
+
+bool lambda_job__hash_file(struct lambda_job *self)
+{
+    unsigned char digest[EVP_MAX_MD_SIZE];
+    unsigned int size = 0;
+    if (EVP_Digest(sluice_value_data(self->file), self->file_size, digest, &size, EVP_sha256(), NULL) != 1) {
+        ERR_clear_error();
+        return false;
+    }
+    for (unsigned int i = 0; i < size && 2 * i + 2 < sizeof(self->sha256); i++)
+        snprintf(self->sha256 + 2 * i, 3, "%02x", digest[i]);
+    return true;
+}
+
+/* On any node if `node` is 0. */
+static void check_at(struct lambda_job *self, uint16_t node)
+{
+    size_t body_size = self->check.body_size;
+    job__ask(&self->job, &self->check, WIRE_LAMBDA_CHECK, checked);
+    self->check.flags |= WIRE_FLAG_ADMIN | (strcmp(self->isolation, "process") == 0 ? WIRE_FLAG_ISOLATED : 0) |
+                         (self->signature[0] != '\0' ? WIRE_FLAG_SIGNED : 0) |
+                         (permissions_owner(self->permissions) != NULL ? WIRE_FLAG_OWNED : 0) |
+                         (lambda_job__has_limits(self) ? WIRE_FLAG_LIMITS : 0);
+    self->checked_ns = clock_monotonic_ns();
+    self->check.target = node == 0 ? ASK_ANY : ASK_NODE;
+    self->check.node = node;
+    self->check.body = self->check_body;
+    self->check.body_size = body_size;
+    self->check.payload = (struct buf *)(void *)self->file;
+    self->check.payload_size = (uint32_t)self->file_size;
+    ask__start(&self->check);
+}
+
+static void validators_known(struct gather *gather)
+{
+    struct lambda_job *self = LIST__OF(gather, struct lambda_job, gather);
+    char words[LAMBDA_STATUS_WORDS_BYTES];
+    uint16_t node = lambda_status__loader(gather, self->options.selector, words);
+    if (node != 0)
+        check_at(self, node);
+    else if (!change__renew(&self->change, &self->job, upload_go))
+        job__fail(&self->job, SLUICE_CONFLICT, words);
+}
+
+/* Only a node that will load the lambda has the devices, environments and caps by which to judge it. */
+static void choose_validator(struct lambda_job *self)
+{
+    const struct map *map = self->job.client->map;
+    const struct map_lambda *serving = self->share == 0 ? NULL : map_lambda_find(map, self->job.name);
+    if (serving != NULL && self->options.selector[0] == '\0')
+        memcpy(self->options.selector, serving->options.selector, SELECTOR_BYTES);
+    bool any = self->options.selector[0] == '\0';
+    for (size_t i = 0; any && i < map->node_count; i++)
+        any = !map->nodes[i].compute;
+    if (any)
+        check_at(self, 0);
+    else
+        gather_statuses(self, validators_known);
+}
+
+/* Nodes judge the signature too, and the map what may come now; who sends what they would refuse is told at once. */
+void lambda_job__validate(struct lambda_job *self)
+{
+    struct signature_claim claim;
+    char words[256];
+    const char *why = words;
+    /* The file is stored under the name before the map judges the change. */
+    if ((self->job.grants != NULL && change__renew(&self->change, &self->job, upload_go)) ||
+        !lambda_job__name_permitted(self))
+        return;
+    enum sluice_status status =
+        map_upload_admit(self->job.client->map, self->job.name, self->share != 0, words, sizeof(words));
+    if (status == SLUICE_OK && self->order[0] != '\0')
+        status = map_order_admit(self->job.client->map, self->order, words, sizeof(words));
+    const char *used = self->options.retry_ms != 0 ? LAMBDA_RETRY_OPTION
+                       : self->permissions != NULL ? "a lambda with permissions"
+                       : self->from_ns != 0        ? "from"
+                       : self->identity[0] != '\0' ? "identity"
+                       : is_bundle(self)           ? "a bundle"
+                                                   : lambda_options_used(&self->options);
+    if (status == SLUICE_OK)
+        status = map_option_admit(self->job.client->map, used, words, sizeof(words));
+    if (status != SLUICE_OK && self->job.client->map->level < lambda_option_level(used) &&
+        change__await_nodes(&self->job, upload_go))
+        return;
+    if (status == SLUICE_OK) {
+        signature_claim_make(self->job.client->map, lambda_job__signed_as(self), self->signature, &claim);
+        status = signature_admit(&claim, self->sha256, &why);
+    }
+    if (status != SLUICE_OK && change__renew(&self->change, &self->job, upload_go))
+        return;
+    if (status != SLUICE_OK) {
+        job__fail(&self->job, status, why);
+        return;
+    }
+    choose_validator(self);
+}
+
+static void upload_go(struct job *job)
+{
+    lambda_job__validate((struct lambda_job *)job);
+}
+
+void sluice_lambda_upload(struct sluice_client *client, const struct sluice_lambda_upload *request, sluice_done done,
+                          void *arg)
+{
+    if (lambda_object__upload(client, request, done, arg))
+        return;
+    struct lambda_job *self =
+        lambda_job__create(client, &request->call, request->name == NULL ? "" : request->name, done, arg);
+    if (self == NULL)
+        return;
+    if (request->file == NULL || request->file_size == 0 || request->file_size > WIRE_VALUE_BYTES_MAX) {
+        job__refuse(&self->job, request->file_size > WIRE_VALUE_BYTES_MAX ? SLUICE_TOO_LARGE : SLUICE_INVALID,
+                    "an upload needs a file of at most 64 MiB, or an \"object\" in its manifest");
+        return;
+    }
+    self->file = sluice_value_ref(request->file);
+    self->file_size = request->file_size;
+    if (!lambda_job__take_manifest(self, request->manifest_json))
+        return;
+    if (!lambda_job__hash_file(self)) {
+        job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");
+        return;
+    }
+    job__later(&self->job, upload_go);
+}
+
+/* --- By name --- */
+
+void sluice_lambda_action(struct sluice_client *client, const struct sluice_call *call, const char *name,
+                          const char *action, sluice_done done, void *arg)
+{
+    struct lambda_job *self = lambda_job__create(client, call, name, done, arg);
+    if (self == NULL)
+        return;
+    if (strcmp(action, "enable") == 0)
+        job__later(&self->job, enable_go);
+    else if (strcmp(action, "disable") == 0)
+        job__later(&self->job, disable_go);
+    else if (strcmp(action, "rollback") == 0)
+        lambda_job__roll_back(self);
+    else
+        job__refuse(&self->job, SLUICE_INVALID,
+                    "\"%.32s\" is nothing that can be done to a lambda; enable, disable and rollback are", action);
+}

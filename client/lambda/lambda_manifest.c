@@ -1,0 +1,217 @@
+/* Reads and checks the manifest of an upload. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/lambda/lambda_bundle__.h"
+#include "client/lambda/lambda_job__.h"
+#include "core/base/timestamp.h"
+#include "protocol/bom.h"
+#include "protocol/lambda/bundle.h"
+
+static bool take_text(struct lambda_job *self, const json_t *manifest, const char *name, const char *otherwise,
+                      char *out, size_t size)
+{
+    const json_t *value = json_object_get(manifest, name);
+    const char *text = value == NULL ? otherwise : json_string_value(value);
+    if (text == NULL || strlen(text) >= size) {
+        job__refuse(&self->job, SLUICE_INVALID, "the manifest's \"%s\" is a short text", name);
+        return false;
+    }
+    snprintf(out, size, "%s", text);
+    return true;
+}
+
+static bool take_signature(struct lambda_job *self, const json_t *manifest)
+{
+    const json_t *value = json_object_get(manifest, "signature");
+    const char *text = json_string_value(value);
+    if (value == NULL)
+        return true;
+    if (text == NULL || !signature_text_good(text)) {
+        job__refuse(&self->job, SLUICE_INVALID,
+                    "the manifest's \"signature\" is the base64 of an Ed25519 signature, %u characters in one line",
+                    SIGNATURE_TEXT_BYTES);
+        return false;
+    }
+    memcpy(self->signature, text, SIGNATURE_TEXT_BYTES);
+    return true;
+}
+
+/* As which lambda the file was signed: a graph's stage runs that of another one. */
+const char *lambda_job__signed_as(const struct lambda_job *self)
+{
+    return self->made_of != NULL ? self->made_of : self->job.name;
+}
+
+bool lambda_job__has_limits(const struct lambda_job *self)
+{
+    return memcmp(&self->options.limits, &(struct lambda_limits){0}, sizeof(struct lambda_limits)) != 0;
+}
+
+static bool take_config(struct lambda_job *self, const json_t *manifest)
+{
+    const json_t *config = json_object_get(manifest, "config");
+    if (config != NULL && !json_is_object(config)) {
+        job__refuse(&self->job, SLUICE_INVALID, "the manifest's \"config\" is a JSON object");
+        return false;
+    }
+    char *text = config == NULL ? text__dup("{}", 2) : json_dumps(config, JSON_COMPACT);
+    self->config = text == NULL ? NULL : json_string(text);
+    /* Nothing at all says that it is not to be initialised. */
+    uint32_t size = text == NULL || self->idle ? 0 : (uint32_t)strlen(text);
+    struct wire_signed proof = {0};
+    size_t proof_size = self->signature[0] == '\0' ? 0 : sizeof(proof);
+    snprintf(proof.name, sizeof(proof.name), "%s", lambda_job__signed_as(self));
+    memcpy(proof.signature, self->signature, sizeof(self->signature));
+    size_t limits_size = lambda_job__has_limits(self) ? sizeof(self->options.limits) : 0;
+    self->check_body = malloc(sizeof(size) + size + proof_size + limits_size);
+    if (self->check_body != NULL && text != NULL) {
+        memcpy(self->check_body, &size, sizeof(size));
+        memcpy(self->check_body + sizeof(size), text, size);
+        memcpy(self->check_body + sizeof(size) + size, &proof, proof_size);
+        memcpy(self->check_body + sizeof(size) + size + proof_size, &self->options.limits, limits_size);
+        self->check.body_size = sizeof(size) + size + proof_size + limits_size;
+    }
+    free(text);
+    if (self->config != NULL && self->check_body != NULL)
+        return true;
+    job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");
+    return false;
+}
+
+static bool take_canary(struct lambda_job *self, const json_t *manifest)
+{
+    const json_t *share = json_object_get(manifest, "canary");
+    if (share == NULL)
+        return true;
+    if (!canary__read_share(json_number_value(share), &self->share))
+        job__refuse(&self->job, SLUICE_INVALID,
+                    "the manifest's \"canary\" is the share of the keys that the new version has, more than 0 and less "
+                    "than 1: 0.05 is one key in twenty");
+    else if (self->idle)
+        job__refuse(&self->job, SLUICE_INVALID, "a canary is put to work at once; leave out \"enabled\"");
+    else
+        return true;
+    return false;
+}
+
+static bool read_from(const json_t *value, uint64_t *out, char error[TIMESTAMP_ERROR_BYTES])
+{
+    struct timestamp time = {0};
+    const char *why = timestamp_from_json(value, &time);
+    if (why != NULL)
+        (void)snprintf(error, TIMESTAMP_ERROR_BYTES, "%s", why);
+    *out = time.ns + (time.ns == 0);
+    return why == NULL && timestamp_check_commit(time, error);
+}
+
+bool lambda__read_from(const json_t *value, uint64_t *out)
+{
+    char error[TIMESTAMP_ERROR_BYTES];
+    return read_from(value, out, error);
+}
+
+/* Only what a backup writes. */
+static bool is_identity(const char *text)
+{
+    char again[24];
+    snprintf(again, sizeof(again), "%llu", strtoull(text, NULL, 10));
+    return strcmp(again, text) == 0;
+}
+
+static bool take_options(struct lambda_job *self, const json_t *manifest)
+{
+    char error[LAMBDA_OPTION_ERROR_BYTES];
+    const json_t *from = json_object_get(manifest, "from"), *identity = json_object_get(manifest, "identity");
+    const char *why = NULL;
+    if (!take_text(self, manifest, "identity", "", self->identity, sizeof(self->identity)))
+        return false;
+    char time_error[TIMESTAMP_ERROR_BYTES];
+    if (from != NULL && !read_from(from, &self->from_ns, time_error)) {
+        job__refuse(&self->job, SLUICE_INVALID, "the manifest's from: %s", time_error);
+        return false;
+    }
+    if (!lambda_options_read(&self->options, manifest, error, sizeof(error)))
+        why = error;
+    else if (identity != NULL && !is_identity(self->identity))
+        why = "identity must be a 64-bit number in decimal, as a backup has it";
+    else if ((from != NULL || identity != NULL) && self->share != 0)
+        why = "from and identity cannot be given for a canary, which shares the events and the state of the current "
+              "version";
+    else if (from != NULL && self->idle)
+        why = "from cannot be given for a lambda that runs only in graphs; give it at the vertex";
+    else if (from != NULL && strcmp(self->placement, "all") == 0)
+        why = "from needs a durable cursor, which the placement \"all\" does not have";
+    else if (self->options.batch_ms != 0 && self->options.batch < 2 && !self->idle)
+        why = "batch_ms needs a batch of 2 or more";
+    else if (self->options.batch > 1 && self->options.cut == LAMBDA_CUT_ORIGIN)
+        why = "batch needs the cut \"event\": the events of a batch have different origins, and a run has one cut";
+    if (why != NULL)
+        job__refuse(&self->job, SLUICE_INVALID, "the manifest's %s", why);
+    return why == NULL;
+}
+
+static bool take_limits(struct lambda_job *self)
+{
+    const char *sandboxed = lambda_limits_need_sandbox(&self->options.limits);
+    if (sandboxed != NULL && strcmp(self->isolation, "inprocess") == 0) {
+        job__refuse(&self->job, SLUICE_INVALID,
+                    "the manifest's %s needs the isolation \"process\": an in-process lambda has no sandbox",
+                    sandboxed);
+        return false;
+    }
+    if (sandboxed != NULL && self->isolation[0] == '\0')
+        (void)snprintf(self->isolation, sizeof(self->isolation), "process");
+    self->job.deadline_ns += lambda_options_upload_ns(&self->options);
+    return true;
+}
+
+bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_json)
+{
+    static const char *const known[] = {"name",      "config", "placement", "isolation", "order",      "enabled",
+                                        "signature", "canary", "from",      "identity",  "permissions"};
+    json_error_t where = {0};
+    const char *name;
+    json_t *value;
+    json_t *manifest = manifest_json == NULL
+                           ? json_object()
+                           : bom_json_load(manifest_json, strlen(manifest_json), JSON_REJECT_DUPLICATES, &where);
+    bool good = json_is_object(manifest);
+    if (!good)
+        job__refuse(&self->job, SLUICE_INVALID, "the manifest is a JSON object: line %d, column %d: %s", where.line,
+                    where.column, manifest == NULL ? where.text : "another type came");
+    if (good && self->file != NULL)
+        good = lambda_bundle__complete(&self->job, sluice_value_data(self->file), self->file_size, manifest);
+    json_object_foreach(manifest, name, value)
+    {
+        size_t i = 0;
+        while (i < sizeof(known) / sizeof(known[0]) && strcmp(known[i], name) != 0)
+            i++;
+        if (good && i == sizeof(known) / sizeof(known[0]) && lambda_option_find(name) == NULL) {
+            job__refuse(&self->job, SLUICE_UNPROCESSABLE,
+                        "this release knows no \"%.32s\" in a manifest; known are name, config, placement, isolation, "
+                        "order, enabled, signature, canary, object, from, permissions, " LAMBDA_OPTION_NAMES "%s",
+                        name,
+                        self->file != NULL && bundle_is(sluice_value_data(self->file), self->file_size)
+                            ? "; and in " BUNDLE_MANIFEST ", entry, exclude, environment and platform"
+                            : "");
+            good = false;
+        }
+    }
+    const json_t *enabled = json_object_get(manifest, "enabled");
+    self->idle = json_is_false(enabled);
+    if (good && enabled != NULL && !json_is_boolean(enabled)) {
+        job__refuse(&self->job, SLUICE_INVALID, "the manifest's \"enabled\" is true or false");
+        good = false;
+    }
+    good = good && take_canary(self, manifest) &&
+           take_text(self, manifest, "placement", self->share == 0 ? "leader" : "", self->placement,
+                     sizeof(self->placement)) &&
+           take_text(self, manifest, "isolation", "", self->isolation, sizeof(self->isolation)) &&
+           take_text(self, manifest, "order", self->share == 0 ? "key" : "", self->order, sizeof(self->order)) &&
+           take_options(self, manifest) && take_limits(self) && lambda_job__take_permissions(self, manifest) &&
+           take_signature(self, manifest) && take_config(self, manifest);
+    json_decref(manifest);
+    return good;
+}

@@ -1,0 +1,111 @@
+#include "client/lambda/pipeline.h"
+
+#include <jansson.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/client__.h"
+
+static bool has_cursor(const json_t *cursors, uint32_t shard)
+{
+    for (size_t i = 0; i < json_array_size(cursors); i++)
+        if (json_integer_value(json_object_get(json_array_get(cursors, i), "shard")) == shard)
+            return true;
+    return false;
+}
+
+/* A shard has no cursor while it has no leader, or while its leader loads the lambda. */
+static bool covers(const struct sluice_client *client, const json_t *cursors, const struct map_watch *watch)
+{
+    uint32_t *shards = NULL;
+    size_t count = 0;
+    bool literal = watch->kind == WIRE_PATTERN_KEY || watch->kind == WIRE_PATTERN_PREFIX;
+    const char *prefix = literal ? watch->pattern : "";
+    bool all = route__shards_of_prefix(client, prefix, strlen(prefix), &shards, &count);
+    for (size_t i = 0; all && i < count; i++)
+        all = has_cursor(cursors, shards[i]);
+    free(shards);
+    return all;
+}
+
+static uint64_t oldest_of(const struct sluice_client *client, const struct map_lambda *lambda, const json_t *cursors)
+{
+    uint64_t oldest = UINT64_MAX;
+    for (size_t i = 0; i < lambda->watch_count; i++)
+        if (lambda->watches[i].kind < MAP_WATCH_DELTAS && !covers(client, cursors, &lambda->watches[i]))
+            return 0;
+    for (size_t i = 0; i < json_array_size(cursors); i++) {
+        const char *text = json_string_value(json_object_get(json_array_get(cursors, i), "oldest_ns"));
+        uint64_t time = text == NULL ? UINT64_MAX : strtoull(text, NULL, 10);
+        oldest = time < oldest ? time : oldest;
+    }
+    return oldest;
+}
+
+static bool is_timed(const struct map_lambda *lambda)
+{
+    for (size_t i = 0; lambda != NULL && i < lambda->watch_count; i++)
+        if (lambda->watches[i].kind == MAP_WATCH_TIMED)
+            return true;
+    return false;
+}
+
+struct progress_job {
+    struct job job; /* its name is the lambda's */
+    struct gather gather;
+    struct change change;
+    struct pipeline_progress *out;
+};
+
+static void ask_nodes(struct job *job);
+
+static void gathered(struct gather *gather)
+{
+    struct progress_job *self = LIST__OF(gather, struct progress_job, gather);
+    const struct sluice_client *client = self->job.client;
+    const struct map_lambda *lambda = map_lambda_find(client->map, self->job.name);
+    if (lambda == NULL) {
+        if (!change__renew(&self->change, &self->job, ask_nodes))
+            job__fail(&self->job, SLUICE_NOT_FOUND, "there is no such lambda");
+        return;
+    }
+    json_t *status = lambda__json(gather, lambda);
+    const char *state = json_string_value(json_object_get(status, "state"));
+    *self->out =
+        (struct pipeline_progress){.identity = lambda->identity,
+                                   .oldest = oldest_of(client, lambda, json_object_get(status, "cursors")),
+                                   .now = client->seen_time,
+                                   .timed = is_timed(lambda) || is_timed(lambda->canary),
+                                   .stopped = !lambda->enabled || (state != NULL && strcmp(state, "failed") == 0)};
+    json_decref(status);
+    job__answer(&self->job, &(struct sluice_answer){.status = state != NULL ? SLUICE_OK : SLUICE_MEMORY, .detail = ""});
+}
+
+static void ask_nodes(struct job *job)
+{
+    struct progress_job *self = (struct progress_job *)job;
+    self->gather.prompt = true;
+    if (!gather__start(&self->gather, job, WIRE_LAMBDA_STATUS, job->name, strlen(job->name), gathered))
+        job__fail(job, SLUICE_MEMORY, "no memory for the request");
+}
+
+static void progress_deinit(struct job *job)
+{
+    struct progress_job *self = (struct progress_job *)job;
+    gather__deinit(&self->gather);
+    change__deinit(&self->change);
+}
+
+void sluice__progress(struct sluice_client *client, const struct sluice_call *call, const char *name,
+                      struct pipeline_progress *out, sluice_done done, void *arg)
+{
+    struct progress_job *self = job__create(client, sizeof(*self), call, done, arg, progress_deinit);
+    if (self == NULL)
+        return;
+    self->out = out;
+    self->job.name = text__dup(name, strlen(name));
+    if (self->job.name == NULL)
+        job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");
+    else
+        job__later(&self->job, ask_nodes);
+}

@@ -1,0 +1,268 @@
+/* A feed's past as its shards report it, and the commands that concern a whole feed. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "client/lambda/runs__.h"
+
+static void past_clear(struct run_past *self)
+{
+    free(self->targets);
+    free(self->earlier);
+    self->targets = NULL;
+    self->earlier = NULL;
+    self->target_count = self->earlier_count = 0;
+}
+
+void run_feeds__drop(struct sluice_client *client)
+{
+    struct run_past *past = client->run_pasts;
+    HASH_CLEAR(hh, client->run_pasts);
+    while (past != NULL) {
+        struct run_past *next = past->hh.next;
+        past_clear(past);
+        free(past);
+        past = next;
+    }
+}
+
+static struct run_past *past_find(const struct sluice_client *client, uint64_t id)
+{
+    struct run_past *past = NULL;
+    HASH_FIND(hh, client->run_pasts, &id, sizeof(id), past);
+    return past;
+}
+
+enum sluice_status run_past__of(struct sluice_client *client, const struct run_feed *feed, struct run_past **out)
+{
+    struct run_past *self = past_find(client, feed->id);
+    if (self == NULL) {
+        self = calloc(1, sizeof(*self));
+        if (self == NULL)
+            return SLUICE_MEMORY;
+        self->id = feed->id;
+        HASH_ADD(hh, client->run_pasts, id, sizeof(self->id), self);
+    }
+    if (feed->generation < self->generation)
+        return SLUICE_EPOCH_LOST;
+    if (feed->generation > self->generation)
+        past_clear(self);
+    self->generation = feed->generation;
+    *out = self;
+    return self->target_count > 0 || run_past__add_target(self, feed->shard, false) != NULL ? SLUICE_OK : SLUICE_MEMORY;
+}
+
+struct run_target *run_past__target(const struct run_past *self, uint32_t shard)
+{
+    for (size_t i = 0; i < self->target_count; i++)
+        if (self->targets[i].shard == shard)
+            return &self->targets[i];
+    return NULL;
+}
+
+struct run_target *run_past__add_target(struct run_past *self, uint32_t shard, bool fenced)
+{
+    struct run_target *target = run_past__target(self, shard);
+    if (target != NULL)
+        return target;
+    struct run_target *grown = realloc(self->targets, (self->target_count + 1) * sizeof(*grown));
+    if (grown == NULL)
+        return NULL;
+    self->targets = grown;
+    grown[self->target_count] = (struct run_target){.shard = shard, .fenced = fenced};
+    return &grown[self->target_count++];
+}
+
+static int earlier_order(const void *left, const void *right)
+{
+    const struct run_earlier *a = left, *b = right;
+    if (a->event != b->event)
+        return a->event < b->event ? -1 : 1;
+    return (a->outbox < b->outbox) - (a->outbox > b->outbox);
+}
+
+enum sluice_status run_past__learn(struct run_past *self, uint32_t shard, const uint8_t *body, size_t size)
+{
+    struct wire_fenced head;
+    if (run_past__target(self, shard)->fenced)
+        return SLUICE_OK;
+    if (size < sizeof(head))
+        return SLUICE_INTERNAL;
+    memcpy(&head, body, sizeof(head));
+    size_t targets_at = sizeof(head) + (size_t)head.commit_count * sizeof(struct wire_commit);
+    if (size != targets_at + (size_t)head.target_count * sizeof(uint32_t))
+        return SLUICE_INTERNAL;
+    for (size_t at = targets_at; at < size; at += sizeof(uint32_t)) {
+        uint32_t other;
+        memcpy(&other, body + at, sizeof(other));
+        if (run_past__add_target(self, other, false) == NULL)
+            return SLUICE_MEMORY;
+    }
+    struct run_earlier *grown = realloc(self->earlier, (self->earlier_count + head.commit_count + 1) * sizeof(*grown));
+    if (grown == NULL)
+        return SLUICE_MEMORY;
+    self->earlier = grown;
+    struct run_target *target = run_past__target(self, shard);
+    for (size_t at = sizeof(head); at < targets_at; at += sizeof(struct wire_commit)) {
+        struct wire_commit commit;
+        memcpy(&commit, body + at, sizeof(commit));
+        grown[self->earlier_count++] =
+            (struct run_earlier){.event = commit.event, .outbox = commit.outbox, .shard = shard};
+        if (commit.outbox != 0 && run_event_revision(commit.event) > target->held)
+            target->held = run_event_revision(commit.event);
+    }
+    qsort(grown, self->earlier_count, sizeof(*grown), earlier_order);
+    if (target == self->targets)
+        self->cursor = head.cursor;
+    if (head.covered > self->covered)
+        self->covered = head.covered;
+    target->fenced = true;
+    return SLUICE_OK;
+}
+
+const struct run_earlier *run_past__find(const struct run_past *self, uint64_t event)
+{
+    size_t low = 0, high = self->earlier_count;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (self->earlier[middle].event < event)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low < self->earlier_count && self->earlier[low].event == event ? &self->earlier[low] : NULL;
+}
+
+struct wire_command *run_feed__command(const struct run_feed *feed, enum wire_command_kind kind, uint32_t flags,
+                                       uint64_t number)
+{
+    const struct wire_run run = {
+        .flags = flags, .feed = feed->id, .generation = feed->generation, .settled = feed->settled};
+    const struct run_head head = run_head__make(run, feed->map_stamp, false);
+    struct wire_command *plain = write__command(kind, feed->name, strlen(feed->name), number);
+    if (plain == NULL || feed->generation == 0)
+        return plain;
+    struct wire_command *command = malloc(plain->size + head.run.size);
+    if (command != NULL) {
+        *command = *plain;
+        command->version = RUN_COMMAND_VERSION;
+        command->size += head.run.size;
+        memcpy(command + 1, &head, head.run.size);
+        memcpy((uint8_t *)(command + 1) + head.run.size, plain + 1, plain->size - sizeof(*plain));
+    }
+    free(plain);
+    return command;
+}
+
+/* ---- One request, one reply ---- */
+
+struct plain_job {
+    struct job job;
+    struct ask ask;
+    struct wire_command *command;
+    uint64_t revision;
+};
+
+static void plain_deinit(struct job *job)
+{
+    struct plain_job *self = (struct plain_job *)job;
+    ask__cancel(&self->ask);
+    free(self->command);
+}
+
+static void plain_answered(struct ask *ask, const struct reply *reply)
+{
+    struct plain_job *self = ask->owner;
+    struct sluice_object object = {
+        .key = "", .data = reply->body, .data_size = reply->body_size, .size = reply->body_size, .content_type = ""};
+    const struct sluice_answer answer = {
+        .status = SLUICE_OK, .detail = reply->detail, .objects = &object, .object_count = ask->type == WIRE_OUTBOX};
+    if (reply->status == SLUICE_OK)
+        job__answer(&self->job, &answer);
+    else
+        job__fail_reply(&self->job, reply);
+}
+
+static void send_command(struct sluice_client *client, const struct run_feed *feed, enum wire_command_kind kind,
+                         uint32_t shard, sluice_done done, void *arg)
+{
+    const struct sluice_call call = {.admin = true};
+    struct plain_job *self = job__create(client, sizeof(*self), &call, done, arg, plain_deinit);
+    if (self == NULL)
+        return;
+    self->command = run_feed__command(feed, kind, 0, kind == WIRE_COMMAND_CURSOR ? feed->settled : 0);
+    if (self->command == NULL) {
+        job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");
+        return;
+    }
+    job__ask(&self->job, &self->ask, WIRE_WRITE, plain_answered);
+    write__ask(&self->ask, self->command, shard);
+    ask__start(&self->ask);
+}
+
+/* If a release is lost, the feed's next commit or release in that shard makes up for it. */
+static void release(struct sluice_client *client, const struct run_feed *feed, struct run_past *past)
+{
+    for (size_t i = 0; i < past->target_count; i++) {
+        struct run_target *target = &past->targets[i];
+        if (target->held == 0)
+            continue;
+        if (target->held <= feed->settled)
+            target->held = 0;
+        if (target->shard != feed->shard) /* there the cursor does it */
+            send_command(client, feed, WIRE_COMMAND_FENCE, target->shard, job__nothing, NULL);
+    }
+    if (past->earlier_count > 0 && run_event_revision(past->earlier[past->earlier_count - 1].event) <= feed->settled) {
+        free(past->earlier);
+        past->earlier = NULL;
+        past->earlier_count = 0;
+    }
+}
+
+void sluice__run_cursor(struct sluice_client *client, const struct run_feed *feed, sluice_done done, void *arg)
+{
+    struct run_past *past = past_find(client, feed->id);
+    if (past != NULL && past->generation == feed->generation)
+        release(client, feed, past);
+    send_command(client, feed, WIRE_COMMAND_CURSOR, feed->shard, done, arg);
+}
+
+void sluice__run_outbox(struct sluice_client *client, const struct sluice_call *call, uint32_t shard, uint64_t revision,
+                        sluice_done done, void *arg)
+{
+    struct plain_job *self = job__create(client, sizeof(*self), call, done, arg, plain_deinit);
+    if (self == NULL)
+        return;
+    self->revision = revision;
+    job__ask(&self->job, &self->ask, WIRE_OUTBOX, plain_answered);
+    run_outbox__ask(&self->ask, shard, &self->revision);
+}
+
+void run_outbox__ask(struct ask *ask, uint32_t shard, const uint64_t *revision)
+{
+    ask->target = ASK_SHARD;
+    ask->shard = shard;
+    ask->flags |= WIRE_FLAG_ADMIN;
+    ask->body = revision;
+    ask->body_size = sizeof(*revision);
+    ask__start(ask);
+}
+
+void sluice__run_state_pool(struct sluice_client *client, const struct sluice_call *call, sluice_done done, void *arg)
+{
+    const struct map *map = client->map;
+    const struct map_pool *pool = map == NULL ? NULL : map_pool_find(map, RUN_STATE_POOL, strlen(RUN_STATE_POOL));
+    const struct map_pool *root = map == NULL ? NULL : map_pool_find(map, "", 0);
+    struct sluice_call admin = *call;
+    char policy[256];
+    admin.admin = true;
+    if (root == NULL || (pool != NULL && pool->state == MAP_POOL_LIVE)) {
+        struct job *job = job__create(client, sizeof(*job), call, done, arg, NULL);
+        if (job != NULL)
+            job__refuse(job, root == NULL ? SLUICE_UNAVAILABLE : SLUICE_OK, "%s", root == NULL ? "no map yet" : "");
+        return;
+    }
+    snprintf(policy, sizeof(policy),
+             "{\"kind\":\"persistent\",\"shards\":%u,\"replicas\":%u,\"affinity\":\"%s\",\"retention\":{\"count\":1}}",
+             RUN_STATE_SHARDS, root->replicas, RUN_STATE_AFFINITY);
+    sluice_pool_put(client, &admin, RUN_STATE_POOL, policy, done, arg);
+}

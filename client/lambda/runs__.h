@@ -1,0 +1,67 @@
+/* What runs.c and run_feeds.c share. */
+#ifndef CLIENT_RUNS___H
+#define CLIENT_RUNS___H
+
+#include "client/client__.h"
+#include "client/lambda/runs.h"
+
+#include <uthash.h>
+
+/* A shard in which some generation of the feed may have committed runs. */
+struct run_target {
+    uint32_t shard;
+    bool fenced;   /* by this generation, which has read the shard's commits */
+    uint64_t held; /* the highest revision of an event whose outbox the shard may still hold; 0: none */
+};
+
+/* A run that an earlier generation has committed. */
+struct run_earlier {
+    uint64_t event, outbox;
+    uint32_t shard;
+};
+
+/* What this process has learnt about a feed's past. */
+struct run_past {
+    uint64_t id, generation;
+    uint64_t cursor;            /* in the feed's shard, when that was fenced */
+    uint64_t covered;           /* the highest of the fenced shards' wire_fenced.covered */
+    struct run_target *targets; /* the first is the feed's own shard; the rest are known once that is fenced */
+    size_t target_count;
+    struct run_earlier *earlier; /* by event; those with an outbox first */
+    size_t earlier_count;
+    UT_hash_handle hh;
+};
+
+/* EPOCH_LOST: this process already runs a later generation. */
+enum sluice_status run_past__of(struct sluice_client *client, const struct run_feed *feed,
+                                struct run_past **out) SLUICE_MUST_CHECK;
+struct run_target *run_past__target(const struct run_past *self, uint32_t shard);
+/* NULL: no memory. */
+struct run_target *run_past__add_target(struct run_past *self, uint32_t shard, bool fenced);
+/* Takes in the wire_fenced of a target. MEMORY; INTERNAL: it is malformed. */
+enum sluice_status run_past__learn(struct run_past *self, uint32_t shard, const uint8_t *body,
+                                   size_t size) SLUICE_MUST_CHECK;
+/* NULL: no earlier generation has committed a run of the event. */
+const struct run_earlier *run_past__find(const struct run_past *self, uint64_t event);
+
+/* A run header with room for its map stamp. `run.size` says whether that is part of it. */
+struct run_head {
+    struct wire_run run;
+    uint64_t map_stamp;
+};
+static inline struct run_head run_head__make(struct wire_run run, uint64_t map_stamp, bool oldest)
+{
+    if (map_stamp != 0)
+        run.flags |= WIRE_RUN_LEDGER | (oldest ? WIRE_RUN_OLDEST : 0);
+    run.size = (uint32_t)wire_run_head_size(&run);
+    return (struct run_head){.run = run, .map_stamp = map_stamp};
+}
+
+/* A FENCE or CURSOR of the feed, with a run header if the feed has a generation. Heap; NULL without memory. */
+struct wire_command *run_feed__command(const struct run_feed *feed, enum wire_command_kind kind, uint32_t flags,
+                                       uint64_t number);
+
+/* Starts an ask that job__ask has set up for WIRE_OUTBOX. */
+void run_outbox__ask(struct ask *ask, uint32_t shard, const uint64_t *revision);
+
+#endif

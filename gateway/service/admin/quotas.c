@@ -1,0 +1,165 @@
+#include "gateway/service/admin/quotas.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "api/sluice_quota.h"
+#include "gateway/service/admin/handlers__.h"
+#include "gateway/service/rates.h"
+#include "protocol/map/quota.h"
+
+/* --- Operations --- */
+
+void quotas__get(struct service_call *call)
+{
+    sluice_quota_get(HANDLER_CLIENT(call), service_text(call, "prefix"), HANDLER_DONE(call));
+}
+
+void quotas__put(struct service_call *call)
+{
+    const char *limits = service_text(call, "limits");
+    json_t *checked = service_object(call, "a quota", limits, strlen(limits));
+    if (checked == NULL) {
+        service_fail(call, HANDLER_DONE(call));
+        return;
+    }
+    json_decref(checked);
+    sluice_quota_put(HANDLER_CLIENT(call), service_text(call, "prefix"), limits, HANDLER_DONE(call));
+}
+
+void quotas__delete(struct service_call *call)
+{
+    sluice_quota_delete(HANDLER_CLIENT(call), service_text(call, "prefix"), HANDLER_DONE(call));
+}
+
+static const char *prefix_of(const json_t *quota)
+{
+    return json_string_value(json_object_get(quota, "prefix"));
+}
+
+/* The list without the quotas for whose prefixes the caller lacks the operation's role. NULL: out of memory. */
+static json_t *visible(const struct service_call *call, const char *list_json)
+{
+    json_t *list = json_loads(list_json, 0, NULL), *quotas = json_object_get(list, "quotas");
+    const char *why = NULL;
+    for (size_t i = json_array_size(quotas); i-- > 0;) {
+        const char *prefix = prefix_of(json_array_get(quotas, i));
+        if (auth_pool(call->subject, call->operation->role, prefix, strlen(prefix), &why) != SLUICE_OK)
+            json_array_remove(quotas, i);
+    }
+    return list;
+}
+
+static void on_list(void *arg, const struct sluice_answer *answer)
+{
+    struct service_call *call = arg;
+    if (answer->status != SLUICE_OK) {
+        call->done(call->arg, answer);
+        return;
+    }
+    json_t *list = visible(call, answer->json);
+    char *text = list == NULL ? NULL : json_dumps(list, JSON_COMPACT);
+    json_decref(list);
+    if (text != NULL) {
+        service_succeed(call, text);
+    } else {
+        (void)service_no_memory(call);
+        service_fail(call, HANDLER_DONE(call));
+    }
+    free(text);
+}
+
+void quotas__list(struct service_call *call)
+{
+    sluice_quota_get(HANDLER_CLIENT(call), NULL, on_list, call);
+}
+
+/* --- Rates --- */
+
+/* For all threads. */
+static struct rates process_rates = RATES_INITIALIZER;
+
+_Static_assert(sizeof(((struct service_call *)NULL)->charged) * 8 >= QUOTAS_MAX, "a bit for each quota");
+
+bool quotas__charge(struct service_call *call, enum parameter_type type, const char *name, size_t size)
+{
+    struct sluice_quota_rate quotas[SLUICE_QUOTA_DEPTH_MAX];
+    size_t count = 0;
+    size_t found = type == PARAMETER_POOL ? 0 : sluice_quota_rates(call->service->client, name, size, quotas);
+    for (size_t i = 0; i < found; i++) {
+        uint8_t *byte = &call->charged[quotas[i].index / 8], bit = (uint8_t)(1u << quotas[i].index % 8);
+        if ((*byte & bit) != 0 || (type == PARAMETER_KEY && strlen(quotas[i].prefix) == size))
+            continue;
+        *byte |= bit;
+        quotas[count++] = quotas[i];
+    }
+    const struct sluice_quota_rate *empty =
+        count == 0 ? NULL : rates_take(&process_rates, quotas, count, call->service->now_ns);
+    return empty == NULL ||
+           service_refuse(call, SLUICE_RATE_LIMITED,
+                          "the quota of %s allows %llu requests per second at each gateway, and they are used up; "
+                          "nothing was applied, try again in a second",
+                          empty->prefix, (unsigned long long)empty->rate);
+}
+
+/* --- Metrics --- */
+
+static void emit_sample(struct emit *out, const char *metric, const char *prefix, enum quota_limit limit,
+                        uint64_t value)
+{
+    emit_text(out, metric);
+    emit_text(out, "{prefix=\"");
+    for (; *prefix != '\0'; prefix++) { /* a key has no control character */
+        if (*prefix == '\\' || *prefix == '"')
+            emit_char(out, '\\');
+        emit_char(out, *prefix);
+    }
+    emit_text(out, "\",resource=\"");
+    emit_text(out, quota_limit_names[limit]);
+    emit_text(out, "\"} ");
+    emit_u64(out, value);
+    emit_char(out, '\n');
+}
+
+/* `member` of each quota holds the values by resource; NULL: the quota itself does. */
+static void emit_family(struct emit *out, const json_t *quotas, const char *member, const char *metric,
+                        const char *type, const char *help)
+{
+    const char *const head[] = {"# HELP ", metric, " ", help, "\n# TYPE ", metric, " ", type, "\n"};
+    for (size_t i = 0; i < sizeof(head) / sizeof(head[0]); i++)
+        emit_text(out, head[i]);
+    for (size_t i = 0; i < json_array_size(quotas); i++) {
+        const json_t *quota = json_array_get(quotas, i);
+        const json_t *values = member == NULL ? quota : json_object_get(quota, member);
+        for (enum quota_limit limit = 0; limit < QUOTA_LIMITS; limit++) {
+            const json_t *value = json_object_get(values, quota_limit_names[limit]);
+            if (value != NULL)
+                emit_sample(out, metric, prefix_of(quota), limit, (uint64_t)json_integer_value(value));
+        }
+    }
+}
+
+static void emit_rate_refusals(const struct service_call *call, const char *prefix, struct emit *out)
+{
+    struct sluice_quota_rate rates[SLUICE_QUOTA_DEPTH_MAX];
+    size_t count = sluice_quota_rates(call->service->client, prefix, strlen(prefix), rates);
+    for (size_t i = 0; i < count; i++)
+        if (strcmp(rates[i].prefix, prefix) == 0)
+            emit_sample(out, "sluice_quota_refused_total", prefix, QUOTA_RATE,
+                        rates_refused(&process_rates, rates[i].id));
+}
+
+void quotas__emit_metrics(const struct service_call *call, const char *list_json, struct emit *out)
+{
+    json_t *list = visible(call, list_json);
+    const json_t *quotas = json_object_get(list, "quotas");
+    if (json_array_size(quotas) > 0) {
+        emit_family(out, quotas, NULL, "sluice_quota_limit", "gauge", "What a quota allows.");
+        emit_family(out, quotas, "used", "sluice_quota_used", "gauge", "What is in use below a quota's prefix.");
+        emit_family(out, quotas, "refused", "sluice_quota_refused_total", "counter",
+                    "Writes that the running nodes refused, and requests that this gateway refused for their rate.");
+    }
+    for (size_t i = 0; i < json_array_size(quotas); i++)
+        emit_rate_refusals(call, prefix_of(json_array_get(quotas, i)), out);
+    json_decref(list);
+}

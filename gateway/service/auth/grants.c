@@ -1,0 +1,61 @@
+#include "gateway/service/auth/grants.h"
+
+#include <jansson.h>
+#include <stdlib.h>
+
+#include "api/sluice_grants.h"
+
+static bool add(json_t *grants, const char *list, json_t *prefix)
+{
+    return json_array_append(json_object_get(grants, list), prefix) == 0;
+}
+
+static bool add_grant(json_t *grants, const struct auth_grant *grant, bool views)
+{
+    enum auth_role role = views ? AUTH_ADMIN : grant->role; /* it sees what it would own as an admin */
+    json_t *prefix = json_pack("s%+", grant->prefix, grant->prefix_size, grant->prefix_size == 0 ? "" : "/");
+    bool counts = prefix != NULL && grant->role >= AUTH_READ &&
+                  !auth_internal(json_string_value(prefix), json_string_length(prefix));
+    bool good = prefix != NULL && (!counts || (add(grants, role >= AUTH_WRITE ? "write" : "read", prefix) &&
+                                               (role < AUTH_ADMIN || add(grants, "admin", prefix))));
+    json_decref(prefix);
+    return good;
+}
+
+bool grants_enter(struct service_call *call)
+{
+    grants_leave(call->service->client);
+    return (call->operation->scope != SCOPE_ANYWHERE && call->operation->scope != SCOPE_PARENT) ||
+           grants_restrict(call);
+}
+
+bool grants_restrict(struct service_call *call)
+{
+    const bool views = call->operation->role != AUTH_ADMIN;
+    const char *why;
+    size_t count;
+    /* The role metrics for all keys shows all pools and lambdas, but no key. */
+    const enum auth_role enough = !views                                   ? AUTH_ADMIN
+                                  : call->operation->scope == SCOPE_TARGET ? AUTH_READ
+                                                                           : AUTH_METRICS;
+    if (auth_everything(call->subject, enough, &why) == SLUICE_OK) {
+        call->store.admin |= !views;
+        return true;
+    }
+    const struct auth_grant *each = auth_subject_grants(call->subject, &count);
+    json_t *grants = json_pack("{s:[], s:[], s:[]}", "admin", "write", "read");
+    bool good = grants != NULL;
+    for (size_t i = 0; good && i < count; i++)
+        good = add_grant(grants, &each[i], views);
+    char *text = good ? json_dumps(grants, JSON_COMPACT) : NULL;
+    good = text != NULL && sluice_act_for(call->service->client, text) == SLUICE_OK;
+    free(text);
+    json_decref(grants);
+    return good || service_no_memory(call);
+}
+
+void grants_leave(struct sluice_client *client)
+{
+    enum sluice_status lifted = sluice_act_for(client, NULL);
+    (void)lifted; /* it cannot fail */
+}

@@ -1,0 +1,728 @@
+/* Writes a backup. Behind each block of versions stands a mark from which the stream can be had again if it breaks.
+ *
+ * archive_pools.c decides what is read. Below its cluster level, a pool whose history is incomplete begins with a cut,
+ * so that all that follows is without gaps. */
+#include "gateway/service/backup/archive__.h"
+
+#include <jansson.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "api/sluice_backup.h"
+#include "api/sluice_large.h"
+#include "core/base/clock.h"
+#include "core/base/panic.h"
+#include "core/base/random.h"
+#include "gateway/text/emit.h"
+#include "gateway/text/parse.h"
+#include "protocol/lambda/parked.h"
+#include "protocol/lambda/run.h"
+#include "protocol/large.h"
+
+#define PAGE_RECORDS     1000u
+#define PATIENCE_MS      60000u /* without an answer of any shard, where the caller names no time: values may be large */
+#define FOUNDING_MS      5000u
+#define IN_TRANSIT_BYTES (32u << 20)
+#define YOUNG_NS         (60 * NS_PER_S) /* retention passes nothing that is younger */
+#define MARGIN_NS_MAX    (3600 * NS_PER_S)
+
+/* --- Parts -------------------------------------------------------------------------------------------------------- */
+
+static void writer_free(struct archive_writer *self)
+{
+    /* A stream that has begun may be resumed, so its pin is left to expire. */
+    if (self->plan.number == 0)
+        sluice__pin_advance(self->pin, 0);
+    sluice__pin_destroy(self->pin);
+    emit_free(&self->notes);
+    json_decref(self->definitions);
+    bytes_free(&self->page.records);
+    free(self->page.cursor);
+    free(self->cursor);
+    free(self);
+}
+
+void archive_writer_destroy(struct archive_writer *self)
+{
+    if (self == NULL)
+        return;
+    self->given_up = true;
+    if (!self->asking)
+        writer_free(self);
+}
+
+/* Whoever gets a part may destroy the writer: the last thing that is done with it. */
+static void fail(struct archive_writer *self, enum sluice_status status)
+{
+    const struct sluice_answer failure = {.status = status};
+    self->part(self->arg, NULL, false, &failure);
+}
+
+static void send(struct archive_writer *self, struct emit *out, bool last)
+{
+    if (self->notes.out.size > 0 || self->notes.failed) {
+        emit_bytes(&self->notes, out->out.data, out->out.size);
+        self->notes.failed |= out->failed;
+        emit_free(out);
+        *out = self->notes;
+        self->notes = (struct emit){0};
+    }
+    if (out->failed)
+        fail(self, SLUICE_MEMORY);
+    else
+        self->part(self->arg, &out->out, last, NULL);
+    emit_free(out);
+}
+
+bool archive__over(struct archive_writer *self, const struct sluice_answer *answer)
+{
+    self->asking = false;
+    if (self->given_up)
+        writer_free(self);
+    else if (answer->status != SLUICE_OK)
+        self->part(self->arg, NULL, false, answer);
+    else
+        return false;
+    return true;
+}
+
+static void next_phase(struct archive_writer *self)
+{
+    struct plan *plan = &self->plan;
+    if (plan->phase == PHASE_CUT && plan->ranges) {
+        plan->phase = PHASE_RANGE;
+        return;
+    }
+    plan->pool =
+        plan->pool == 0 ? 0 : (plan->by_pool ? sluice__backup_pool_after : sluice_pool_after)(self->client, plan->pool);
+    plan->phase = plan->pool == 0 ? PHASE_END : PHASE_POOL;
+}
+
+static void keep_cursor(struct archive_writer *self, const struct sluice_answer *answer, struct emit *out)
+{
+    free(self->cursor);
+    self->cursor = answer->cursor != NULL ? strdup(answer->cursor) : NULL;
+    out->failed |= answer->cursor != NULL && self->cursor == NULL;
+}
+
+/* --- Pages with large versions --- */
+
+/* The page's next record, and where the one behind it begins. False: there is none. */
+static bool held_record(const struct held_page *page, struct backup_view *view, size_t *next)
+{
+    *next = page->offset;
+    return backup_record_next(page->records.data, page->records.size, next, view);
+}
+
+static uint64_t chunks_of(const struct backup_view *view)
+{
+    const struct sluice_large *large = large_find(view->content_type, view->record.content_type_size);
+    return large == NULL ? 0 : (large_size(large) + SLUICE_CHUNK_BYTES - 1) / SLUICE_CHUNK_BYTES;
+}
+
+static void send_held(struct archive_writer *self);
+
+/* A chunk of the page's next version is lost. Its record becomes a placeholder, and its other chunks count as sent. */
+static void give_up_large(struct archive_writer *self)
+{
+    struct held_page *page = &self->page;
+    struct emit records = {0};
+    struct backup_view view;
+    size_t next;
+    (void)held_record(page, &view, &next);
+    const struct sluice_object lost = {.key = view.key,
+                                       .key_size = view.record.key_size,
+                                       .version = view.record.version,
+                                       .time_ns = view.record.time,
+                                       .object_time_ns = view.record.object_time,
+                                       .late = (view.record.flags & BACKUP_LATE) != 0,
+                                       .lost = true};
+    archive__note_unreadable(self, &lost);
+    archive__put_record(&lost, view.record.flags & BACKUP_CUT, &records);
+    emit_bytes(&records, page->records.data + next, page->records.size - next);
+    self->plan.sent += chunks_of(&view) - page->chunk;
+    bytes_free(&page->records);
+    *page = (struct held_page){.records = records.out, .cursor = page->cursor};
+    self->asking = false;
+    if (records.failed)
+        fail(self, SLUICE_MEMORY);
+    else
+        send_held(self);
+}
+
+static void on_chunk(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    struct emit out = {0};
+    struct backup_view view;
+    size_t next;
+    if (sluice__value_lost(answer) && self->plan.notes && !self->given_up) {
+        give_up_large(self);
+        return;
+    }
+    if (archive__over(self, answer))
+        return;
+    (void)held_record(&self->page, &view, &next);
+    view.record.flags = 0;
+    view.record.version = ++self->page.chunk;
+    view.record.value_size = (uint32_t)answer->objects[0].data_size;
+    view.value = answer->objects[0].data;
+    size_t at = archive__block_open(&out);
+    out.failed = out.failed || backup_record_append(&out.out, &view) != SLUICE_OK;
+    archive__block_close(self, &out, at, BACKUP_CHUNK, 0);
+    self->plan.sent++;
+    archive__put_mark(self, &out);
+    send(self, &out, false);
+}
+
+static void ask_chunk(struct archive_writer *self, const struct backup_view *view)
+{
+    const struct sluice_large *large = large_find(view->content_type, view->record.content_type_size);
+    const struct sluice_object object = {.key = "", .content_type = "", .size = large_size(large), .large = large};
+    self->asking = true;
+    sluice_large_read(self->client, &self->call, &object, self->page.chunk * SLUICE_CHUNK_BYTES, SLUICE_CHUNK_BYTES,
+                      on_chunk, self);
+}
+
+/* Sends the next chunk, or else the records up to the next one that has chunks. */
+static void send_held(struct archive_writer *self)
+{
+    struct held_page *page = &self->page;
+    struct emit out = {0};
+    struct backup_view view;
+    size_t next, first = page->offset;
+    uint32_t count = 0;
+    while (held_record(page, &view, &next) && (page->skip > 0 || page->chunk == chunks_of(&view))) {
+        bool whole = page->chunk == chunks_of(&view), skipped = page->skip > 0;
+        page->chunk = whole ? 0 : page->chunk + 1;
+        page->offset = whole ? next : page->offset;
+        page->skip -= skipped;
+        first = skipped ? page->offset : first;
+        count += !skipped;
+    }
+    bool ends = page->offset == page->records.size;
+    if (count == 0 && !ends) {
+        ask_chunk(self, &view);
+        return;
+    }
+    if (count > 0) {
+        size_t at = archive__block_open(&out);
+        emit_bytes(&out, page->records.data + first, page->offset - first);
+        archive__block_close(self, &out, at, BACKUP_RECORDS, count);
+    }
+    /* A page that is read again may end sooner than it did. */
+    self->plan.sent = ends ? page->skip : self->plan.sent + count;
+    if (ends) {
+        free(self->cursor);
+        self->cursor = page->cursor;
+        bytes_free(&page->records);
+        *page = (struct held_page){0};
+        if (self->cursor == NULL)
+            next_phase(self);
+    }
+    archive__put_mark(self, &out);
+    send(self, &out, false);
+}
+
+static void hold_page(struct archive_writer *self, const struct sluice_answer *answer)
+{
+    struct emit records = {0};
+    for (size_t i = 0; i < answer->object_count; i++)
+        archive__put_record(&answer->objects[i], self->plan.phase == PHASE_CUT ? BACKUP_CUT : 0, &records);
+    self->page = (struct held_page){.records = records.out,
+                                    .skip = self->plan.sent,
+                                    .cursor = answer->cursor != NULL ? strdup(answer->cursor) : NULL};
+    if (records.failed || (answer->cursor != NULL && self->page.cursor == NULL))
+        fail(self, SLUICE_MEMORY);
+    else
+        send_held(self);
+}
+
+/* --- Pages --- */
+
+/* Notes the page's lost values. False: the reader takes no notes, so the backup has failed. */
+static bool passes_lost(struct archive_writer *self, const struct sluice_answer *answer)
+{
+    for (size_t i = 0; i < answer->object_count; i++) {
+        const struct sluice_object *object = &answer->objects[i];
+        char detail[ARCHIVE_FAILURE_BYTES];
+        if (!object->lost)
+            continue;
+        if (self->plan.notes) {
+            archive__note_unreadable(self, object);
+            continue;
+        }
+        snprintf(detail, sizeof(detail),
+                 "version %llu of \"%.*s\" is corrupt on all replicas; a backup with notes=true has all other versions",
+                 (unsigned long long)object->version, (int)object->key_size, object->key);
+        return !archive__over(self, &(struct sluice_answer){.status = SLUICE_CORRUPT, .detail = detail});
+    }
+    return true;
+}
+
+static void on_page(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    struct emit out = {0};
+    static const struct sluice_answer empty = {.status = SLUICE_OK};
+    if (archive__skips_pool(self, answer->status))
+        answer = &empty;
+    if (archive__over(self, answer) || (answer->gap_count > 0 && !archive__passes_gap(self, answer->gaps)) ||
+        !passes_lost(self, answer))
+        return;
+    bool in_parts = self->plan.sent > 0;
+    for (size_t i = 0; i < answer->object_count; i++) {
+        const struct sluice_object *object = &answer->objects[i];
+        if (object->large == NULL && !object->lost && object->data_size != object->size) {
+            fail(self, SLUICE_INTERNAL);
+            return;
+        }
+        in_parts = in_parts || object->large != NULL;
+    }
+    if (in_parts) {
+        hold_page(self, answer);
+        return;
+    }
+    archive__put_objects(self, answer, BACKUP_RECORDS, &out);
+    keep_cursor(self, answer, &out);
+    if (answer->cursor == NULL)
+        next_phase(self);
+    archive__put_mark(self, &out);
+    send(self, &out, false);
+}
+
+static void on_pool(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    if (archive__over(self, answer))
+        return;
+    bool whole = answer->from_ns <= 1;
+    self->plan.phase = whole ? PHASE_RANGE : PHASE_CUT;
+    self->plan.after = whole ? 0 : self->plan.cut;
+    archive__ask_page(self);
+}
+
+/* A full backup leaves purged versions out. An incremental one cannot: its chain would have a gap. */
+static void ask_range(struct archive_writer *self, const struct sluice_range *range, sluice_done done)
+{
+    bool incremental = self->plan.cut == 0 && self->plan.after != 0;
+    (incremental ? sluice_range : sluice_backup_range)(self->client, range, done, self);
+}
+
+void archive__ask_page(struct archive_writer *self)
+{
+    const struct plan *plan = &self->plan;
+    self->asking = true;
+    if (plan->phase == PHASE_POOL && plan->by_pool) {
+        archive__begin_pool(self);
+        return;
+    }
+    if (plan->phase == PHASE_POOL) {
+        const struct sluice_range all = {
+            .call = self->call, .prefix = "", .time_to_ns = plan->at, .limit = 1, .pool = plan->pool};
+        ask_range(self, &all, on_pool);
+        return;
+    }
+    if (plan->phase == PHASE_CUT) {
+        const struct sluice_list list = {.call = self->call,
+                                         .prefix = "",
+                                         .limit = PAGE_RECORDS,
+                                         .cursor = self->cursor,
+                                         .at_ns = plan->cut,
+                                         .values = true,
+                                         .truncate = true,
+                                         .deleted = true,
+                                         .gaps = plan->by_pool && plan->notes,
+                                         .pool = plan->pool};
+        sluice_backup_list(self->client, &list, on_page, self);
+        return;
+    }
+    const struct sluice_range range = {.call = self->call,
+                                       .prefix = "",
+                                       .time_from_ns = plan->after + 1,
+                                       .time_to_ns = plan->at,
+                                       .limit = PAGE_RECORDS,
+                                       .cursor = self->cursor,
+                                       .values = true,
+                                       .truncate = true,
+                                       .gaps = plan->by_pool,
+                                       .pool = plan->pool};
+    ask_range(self, &range, on_page);
+}
+
+/* --- Lambdas: their files, then their parked events, then their state, then their wheels --- */
+
+static const char *const lambda_prefixes[] = {PARKED_PREFIX, RUN_STATE_POOL "/", WHEELS_PREFIX};
+
+static void ask_preface(struct archive_writer *self);
+
+static void on_parked(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    struct emit out = {0};
+    if (archive__over(self, answer) || !passes_lost(self, answer))
+        return;
+    archive__put_objects(self, answer, BACKUP_LAMBDAS, &out);
+    keep_cursor(self, answer, &out);
+    if (answer->cursor == NULL && ++self->listed == sizeof(lambda_prefixes) / sizeof(lambda_prefixes[0])) {
+        self->preface = false;
+        archive__put_mark(self, &out);
+    }
+    if (out.out.size == 0 && !out.failed) /* nobody asks for more after an empty part */
+        ask_preface(self);
+    else
+        send(self, &out, false);
+}
+
+/* NULL: the lambda has no canary. */
+static const json_t *file_definition(const struct archive_writer *self, size_t file)
+{
+    const json_t *lambda = json_array_get(json_object_get(self->definitions, "lambdas"), file / 2);
+    return file % 2 == 0 ? lambda : json_object_get(lambda, "canary");
+}
+
+/* A graph's stages run the same file as their lambda. Their records have the time of the upload and no value. */
+static bool file_sent(const struct archive_writer *self)
+{
+    const json_t *sha256 = json_object_get(file_definition(self, self->file), "sha256");
+    for (size_t i = 0; i < self->file; i++)
+        if (json_equal(json_object_get(file_definition(self, i), "sha256"), sha256))
+            return true;
+    return false;
+}
+
+static void on_file(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    struct emit out = {0};
+    bool missing = answer->status == SLUICE_GONE || answer->status == SLUICE_NOT_FOUND ||
+                   answer->status == SLUICE_DELETED || answer->status == SLUICE_CORRUPT;
+    if (missing && !self->given_up) {
+        /* If the copy is missing too, the objects are still backed up; the reader reports the lambda. */
+        self->file += self->in_service;
+        self->in_service = !self->in_service;
+        ask_preface(self);
+        return;
+    }
+    if (archive__over(self, answer))
+        return;
+    self->file++;
+    self->in_service = false;
+    archive__put_objects(self, answer, BACKUP_LAMBDAS, &out);
+    send(self, &out, false);
+}
+
+static void ask_preface(struct archive_writer *self)
+{
+    char key[128];
+    size_t files = 2 * json_array_size(json_object_get(self->definitions, "lambdas"));
+    struct sluice_call call = self->call;
+    call.admin = true;
+    self->asking = true;
+    while (self->file < files && file_definition(self, self->file) == NULL)
+        self->file++;
+    if (self->file == files) {
+        const char *prefix = lambda_prefixes[self->listed];
+        /* Like the lambdas' files, wheels are those of the present. */
+        uint64_t at = strcmp(prefix, WHEELS_PREFIX) == 0 ? 0 : self->plan.at;
+        const struct sluice_list list = {.call = call,
+                                         .prefix = prefix,
+                                         .prefix_size = strlen(prefix),
+                                         .limit = PAGE_RECORDS,
+                                         .cursor = self->cursor,
+                                         .at_ns = at,
+                                         .values = true};
+        sluice_backup_list(self->client, &list, on_parked, self);
+        return;
+    }
+    const char *name = json_string_value(json_object_get(file_definition(self, self->file), "name"));
+    json_int_t version = json_integer_value(json_object_get(file_definition(self, self->file), "version"));
+    snprintf(key, sizeof(key), "_sluice/lambdas/%s%s", name, self->in_service ? "/in-service" : "");
+    const struct sluice_get get = {.call = call,
+                                   .key = key,
+                                   .key_size = strlen(key),
+                                   .version = self->in_service ? 0 : (uint64_t)version,
+                                   .head = file_sent(self)};
+    sluice_get(self->client, &get, on_file, self);
+}
+
+/* --- Histories --- */
+
+uint64_t archive_time(const json_t *document, const char *name)
+{
+    const char *text = json_string_value(json_object_get(document, name));
+    return text != NULL ? strtoull(text, NULL, 10) : 0;
+}
+
+/* Orders the map group's clock after the backup's time, so that a later change of history has a later time. */
+static void ask_state(struct archive_writer *self, struct sluice_backup_state request, sluice_done done)
+{
+    request.call =
+        (struct sluice_call){.timeout_ms = self->call.timeout_ms, .after_ns = self->plan.at, .admin = request.lambdas};
+    self->asking = true;
+    sluice_backup_state(self->client, &request, done, self);
+}
+
+/* A pool that was removed during the backup is in it only in part. */
+static void on_state_again(void *arg, const struct sluice_answer *answer)
+{
+    static const struct sluice_answer changed = {
+        .status = SLUICE_GONE,
+        .detail = "a pool was removed, or the store was restored, during the backup; start it again"};
+    struct archive_writer *self = arg;
+    struct emit out = {0};
+    if (archive__over(self, answer))
+        return;
+    json_t *state = json_loads(answer->json, 0, NULL);
+    uint64_t time = archive_time(state, "changed");
+    bool read = state != NULL;
+    json_decref(state);
+    self->unchecked = false;
+    if (!read) {
+        fail(self, SLUICE_MEMORY);
+    } else if (self->plan.changed != 0 ? time != self->plan.changed : time > self->plan.at) {
+        self->part(self->arg, NULL, false, &changed);
+    } else if (self->plan.phase == PHASE_END) {
+        sluice__pin_advance(self->pin, 0);
+        archive__put_end(self, &out);
+        send(self, &out, true);
+    } else {
+        archive__ask_page(self);
+    }
+}
+
+/* --- The beginning: which time, from where on, which pools ---------------------------------------------------------
+ */
+
+static void on_pools(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    struct emit out = {0};
+    if (archive__over(self, answer))
+        return;
+    archive__put_begin(self, answer->json, &out);
+    self->preface = json_array_size(json_object_get(self->definitions, "lambdas")) > 0;
+    if (!self->preface)
+        archive__put_mark(self, &out); /* the first block of versions may be the one that takes long */
+    send(self, &out, false);
+}
+
+static void on_state_kept(void *arg, const struct sluice_answer *answer);
+
+static void ask_state_kept(struct archive_writer *self, const char *cursor)
+{
+    struct sluice_list list = {.call = self->call,
+                               .prefix = RUN_STATE_POOL "/",
+                               .prefix_size = strlen(RUN_STATE_POOL "/"),
+                               .limit = PAGE_RECORDS,
+                               .cursor = cursor,
+                               .at_ns = self->plan.at};
+    list.call.admin = true;
+    sluice_list(self->client, &list, on_state_kept, self);
+}
+
+static void on_state_kept(void *arg, const struct sluice_answer *answer)
+{
+    static const struct sluice_answer no_state = {
+        .status = SLUICE_GONE,
+        .detail = "the state of lambdas is kept for only a minute after it changes, or under a hold; back up the "
+                  "present, or leave the lambdas out"};
+    struct archive_writer *self = arg;
+    if (archive__over(self, answer->status == SLUICE_GONE ? &no_state : answer))
+        return;
+    self->asking = true;
+    if (answer->cursor != NULL)
+        ask_state_kept(self, answer->cursor);
+    else
+        sluice_pool_get(self->client, &self->call, NULL, on_pools, self);
+}
+
+/* The stream cannot report an error once it has begun, so the state of lambdas is listed once beforehand. */
+void archive__ask_pools(struct archive_writer *self)
+{
+    self->asking = true;
+    if (json_array_size(json_object_get(self->definitions, "lambdas")) > 0)
+        ask_state_kept(self, NULL);
+    else
+        sluice_pool_get(self->client, &self->call, NULL, on_pools, self);
+}
+
+/* Retention goes on while the backup is made, so the cut is a little later than it could be. */
+static uint64_t margin(uint64_t kept)
+{
+    if (kept < YOUNG_NS)
+        return 0;
+    return kept / 8 < MARGIN_NS_MAX ? kept / 8 : MARGIN_NS_MAX;
+}
+
+/* Where something of the history is missing, a cut stands before the rest. */
+static void on_beginning(void *arg, const struct sluice_answer *answer)
+{
+    static const struct sluice_answer overtaken = {
+        .status = SLUICE_GONE,
+        .detail = "a later purge, or retention, has removed history up to that time; back up the present"};
+    struct archive_writer *self = arg;
+    if (archive__over(self, answer->status == SLUICE_OK && self->history && answer->from_ns > self->plan.at + 1
+                                ? &overtaken
+                                : answer))
+        return;
+    if (self->history && answer->from_ns > 1) {
+        uint64_t whole = answer->from_ns - 1;
+        self->plan.cut = whole + margin(self->plan.at > whole ? self->plan.at - whole : 0);
+        self->plan.pool = sluice_pool_after(self->client, 0);
+        self->plan.phase = PHASE_POOL;
+    }
+    archive__ask_pools(self);
+}
+
+/* That what is asked for is there, before anything is sent. */
+static void ask_beginning(struct archive_writer *self)
+{
+    const struct sluice_range range = {.call = self->call,
+                                       .prefix = "",
+                                       .time_from_ns = self->history ? 0 : self->plan.after + 1,
+                                       .time_to_ns = self->plan.at,
+                                       .limit = 1};
+    self->asking = true;
+    ask_range(self, &range, on_beginning);
+}
+
+static void on_base(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    if (!archive__over(self, answer))
+        ask_beginning(self);
+}
+
+/* Where a pool has lost its memory since the backup before, its versions don't go on from those: both together could
+ * never be restored. Then that time can't be read either. */
+static void ask_base(struct archive_writer *self)
+{
+    const struct sluice_list list = {.call = self->call, .prefix = "", .limit = 1, .at_ns = self->plan.after};
+    self->asking = true;
+    sluice_list(self->client, &list, on_base, self);
+}
+
+static void on_state(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    if (archive__over(self, answer))
+        return;
+    json_t *state = json_loads(answer->json, 0, NULL);
+    if (state == NULL) {
+        fail(self, SLUICE_MEMORY);
+        return;
+    }
+    self->plan.history = archive_time(state, "history");
+    self->plan.changed = archive_time(state, "changed");
+    self->definitions = json_incref(json_object_get(state, "lambdas"));
+    json_decref(state);
+    if (self->plan.by_pool) {
+        archive__plan_pools(self);
+        return;
+    }
+    self->plan.phase = self->plan.ranges ? PHASE_RANGE : PHASE_CUT;
+    if (!self->plan.ranges) {
+        self->plan.cut = self->plan.at;
+        archive__ask_pools(self);
+        return;
+    }
+    if (self->history)
+        ask_beginning(self);
+    else
+        ask_base(self);
+}
+
+void archive__on_time(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    if (archive__over(self, answer))
+        return;
+    self->plan.at = answer->at_ns;
+    ask_state(self,
+              (struct sluice_backup_state){
+                  .since_ns = self->plan.after, .since_history = self->plan.history, .lambdas = self->lambdas},
+              on_state);
+}
+
+static void on_founded(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    const struct sluice_list list = {.call = self->call, .prefix = "", .limit = 1, .at_ns = self->plan.at};
+    (void)answer;
+    if (self->given_up)
+        writer_free(self);
+    else if (sluice__retains(self->client))
+        archive__pin(self);
+    else
+        sluice_backup_list(self->client, &list, archive__on_time, self);
+}
+
+/* A new cluster gets its history when its last initial member registers, and a backup from before that cannot be
+ * continued. So the backup waits a moment for it, but does not depend on it. */
+static void begin(struct archive_writer *self)
+{
+    for (size_t i = 0; i < sizeof(self->plan.id); i += 8) {
+        uint64_t lot = random_os();
+        memcpy(self->plan.id + i, &lot, sizeof(lot));
+    }
+    uint32_t wait_ms = self->call.timeout_ms / 4 < FOUNDING_MS ? self->call.timeout_ms / 4 + 1 : FOUNDING_MS;
+    const struct sluice_backup_state request = {.call = {.timeout_ms = wait_ms}, .await_founding = true};
+    self->asking = true;
+    sluice_backup_state(self->client, &request, on_founded, self);
+}
+
+struct archive_writer *archive_writer_create(struct sluice_client *client, const struct sluice_call *call,
+                                             const struct archive_wanted *wanted, archive_part part, void *arg)
+{
+    const char *cursor;
+    struct archive_writer *self = calloc(1, sizeof(*self));
+    if (self == NULL)
+        return NULL;
+    *self = (struct archive_writer){.client = client,
+                                    .call = *call,
+                                    .part = part,
+                                    .arg = arg,
+                                    .history = wanted->history,
+                                    .lambdas = wanted->lambdas,
+                                    .unchecked = wanted->cursor != NULL};
+    if (self->call.timeout_ms == 0)
+        self->call.timeout_ms = PATIENCE_MS;
+    const char *error = archive__read_wanted(wanted, &self->plan, self->since, &cursor);
+    ASSERT(error == NULL);
+    if (cursor[0] != '\0' && (self->cursor = strdup(cursor)) == NULL) {
+        free(self);
+        return NULL;
+    }
+    if (self->plan.by_pool)
+        self->pin = sluice__pin_create(client, self->plan.at, self->plan.ranges);
+    return self;
+}
+
+/* A broken stream resumes from the last mark that arrived, so a pool stays pinned while its end may be in a socket. */
+static void release_pools(struct archive_writer *self)
+{
+    if (self->preface || self->plan.bytes < self->release_bytes)
+        return;
+    if (self->release_pool != 0)
+        sluice__pin_advance(self->pin, self->release_pool);
+    self->release_pool = self->plan.pool;
+    self->release_bytes = self->plan.bytes + IN_TRANSIT_BYTES;
+}
+
+void archive_writer_next(struct archive_writer *self)
+{
+    ASSERT(!self->asking && !self->given_up);
+    release_pools(self);
+    if (self->plan.phase == PHASE_START)
+        begin(self);
+    else if (self->preface)
+        ask_preface(self);
+    else if (self->page.records.size > 0)
+        send_held(self);
+    else if (self->plan.phase == PHASE_END || self->unchecked)
+        ask_state(self, (struct sluice_backup_state){0}, on_state_again);
+    else
+        archive__ask_page(self);
+}

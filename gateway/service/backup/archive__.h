@@ -1,0 +1,107 @@
+/* The state of a backup that is being written, shared by the files archive*.c. */
+#ifndef GATEWAY_SERVICE_ARCHIVE___H
+#define GATEWAY_SERVICE_ARCHIVE___H
+
+#include <jansson.h>
+
+#include "client/admin/retained.h"
+#include "gateway/service/backup/archive.h"
+#include "gateway/text/emit.h"
+
+#define MARK_BYTES_MAX 2048
+
+enum phase {
+    PHASE_START,
+    PHASE_CUT,
+    PHASE_RANGE,
+    PHASE_END,
+    PHASE_POOL, /* which of them begins the next pool? */
+};
+
+struct plan {
+    uint8_t id[BACKUP_ID_BYTES];
+    uint64_t at;
+    uint64_t cut;   /* 0: there is none */
+    uint64_t after; /* versions with later times follow */
+    uint64_t number, records, bytes;
+    enum phase phase;
+    bool ranges;      /* PHASE_RANGE follows the cut */
+    uint32_t pool;    /* the one that is being read; 0: all at once */
+    uint64_t history; /* of the store; until the backup has begun, that of the backup before */
+    uint64_t changed; /* the last change of history before the backup began */
+    uint64_t sent;    /* versions and chunks that follow the cursor, and have been sent */
+
+    bool by_pool;   /* see archive_pools.c; the other members here are for that */
+    bool notes;     /* the reader takes NOTE blocks */
+    bool past;      /* the request named the time */
+    uint64_t since; /* the time of the backup before; 0: none */
+    uint64_t gap;   /* the pool is known to lack versions up to this time */
+};
+
+/* A page with large versions, which is sent in several parts. */
+struct held_page {
+    struct bytes records; /* empty: none */
+    size_t offset;        /* of the next one */
+    uint64_t chunk;       /* the next one of that record */
+    uint64_t skip;        /* versions and chunks that were sent before the stream broke */
+    char *cursor;         /* behind it; NULL: the phase ends */
+};
+
+struct archive_writer {
+    struct sluice_client *client;
+    struct sluice_call call;
+    archive_part part;
+    void *arg;
+    struct plan plan;
+    bool asking, given_up, history;
+    char since[BACKUP_ID_TEXT_BYTES]; /* the backup before; empty: none */
+    char *cursor;                     /* of the phase; NULL: its beginning */
+    bool unchecked;                   /* resumed from a mark: the history may have changed meanwhile */
+    struct held_page page;
+    struct sluice__pin *pin;
+    uint32_t release_pool; /* the pools before it are released once the stream has `release_bytes` */
+    uint64_t release_bytes;
+    uint64_t lead_ns;  /* of the backup's time over the present */
+    struct emit notes; /* blocks that precede the next part */
+
+    bool lambdas;
+    bool preface; /* their files, parked events, state and wheels are being sent, between BEGIN and the first mark */
+    json_t *definitions; /* of lambdas, graphs and keys */
+    size_t file;         /* two for each lambda: the version in service, then its canary */
+    bool in_service;     /* retention has dropped that file, so its copy is being read */
+    size_t listed;       /* how many of `lambda_prefixes` have been sent */
+};
+
+/* archive.c */
+/* Nobody waits any more, or the store refuses. True: there is nothing more to do with the answer. */
+bool archive__over(struct archive_writer *self, const struct sluice_answer *answer);
+void archive__on_time(void *arg, const struct sluice_answer *answer);
+void archive__ask_pools(struct archive_writer *self);
+void archive__ask_page(struct archive_writer *self);
+
+/* archive_pools.c. The first three continue with the three steps above, in that order. */
+void archive__pin(struct archive_writer *self);
+void archive__plan_pools(struct archive_writer *self);
+void archive__begin_pool(struct archive_writer *self);
+/* May the backup continue with the next pool after a page has failed so? */
+bool archive__skips_pool(struct archive_writer *self, enum sluice_status status);
+/* Takes the gap of a page. False: the backup has failed. */
+bool archive__passes_gap(struct archive_writer *self, const struct sluice_gap *gap);
+
+/* Takes the document; NULL stands for a failed allocation. Call it before the part's first block is written. */
+void archive__note(struct archive_writer *self, json_t *note);
+void archive__note_unreadable(struct archive_writer *self, const struct sluice_object *object);
+void archive__write_mark(const struct archive_writer *self, char out[MARK_BYTES_MAX]);
+const char *archive__read_wanted(const struct archive_wanted *wanted, struct plan *plan,
+                                 char since[BACKUP_ID_TEXT_BYTES], const char **cursor);
+size_t archive__block_open(struct emit *out);
+void archive__block_close(struct archive_writer *self, struct emit *out, size_t at, enum backup_kind kind,
+                          uint32_t count);
+void archive__put_record(const struct sluice_object *object, uint8_t flags, struct emit *out);
+void archive__put_objects(struct archive_writer *self, const struct sluice_answer *answer, enum backup_kind kind,
+                          struct emit *out);
+void archive__put_begin(struct archive_writer *self, const char *pools, struct emit *out);
+void archive__put_mark(struct archive_writer *self, struct emit *out);
+void archive__put_end(struct archive_writer *self, struct emit *out);
+
+#endif

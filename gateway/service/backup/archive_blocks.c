@@ -1,0 +1,176 @@
+/* Writes the blocks of a backup stream. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "gateway/service/backup/archive__.h"
+#include "protocol/large.h"
+
+/* Room for the header of a block, whose body is appended next. */
+size_t archive__block_open(struct emit *out)
+{
+    static const struct backup_block later;
+    size_t at = out->out.size;
+    emit_bytes(out, &later, sizeof(later));
+    return at;
+}
+
+void archive__block_close(struct archive_writer *self, struct emit *out, size_t at, enum backup_kind kind,
+                          uint32_t count)
+{
+    if (out->failed)
+        return;
+    uint8_t *body = out->out.data + at + sizeof(struct backup_block);
+    size_t size = out->out.size - at - sizeof(struct backup_block);
+    const struct backup_block block = backup_block_make(kind, self->plan.id, self->plan.number++, body, size, count);
+    memcpy(out->out.data + at, &block, sizeof(block));
+    self->plan.records += count;
+    self->plan.bytes += sizeof(block) + size;
+}
+
+void archive__note(struct archive_writer *self, json_t *note)
+{
+    char *text = json_dumps(note, JSON_COMPACT);
+    size_t at = archive__block_open(&self->notes);
+    self->notes.failed |= text == NULL;
+    emit_text(&self->notes, text != NULL ? text : "");
+    archive__block_close(self, &self->notes, at, BACKUP_NOTE, 0);
+    free(text);
+    json_decref(note);
+}
+
+void archive__note_unreadable(struct archive_writer *self, const struct sluice_object *object)
+{
+    archive__note(self, json_pack("{s:s, s:s%, s:o, s:o}", "note", "unreadable", "key", object->key, object->key_size,
+                                  "version", json_sprintf("%llu", (unsigned long long)object->version), "time_ns",
+                                  json_sprintf("%llu", (unsigned long long)object->time_ns)));
+}
+
+/* A delete takes the place of a lost value. The key's other versions keep their numbers, and no read of the restored
+ * store gets an older value instead. */
+static struct sluice_object placeholder_of(const struct sluice_object *lost)
+{
+    static const char label[] = "unreadable=true\n";
+    return (struct sluice_object){.key = lost->key,
+                                  .key_size = lost->key_size,
+                                  .content_type = "",
+                                  .version = lost->version,
+                                  .time_ns = lost->time_ns,
+                                  .object_time_ns = lost->object_time_ns,
+                                  .deleted = true,
+                                  .late = lost->late,
+                                  .labels = label,
+                                  .labels_size = sizeof(label) - 1};
+}
+
+void archive__put_record(const struct sluice_object *object, uint8_t flags, struct emit *out)
+{
+    const struct sluice_object placeholder = placeholder_of(object);
+    flags |= (object->ranged & RANGE_UNORDERED) != 0 ? BACKUP_CUT : 0;
+    object = object->lost ? &placeholder : object;
+    char type[UINT8_MAX];
+    size_t type_size = object->content_type_size;
+    if (object->large != NULL) {
+        memcpy(mempcpy(type, object->content_type, type_size), object->large, sizeof(*object->large));
+        type_size += sizeof(*object->large);
+    }
+    const struct backup_view view = {
+        .record = {.key_size = (uint16_t)object->key_size,
+                   .content_type_size = (uint8_t)type_size,
+                   .flags = (uint8_t)((object->deleted ? BACKUP_DELETED : 0) | (object->late ? BACKUP_LATE : 0) |
+                                      (object->trace != NULL ? BACKUP_TRACED : 0) |
+                                      (object->labels_size > 0 ? BACKUP_LABELED : 0) | flags),
+                   .value_size = (uint32_t)object->data_size,
+                   .version = object->version,
+                   .time = object->time_ns,
+                   .object_time = object->object_time_ns},
+        .key = object->key,
+        .content_type = object->large != NULL ? type : object->content_type,
+        .trace = object->trace,
+        .labels = object->labels,
+        .labels_size = (uint16_t)object->labels_size,
+        .value = object->data,
+    };
+    out->failed = out->failed || backup_record_append(&out->out, &view) != SLUICE_OK;
+}
+
+void archive__put_objects(struct archive_writer *self, const struct sluice_answer *answer, enum backup_kind kind,
+                          struct emit *out)
+{
+    if (answer->object_count == 0)
+        return;
+    bool versions = kind == BACKUP_RECORDS;
+    size_t at = archive__block_open(out);
+    for (size_t i = 0; i < answer->object_count; i++)
+        if (versions || !answer->objects[i].lost)
+            archive__put_record(&answer->objects[i], versions && self->plan.phase == PHASE_CUT ? BACKUP_CUT : 0, out);
+    archive__block_close(self, out, at, kind, versions ? (uint32_t)answer->object_count : 0);
+}
+
+/* The pools and, if they were asked for, the definitions of lambdas. */
+static void put_content(const struct archive_writer *self, const char *pools, struct emit *out)
+{
+    json_t *content = json_loads(pools, 0, NULL);
+    bool good = self->definitions == NULL || json_object_update(content, self->definitions) == 0;
+    char *text = good ? json_dumps(content, JSON_COMPACT) : NULL;
+    if (text != NULL)
+        emit_text(out, text);
+    out->failed |= text == NULL;
+    free(text);
+    json_decref(content);
+}
+
+void archive__put_begin(struct archive_writer *self, const char *pools, struct emit *out)
+{
+    size_t at = archive__block_open(out);
+    char id[BACKUP_ID_TEXT_BYTES];
+    const char *kind = self->since[0] != '\0' ? "since" : self->history ? "history" : "cut";
+    backup_id_text(self->plan.id, id);
+    emit_text(out, "{\"id\":\"");
+    emit_text(out, id);
+    emit_text(out, "\",\"kind\":\"");
+    emit_text(out, kind);
+    emit_text(out, "\",\"since\":\"");
+    emit_text(out, self->since);
+    emit_text(out, "\",");
+    emit_times(out, "at", self->plan.at);
+    emit_text(out, ",\"cut_ns\":\"");
+    emit_u64(out, self->plan.cut);
+    emit_text(out, "\",\"history\":\"");
+    emit_u64(out, self->plan.history);
+    emit_text(out, self->plan.by_pool && self->plan.notes ? "\",\"notes\":true" : "\"");
+    emit_text(out, ",\"content\":");
+    put_content(self, pools, out);
+    emit_char(out, '}');
+    archive__block_close(self, out, at, BACKUP_BEGIN, 0);
+}
+
+void archive__put_mark(struct archive_writer *self, struct emit *out)
+{
+    char mark[MARK_BYTES_MAX];
+    size_t at = archive__block_open(out);
+    /* It says where the next one stands, so it counts itself. */
+    self->plan.number++;
+    archive__write_mark(self, mark);
+    self->plan.number--;
+    emit_text(out, mark);
+    archive__block_close(self, out, at, BACKUP_MARK, 0);
+}
+
+void archive__put_end(struct archive_writer *self, struct emit *out)
+{
+    size_t at = archive__block_open(out);
+    char id[BACKUP_ID_TEXT_BYTES];
+    backup_id_text(self->plan.id, id);
+    emit_text(out, "{\"versions\":\"");
+    emit_u64(out, self->plan.records);
+    emit_text(out, "\",\"next\":\"");
+    emit_text(out, id);
+    emit_char(out, '-');
+    emit_u64(out, self->plan.at);
+    if (self->plan.history != 0) {
+        emit_char(out, '-');
+        emit_u64(out, self->plan.history);
+    }
+    emit_text(out, "\"}");
+    archive__block_close(self, out, at, BACKUP_END, 0);
+}

@@ -1,0 +1,65 @@
+/* Gives the blocks of a backup stream back to the store. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "api/sluice_large.h"
+#include "core/base/panic.h"
+#include "gateway/service/backup/archive.h"
+
+enum sluice_status archive_versions(const struct backup_block *block, const void *body, uint64_t cut_ns,
+                                    struct sluice_version **out, const char **why)
+{
+    struct backup_view view;
+    size_t offset = 0, count = 0;
+    const size_t records = block->kind == BACKUP_CHUNK ? 1 : block->count;
+    struct sluice_version *versions = calloc(records + 1, sizeof(*versions));
+    if (versions == NULL)
+        return SLUICE_MEMORY;
+    while (count < records && backup_record_next(body, block->body_size, &offset, &view)) {
+        bool of_cut = (view.record.flags & BACKUP_CUT) != 0;
+        if (of_cut && cut_ns < view.record.time) {
+            *why = "the block is of a cut: cut=TIME has to say of which time";
+            free(versions);
+            return SLUICE_INVALID;
+        }
+        versions[count++] = (struct sluice_version){.key = view.key,
+                                                    .key_size = view.record.key_size,
+                                                    .content_type = view.content_type,
+                                                    .content_type_size = view.record.content_type_size,
+                                                    .data = view.value,
+                                                    .data_size = view.record.value_size,
+                                                    .version = view.record.version,
+                                                    .time_ns = view.record.time,
+                                                    .object_time_ns = view.record.object_time,
+                                                    .cut_ns = cut_ns,
+                                                    .ordered = !of_cut,
+                                                    .deleted = (view.record.flags & BACKUP_DELETED) != 0,
+                                                    .late = (view.record.flags & BACKUP_LATE) != 0,
+                                                    .trace = view.trace,
+                                                    .labels = view.labels,
+                                                    .labels_size = view.labels_size};
+    }
+    ASSERT(count == records); /* the body was checked */
+    *out = versions;
+    return SLUICE_OK;
+}
+
+void archive_restore(struct sluice_client *client, const struct sluice_call *call, const struct backup_block *block,
+                     const struct sluice_version *versions, sluice_done done, void *arg)
+{
+    if (block->kind == BACKUP_CHUNK)
+        sluice_restore_chunk(client, call, versions, (versions->version - 1) * SLUICE_CHUNK_BYTES, done, arg);
+    else
+        sluice_restore(client, call, versions, block->count, done, arg);
+}
+
+const char *archive_failure(const struct sluice_answer *answer, char out[ARCHIVE_FAILURE_BYTES])
+{
+    if (answer->status != SLUICE_CONFLICT || answer->object_count != 1)
+        return answer->detail;
+    const struct sluice_object *object = &answer->objects[0];
+    snprintf(out, ARCHIVE_FAILURE_BYTES, "%.*s and what follows it, from version %llu on: %s", (int)object->key_size,
+             object->key, (unsigned long long)object->version, answer->detail);
+    return out;
+}

@@ -1,0 +1,237 @@
+/* What the lambda host asks of the node, answered through the inner client: files, state and news.
+ * Reads are in lambda_queries.c and writes in lambda_writes.c. Called from worker threads. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <unistd.h>
+
+#include "client/client.h"
+#include "core/base/log/log.h"
+#include "node/lambda/lambda_reads.h"
+
+#define CRASHED_MS 3000u   /* for the map's change */
+#define SPREADS_US 200000u /* until all nodes have seen it, most likely */
+
+/* Keeps an answer's bytes beyond the callback: the value by reference, the strings by copy. */
+struct kept {
+    struct sluice_value *value;
+    char strings[];
+};
+
+enum sluice_status lambda_env__keep(const struct sluice_object *object, struct lambda_object *out)
+{
+    size_t copied = object->value == NULL ? object->data_size : 0;
+    struct kept *kept = malloc(sizeof(*kept) + object->key_size + object->content_type_size + 2 + copied);
+    if (kept == NULL)
+        return SLUICE_MEMORY;
+    char *key = kept->strings, *type = key + object->key_size + 1, *data = type + object->content_type_size + 1;
+    memcpy(key, object->key, object->key_size);
+    key[object->key_size] = '\0';
+    memcpy(type, object->content_type, object->content_type_size);
+    type[object->content_type_size] = '\0';
+    if (copied > 0)
+        memcpy(data, object->data, copied);
+    kept->value = object->value == NULL ? NULL : sluice_value_ref(object->value);
+    *out = (struct lambda_object){
+        .key = key,
+        .key_size = object->key_size,
+        .content_type = type,
+        .content_type_size = object->content_type_size,
+        .value = object->data == NULL    ? NULL
+                 : object->value != NULL ? object->data
+                                         : data,
+        .value_size = object->size,
+        .version = object->version,
+        .revision = object->revision,
+        .time = object->time_ns,
+        .object_time = object->object_time_ns,
+        .shard = object->shard,
+        .operation = object->operation,
+        .deleted = object->deleted,
+        .owner = kept,
+        .buf = (struct buf *)(void *)kept->value,
+    };
+    return SLUICE_OK;
+}
+
+void lambda_env__release(void *arg, void *owner)
+{
+    struct kept *kept = owner;
+    (void)arg;
+    if (kept == NULL)
+        return;
+    if (kept->value != NULL)
+        sluice_value_unref(kept->value);
+    free(kept);
+}
+
+uint32_t lambda_env__timeout(const struct lambda_call *call)
+{
+    uint64_t now = clock_monotonic_ns();
+    uint64_t left = call->deadline_ns > now ? (call->deadline_ns - now) / NS_PER_MS : 0;
+    return left == 0 ? 1 : left > 60000 ? 60000 : (uint32_t)left;
+}
+
+/* ---- state, files ---- */
+
+struct getting {
+    struct sluice_get request;
+    struct lambda_object *out;
+    enum sluice_status status;
+    struct inner_call *call;
+};
+
+static void got(void *arg, const struct sluice_answer *answer)
+{
+    struct getting *getting = arg;
+    getting->status = answer->status;
+    if ((answer->status == SLUICE_OK || answer->status == SLUICE_DELETED) && answer->object_count == 1) {
+        getting->status = lambda_env__keep(&answer->objects[0], getting->out);
+        if (getting->status == SLUICE_OK && answer->status == SLUICE_DELETED)
+            getting->out->deleted = true;
+    }
+    inner_done(getting->call);
+}
+
+static void start_get(struct sluice_client *client, struct inner_call *call)
+{
+    struct getting *getting = call->arg;
+    getting->call = call;
+    sluice_get(client, &getting->request, got, getting);
+}
+
+static enum sluice_status get_state(void *arg, const struct lambda_call *call, const char *key, size_t key_size,
+                                    struct lambda_object *out)
+{
+    struct node__lambdas *self = arg;
+    enum sluice_status status = lambda_writes__state_pool(self, call);
+    if (status != SLUICE_OK)
+        return status;
+    struct getting getting = {.out = out,
+                              .request = {.call = {.timeout_ms = lambda_env__timeout(call), .admin = true},
+                                          .key = key,
+                                          .key_size = key_size}};
+    return inner_run(self->inner, start_get, &getting) ? getting.status : SLUICE_CLOSED;
+}
+
+static enum sluice_status fetch_file(struct node__lambdas *self, const char *name, const char *beside, uint64_t version,
+                                     struct lambda_object *out)
+{
+    char key[80];
+    int size = snprintf(key, sizeof(key), "_sluice/lambdas/%s%s", name, beside);
+    struct getting getting = {
+        .out = out,
+        .request = {
+            .call = {.timeout_ms = 10000, .admin = true}, .key = key, .key_size = (size_t)size, .version = version}};
+    return inner_run(self->inner, start_get, &getting) ? getting.status : SLUICE_CLOSED;
+}
+
+/* Where a canary's file came after it, retention may have dropped the one in service: libsluice has put it beside.
+ * Whoever loads it compares its checksum. */
+static enum sluice_status fetch(void *arg, const char *name, uint64_t version, struct lambda_object *out)
+{
+    struct node__lambdas *self = arg;
+    enum sluice_status status = fetch_file(self, name, "", version, out);
+    if (status != SLUICE_GONE)
+        return status;
+    status = fetch_file(self, name, "/in-service", 0, out);
+    return status == SLUICE_NOT_FOUND ? SLUICE_GONE : status; /* that shard may have no leader yet: asked again */
+}
+
+/* ---- the end ---- */
+
+struct crashing {
+    const char *lambda, *words;
+    uint64_t version;
+    enum sluice_status status;
+    struct inner_call *call;
+};
+
+static void noted(void *arg, const struct sluice_answer *answer)
+{
+    struct crashing *crashing = arg;
+    crashing->status = answer->status;
+    inner_done(crashing->call);
+}
+
+static void start_crashed(struct sluice_client *client, struct inner_call *call)
+{
+    struct crashing *crashing = call->arg;
+    const struct sluice_call options = {.timeout_ms = CRASHED_MS, .admin = true};
+    crashing->call = call;
+    sluice__lambda_crashed(client, &options, crashing->lambda, crashing->version, crashing->words, noted, crashing);
+}
+
+/* Whoever leads next must know by then: it would run the same event. */
+static bool crashed(void *arg, const char *lambda, uint64_t version, const char *words)
+{
+    struct node__lambdas *self = arg;
+    struct crashing crashing = {.lambda = lambda, .version = version, .words = words};
+    bool told = inner_run(self->inner, start_crashed, &crashing) && crashing.status == SLUICE_OK;
+    LOG_WARN("node", "%s version %llu crashed this node and is %s: %s", lambda, (unsigned long long)version,
+             told ? "out of service everywhere" : "not loaded here, but others could not be told yet", words);
+    return told;
+}
+
+static void leave(void *arg)
+{
+    struct node__lambdas *self = arg;
+    usleep(SPREADS_US);
+    node__leave(self->node);
+}
+
+/* ---- news ---- */
+
+static void nothing(struct node *node, void *arg)
+{
+    (void)node;
+    (void)arg;
+}
+
+/* The flag is what counts; the task only wakes the reactor, which is awake where its queue is full. */
+void lambda_env__wake(struct node__lambdas *self)
+{
+    (void)node__post(self->node, nothing, NULL);
+}
+
+static void room(void *arg, uint64_t tag)
+{
+    struct node__lambdas *self = arg;
+    (void)tag;
+    atomic_store(&self->room, true);
+    lambda_env__wake(self);
+}
+
+static void changed(void *arg)
+{
+    struct node__lambdas *self = arg;
+    atomic_store(&self->changed, true);
+    lambda_env__wake(self);
+}
+
+struct lambda_env lambda_env__make(struct node__lambdas *self)
+{
+    struct lambda_env env = {
+        .arg = self,
+        .get = lambda_queries__get,
+        .read_large = lambda_large__read,
+        .list = lambda_queries__list,
+        .history = lambda_queries__history,
+        .snapshot = lambda_queries__snapshot,
+        .state = get_state,
+        .query = lambda_queries__query,
+        .fetch = fetch,
+        .release = lambda_env__release,
+        .run = spread__run,
+        .crashed = crashed,
+        .leave = leave,
+        .room = room,
+        .changed = changed,
+    };
+    lambda_writes__offer(&env);
+    lambda_timers__offer(&env);
+    lambda_pipeline__offer(&env);
+    lambda_wheels__offer(&env);
+    return env;
+}

@@ -1,0 +1,163 @@
+/* The lambda host's side of a node; shared by lambdas.c and lambda_env.c. */
+#ifndef NODE_LAMBDA_ENV_H
+#define NODE_LAMBDA_ENV_H
+
+#include "core/lambda/lambda.h"
+#include "node/lambda/inner.h"
+#include "node/node__.h"
+
+/* One lambda on one shard that this node leads, or (placement `all`) has a replica of. */
+struct node__feed {
+    struct node__feed *next;
+    struct lambda *lambda;
+    struct lambda *canary; /* a version on trial, whose keys are those of `share`; NULL: none */
+    uint32_t share;
+    struct lambda *upcoming; /* the version that is being loaded; NULL: none */
+    bool wanted;             /* while feeds are made what they should be */
+    struct node__lambdas *lambdas;
+    char cursor[LAMBDA_NAME_BYTES_MAX + 1]; /* its name */
+    struct lambda_backfill backfill;
+    struct lambda_feed *sink;
+    struct host_feed *source;
+    uint32_t group;
+    uint64_t epoch;
+    bool triggers;   /* of a trigger pool */
+    bool fenced;     /* it has a generation */
+    bool everywhere; /* the lambda runs on every replica */
+    uint64_t events; /* then: so many were taken, which numbers them */
+};
+
+/* lambda_backfill.c. `next` is the revision after the feed's cursor. */
+enum sluice_status lambda_backfill__plan(struct node *node, const struct node__feed *feed,
+                                         const struct map_lambda *entry, uint64_t next,
+                                         struct lambda_backfill *out) SLUICE_MUST_CHECK;
+
+/* lambda_resources.c: before the feed is offered an event with this timestamp. */
+void lambda_resources__follow(const struct node__feed *feed, uint64_t time);
+
+struct node__led {
+    uint32_t group;
+    uint64_t epoch;
+    uint64_t generation; /* of the feed that began last */
+};
+
+/* replicas.c: a replica that is here, whoever leads, and what lambdas on it begin with. */
+struct node__replica {
+    uint32_t group;
+    uint64_t epoch;
+    uint64_t from; /* the first revision that this process applied to it */
+};
+/* How far one got there whose cursor is nowhere else. */
+struct node__reached {
+    char lambda[LAMBDA_NAME_BYTES_MAX + 1];
+    uint32_t group;
+    uint64_t epoch, revision;
+};
+
+/* An upload that is being tried for a client. */
+struct node__check {
+    struct node__check *next;
+    struct node *node;
+    struct fabric_link *link; /* NULL: the client has gone */
+    struct wire_header header;
+    enum sluice_status status;
+    char *text;
+};
+
+/* A client that follows a lambda's log. */
+struct node__tail {
+    struct node__tail *next;
+    struct node *node;
+    struct fabric_link *link;
+    uint64_t request_id;
+    uint64_t number; /* names it to other threads */
+    struct lambda_log_subscription *subscription;
+};
+
+struct node__lambdas {
+    struct node *node;
+    struct inner *inner;
+    struct lambda_host *host;
+    struct node__feed *feeds;
+    struct node__led *led;
+    size_t led_count, led_capacity;
+    struct node__replica *replicas;
+    size_t replica_count;
+    struct node__reached *reached;
+    size_t reached_count;
+    struct node__check *checks;
+    struct node__tail *tails;
+    uint64_t tails_made;
+    struct node__codecs *codecs;               /* codecs.c */
+    struct node__visit *visits;                /* spread.c: runs for other nodes */
+    _Atomic(struct node__visit *) visits_over; /* of those, what is to be answered */
+    uint64_t answering;                        /* a mask of the nodes that the host was told of */
+    pthread_mutex_t host_lock;                 /* for answers of other nodes, which may come late */
+    bool host_open;
+    bool closed; /* no feeds, checks or tails any more */
+    atomic_bool room, changed;
+    atomic_bool state_pool;     /* RUN_STATE_POOL is known to be live */
+    struct json_t *wheel_users; /* lambda_wheels.c */
+    struct large_collector *collector;
+};
+
+struct lambda_env lambda_env__make(struct node__lambdas *self);
+/* What is left until the call's deadline, as a timeout of libsluice. */
+uint32_t lambda_env__timeout(const struct lambda_call *call);
+/* The answer's object, kept until lambda_env.release. */
+enum sluice_status lambda_env__keep(const struct sluice_object *object, struct lambda_object *out) SLUICE_MUST_CHECK;
+void lambda_env__release(void *arg, void *owner);
+/* lambda_writes.c: fills in write, commit, outbox and cursor. */
+void lambda_writes__offer(struct lambda_env *env);
+/* lambda_timers.c: fills in state_list, state_write and lateness. */
+void lambda_timers__offer(struct lambda_env *env);
+/* lambda_pipeline.c */
+void lambda_pipeline__offer(struct lambda_env *env);
+/* lambda_wheels.c: fills in wheel_claim, wheel_chunk and wheels_collect. */
+void lambda_wheels__offer(struct lambda_env *env);
+/* After the host has stopped. */
+void lambda_wheels__free(struct node__lambdas *self);
+/* lambda_large.c: as read_large in lambda_env, and the start of the collector of chunks on the inner client. */
+enum sluice_status lambda_large__read(void *arg, const struct lambda_call *call, const struct lambda_object *object,
+                                      void *out);
+enum sluice_status lambda_large__collect(struct node__lambdas *self) SLUICE_MUST_CHECK;
+/* Creates RUN_STATE_POOL unless it is there. */
+enum sluice_status lambda_writes__state_pool(struct node__lambdas *self,
+                                             const struct lambda_call *call) SLUICE_MUST_CHECK;
+/* Any thread: the reactor has a round. */
+void lambda_env__wake(struct node__lambdas *self);
+
+/* spread.c: lambdas with the placement `spread` or a selector, whose runs may be another node's. */
+/* Tells the feeds and the host whom they may ask. */
+void spread__peers(struct node__lambdas *self);
+/* As in lambda_env. */
+bool spread__run(void *arg, const struct lambda_errand *what);
+/* Another node asks. */
+void spread__serve(struct node__lambdas *self, struct fabric_link *link, const struct wire_header *header,
+                   const void *body);
+void spread__round(struct node__lambdas *self);
+void spread__link_down(struct node__lambdas *self, const struct fabric_link *link);
+void spread__free(struct node__lambdas *self);
+
+/* codecs.c: lambdas that are delta codecs of pools. */
+enum sluice_status codecs__create(struct node__lambdas *lambdas) SLUICE_MUST_CHECK;
+/* Waits for what is under way; nothing is begun any more. Before the lambda host ends. */
+void codecs__stop(struct node__codecs *self);
+void codecs__destroy(struct node__codecs *self);
+void codecs__round(struct node__codecs *self);
+/* A client wants to know what has changed since a version that it has. */
+void codecs__difference(struct node__codecs *self, struct fabric_link *link, const struct wire_header *header,
+                        const void *body);
+void codecs__link_down(struct node__codecs *self, const struct fabric_link *link);
+
+/* replicas.c: lambdas with the placement `all`. */
+/* The map has changed: notes which replicas there are, and forgets lambdas that are no more. */
+void replicas__follow(struct node__lambdas *self);
+void replicas__forget(struct node__lambdas *self, uint32_t group);
+/* A feed of such a lambda ends. */
+void replicas__reached(struct node__lambdas *self, const struct node__feed *feed);
+/* The first revision for a feed that begins. */
+uint64_t replicas__from(const struct node__lambdas *self, const char *lambda, const struct node__replica *replica);
+void replicas__free(struct node__lambdas *self);
+
+#endif

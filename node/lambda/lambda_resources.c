@@ -1,0 +1,34 @@
+/* Tells the resource cache, from this node's replicas, how long the versions that it uses have stayed the newest. */
+#include "core/lambda/resources/resources.h"
+#include "node/lambda/lambda_env.h"
+
+static void extend(void *arg, const char *key, size_t key_size, uint64_t time, struct resource_span *span)
+{
+    const struct node *node = arg;
+    const struct slice name = {key, key_size};
+    struct host_closed closed;
+    if (!participant_owns(node->participant, span->shard, key, key_size) ||
+        !host_close_time(node->host, span->shard, name, time, &closed) || closed.closed_time <= span->until)
+        return;
+    if (closed.applied_time != span->checked) {
+        struct version latest;
+        if (versions_latest(host_group_versions(node->host, span->shard), name, false, &latest) != SLUICE_OK)
+            return;
+        span->version = (latest.flags & VERSION_TOMBSTONE) != 0 ? 0 : latest.version;
+        span->time = latest.time;
+        span->size = large_value_size(latest.content_type, latest.content_type_size, latest.value_size);
+        span->checked = closed.applied_time;
+        version_release(&latest);
+    }
+    span->until = closed.closed_time;
+}
+
+void lambda_resources__follow(const struct node__feed *feed, uint64_t time)
+{
+    lambda_resources_follow(feed->lambda, time, extend, feed->lambdas->node);
+}
+
+struct json_t *lambda_resources__devices(const struct node *node)
+{
+    return node->lambdas == NULL || node->lambdas->closed ? NULL : lambda_host_devices(node->lambdas->host);
+}
