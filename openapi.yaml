@@ -740,7 +740,7 @@ paths:
         - {name: history, in: query, description: "Include all retained versions, not only the latest.", schema: {type: boolean, default: false}}
         - {name: since, in: query, description: The `next` field of the previous backup's END block. Makes an incremental backup., schema: {type: string}}
         - {name: lambdas, in: query, description: "Include lambdas, graphs and signing keys. Needs the admin role.", schema: {type: boolean, default: false}}
-        - {name: notes, in: query, description: "Continue past corrupt values and missing history, and report them in NOTE blocks. The reader must act on those; see docs/backup.md.", schema: {type: boolean, default: false}}
+        - {name: notes, in: query, description: "Continue past corrupt values and missing history, and report them in NOTE blocks. The reader must act on those; see docs/operations/backup.md.", schema: {type: boolean, default: false}}
         - {name: cursor, in: query, description: "A mark from an interrupted stream, after which to resume.", schema: {type: string}}
         - $ref: "#/components/parameters/Timeout"
       responses:
@@ -748,7 +748,7 @@ paths:
           description: The backup. It is complete if its last block is END.
           content:
             application/vnd.sluice.backup:
-              schema: {description: See docs/backup.md for the format., type: string}
+              schema: {description: See docs/operations/backup.md for the format., type: string}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -2220,7 +2220,7 @@ paths:
       operationId: getMetrics
       summary: Prometheus metrics of this gateway, the nodes, the lambdas and the graphs.
       description: >-
-        docs/monitoring.md lists the metrics. All gateways report the same node, lambda and graph metrics, which are
+        docs/operations/monitoring.md lists the metrics. All gateways report the same node, lambda and graph metrics, which are
         missing while the cluster is not ready. Any token can read them, including the names of lambdas and graphs.
       responses:
         "200": {description: The metrics., content: {text/plain: {schema: {type: string}}}}

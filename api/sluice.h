@@ -194,7 +194,8 @@ struct sluice_write {
     const char *idempotency_key; /* NULL: none. Scope: subject, method, key */
     size_t idempotency_key_size;
     const char *subject; /* whose token; NULL: none */
-    bool ack_delivered;  /* may respond before the write is `durable`: see docs/api.md, Early acknowledgement */
+    bool
+        ack_delivered; /* may respond before the write is `durable`: see docs/reference/api.md, Early acknowledgement */
     enum sluice_write_into into;
     /* Kept with what is written, and given to who watches or reads it. NULL: none. Left out, without an error, while a
      * node of the cluster is of a release that knows no traces, and behind content types of more than 229 bytes: the

@@ -12,7 +12,8 @@ extern "C" {
 
 /* Says who wrote a version of a key, which may be a tombstone; `version` 0 is the latest. For a lambda's write it also
  * names the event that the run handled, and the cut that the run read. The JSON answer is that of GET /v1/cause/KEY,
- * see docs/traces.md. Under sluice_act_for it names only keys that the user may read and lambdas that the user owns.
+ * see docs/guides/traces.md. Under sluice_act_for it names only keys that the user may read and lambdas that the user
+ * owns.
  *
  * NOT_FOUND or GONE: as for sluice_get. FORBIDDEN: the key is below _sluice/. INVALID below cluster level 4. */
 void sluice_cause(struct sluice_client *client, const struct sluice_call *call, const char *key, size_t key_size,

@@ -1,5 +1,5 @@
 /* libsluice: large objects, whose values exceed 64 MiB and are stored in chunks. See sluice.h for how calls are
- * answered, and docs/large-objects.md for the rules. They need cluster level 4 and a persistent pool.
+ * answered, and docs/guides/large-objects.md for the rules. They need cluster level 4 and a persistent pool.
  *
  * A large version has sluice_object.large set, and its real size. No answer or event carries its whole value:
  * sluice_get returns a range of up to 64 MiB, and otherwise answers TOO_LARGE with the object.

@@ -1,4 +1,5 @@
-/* To add an option, add a member to struct gateway_options, a row here, and a row in docs/configuration.md. */
+/* To add an option, add a member to struct gateway_options, a row here, and a row in docs/reference/configuration.md.
+ */
 #include "gateway/options.h"
 
 #include <stdio.h>

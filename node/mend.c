@@ -1,6 +1,6 @@
 /* A store that is damaged beyond single entries is set aside, and the others fill an empty one: at a start, since what
  * reads it could not go on meanwhile. What others may lack is not given away, so every other node is asked before, and
- * that once: a disk that does it again wants somebody to look at it. docs/storage.md says why. */
+ * that once: a disk that does it again wants somebody to look at it. docs/design/storage.md says why. */
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* To add an option, add a member to struct node_options, a row here, and a row in docs/configuration.md. */
+/* To add an option, add a member to struct node_options, a row here, and a row in docs/reference/configuration.md. */
 #include "node/options.h"
 
 #include <stdio.h>

@@ -6,7 +6,7 @@
 
 /* Replaces the zeros of the sizes and limits that have a default. */
 void preflight_fill_defaults(struct node_options *options);
-/* Resident memory when the budgets are full, by the formula of docs/memory.md. */
+/* Resident memory when the budgets are full, by the formula of docs/operations/memory.md. */
 uint64_t preflight_memory_bytes(const struct node_options *options);
 
 /* For --check-config: makes the checks of node_create that need no port, lock or write. */

@@ -19,7 +19,7 @@ struct release {
     /* What the nodes may do with each other: raised by the cluster map once every node that belongs to the cluster
      * understands it. 1: members fixed at the first start. 2: members change. 3: lambdas run on other replicas than
      * the leader's too, and have canaries; changes carry trace contexts; members of shards name the map that they
-     * follow. 4: data directories and histories have identities. docs/upgrades.md lists all levels. */
+     * follow. 4: data directories and histories have identities. docs/operations/upgrades.md lists all levels. */
     uint16_t level_min, level;
     uint8_t peer_min, peer; /* core/shard/replication/peer.h, agreed on by each two nodes */
     uint16_t fabric_min, fabric;

@@ -1,4 +1,4 @@
-/* The mapping between topics and keys (docs/mqtt.md). Pure functions. */
+/* The mapping between topics and keys (docs/guides/mqtt.md). Pure functions. */
 #ifndef CLI_BRIDGE_TOPIC_H
 #define CLI_BRIDGE_TOPIC_H
 

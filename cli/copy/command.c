@@ -1,4 +1,4 @@
-/* sluice cp: the options, and where each source goes. docs/files/copying.md has the rules. */
+/* sluice cp: the options, and where each source goes. docs/guides/files/copying.md has the rules. */
 #include "cli/copy/command.h"
 
 #include <errno.h>

@@ -1,4 +1,5 @@
-/* How files map to objects: kinds, attributes as labels, and names. docs/files/mount.md has the rules. Pure functions.
+/* How files map to objects: kinds, attributes as labels, and names. docs/guides/files/mount.md has the rules. Pure
+ * functions.
  */
 #ifndef CLI_REMOTE_LAYOUT_H
 #define CLI_REMOTE_LAYOUT_H

@@ -1,5 +1,5 @@
 /* How a node commits the runs of its lambdas, so that the effects of exactly one run of each event are applied. See
- * protocol/lambda/run.h and docs/lambdas/design.md. The rules of api/sluice.h hold. What a request points to must last
+ * protocol/lambda/run.h and docs/design/lambdas.md. The rules of api/sluice.h hold. What a request points to must last
  * until `done`. */
 #ifndef CLIENT_RUNS_H
 #define CLIENT_RUNS_H

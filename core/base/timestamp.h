@@ -1,4 +1,4 @@
-/* Times as people type them; docs/time.md lists the forms. python/sluice/_time.py has the same grammar, and
+/* Times as people type them; docs/guides/time.md lists the forms. python/sluice/_time.py has the same grammar, and
  * tests/unit/base/timestamp_examples.h tests both. Pure functions; any thread. */
 #ifndef BASE_TIMESTAMP_H
 #define BASE_TIMESTAMP_H

@@ -1,6 +1,6 @@
 /* The direct path (Mu, OSDI 2020; Velos, 2021), for groups that keep their entries in memory: the leader places ACCEPTs
  * in a follower's memory, and an entry that is placed counts as accepted, before the follower's processor has looked at
- * it. docs/consensus.md argues why that is right; it rests on these rules:
+ * it. docs/design/consensus.md argues why that is right; it rests on these rules:
  *
  * - A follower grants the path with an ACCEPTED: to the owner of the ballot that it has promised, for a session that
  *   both know, and only while it has a memory to vote with.

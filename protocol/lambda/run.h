@@ -1,6 +1,6 @@
 /* What the runs of lambdas send to shards, from cluster level 4 on. Frozen layouts, little-endian.
  *
- * A command of version 2 has a `wire_run` between its header and its operations. docs/lambdas/design.md explains the
+ * A command of version 2 has a `wire_run` between its header and its operations. docs/design/lambdas.md explains the
  * protocol. A *feed* is one lambda's subscription to one shard in one epoch. Its ID is also the client ID of its
  * effects, whose sequence numbers consist of the event's revision, the event's operation and the effect's index. */
 #ifndef SLUICE_RUN_H

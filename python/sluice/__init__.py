@@ -1,4 +1,4 @@
-"""Client for the Sluice object store, with time tensors and queries. The manual is docs/python.md."""
+"""Client for the Sluice object store, with time tensors and queries. The manual is docs/reference/python.md."""
 
 import importlib
 from typing import TYPE_CHECKING

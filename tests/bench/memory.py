@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares a node's peak resident memory with the formula of docs/memory.md, under load that fills every budget.
+"""Compares a node's peak resident memory with the formula of docs/operations/memory.md, under load that fills every budget.
 
     SLUICE_BUILD=build tests/bench/memory.py [--cache-mib N] [--volatile-mib N] [--value-bytes N ...]
 

@@ -91,7 +91,7 @@ def test_the_headers_compile_alone_under_each_of_their_names(prefix, flags, tmp_
 def test_the_example_builds_with_pkg_config_and_runs(prefix, flags, cluster, tmp_path):
     source = prefix / "share/doc/sluice/examples/hello.c"
     assert len(source.read_text().splitlines()) <= 20
-    assert source.read_text() in (ROOT / "docs/libsluice.md").read_text()
+    assert source.read_text() in (ROOT / "docs/reference/libsluice.md").read_text()
     run("cc", "-Wall", "-Werror", source, *flags, "-o", tmp_path / "hello")
     assert run(tmp_path / "hello", cluster.addresses[1]) == "hello\n"
     assert cluster.http().get("greetings/first").body == b"hello"

@@ -237,7 +237,7 @@ class Writers(Busy):
     """Puts of rising numbers under a few keys each; remembers what was acknowledged and the longest pause between two acknowledgements."""
 
     def __init__(self, cluster, count=4, keys=8, keyed_every=1):
-        """Each `keyed_every`th write carries an Idempotency-Key: a shard remembers a limited number of them (docs/limits.md), and refuses what is beyond."""
+        """Each `keyed_every`th write carries an Idempotency-Key: a shard remembers a limited number of them (docs/reference/limits.md), and refuses what is beyond."""
         super().__init__(self.run, range(count))
         self.cluster, self.keys, self.keyed_every = cluster, keys, keyed_every
         self.acknowledged, self.longest, self.errors, self.total = {}, 0.0, {}, 0

@@ -1,5 +1,5 @@
 /* Levelled log lines to standard error: `time level component: message key=value …`, or the same as JSON objects
- * (docs/logs.md). Any thread; one write per line. */
+ * (docs/operations/logs.md). Any thread; one write per line. */
 #ifndef BASE_LOG_H
 #define BASE_LOG_H
 

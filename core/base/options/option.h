@@ -69,7 +69,7 @@ struct option_reader {
 void option_read_arguments(struct option_reader *self, const char *doc, int argc, char **argv);
 /* Sets the options that have a nonempty variable: with the prefix "SLUICE_", --cache-bytes is SLUICE_CACHE_BYTES. */
 bool option_read_environment(const struct option_reader *self, char error[OPTION_ERROR_BYTES]);
-/* Reads an INI file; docs/configuration.md gives its syntax. Logs warnings about ambiguous lines. */
+/* Reads an INI file; docs/reference/configuration.md gives its syntax. Logs warnings about ambiguous lines. */
 bool option_read_file(const struct option_reader *self, const char *path, char error[OPTION_ERROR_BYTES]);
 /* The same for `size` bytes in memory; `path` is for messages. */
 bool option_read_ini(const struct option_reader *self, const char *path, const char *text, size_t size,

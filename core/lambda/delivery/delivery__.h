@@ -1,5 +1,5 @@
 /* When and how an event reaches its handler: skipping to the latest, micro-batches, long chains and backfills. See
- * docs/lambdas/design.md. Under host->lock unless a comment says otherwise. */
+ * docs/design/lambdas.md. Under host->lock unless a comment says otherwise. */
 #ifndef LAMBDA_DELIVERY_INTERNAL_H
 #define LAMBDA_DELIVERY_INTERNAL_H
 

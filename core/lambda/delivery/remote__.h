@@ -1,4 +1,4 @@
-/* Runs on other nodes, for the placement `spread` and for lambdas with a selector. See docs/lambdas/design.md. */
+/* Runs on other nodes, for the placement `spread` and for lambdas with a selector. See docs/design/lambdas.md. */
 #ifndef LAMBDA_REMOTE_INTERNAL_H
 #define LAMBDA_REMOTE_INTERNAL_H
 

@@ -1,4 +1,4 @@
-/* From a finished run to the store: its state, its commit and its writes. See docs/lambdas/design.md. */
+/* From a finished run to the store: its state, its commit and its writes. See docs/design/lambdas.md. */
 #ifndef LAMBDA_EFFECTS_INTERNAL_H
 #define LAMBDA_EFFECTS_INTERNAL_H
 

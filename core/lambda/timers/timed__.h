@@ -1,4 +1,4 @@
-/* Timers, and the windows and fan-ins that are built on them. See docs/lambdas/design.md. */
+/* Timers, and the windows and fan-ins that are built on them. See docs/design/lambdas.md. */
 #ifndef LAMBDA_TIMED_INTERNAL_H
 #define LAMBDA_TIMED_INTERNAL_H
 

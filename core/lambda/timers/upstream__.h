@@ -1,4 +1,4 @@
-/* A window over the results of other lambdas waits until they have caught up. See docs/lambdas/design.md.
+/* A window over the results of other lambdas waits until they have caught up. See docs/design/lambdas.md.
  *
  * The window's timer records its upstream: the stages that led to its first version, in pipeline order. The text is
  * frozen. Each stage is "NAME SIZE;", where size 0 stands for the lambda's events, and any other for its open windows

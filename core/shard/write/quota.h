@@ -1,4 +1,4 @@
-/* Enforces the quotas' limits on bytes and objects; docs/quotas.md states the guarantees.
+/* Enforces the quotas' limits on bytes and objects; docs/operations/quotas.md states the guarantees.
  *
  * The leader of a shard measures what the shard stores below each quota's prefix, and reports it to all nodes. It
  * admits a write if the sum over all shards leaves room for it. Nothing of this is in the log: a new leader starts from

@@ -1,4 +1,4 @@
-/* The audit log and the access log: one JSON line when a call ends. See docs/audit.md. Any thread. */
+/* The audit log and the access log: one JSON line when a call ends. See docs/operations/audit.md. Any thread. */
 #ifndef GATEWAY_SERVICE_AUDIT_H
 #define GATEWAY_SERVICE_AUDIT_H
 

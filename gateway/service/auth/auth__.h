@@ -1,4 +1,4 @@
-/* What the files about credentials share. See docs/tokens.md for the rules. */
+/* What the files about credentials share. See docs/operations/tokens.md for the rules. */
 #ifndef GATEWAY_AUTH___H
 #define GATEWAY_AUTH___H
 

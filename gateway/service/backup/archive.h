@@ -1,5 +1,5 @@
 /* Backups between the store's client and whoever sends them on, over HTTP or gRPC: see core/base/backup.h for their
- * format and docs/backup.md for their use. The loop's thread alone. */
+ * format and docs/operations/backup.md for their use. The loop's thread alone. */
 #ifndef GATEWAY_ARCHIVE_H
 #define GATEWAY_ARCHIVE_H
 

@@ -1,4 +1,4 @@
-"""The store as an fsspec file system. The manual is docs/files/fsspec.md."""
+"""The store as an fsspec file system. The manual is docs/guides/files/fsspec.md."""
 
 from ._system import SluiceFileSystem
 

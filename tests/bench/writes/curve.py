@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Measures the latency of 1 KiB puts against an open-loop load, and draws the plot of docs/benchmarks.md.
+"""Measures the latency of 1 KiB puts against an open-loop load, and draws the plot of docs/reference/benchmarks.md.
 
 Latency counts from when a put was due. A system's curve ends at the first rate of which it serves less than 95%.
 """

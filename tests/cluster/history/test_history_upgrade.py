@@ -1,4 +1,4 @@
-"""The repairs that docs/upgrades.md gives for the incomplete backups and mirrors of level 4."""
+"""The repairs that docs/operations/upgrades.md gives for the incomplete backups and mirrors of level 4."""
 
 import json
 import signal

@@ -15,7 +15,7 @@ from pages import ROOT, blocks, read, source_files
 
 from mount_kit import why_not_mountable
 
-QUICK = ["README.md", "docs/lambdas/tutorial.md", "docs/mirrors.md"]
+QUICK = ["README.md", "docs/lambdas/tutorial.md", "docs/operations/mirrors.md"]
 DEEP = [page for page in source_files(r"^docs/.*\.md$") if page not in QUICK and "```sh\n" in read(page)]
 PAGE_SECONDS = 120
 
@@ -85,4 +85,4 @@ def test_the_monitoring_page_lists_exactly_the_gateway_metrics(tmp_path):
     assert status == 0, output
     served = set(re.findall(r"(?m)^# TYPE (\w+)", (tmp_path / "metrics").read_text()))
     only_with_graphs = {"sluice_graph_seconds"}
-    assert set(re.findall(r"`(sluice_[a-z_]+)`", read("docs/monitoring.md"))) == served | only_with_graphs
+    assert set(re.findall(r"`(sluice_[a-z_]+)`", read("docs/operations/monitoring.md"))) == served | only_with_graphs

@@ -135,7 +135,7 @@ def test_every_page_of_the_manual_is_linked():
 
 
 def test_the_configuration_page_lists_exactly_the_options_of_the_servers():
-    text = read("docs/configuration.md")
+    text = read("docs/reference/configuration.md")
     for heading, program in (("Node", "sluiced"), ("Gateway", "sluice-gateway")):
         section = re.search(rf"(?ms)^## {heading}$(.*?)^## ", text).group(1)
         rows = set(re.findall(OPTION, " ".join(re.findall(r"(?m)^\| (`--[^|]*)", section))))

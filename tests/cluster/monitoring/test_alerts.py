@@ -15,7 +15,7 @@ from harness import ROOT, Busy, Http, Process, free_ports
 from monitoring_kit import Monitored
 
 FOLDER = ROOT / "deploy/monitoring"
-PAGE = (ROOT / "docs/monitoring.md").read_text()
+PAGE = (ROOT / "docs/operations/monitoring.md").read_text()
 RULES = {rule["alert"]: rule for group in yaml.safe_load((FOLDER / "alerts.yml").read_text())["groups"] for rule in group["rules"]}
 needs_prometheus = pytest.mark.skipif(shutil.which("promtool") is None, reason="Prometheus is not installed (Debian package prometheus)")
 

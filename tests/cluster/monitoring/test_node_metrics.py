@@ -21,7 +21,7 @@ def healthy():
 
 def test_the_monitoring_page_lists_exactly_the_node_metrics(healthy):
     served = set(re.findall(r"(?m)^# TYPE (\w+)", healthy.node_metrics(1).text))
-    assert set(re.findall(r"`(sluiced_[a-z_]+)`", (ROOT / "docs/monitoring.md").read_text())) == served
+    assert set(re.findall(r"`(sluiced_[a-z_]+)`", (ROOT / "docs/operations/monitoring.md").read_text())) == served
     assert not served & set(re.findall(r"(?m)^# TYPE (\w+)", healthy.gateway_metrics().text))
 
 

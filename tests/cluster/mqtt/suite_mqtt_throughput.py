@@ -1,4 +1,4 @@
-"""Prints the throughput figures of docs/mqtt.md. It runs only if named: pytest -s THIS_FILE."""
+"""Prints the throughput figures of docs/guides/mqtt.md. It runs only if named: pytest -s THIS_FILE."""
 
 import os
 import subprocess

@@ -70,7 +70,7 @@ def test_the_metrics_count_and_are_those_of_the_manual(site):
     def reaches(**expected):
         wait_for(lambda: expected.items() <= metrics().items(), show=metrics)
 
-    assert set(metrics()) == set(re.findall(r"`sluice_bridge_(\w+)`", (ROOT / "docs/mqtt.md").read_text()))
+    assert set(metrics()) == set(re.findall(r"`sluice_bridge_(\w+)`", (ROOT / "docs/guides/mqtt.md").read_text()))
     site.device().send("in/a", b"12345")
     site.write("out/a", b"1")
     reaches(subscribed=1, stored_total=1, stored_bytes_total=5, without_time_total=1, published_total=1, dead_letters_total=0, store_waiting=0)

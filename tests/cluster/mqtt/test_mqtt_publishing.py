@@ -93,7 +93,7 @@ def test_a_gap_is_recorded_and_publishing_continues(site):
 
 def test_the_first_example_of_the_manual(site):
     site.start_broker()
-    page = (ROOT / "docs/mqtt.md").read_text().replace("1883", str(site.broker.port))
+    page = (ROOT / "docs/guides/mqtt.md").read_text().replace("1883", str(site.broker.port))
     start, use = re.findall(r"(?ms)^```bash\n(.*?)^```", page)[:2]
     env = {"PATH": f"{BUILD.resolve()}:{os.environ['PATH']}", "SLUICE_URL": f"http://127.0.0.1:{site.cluster.http_port}"}
     site.own(Server("bridge", ["bash", "-c", f"exec {start}"], site.folder / "bridge.log", env)).start_until("subscribed", "publishing")

@@ -31,7 +31,7 @@ def under_a_path(cluster):
 
 @pytest.fixture
 def from_the_manual(cluster):
-    location = re.search(r"```nginx\n(.*?)```", (ROOT / "docs/proxies.md").read_text(), re.DOTALL)[1]
+    location = re.search(r"```nginx\n(.*?)```", (ROOT / "docs/operations/proxies.md").read_text(), re.DOTALL)[1]
     with Nginx(path="/sluice", server=location.replace("http://127.0.0.1:8080", cluster.url)) as started:
         yield started
 

@@ -11,7 +11,7 @@ import sluice
 import sluice.testing
 from harness import BUILD, ROOT
 
-EXAMPLES = re.findall(r"(?ms)^```python\n(.*?)^```$", (ROOT / "docs/python.md").read_text())
+EXAMPLES = re.findall(r"(?ms)^```python\n(.*?)^```$", (ROOT / "docs/reference/python.md").read_text())
 FILES = {match[1]: match.string for match in (re.match(r"# (\w+\.py)\n", each) for each in EXAMPLES) if match}
 
 

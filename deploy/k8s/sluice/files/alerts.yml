@@ -1,4 +1,4 @@
-# Prometheus alert rules for Sluice. docs/monitoring.md says what to do about each.
+# Prometheus alert rules for Sluice. docs/operations/monitoring.md says what to do about each.
 # If one Prometheus scrapes several clusters, give their targets different "cluster" or "namespace" labels.
 groups:
   - name: sluice-availability
