@@ -55,7 +55,7 @@ protos := $(wildcard api/proto/*.proto)
 lambdas := $(patsubst lambdas/%/,%,$(sort $(dir $(wildcard lambdas/*/*.c lambdas/*/*.cc))))
 units := $(patsubst tests/unit/%/,%,$(sort $(dir $(wildcard tests/unit/*/test_*.c))))
 fuzzers := $(patsubst tests/fuzz/%.c,%,$(wildcard tests/fuzz/fuzz_*.c))
-single := $(basename $(wildcard tests/bench/*.c tests/cluster/*.c tests/rdma-vm/*.c)) # one file, one program
+single := $(basename $(wildcard tests/bench/*.c tests/cluster/api/contract/*.c tests/rdma-vm/*.c)) # one file, one program
 
 # An archive includes its subfolders, except a program's main/. Those of gateway/ have archives of their own.
 with_subfolders = $(1) $(filter-out %/main,$(patsubst %/,%,$(wildcard $(addsuffix /*/,$(filter cli $(filter-out gateway,$(folders)),$(1))))))
@@ -272,17 +272,17 @@ bench: ## measure (ARGS= are handed on)
 kills: ## kill leaders under load, KILLS=20 on each fabric (SILENT=1 stops them instead, VOLATILE=1 writes to volatile pools), and account for every write
 	@scripts/deps build test
 	@$(MAKE) --no-print-directory -j$(jobs) all
-	@SLUICE_BUILD=$(out) exec tests/cluster/kills.py --kills $(or $(KILLS),20) $(if $(SILENT),--silent) $(if $(VOLATILE),--volatile)
+	@SLUICE_BUILD=$(out) exec tests/cluster/nodes/kills.py --kills $(or $(KILLS),20) $(if $(SILENT),--silent) $(if $(VOLATILE),--volatile)
 
 ledger: ## a random lambda's effects while a node dies every two seconds for MINUTES=5, each accounted for
 	@scripts/deps build test
 	@$(MAKE) --no-print-directory -j$(jobs) all
-	@SLUICE_BUILD=$(out) SLUICE_KILL_SECONDS=$$(($(or $(MINUTES),5) * 60)) exec /usr/bin/python3 -m pytest -s tests/cluster/lambdas/test_exactly_once.py -k ledger
+	@SLUICE_BUILD=$(out) SLUICE_KILL_SECONDS=$$(($(or $(MINUTES),5) * 60)) exec /usr/bin/python3 -m pytest -s tests/cluster/lambdas/runtime/test_exactly_once.py -k ledger
 
 past: ## reads of the past against what was acknowledged, under retention and kills, for MINUTES=1 (SEED=)
 	@scripts/deps build test
 	@$(MAKE) --no-print-directory -j$(jobs) all
-	@SLUICE_BUILD=$(out) SLUICE_PAST_SECONDS=$$(($(or $(MINUTES),1) * 60)) SLUICE_SEED=$(or $(SEED),$$(date +%s)) exec /usr/bin/python3 -m pytest -s tests/cluster/past_test.py
+	@SLUICE_BUILD=$(out) SLUICE_PAST_SECONDS=$$(($(or $(MINUTES),1) * 60)) SLUICE_SEED=$(or $(SEED),$$(date +%s)) exec /usr/bin/python3 -m pytest -s tests/cluster/objects/past_test.py
 
 chaos: ## real processes in network namespaces, faults from SEED= for MINUTES=1 (NODES=3 or 5; both by default; needs root)
 	@scripts/deps build test
@@ -304,7 +304,7 @@ rdma-vm: ## the fabric on real verbs: a virtual machine with RDMA devices (NAME=
 test-libraries: ## run Debian's torch in a sandboxed lambda and on time tensors (installs large packages; ARGS= for pytest)
 	@scripts/deps build test libraries
 	@$(MAKE) --no-print-directory -j$(jobs) all
-	@SLUICE_BUILD=$(abspath $(out)) exec /usr/bin/python3 -m pytest -v $(ARGS) tests/cluster/sandbox/suite_torch.py tests/cluster/python/suite_python_torch.py
+	@SLUICE_BUILD=$(abspath $(out)) exec /usr/bin/python3 -m pytest -v $(ARGS) tests/cluster/lambdas/sandbox/suite_torch.py tests/cluster/integrations/python/suite_python_torch.py
 
 .PHONY: test-deploy test-k8s
 deploy_tests = SLUICE_BUILD=$(abspath $(out)) exec /usr/bin/python3 -m pytest -v -s --durations=0 $(ARGS)
@@ -340,7 +340,7 @@ demo-dairy demo-people: demo-%:
 test-demos: ## run both demos with the pretrained networks, and check their results (ARGS= for pytest)
 	@scripts/deps build test vision dairy people
 	@$(MAKE) --no-print-directory -j$(jobs) all $(demos)/venv/complete
-	@SLUICE_BUILD=$(abspath $(out)) $(demo_python) -m pytest -v $(ARGS) tests/cluster/demos/suite_demos.py
+	@SLUICE_BUILD=$(abspath $(out)) $(demo_python) -m pytest -v $(ARGS) tests/cluster/docs/demos/suite_demos.py
 
 fuzz_chosen = $(or $(FUZZ),$(fuzzers))
 fuzz: ## run the fuzzers: MINUTES=60 in all, or SECONDS=10 each (FUZZ="name ..." picks some)

@@ -1,5 +1,5 @@
 /* The table of operations: what the gateway offers, who may call it, and what it takes. Both transports are built from
- * it, and tests/cluster/contract holds openapi.yaml and the proto file against it. Constant; any thread. */
+ * it, and tests/cluster/api/contract holds openapi.yaml and the proto file against it. Constant; any thread. */
 #ifndef GATEWAY_SERVICE_OPERATIONS_H
 #define GATEWAY_SERVICE_OPERATIONS_H
 

@@ -1,5 +1,5 @@
 /* Times as people type them. test_timestamp.c checks the C parser against these rows, and
- * tests/cluster/input/test_time_parsers.py checks the Python package. Keep each row on one line. */
+ * tests/cluster/api/input/test_time_parsers.py checks the Python package. Keep each row on one line. */
 #ifndef TESTS_TIMESTAMP_EXAMPLES_H
 #define TESTS_TIMESTAMP_EXAMPLES_H
 

@@ -1,5 +1,5 @@
-/* The call of api/sluice_cause.h for the gateway's unit tests, which have no lambdas. tests/cluster/cause has real
- * ones. */
+/* The call of api/sluice_cause.h for the gateway's unit tests, which have no lambdas. tests/cluster/lambdas/cause has
+ * real ones. */
 #include "api/sluice_cause.h"
 
 void sluice_cause(struct sluice_client *client, const struct sluice_call *call, const char *key, size_t key_size,

@@ -1,4 +1,4 @@
-/* The in-memory store has no mirrors; tests/cluster/mirror covers them. */
+/* The in-memory store has no mirrors; tests/cluster/integrations/mirror covers them. */
 #include <stdlib.h>
 
 #include "gateway/mirror/mirror.h"

@@ -1,4 +1,4 @@
-/* libsluice's quotas for the gateway's unit tests: there are none. tests/cluster/quotas has real ones. */
+/* libsluice's quotas for the gateway's unit tests: there are none. tests/cluster/objects/quotas has real ones. */
 #include "api/sluice_quota.h"
 
 void sluice_quota_get(struct sluice_client *client, const struct sluice_call *call, const char *prefix,

@@ -1,5 +1,5 @@
-/* The calls of api/sluice_removal.h for the gateway's unit tests, which remove nothing. tests/cluster/expiry has real
- * ones. */
+/* The calls of api/sluice_removal.h for the gateway's unit tests, which remove nothing. tests/cluster/objects/expiry
+ * has real ones. */
 #include "api/sluice_removal.h"
 
 void sluice_delete_prefix(struct sluice_client *client, const struct sluice_delete_prefix *request, sluice_done done,

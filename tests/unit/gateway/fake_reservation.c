@@ -1,5 +1,5 @@
-/* The calls of api/sluice_reservation.h for the gateway's unit tests, which reserve nothing. tests/cluster/reservations
- * has real ones. */
+/* The calls of api/sluice_reservation.h for the gateway's unit tests, which reserve nothing.
+ * tests/cluster/api/reservations has real ones. */
 #include "api/sluice_reservation.h"
 
 void sluice_reserve(struct sluice_client *client, const struct sluice_reservation *request, sluice_done done, void *arg)

@@ -10,7 +10,7 @@ import subprocess
 import sys
 from site import addsitedir
 
-addsitedir(str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
+addsitedir(str(pathlib.Path(__file__).resolve().parents[3] / "lib"))
 from harness import BUILD, ROOT, Cluster, Empty
 
 # Not checked: that the schemas accept exactly what the gateway does. They cannot express cursors or rules between

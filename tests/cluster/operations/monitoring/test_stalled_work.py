@@ -110,7 +110,7 @@ def test_a_mirror_reports_the_time_since_its_last_progress():
 @pytest.mark.deep
 def test_catch_up_behind_a_hung_disk_and_collection_without_a_quorum_stall(tmp_path):
     library, hang = tmp_path / "stalled_disk.so", tmp_path / "hang"
-    subprocess.run(["cc", "-D_GNU_SOURCE", "-shared", "-fPIC", "-o", library, ROOT / "tests/cluster/delivered/stalled_disk.c"], check=True)
+    subprocess.run(["cc", "-D_GNU_SOURCE", "-shared", "-fPIC", "-o", library, ROOT / "tests/cluster/objects/delivered/stalled_disk.c"], check=True)
     site = Monitored(3, (*OPTIONS, "--upload-keep-ms", 1000))
     site.nodes[3].env = {"LD_PRELOAD": str(library), "STALL_FILE": str(hang)}
     with site:

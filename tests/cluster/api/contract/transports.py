@@ -13,7 +13,7 @@ from harness import BUILD
 
 TABLE = {
     operation["name"]: operation
-    for operation in json.loads(subprocess.run([BUILD / "tests/cluster/operations"], capture_output=True, check=True).stdout)
+    for operation in json.loads(subprocess.run([BUILD / "tests/cluster/api/contract/operations"], capture_output=True, check=True).stdout)
 }
 ENDLESS = {"watch", "followLambdaLog"}
 

@@ -142,7 +142,7 @@ def test_it_finds_a_disk_that_fills_and_full_volatile_memory(tmp_path):
 @pytest.mark.deep
 def test_it_finds_a_replica_that_falls_behind(tmp_path):
     library, stall = tmp_path / "stalled_disk.so", tmp_path / "stall"
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, ROOT / "tests/cluster/delivered/stalled_disk.c"], check=True)
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, ROOT / "tests/cluster/objects/delivered/stalled_disk.c"], check=True)
     cluster = Cluster(nodes=3)
     cluster.nodes[3].env = {"LD_PRELOAD": str(library), "STALL_FILE": str(stall)}
     with cluster, Writers(cluster, count=2):

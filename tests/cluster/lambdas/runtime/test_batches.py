@@ -9,7 +9,7 @@ from delivery_kit import Feeder, kill_leader, names, objects, pool, put, status,
 from harness import Cluster
 from lambda_kit import PATIENCE_S, value
 
-ROOT = Path(__file__).resolve().parents[3]
+ROOT = Path(__file__).resolve().parents[4]
 # Each joins the values of a batch, and adds what it reads of the last event's key.
 SOURCES = {
     "py": """

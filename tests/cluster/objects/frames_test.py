@@ -1,6 +1,6 @@
 """A film of moving sensors, taken while leaders are killed: each cut shows what was, exactly; reading the latest values one after another shows what never was.
 
-`PYTHONPATH=tests/lib python3 tests/cluster/frames_test.py FILE.png` shows both films, one above the other (python3-matplotlib)"""
+`PYTHONPATH=tests/lib python3 tests/cluster/objects/frames_test.py FILE.png` shows both films, one above the other (python3-matplotlib)"""
 
 import base64
 import http.client

@@ -17,7 +17,7 @@ import sys
 import time
 from site import addsitedir
 
-addsitedir(str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+addsitedir(str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 from harness import Cluster, Writers
 
 

@@ -21,7 +21,7 @@ import time
 import traceback
 from site import addsitedir
 
-addsitedir(str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
+addsitedir(str(pathlib.Path(__file__).resolve().parents[3] / "lib"))
 import lab
 from sites_kit import CENTRE, FIRST_PORT, ONE_WAY_MS, PATIENCE_S, Network, Site, in_parallel, until
 from sites_load import WITNESS, Farm, Mirror, Trainer, Viewer, check_witness, cut_request

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Fills a three-node store with a drawn farm, and saves a screenshot of each page. docs/guides/console.png is objects.png.
 
-usage: tests/cluster/console/screenshots.py FOLDER
+usage: tests/cluster/operations/console/screenshots.py FOLDER
 """
 
 import io
@@ -12,7 +12,7 @@ import sys
 import time
 from site import addsitedir
 
-addsitedir(str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
+addsitedir(str(pathlib.Path(__file__).resolve().parents[3] / "lib"))
 
 from browser import Browser
 from harness import Busy, Empty

@@ -84,7 +84,7 @@ def named(log, message):
 
 
 def test_a_hanging_disk_shows_while_it_hangs(tmp_path):
-    source, library, stall = ROOT / "tests/cluster/delivered/stalled_disk.c", tmp_path / "stalled_disk.so", tmp_path / "stall"
+    source, library, stall = ROOT / "tests/cluster/objects/delivered/stalled_disk.c", tmp_path / "stalled_disk.so", tmp_path / "stall"
     subprocess.run(["cc", "-D_GNU_SOURCE", "-shared", "-fPIC", "-o", library, source], check=True)
     site = Monitored(nodes=1)
     site.nodes[1].env = {"LD_PRELOAD": str(library), "STALL_FILE": str(stall)}
