@@ -57,7 +57,7 @@ unit_files := sluiced.service sluice-gateway.service
 configurations := sluiced.conf gateway.env
 example_files := $(wildcard lambdas/*.md lambdas/*/*.* lambdas/*/*/*.*) \
                  $(filter-out %.pyc,$(wildcard examples/*.* examples/*/*.* examples/*/*/*.*))
-documents := README.md openapi.yaml $(public_headers) $(wildcard CONTRIBUTING.md deploy/*.md docs/*.* docs/*/*.* docs/*/*/*.* api/proto/*.proto)
+documents := README.md CHANGELOG.md openapi.yaml $(public_headers) $(wildcard CONTRIBUTING.md deploy/*.md docs/*.* docs/*/*.* docs/*/*/*.* api/proto/*.proto)
 python_files := $(patsubst python/%,%,$(wildcard $(foreach f,*.py *.pyi py.typed,python/sluice*/$(f) python/sluice/*/$(f))))
 python_metadata := sluice_store-$(version).dist-info
 remove_python = rm -rf $(call to,$(PYTHONDIR))/sluice $(call to,$(PYTHONDIR))/sluice_lambda $(call to,$(PYTHONDIR))/sluice_store-*.dist-info
