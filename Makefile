@@ -55,7 +55,7 @@ protos := $(wildcard api/proto/*.proto)
 lambdas := $(patsubst lambdas/%/,%,$(sort $(dir $(wildcard lambdas/*/*.c lambdas/*/*.cc))))
 units := $(patsubst tests/unit/%/,%,$(sort $(dir $(wildcard tests/unit/*/test_*.c))))
 fuzzers := $(patsubst tests/fuzz/%.c,%,$(wildcard tests/fuzz/fuzz_*.c))
-single := $(basename $(wildcard tests/bench/*.c tests/cluster/api/contract/*.c tests/rdma-vm/*.c)) # one file, one program
+single := $(basename $(wildcard tests/bench/*.c tests/bench/micro/*.c tests/cluster/api/contract/*.c tests/rdma-vm/*.c)) # one file, one program
 
 # An archive includes its subfolders, except a program's main/. Those of gateway/ have archives of their own.
 with_subfolders = $(1) $(filter-out %/main,$(patsubst %/,%,$(wildcard $(addsuffix /*/,$(filter cli $(filter-out gateway,$(folders)),$(1))))))
@@ -151,7 +151,7 @@ $(out)/tests/chaos/load: $(out)/tests/chaos/load.c.o $(out)/tests/chaos/http.c.o
 $(out)/tests/chaos/weather: $(out)/tests/chaos/weather.c.o
 $(out)/tests/chaos/weather: LDLIBS += -lnetfilter_queue
 $(foreach p,$(single),$(eval $(out)/$(p): $(out)/$(p).c.o))
-$(out)/tests/bench/lambda_bench: | $(out)/tests/unit/lambda/fixtures/stamp.so $(out)/tests/unit/lambda/fixtures/tally.so $(out)/tests/unit/lambda/fixtures/empty.so
+$(out)/tests/bench/micro/lambda_bench: | $(out)/tests/unit/lambda/fixtures/stamp.so $(out)/tests/unit/lambda/fixtures/tally.so $(out)/tests/unit/lambda/fixtures/empty.so
 # A folder's unit tests see its archive and those that the linker finds below it.
 from = $(if $(filter %/lib$(1).a,$(firstword $(2))),$(2),$(if $(2),$(call from,$(1),$(wordlist 2,99,$(2)))))
 $(foreach u,$(units),$(eval $(out)/tests/unit-$(u): $(call objects,tests/unit/$(u)) $(or $(call from,$(u),$(libraries)),$(libraries))))

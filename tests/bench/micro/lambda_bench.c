@@ -81,7 +81,7 @@ static void read_file(const char *program, const char *name)
 {
     char path[4096];
     const char *slash = strrchr(program, '/');
-    snprintf(path, sizeof(path), "%.*s/../unit/lambda/fixtures/%s.so", slash == NULL ? 1 : (int)(slash - program),
+    snprintf(path, sizeof(path), "%.*s/../../unit/lambda/fixtures/%s.so", slash == NULL ? 1 : (int)(slash - program),
              slash == NULL ? "." : program, name);
     FILE *in = fopen(path, "re");
     free(file);
