@@ -1,7 +1,7 @@
 /* The memory of a node's buffers: an allocator for one thread, on huge pages that it reuses.
  *
  * A process has one arena. The thread that owns it allocates and frees without locks; other threads may only free.
- * docs/operations/memory.md says why this is not malloc. */
+ * docs/design/storage.md says why this is not malloc. */
 #ifndef BASE_ARENA_H
 #define BASE_ARENA_H
 
