@@ -15,6 +15,7 @@
 #include <time.h>
 
 #include "api/sluice.h"
+#include "tests/bench/lib/percentile.h"
 
 #define SAMPLES_MAX (8u << 20)
 #define KEYS        1000u
@@ -36,7 +37,7 @@ static struct {
     uint64_t random;
     uint32_t size, keys, depth, running;
     uint64_t ends_ns;
-    uint32_t *samples;
+    double *samples; /* microseconds */
     size_t sample_count;
     uint64_t failed;
     char failure[256];
@@ -103,7 +104,7 @@ static void done(void *arg, const struct sluice_answer *answer)
     uint64_t now = now_ns();
     uint64_t taken = now - slot->started_ns;
     if (load.sample_count < SAMPLES_MAX)
-        load.samples[load.sample_count++] = taken > UINT32_MAX ? UINT32_MAX : (uint32_t)taken;
+        load.samples[load.sample_count++] = (double)taken / 1000;
     if (answer->status != SLUICE_OK && load.failed++ == 0)
         snprintf(load.failure, sizeof(load.failure), "%s: %s", sluice_status_code(answer->status), answer->detail);
     slot->number += load.depth;
@@ -111,17 +112,6 @@ static void done(void *arg, const struct sluice_answer *answer)
         start(slot);
     else
         load.running--;
-}
-
-static int by_size(const void *a, const void *b)
-{
-    uint32_t left = *(const uint32_t *)a, right = *(const uint32_t *)b;
-    return left < right ? -1 : left > right;
-}
-
-static double percentile(double part)
-{
-    return load.sample_count == 0 ? 0 : load.samples[(size_t)((double)(load.sample_count - 1) * part)] / 1000.0;
 }
 
 static bool read_kind(const char *text)
@@ -146,8 +136,8 @@ static bool read_kind(const char *text)
     return false;
 }
 
-/* Nanoseconds. */
-static uint32_t one(struct slot *slot)
+/* Microseconds. */
+static double one(struct slot *slot)
 {
     bool never = false;
     load.running = 1;
@@ -160,7 +150,7 @@ static uint32_t one(struct slot *slot)
 static void rested(struct slot *slot, double seconds)
 {
     enum { ROUNDS_MAX = 1000, BUSY = 50 };
-    static uint32_t first[ROUNDS_MAX], next[ROUNDS_MAX * BUSY];
+    static double first[ROUNDS_MAX], next[ROUNDS_MAX * BUSY];
     bool never = false;
     size_t rounds = 0;
     (void)one(slot);
@@ -171,10 +161,8 @@ static void rested(struct slot *slot, double seconds)
         for (size_t i = 0; i < BUSY; i++)
             next[rounds * BUSY + i] = one(slot);
     }
-    qsort(first, rounds, sizeof(*first), by_size);
-    qsort(next, rounds * BUSY, sizeof(*next), by_size);
-    printf("{\"first_us\":%.1f,\"next_us\":%.1f,\"rounds\":%zu,\"failed\":%llu}\n", first[rounds / 2] / 1000.0,
-           next[rounds * BUSY / 2] / 1000.0, rounds, (unsigned long long)load.failed);
+    printf("{\"first_us\":%.1f,\"next_us\":%.1f,\"rounds\":%zu,\"failed\":%llu}\n", median(first, rounds),
+           median(next, rounds * BUSY), rounds, (unsigned long long)load.failed);
 }
 
 static void loaded(struct slot *slots, double seconds)
@@ -190,11 +178,11 @@ static void loaded(struct slot *slots, double seconds)
     while (load.running > 0)
         (void)sluice_wait(load.client, &never, 10);
     double taken = (double)(now_ns() - started) / 1e9;
-    qsort(load.samples, load.sample_count, sizeof(*load.samples), by_size);
     printf("{\"rate\":%.1f,\"p50_us\":%.1f,\"p90_us\":%.1f,\"p99_us\":%.1f,\"max_us\":%.1f,\"count\":%zu,\"failed\":%"
            "llu}\n",
-           (double)load.sample_count / taken, percentile(0.5), percentile(0.9), percentile(0.99), percentile(1.0),
-           load.sample_count, (unsigned long long)load.failed);
+           (double)load.sample_count / taken, percentile(load.samples, load.sample_count, 0.5),
+           percentile(load.samples, load.sample_count, 0.9), percentile(load.samples, load.sample_count, 0.99),
+           percentile(load.samples, load.sample_count, 1.0), load.sample_count, (unsigned long long)load.failed);
 }
 
 int main(int argc, char **argv)

@@ -22,6 +22,7 @@
 #include "core/base/clock.h"
 #include "core/base/panic.h"
 #include "core/rdma/fabric.h"
+#include "tests/bench/lib/percentile.h"
 
 #define BATCH         50u /* round trips between two looks at the clock, which would cost as much as one */
 #define MESSAGE_BYTES 64u
@@ -59,17 +60,11 @@ static void end(pid_t child)
     (void)waitpid(child, NULL, 0);
 }
 
-static int compare(const void *left, const void *right)
-{
-    uint64_t a = *(const uint64_t *)left, b = *(const uint64_t *)right;
-    return (a > b) - (a < b);
-}
-
 /* The median of batches, for one round trip. */
 static double median_round_trip(void (*there_and_back)(void *arg), void *arg, unsigned count)
 {
     unsigned batches = count / BATCH;
-    uint64_t *took = calloc(batches, sizeof(*took));
+    double *took = calloc(batches, sizeof(*took));
     ASSERT(took && batches > 0);
     for (unsigned i = 0; i < BATCH * 10; i++)
         there_and_back(arg);
@@ -77,12 +72,11 @@ static double median_round_trip(void (*there_and_back)(void *arg), void *arg, un
         uint64_t begin = clock_monotonic_ns();
         for (unsigned k = 0; k < BATCH; k++)
             there_and_back(arg);
-        took[i] = clock_monotonic_ns() - begin;
+        took[i] = (double)(clock_monotonic_ns() - begin);
     }
-    qsort(took, batches, sizeof(*took), compare);
-    double median = (double)took[batches / 2] / BATCH;
+    double middle = median(took, batches) / BATCH;
     free(took);
-    return median;
+    return middle;
 }
 
 /* --- a cache line --- */

@@ -16,6 +16,7 @@ from collections.abc import Iterator
 from site import addsitedir
 
 addsitedir(str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from cpu_time import cpu_seconds
 from harness import BUILD, Cluster, Http, Process, free_ports
 
 VALUE_BYTES = 1024
@@ -36,18 +37,14 @@ def gateway(cluster: Cluster, build: pathlib.Path, *options: object) -> Iterator
         process.kill()
 
 
-def cpu_ns(pid: int) -> int:
-    return sum(int(path.read_text().split()[0]) for path in pathlib.Path(f"/proc/{pid}/task").glob("*/schedstat"))
-
-
 def measure(port: int, pid: int, method: str, clients: int, seconds: float) -> tuple[float, float]:
     """Requests per second, and the gateway's CPU microseconds per request."""
     command = [BUILD / "tests/bench/http_load", "127.0.0.1", port, clients, seconds, method, "/v1/objects/bench/%k"]
-    before = cpu_ns(pid)
+    before = cpu_seconds([pid])
     done = subprocess.run([str(part) for part in command + [VALUE_BYTES] * (method == "PUT")], capture_output=True, text=True, check=False)
     if done.returncode != 0 or (figures := json.loads(done.stdout.splitlines()[-1])).get("failed"):
         sys.exit(f"{method} requests failed: {done.stdout}{done.stderr}")
-    return figures["rate"], (cpu_ns(pid) - before) / 1000 / (figures["rate"] * seconds)
+    return figures["rate"], (cpu_seconds([pid]) - before) * 1e6 / (figures["rate"] * seconds)
 
 
 def report(title: str, results: dict[str, list[tuple[float, float]]]) -> None:

@@ -10,7 +10,6 @@ state: a counter per key in C, against a lambda that puts one object per event. 
 import argparse
 import contextlib
 import json
-import os
 import pathlib
 import statistics
 import subprocess
@@ -39,8 +38,7 @@ def cluster_of(build: pathlib.Path, nodes: int, fabric: str, shards: int) -> Ite
 
 
 def upload(cluster: Cluster, file: pathlib.Path, name: str, config: dict[str, str]) -> None:
-    command = [str(BUILD / "sluice"), "lambda", "put", str(file), "--name", name, "--config", json.dumps(config), "--timeout", "60"]
-    subprocess.run(command, check=True, stdout=subprocess.DEVNULL, env={**os.environ, "SLUICE_URL": f"http://127.0.0.1:{cluster.http_port}"})
+    cluster.cli("lambda", "put", str(file), "--name", name, "--config", json.dumps(config), "--timeout", "60")
     cluster.wait_for(lambda: cluster.http().call("GET", f"/v1/lambdas/{name}").json["state"] == "active", 30, f"{name} is not active")
 
 

@@ -18,6 +18,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "tests/bench/lib/percentile.h"
+
 #define SAMPLES_MAX (8u << 20)
 #define KEYS        1000u
 
@@ -40,7 +42,7 @@ static struct {
     char *body;
     size_t body_size;
     bool templated;
-    uint32_t *samples;
+    double *samples; /* microseconds */
     size_t sample_count;
     uint64_t failed, started_ns, ends_ns;
 } load;
@@ -188,20 +190,9 @@ static void done(struct connection *connection)
 {
     uint64_t taken = now_ns() - connection->sent_ns;
     if (load.sample_count < SAMPLES_MAX)
-        load.samples[load.sample_count++] = taken > UINT32_MAX ? UINT32_MAX : (uint32_t)taken;
+        load.samples[load.sample_count++] = (double)taken / 1000;
     if (connection->status < 200 || connection->status > 299)
         load.failed++;
-}
-
-static int by_size(const void *a, const void *b)
-{
-    uint32_t left = *(const uint32_t *)a, right = *(const uint32_t *)b;
-    return left < right ? -1 : left > right;
-}
-
-static double percentile(double part)
-{
-    return load.sample_count == 0 ? 0 : load.samples[(size_t)((double)(load.sample_count - 1) * part)] / 1000.0;
 }
 
 static void connect_to(struct connection *connection, const char *host, int port)
@@ -289,10 +280,10 @@ int main(int argc, char **argv)
     load.ends_ns = load.started_ns + (uint64_t)(seconds * 1e9);
     run(connections, count);
     double taken = (double)(now_ns() - load.started_ns) / 1e9;
-    qsort(load.samples, load.sample_count, sizeof(*load.samples), by_size);
     printf("{\"rate\":%.1f,\"p50_us\":%.1f,\"p90_us\":%.1f,\"p99_us\":%.1f,\"max_us\":%.1f,\"count\":%zu,\"failed\":%"
            "llu}\n",
-           (double)load.sample_count / taken, percentile(0.5), percentile(0.9), percentile(0.99), percentile(1.0),
-           load.sample_count, (unsigned long long)load.failed);
+           (double)load.sample_count / taken, percentile(load.samples, load.sample_count, 0.5),
+           percentile(load.samples, load.sample_count, 0.9), percentile(load.samples, load.sample_count, 0.99),
+           percentile(load.samples, load.sample_count, 1.0), load.sample_count, (unsigned long long)load.failed);
     return load.failed == 0 ? 0 : 2;
 }

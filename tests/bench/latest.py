@@ -8,7 +8,6 @@ put until a watcher has the result. Commit timestamps would not do: they jump ah
 target for "latest" is less than two run times.
 """
 
-import os
 import pathlib
 import statistics
 import subprocess
@@ -20,7 +19,8 @@ from site import addsitedir
 
 addsitedir(str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
-from harness import BUILD, Cluster
+from harness import Cluster
+from sluice_cli import start_cli
 
 RUN_S = 0.1
 FRAMES_PER_S = 30
@@ -46,11 +46,10 @@ def measure(order: str, size: int, seconds: float) -> None:
         client.call("PUT", "/v1/pools/cam", '{"kind": "volatile", "shards": 1}', Content_Type="application/json")
         model = cluster.directory / "model.py"
         model.write_text(MODEL)
-        environment = {**os.environ, "SLUICE_URL": f"http://127.0.0.1:{cluster.http_port}"}
-        subprocess.run([BUILD / "sluice", "lambda", "put", model, "--order", order], env=environment, check=True, capture_output=True)
+        cluster.cli("lambda", "put", model, "--order", order)
         cluster.wait_for(lambda: client.call("GET", "/v1/lambdas/model").json["state"] == "active", 60, "the model is not loaded")
         ages: list[float] = []
-        with subprocess.Popen([BUILD / "sluice", "watch", "seen/", "--from", "-1m"], env=environment, stdout=subprocess.PIPE) as watcher:
+        with start_cli("watch", "seen/", "--from", "-1m", url=cluster.url, stdout=subprocess.PIPE) as watcher:
             reader = threading.Thread(target=note_ages, args=(watcher.stdout, ages))
             reader.start()
             started, frames, frame = time.monotonic(), 0, bytearray(size)

@@ -15,7 +15,6 @@ CPU time is that of all nodes, in the seconds before the team starts.
 
 import argparse
 import json
-import os
 import pathlib
 import statistics
 import subprocess
@@ -25,6 +24,7 @@ from site import addsitedir
 
 addsitedir(str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
+from cpu_time import cpu_seconds
 from harness import BUILD, Cluster
 from quota_kit import put, set_quota
 
@@ -61,11 +61,6 @@ def measure(cluster: Cluster, prefix: str, neighbor: str | None, seconds: float)
     return {**figures, "sent": other["rate"], "refused": other["failed"] / other["count"]}
 
 
-def cpu_seconds(cluster: Cluster) -> float:
-    stats = [pathlib.Path(f"/proc/{node.child.pid}/stat").read_text().rpartition(")")[2].split() for node in cluster.nodes.values()]
-    return sum(int(fields[11]) + int(fields[12]) for fields in stats) / os.sysconf("SC_CLK_TCK")
-
-
 def beside_lambda(stateful: bool | None, seconds: float) -> tuple[float, float]:
     """Returns the cores that the nodes use while the team is idle, and the seconds that its work takes."""
     with Cluster(nodes=3) as cluster:
@@ -78,9 +73,10 @@ def beside_lambda(stateful: bool | None, seconds: float) -> tuple[float, float]:
             stall(cluster, 40, 8 << 20, "event.key" if stateful else None)
         name = install_copier(cluster)
         time.sleep(seconds)
-        before = cpu_seconds(cluster)
+        pids = [node.child.pid for node in cluster.nodes.values()]
+        before = cpu_seconds(pids)
         time.sleep(seconds)
-        cores = (cpu_seconds(cluster) - before) / seconds
+        cores = (cpu_seconds(pids) - before) / seconds
         began = time.monotonic()
         for number in range(300):
             put(http, f"team/in/{number}")

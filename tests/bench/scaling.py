@@ -8,6 +8,7 @@ import time
 from site import addsitedir
 
 addsitedir(str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from cpu_time import cpu_seconds
 from harness import BUILD, Cluster, Process, free_ports
 
 # The nodes compete for a few cores, and must not take that for failures.
@@ -37,16 +38,12 @@ def grow(cluster, count):
             cluster.wait_for(lambda: settled(cluster), 120, "the replicas keep moving")
 
 
-def cpu_seconds(cluster):
-    threads = (path for node in cluster.nodes.values() for path in pathlib.Path(f"/proc/{node.child.pid}/task").glob("*/schedstat"))
-    return sum(int(path.read_text().split()[0]) for path in threads) / 1e9
-
-
 def cost(cluster, work):
     """The CPU seconds of an average node during the work, and the seconds that it took."""
-    cpu, began = cpu_seconds(cluster), time.monotonic()
+    pids = [node.child.pid for node in cluster.nodes.values()]
+    cpu, began = cpu_seconds(pids), time.monotonic()
     work()
-    return (cpu_seconds(cluster) - cpu) / len(cluster.nodes), time.monotonic() - began
+    return (cpu_seconds(pids) - cpu) / len(cluster.nodes), time.monotonic() - began
 
 
 def private_mib(node):

@@ -10,6 +10,7 @@
 #include <time.h>
 
 #include "api/sluice.h"
+#include "tests/bench/lib/percentile.h"
 
 #define STAGES_MAX 16u
 #define PAUSE_NS   2000000u
@@ -82,18 +83,6 @@ static void put(const char *pool)
     sent_ns = now_ns();
     sluice_write(client, &request, on_answer, NULL);
     wait_until(&arrived);
-}
-
-static int by_size(const void *a, const void *b)
-{
-    double left = *(const double *)a, right = *(const double *)b;
-    return left < right ? -1 : left > right;
-}
-
-static double percentile(double *samples, size_t count, double part)
-{
-    qsort(samples, count, sizeof(*samples), by_size);
-    return samples[(size_t)((double)(count - 1) * part)];
 }
 
 static void measure(const char *pool, size_t count)

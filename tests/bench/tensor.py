@@ -9,12 +9,11 @@ import tempfile
 import time
 from site import addsitedir
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
 addsitedir(str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 import numpy
 import sluice
-from harness import Cluster
+from harness import ROOT, Cluster
 
 FRAMES = 1000
 TARGET = 0.7

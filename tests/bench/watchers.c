@@ -20,6 +20,7 @@
 #include "core/base/clock.h"
 #include "core/base/files.h"
 #include "core/base/panic.h"
+#include "tests/bench/lib/percentile.h"
 
 #define PATIENCE_NS (60 * NS_PER_S)
 #define ROUNDS_MAX  1000
@@ -85,12 +86,6 @@ static void wait_for(const char *text, unsigned count, uint64_t *times)
     }
 }
 
-static int by_size(const void *a, const void *b)
-{
-    uint64_t left = *(const uint64_t *)a, right = *(const uint64_t *)b;
-    return left < right ? -1 : left > right;
-}
-
 static void connect_all(uint16_t port, const char *subscribe, const char *ready)
 {
     enum { AT_ONCE = 100 };
@@ -119,7 +114,7 @@ int main(int count, char **arguments)
     unsigned rounds = (unsigned)atoi(arguments[8]);
     clients = calloc(client_count, sizeof(*clients));
     uint64_t *times = calloc(client_count, sizeof(*times));
-    static uint64_t first[ROUNDS_MAX], middle[ROUNDS_MAX], last[ROUNDS_MAX];
+    static double first[ROUNDS_MAX], middle[ROUNDS_MAX], last[ROUNDS_MAX];
     epoll_fd = epoll_create1(EPOLL_CLOEXEC);
     if (clients == NULL || times == NULL || epoll_fd < 0 || client_count == 0 || rounds == 0 || rounds > ROUNDS_MAX)
         PANIC("no memory, or no clients, or not 1 to %d rounds", ROUNDS_MAX);
@@ -136,16 +131,13 @@ int main(int count, char **arguments)
         int fd = open_connection((uint16_t)atoi(arguments[6]), put);
         wait_for(event, client_count, times);
         close(fd);
-        first[round] = times[0] - start;
-        middle[round] = times[client_count / 2] - start;
-        last[round] = times[client_count - 1] - start;
+        first[round] = (double)(times[0] - start);
+        middle[round] = (double)(times[client_count / 2] - start);
+        last[round] = (double)(times[client_count - 1] - start);
     }
-    qsort(first, rounds, sizeof(*first), by_size);
-    qsort(middle, rounds, sizeof(*middle), by_size);
-    qsort(last, rounds, sizeof(*last), by_size);
     printf("{\"clients\":%u,\"connected_ms\":%.0f,\"first_ms\":%.2f,\"middle_ms\":%.2f,\"last_ms\":%.2f,\"last_worst_"
            "ms\":%.2f}\n",
-           client_count, connected_ms, (double)first[rounds / 2] / 1e6, (double)middle[rounds / 2] / 1e6,
-           (double)last[rounds / 2] / 1e6, (double)last[rounds - 1] / 1e6);
+           client_count, connected_ms, median(first, rounds) / 1e6, median(middle, rounds) / 1e6,
+           median(last, rounds) / 1e6, percentile(last, rounds, 1) / 1e6);
     return 0;
 }

@@ -14,7 +14,6 @@ import sys
 import time
 from site import addsitedir
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
 addsitedir(str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from harness import BUILD, Cluster, Http, Process  # noqa: E402
 import skips  # noqa: E402

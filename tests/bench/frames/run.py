@@ -23,14 +23,14 @@ import struct
 import subprocess
 import sys
 import tempfile
-import time
 from site import addsitedir
 
 HERE = pathlib.Path(__file__).resolve().parent
 addsitedir(str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 
 from frame import FPS, camera
-from harness import BUILD, Cluster, Http, Process, free_ports
+from harness import BUILD, ROOT, Cluster, Http, Process, free_ports
+from sluice_cli import run_cli
 
 SIZES = {"100K": 100_000, "1M": 1_000_000, "6.2M": 1920 * 1080 * 3}
 PIPELINES = ("python-inprocess", "python-process", "c-inprocess", "c-process")
@@ -55,15 +55,6 @@ class Skipped(Exception):
 
 def stages(work):
     return [(f"frames/{number}", f"frames/{number + 1}", work if number < 2 else "record") for number in range(3)]
-
-
-def wait_for_result(fetch):
-    ends = time.monotonic() + 60
-    while (result := fetch()) is None:
-        if time.monotonic() > ends:
-            raise SystemExit("the last frame did not reach the third stage")
-        time.sleep(0.05)
-    return result
 
 
 # --- Sluice ---
@@ -93,7 +84,7 @@ def stage_file(language, folder):
         file.write_text((HERE / "frame.py").read_text() + (HERE / "stage.py").read_text())
         return file
     file = folder / "stage.so"
-    subprocess.run(["cc", "-O3", "-march=native", "-shared", "-fPIC", f"-I{HERE.parents[2]}", "-o", file, HERE / "stage.c"], check=True)
+    subprocess.run(["cc", "-O3", "-march=native", "-shared", "-fPIC", f"-I{ROOT}", "-o", file, HERE / "stage.c"], check=True)
     return file
 
 
@@ -115,8 +106,7 @@ def run_sluice(name, work, size, count, folder, memory_every_s):
         assert client.call("PUT", "/v1/pools/frames", json.dumps(policy), Content_Type="application/json").status < 300
         file = stage_file(language, folder)
         for number, config in enumerate(stages(work)):
-            command = [BUILD / "sluice", "lambda", "put", file, "--name", f"stage{number}", "--isolation", isolation, "--config", json.dumps({"stage": config}), "--timeout", "60"]
-            subprocess.run(command, check=True, stdout=subprocess.DEVNULL, env={**os.environ, "SLUICE_URL": f"http://127.0.0.1:{port}"})
+            run_cli("lambda", "put", file, "--name", f"stage{number}", "--isolation", isolation, "--config", json.dumps({"stage": config}), "--timeout", "60", url=f"http://127.0.0.1:{port}")
         Cluster.wait_for(lambda: all(each["state"] == "active" for each in client.call("GET", "/v1/lambdas").json["lambdas"]), 20, "no stages")
         if setup == "libsluice":
             return subprocess.run([BUILD / "tests/bench/frame_client", addresses, str(size), str(count)], stdout=subprocess.PIPE, check=True).stdout
@@ -130,7 +120,7 @@ def run_sluice(name, work, size, count, folder, memory_every_s):
             if memory_every_s and (number + 1) % (memory_every_s * FPS) == 0:
                 print(f"  after {(number + 1) // FPS} s: {memory_mib(pids):.0f} MiB", flush=True)
         client = Http(port)
-        return wait_for_result(lambda: answer.body if (answer := client.get("frames/3")).status == 200 else None)
+        return Cluster.wait_for(lambda: answer.body if (answer := client.get("frames/3")).status == 200 else None, 60, "the last frame does not reach the third stage", ignore=())
 
 
 # --- Peers ---
@@ -175,7 +165,7 @@ def run_redis(work, size, count, folder):
         client = redis.Redis(port=port)
         for frame in camera(size, count):
             client.xadd("frames/0", {"frame": memoryview(frame)}, maxlen=30, approximate=False)
-        return wait_for_result(lambda: client.get("frames/3"))
+        return Cluster.wait_for(lambda: client.get("frames/3"), 60, "the last frame does not reach the third stage", ignore=())
 
 
 # --- Figures ---

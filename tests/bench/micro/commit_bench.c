@@ -20,6 +20,7 @@
 #include "core/base/panic.h"
 #include "core/rdma/fabric.h"
 #include "core/shard/host.h"
+#include "tests/bench/lib/percentile.h"
 
 #define NODES      3u
 #define PING       0xee /* a message of the benchmark's own begins with this; it comes back */
@@ -342,12 +343,6 @@ static struct put make_put(uint32_t number, uint32_t value_size)
     return put;
 }
 
-static int compare(const void *left, const void *right)
-{
-    uint64_t a = *(const uint64_t *)left, b = *(const uint64_t *)right;
-    return (a > b) - (a < b);
-}
-
 static uint64_t do_put(struct replica_process *self, const struct put *put)
 {
     uint64_t replies = self->replies, start = clock_monotonic_ns();
@@ -378,7 +373,7 @@ static uint64_t measure_ping(struct replica_process *self)
 
 static void lead(struct replica_process *self, uint32_t puts, uint32_t bytes)
 {
-    uint64_t *commits = calloc(puts, sizeof(*commits)), *ways = calloc(puts, sizeof(*ways));
+    double *commits = calloc(puts, sizeof(*commits)), *ways = calloc(puts, sizeof(*ways));
     ASSERT(commits && ways);
     for (uint16_t id = 2; id <= NODES; id++)
         connect_to(self, id, 0);
@@ -393,17 +388,14 @@ static void lead(struct replica_process *self, uint32_t puts, uint32_t bytes)
         free(put.data);
         if (i < WARM_PUTS)
             continue;
-        commits[i - WARM_PUTS] = took;
+        commits[i - WARM_PUTS] = (double)took;
         if (i % PING_EVERY == 0)
-            ways[way_count++] = measure_ping(self);
+            ways[way_count++] = (double)measure_ping(self);
     }
-    qsort(commits, puts, sizeof(*commits), compare);
-    qsort(ways, way_count, sizeof(*ways), compare);
-    uint64_t commit = commits[puts / 2], way = ways[way_count / 2];
-    printf("{\"puts\": %u, \"bytes\": %u, \"commit_p50_ns\": %llu, \"commit_p99_ns\": %llu, \"one_way_p50_ns\": %llu, "
+    double commit = median(commits, puts), way = median(ways, way_count);
+    printf("{\"puts\": %u, \"bytes\": %u, \"commit_p50_ns\": %.0f, \"commit_p99_ns\": %.0f, \"one_way_p50_ns\": %.0f, "
            "\"ratio\": %.2f, \"placed\": %llu}\n",
-           puts, bytes, (unsigned long long)commit, (unsigned long long)commits[puts - puts / 100 - 1],
-           (unsigned long long)way, (double)commit / (double)way,
+           puts, bytes, commit, percentile(commits, puts, 0.99), way, commit / way,
            (unsigned long long)(self->placed[2] + self->placed[3]));
     free(commits);
     free(ways);

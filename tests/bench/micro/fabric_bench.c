@@ -12,6 +12,7 @@
 #include "core/base/clock.h"
 #include "core/base/panic.h"
 #include "core/rdma/fabric.h"
+#include "tests/bench/lib/percentile.h"
 
 #define WINDOW_MAX       64u
 #define WINDOW_BYTES_MAX (64u << 20)
@@ -89,12 +90,6 @@ static void step(struct bench *bench)
         exit(1);
 }
 
-static int compare(const void *left, const void *right)
-{
-    uint64_t a = *(const uint64_t *)left, b = *(const uint64_t *)right;
-    return (a > b) - (a < b);
-}
-
 static double cpu_seconds(void)
 {
     struct rusage usage;
@@ -106,7 +101,7 @@ static double cpu_seconds(void)
 static void measure(struct bench *bench, const char *name, uint64_t rounds, uint32_t size)
 {
     uint8_t *data = calloc(1, size);
-    uint64_t *times = calloc(rounds, sizeof(*times));
+    double *times = calloc(rounds, sizeof(*times));
     ASSERT(data && times);
     struct slice part = {data, size};
     uint32_t window = WINDOW_BYTES_MAX / size < WINDOW_MAX ? WINDOW_BYTES_MAX / size : WINDOW_MAX;
@@ -118,10 +113,9 @@ static void measure(struct bench *bench, const char *name, uint64_t rounds, uint
         fabric_flush(bench->fabric);
         while (bench->received < want)
             step(bench);
-        times[i] = clock_monotonic_ns() - start;
+        times[i] = (double)(clock_monotonic_ns() - start);
     }
     cpu = cpu_seconds() - cpu;
-    qsort(times, rounds, sizeof(*times), compare);
     uint64_t start = clock_monotonic_ns(), sent = 0, first = bench->received, total = 10 * rounds;
     while (bench->received - first < total) {
         while (sent < total && sent - (bench->received - first) < window) {
@@ -134,8 +128,8 @@ static void measure(struct bench *bench, const char *name, uint64_t rounds, uint
     double seconds = 1e-9 * (double)(clock_monotonic_ns() - start);
     printf("%s %u bytes: round trip p50 %.2f us, p99 %.2f us, cpu %.2f us each; %u in flight: %.0f messages/s there "
            "and back\n",
-           name, size, 1e-3 * (double)times[rounds / 2], 1e-3 * (double)times[rounds * 99 / 100],
-           1e6 * cpu / (double)rounds, window, (double)total / seconds);
+           name, size, 1e-3 * median(times, rounds), 1e-3 * percentile(times, rounds, 0.99), 1e6 * cpu / (double)rounds,
+           window, (double)total / seconds);
     free(data);
     free(times);
 }

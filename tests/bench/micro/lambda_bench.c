@@ -24,6 +24,8 @@
 
 #if __has_include(<valgrind/callgrind.h>)
 #include <valgrind/callgrind.h>
+
+#include "tests/bench/lib/percentile.h"
 #else
 #define CALLGRIND_START_INSTRUMENTATION
 #define CALLGRIND_ZERO_STATS
@@ -97,17 +99,10 @@ static void find(void *arg, struct lambda *lambda)
     *(struct lambda **)arg = lambda_ref(lambda);
 }
 
-static int by_size(const void *a, const void *b)
+static void say(const char *what, double *times, size_t count)
 {
-    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-    return x < y ? -1 : x > y;
-}
-
-static void say(const char *what, uint64_t *times, size_t count)
-{
-    qsort(times, count, sizeof(*times), by_size);
-    printf("%-40s p50 %6.1f us   p90 %6.1f us   p99 %6.1f us\n", what, (double)times[count / 2] / 1e3,
-           (double)times[count * 9 / 10] / 1e3, (double)times[count * 99 / 100] / 1e3);
+    printf("%-40s p50 %6.1f us   p90 %6.1f us   p99 %6.1f us\n", what, median(times, count) / 1e3,
+           percentile(times, count, 0.9) / 1e3, percentile(times, count, 0.99) / 1e3);
 }
 
 struct bench {
@@ -176,7 +171,7 @@ static void measure_start(const char *isolation, size_t events, unsigned pause_u
     char what[64];
     struct bench bench;
     begin(&bench, (struct map_watch){.kind = SLUICE_KEY, .pattern = (char[]){"in"}}, isolation, 0);
-    uint64_t *first = calloc(events, sizeof(*first)), *effect = calloc(events, sizeof(*effect));
+    double *first = calloc(events, sizeof(*first)), *effect = calloc(events, sizeof(*effect));
     ASSERT(first != NULL && effect != NULL);
     for (size_t i = 0; i < events; i++) {
         const struct version version = {.key = "in",
@@ -191,8 +186,8 @@ static void measure_start(const char *isolation, size_t events, unsigned pause_u
         uint64_t start = now_ns();
         ASSERT(lambda_feed_offer(bench.feed, &version, &(struct run_origin){.time = version.time}));
         rest(&bench, &written);
-        effect[i] = now_ns() - start;
-        first[i] = began_ns - start;
+        effect[i] = (double)(now_ns() - start);
+        first[i] = (double)(began_ns - start);
     }
     snprintf(what, sizeof(what), "%s: to the first instruction", isolation);
     say(what, first, events);

@@ -29,6 +29,7 @@
 #include "core/versions/cold/cold.h"
 #include "core/versions/versions.h"
 #include "core/versions/wal/wal.h"
+#include "tests/bench/lib/percentile.h"
 
 enum way { WAY_SEGMENTS, WAY_ROCKSDB, WAY_RECYCLED, WAY_ALL, WAYS };
 static const char *const way_names[WAYS] = {"segments", "rocksdb", "recycled", "all"};
@@ -302,18 +303,6 @@ static uint64_t commit(struct bench *self, uint32_t count)
 
 /* ---- Figures ---- */
 
-static int by_number(const void *a, const void *b)
-{
-    double left = *(const double *)a, right = *(const double *)b;
-    return left < right ? -1 : left > right;
-}
-
-static double median(double *values, uint32_t count)
-{
-    qsort(values, count, sizeof(*values), by_number);
-    return count % 2 == 1 ? values[count / 2] : (values[count / 2 - 1] + values[count / 2]) / 2;
-}
-
 static struct result measure(enum way way, uint32_t group_size, uint64_t seed)
 {
     static double spent_us[COMMITS_MAX];
@@ -341,7 +330,7 @@ static struct result measure(enum way way, uint32_t group_size, uint64_t seed)
     double entries = (double)commits * group_size;
     struct result result = {
         .p50_us = median(spent_us, commits),
-        .p99_us = spent_us[commits * 99 / 100],
+        .p99_us = percentile(spent_us, commits, 0.99),
         .entries_per_s = entries / total * 1e6,
         .bytes_per_payload = (double)bytes / (entries * (value_bytes + 32)),
         .cpu_us = cpu * 1e6 / entries,

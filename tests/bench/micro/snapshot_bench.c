@@ -10,6 +10,7 @@
 #include <time.h>
 
 #include "api/sluice.h"
+#include "tests/bench/lib/percentile.h"
 
 #define KEYS_MAX   10000u
 #define ROUNDS_MAX 1000u
@@ -99,18 +100,6 @@ static double snapshot(void)
     sluice_snapshot(bench.client, &request, done, NULL);
     await();
     return now_us() - began;
-}
-
-static int by_size(const void *a, const void *b)
-{
-    double left = *(const double *)a, right = *(const double *)b;
-    return left < right ? -1 : left > right;
-}
-
-static double median(double *values, size_t count)
-{
-    qsort(values, count, sizeof(*values), by_size);
-    return values[count / 2];
 }
 
 static void open_client(char **addresses, size_t count)

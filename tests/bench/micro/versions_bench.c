@@ -32,6 +32,7 @@
 #include "core/versions/versions.h"
 #include "core/versions/wal/wal.h"
 #include "protocol/wire.h"
+#include "tests/bench/lib/percentile.h"
 
 #define SHARDS        8u
 #define OWN_DIRECTORY "sluice-versions-bench"
@@ -437,18 +438,6 @@ static void settle(rocksdb_t *db)
 }
 
 /* ---- Figures ---- */
-
-static int by_number(const void *a, const void *b)
-{
-    double left = *(const double *)a, right = *(const double *)b;
-    return left < right ? -1 : left > right;
-}
-
-static double median(double *values, uint32_t count)
-{
-    qsort(values, count, sizeof(*values), by_number);
-    return count % 2 == 1 ? values[count / 2] : (values[count / 2 - 1] + values[count / 2]) / 2;
-}
 
 /* Ours and the plain way of one thing, a pair of samples a round: medians, and the median of the rounds' ratios. */
 struct pair {

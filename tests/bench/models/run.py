@@ -16,24 +16,13 @@ from site import addsitedir
 HERE = pathlib.Path(__file__).resolve().parent
 addsitedir(str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 
+from cpu_time import cpu_seconds
 from harness import BUILD, ROOT, Cluster  # noqa: E402
 from lambda_upload import install_lambda
 from reads_kit import put, status
 
 TARGET_US = 50
 WAYS = "none", "resource", "get"
-
-
-def cpu_ns(pid):
-    """Of all threads of a process and of its descendants."""
-    total = 0
-    for task in pathlib.Path(f"/proc/{pid}/task").iterdir():
-        try:
-            total += int((task / "schedstat").read_text().split()[0])
-            total += sum(cpu_ns(child) for child in (task / "children").read_text().split())
-        except (FileNotFoundError, ProcessLookupError):
-            pass
-    return total
 
 
 def event_key(cluster, way, remote):
@@ -47,7 +36,7 @@ def drive(cluster, name, key, events):
     client = cluster.http()
 
     def cpu():
-        return sum(cpu_ns(node.child.pid) for node in cluster.nodes.values())
+        return cpu_seconds((node.child.pid for node in cluster.nodes.values()), descendants=True)
 
     def send(count):
         began = cpu()
@@ -62,7 +51,7 @@ def drive(cluster, name, key, events):
 
     # After a pause, the sandbox is stopped and the model's shard needs a disk write to close time.
     (run_before, reads_before, _), (run_after, reads_after, used) = send(min(events, 5)), send(events)
-    return (run_after - run_before) / events / 1000, used / events / 1000, (reads_after - reads_before) / events
+    return (run_after - run_before) / events / 1000, used / events * 1e6, (reads_after - reads_before) / events
 
 
 def measure(cluster, what, language, isolation, options, remote=False):

@@ -43,8 +43,7 @@ DISK_FREE_MIN = 0.07
 def install_probe(ours: Sluice, build: pathlib.Path, samples: str) -> None:
     module = ours.cluster.directory / "probe.so"
     subprocess.run(["cc", "-O2", "-shared", "-fPIC", f"-I{ROOT}", "-o", module, pathlib.Path(__file__).with_name("probe.c"), "-ljansson"], check=True)
-    subprocess.run([build / "sluice", "lambda", "put", module, "--name", "probe", "--isolation", "inprocess", "--config", json.dumps({"samples": samples}), "--timeout", "60"],
-                   check=True, stdout=subprocess.DEVNULL, env={**os.environ, "SLUICE_URL": f"http://127.0.0.1:{ours.cluster.http_port}"})
+    ours.cluster.cli("lambda", "put", module, "--name", "probe", "--isolation", "inprocess", "--config", json.dumps({"samples": samples}), "--timeout", "60", build=build)
     servers.wait_for(lambda: lambda_status(ours.cluster, "probe")["state"] == "active", 30, "the lambda is not active")
 
 

@@ -3,7 +3,6 @@
 import contextlib
 import dataclasses
 import json
-import os
 import pathlib
 import signal
 import socket
@@ -15,28 +14,24 @@ from collections.abc import Iterator, Mapping, Sequence
 from site import addsitedir
 from typing import Any
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
 addsitedir(str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 
+from cpu_time import cpu_seconds
+from folders import ROOT as ROOT
 from harness import Cluster, free_ports
 from stream_kit import make_pool
 from table import Options
+from waiting import wait_for
 
 KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
 PREFIX = "bench/"
 Figures = dict[str, float]
-wait_for = Cluster.wait_for
 
 
 def stop(*_: object) -> None:
     """The handler of SIGTERM. A second signal must not interrupt the removal of servers and their data."""
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     sys.exit(1)
-
-
-def cpu_seconds(pids: Sequence[int]) -> float:
-    fields = [pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split() for pid in pids]
-    return sum(int(each[11]) + int(each[12]) for each in fields) / os.sysconf("SC_CLK_TCK")
 
 
 @dataclasses.dataclass
