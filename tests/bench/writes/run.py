@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Measures the write path beside Redis and NATS JetStream, and prints the table of docs/reference/benchmarks.md as Markdown.
+"""Measures the write path beside Redis and NATS JetStream, and prints a Markdown table.
 
 A result in bold misses its target. Notes follow the table.
 """

@@ -1,4 +1,4 @@
-"""Prints the throughput figures of docs/guides/mqtt.md. It runs only if named: pytest -s THIS_FILE."""
+"""Prints the MQTT figures of docs/reference/benchmarks.md. It runs only if named: pytest -s THIS_FILE."""
 
 import os
 import subprocess
