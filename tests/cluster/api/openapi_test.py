@@ -22,6 +22,7 @@ import yaml
 
 from harness import BUILD, ROOT, Cluster, Empty, Http, Process, free_ports
 from lambda_upload import lambda_form
+from waiting import wait_for
 
 DOCUMENT = yaml.load((ROOT / "openapi.yaml").read_text(), yaml.CSafeLoader)
 # What a healthy node cannot be made to answer; the unit tests of the gateway provoke each of them with a store in memory.
@@ -485,13 +486,8 @@ def parked(port):
     call(port, "PUT", "/v1/objects/bad/egg", 201, b"x", ("Content-Type: text/plain",))
 
     def ends():
-        until = time.monotonic() + 60
-        while time.monotonic() < until:
-            events = json.loads(call(port, "GET", "/v1/lambdas/hen", 200)[2]).get("parked_events")
-            if events and not events[0]["replaying"]:
-                return
-            time.sleep(0.2)
-        problems.append("an event is not parked")
+        wait_for(lambda: (events := json.loads(call(port, "GET", "/v1/lambdas/hen", 200)[2]).get("parked_events")) and not events[0]["replaying"],
+                 60, "an event is not parked", interval=0.2, ignore=())
 
     ends()
     call(port, "POST", "/v1/lambdas/hen/replay?key=bad/egg&version=1", 200)

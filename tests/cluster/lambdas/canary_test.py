@@ -2,12 +2,11 @@
 
 import json
 import signal
-import subprocess
 import time
 
 import pytest
 from farm import LOOP_S, Farm, put, status
-from harness import BUILD, Cluster
+from harness import Cluster
 from lambda_upload import upload_lambda
 
 GREET = b"""
@@ -185,8 +184,7 @@ def test_while_it_is_on_trial_nothing_else_comes_and_it_outlives_a_restart():
         cluster.nodes[1].start()
         cluster.wait_ready()
         cluster.wait_for(lambda: status(cluster, "greet")["canary"]["state"] == "active", LOOP_S, "it is not there after a restart")
-        done = subprocess.run([BUILD / "sluice", "lambda", "canary", "greet"], env={"SLUICE_URL": f"http://127.0.0.1:{cluster.http_port}"},
-                              capture_output=True, text=True, timeout=30, check=True).stdout.splitlines()
+        done = cluster.cli("lambda", "canary", "greet", timeout=30).stdout.splitlines()
         assert len(done) == 3 and "0.95" in done[1] and "0.05" in done[2], done
         assert lambda_call(cluster, "POST", "promote").status == 200
         assert lambda_call(cluster, "POST", "promote").status == 404

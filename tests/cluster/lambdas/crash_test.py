@@ -1,13 +1,13 @@
 """Lambdas that crash in the node's own process: one node starts again, the others keep out of it, and the version is not run until somebody says so."""
 
 import os
-import subprocess
 import time
 
 import pytest
 from farm import LOOP_S, Farm, hostile, install, put, status
-from harness import BUILD, Cluster, free_ports
+from harness import Cluster, free_ports
 from lambda_upload import upload_lambda
+from sluice_cli import start_cli
 
 
 def count(cluster, words):
@@ -131,7 +131,7 @@ def test_a_store_of_one_process_comes_back_by_itself():
         unused.http_port = port
         log = unused.directory / "up.log"
         with open(log, "wb") as out:
-            up = subprocess.Popen([BUILD / "sluice", "up", "--data", unused.directory / "up", f"--http=127.0.0.1:{port}", f"--grpc=127.0.0.1:{grpc}"], stdout=out, stderr=out)
+            up = start_cli("up", "--data", unused.directory / "up", f"--http=127.0.0.1:{port}", f"--grpc=127.0.0.1:{grpc}", stdout=out, stderr=out)
         try:
             unused.wait_ready()
             level(unused)

@@ -9,6 +9,7 @@ import pytest
 from farm import LOOP_S, Farm, Stream, module, put, status
 from harness import Cluster
 from lambda_upload import upload_lambda
+from waiting import wait_for
 
 JSON = {"Content_Type": "application/json"}
 
@@ -224,13 +225,9 @@ def test_what_is_refused_changes_nothing():
 
 def read(client, key, version=None):
     """The newest version or that one, as often as it takes: a shard may be without a leader."""
-    ends = time.monotonic() + LOOP_S
-    while time.monotonic() < ends:
-        answer = client.get(key, "" if version is None else f"?version={version}")
-        if answer.status == 200:
-            return answer
-        time.sleep(0.05)
-    raise AssertionError(f"{key} version {version} is not to be had: {answer.status} {answer.body}")
+    query = "" if version is None else f"?version={version}"
+    return wait_for(lambda: (answer := client.get(key, query)).status == 200 and answer, LOOP_S, f"{key}{query} is not readable",
+                    ignore=(), show=lambda: client.get(key, query).body)
 
 
 class Line(Farm):

@@ -6,6 +6,7 @@ import time
 
 import pytest
 from harness import Cluster
+from waiting import wait_for
 
 VALUE = 32 << 10
 KEYS = 4
@@ -22,12 +23,11 @@ def memory_of(process):
 
 def put(http, key, body):
     """Until it is taken: 429 and 503 say that nothing was applied."""
-    while True:
+    def attempt():
         answer = http.put(key, body, Sluice_Timeout="20s")
-        if answer.status in (200, 201):
-            return answer.json
-        assert answer.status in (429, 503), (answer.status, answer.body)
-        time.sleep(0.02)
+        assert answer.status in (200, 201, 429, 503), (answer.status, answer.body)
+        return answer.status < 300 and answer
+    return wait_for(attempt, 300, f"{key} cannot be written", ignore=()).json
 
 
 def make_pool(http, name, policy):

@@ -10,8 +10,8 @@ import threading
 import time
 
 import pytest
-from harness import BUILD, Cluster, Empty, Writers
-from sluice_cli import FAILURE
+from harness import Cluster, Empty, Writers
+from sluice_cli import FAILURE, start_cli
 
 
 TRACEPARENT = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
@@ -204,9 +204,8 @@ def test_a_restore_that_was_killed_is_gone_on_with():
         for number in range(400):
             source.http().put(f"k{number % 50}", value + str(number).encode())
         made = json.loads(source.cli("backup", "--history", folder, "--json", text=False).stdout)
-        command = [BUILD / "sluice", "restore", folder, "--url", f"http://127.0.0.1:{target.http_port}"]
         for pause in (0.1, 0.2):
-            child = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+            child = start_cli("restore", folder, url=target.url, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
             time.sleep(pause)
             child.kill()
             child.wait()

@@ -18,7 +18,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 from harness import BUILD, free_ports
-from sluice_cli import run_cli
+from sluice_cli import run_cli, start_cli
 from waiting import wait_for
 
 WRITTEN = {"key": "farm/cow", "version": 3, "revision": 17, "shard": 5, "time": "2026-11-23T02:40:00.000000001Z", "time_ns": "1795401600000000001",
@@ -425,7 +425,7 @@ def test_watch_shows_values_that_are_text_and_never_drives_the_terminal():
         assert "4 B\n38.5 °C\n".encode() in out and b"6 bytes that are no text" in out and b"too large for an event" in out and b"\x1b" not in out
         assert b"everything up to 42 ns has been seen\n" in out and b"delete  farm/cow  version 3\n" in out
     with Server(stream(event("put", WRITTEN, "1"), then=lambda *_: time.sleep(30))) as server:  # through a pipe, an event is there at once
-        child = subprocess.Popen([BUILD / "sluice", "watch", "farm/"], env={"SLUICE_URL": server.url}, stdout=subprocess.PIPE)
+        child = start_cli("watch", "farm/", url=server.url, stdout=subprocess.PIPE)
         assert b"farm/cow" in child.stdout.readline()
         child.kill()
         child.wait()
@@ -554,7 +554,7 @@ def test_cluster_changes_its_members():
 
 def test_a_full_output_is_an_error():
     with Server(answer({"objects": [listed("a")], "prefixes": [], "at_ns": "5", "cursor": None})) as server, open("/dev/full", "wb") as full:
-        result = subprocess.run([BUILD / "sluice", "ls"], env={"SLUICE_URL": server.url}, stdout=full, stderr=subprocess.PIPE, check=False, timeout=20)
+        result = run_cli("ls", url=server.url, stdout=full, status=None, text=False, timeout=20)
         assert result.returncode == 1 and b"cannot be written" in result.stderr
 
 
@@ -605,8 +605,8 @@ class Up:
         self.log = open(pathlib.Path(directory, "out"), "ab+")
         self.log_begin = self.log.seek(0, 2)
         self.started_before = len(self.every_started())
-        self.child = subprocess.Popen([programs / "sluice", "up", "--data", "data", "--http", f"127.0.0.1:{self.http}", "--grpc", f"127.0.0.1:{self.grpc}", *arguments],
-                                      cwd=directory, stdout=self.log, stderr=self.log, env={**os.environ, "RECORD": str(self.record), "SLUICE_ID": "9", "SLUICE_LOG_LEVEL": "warn", **env})
+        self.child = start_cli("up", "--data", "data", "--http", f"127.0.0.1:{self.http}", "--grpc", f"127.0.0.1:{self.grpc}", *arguments, build=programs,
+                               cwd=directory, stdout=self.log, stderr=self.log, env={"RECORD": str(self.record), "SLUICE_ID": "9", "SLUICE_LOG_LEVEL": "warn", **env})
 
     def output(self):
         self.log.seek(self.log_begin)

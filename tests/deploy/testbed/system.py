@@ -3,15 +3,14 @@
 import contextlib
 import ctypes
 import os
-import pathlib
 import shutil
 import signal
 import subprocess
 
 import waiting
+from folders import ROOT as ROOT
 from harness import Skip
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
 CLONE_NEWNET = 0x40000000
 libc = ctypes.CDLL(None, use_errno=True)
 

@@ -1,18 +1,15 @@
 """Where a body ends, and what happens to one that is too large or slow."""
 
-import contextlib
 import json
 import os
 import re
-import socket
 import ssl
 import subprocess
-import threading
-import time
 
 import pytest
 from gateway_tools import connect, gateway, read_to_end
 from harness import Http
+from relay import Relay
 from sluice_cli import run_cli
 
 HIDDEN = b"PUT /v1/objects/hidden HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nx"
@@ -89,20 +86,9 @@ def test_an_oversized_body_gets_413_however_it_is_framed(shared_store, tmp_path,
 
 
 def test_the_timeout_of_the_cli_does_not_count_the_upload(shared_store, tmp_path):
-    def pump(source, sink):
-        with contextlib.suppress(OSError):
-            while part := source.recv(8192):
-                sink.sendall(part)
-                time.sleep(len(part) / 100_000)
-
-    def relay():
-        with listener.accept()[0] as near, connect(shared_store.http_port) as far:
-            threading.Thread(target=pump, args=(far, near), daemon=True).start()
-            pump(near, far)
-
     value = os.urandom(250_000)
     (tmp_path / "photo").write_bytes(value)
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        threading.Thread(target=relay, daemon=True).start()
-        run_cli("put", "slow", tmp_path / "photo", "--timeout", "2", url=f"http://127.0.0.1:{listener.getsockname()[1]}")
+    with Relay(shared_store.http_port, bytes_per_second=100_000) as relay:
+        relay.chunk_bytes = 8192
+        run_cli("put", "slow", tmp_path / "photo", "--timeout", "2", url=relay.url)
     assert Http(shared_store.http_port).get("slow").body == value

@@ -12,7 +12,8 @@ import subprocess
 
 import pytest
 from gateway_tools import gateway
-from harness import BUILD, ROOT, Cluster, Http, free_ports
+from harness import ROOT, Cluster, Http, free_ports
+from sluice_cli import start_cli
 from waiting import wait_for
 
 
@@ -118,11 +119,11 @@ class Up:
     def __init__(self, directory, nodes, prefix=()):
         self.port, grpc_port = free_ports(2)
         self.terminal, inner = pty.openpty()
-        command = ["setsid", "--ctty", *prefix, BUILD / "sluice", "up", "--data", directory / "data", "--nodes", str(nodes),
+        command = ["up", "--data", directory / "data", "--nodes", str(nodes),
                    "--http", f"127.0.0.1:{self.port}", "--grpc", f"127.0.0.1:{grpc_port}"]
         self.log = directory / "up.log"
         with open(self.log, "wb") as log:
-            self.child = subprocess.Popen(["env", "--default-signal=HUP", *command], stdin=inner, stdout=log, stderr=log)
+            self.child = start_cli(*command, before=["env", "--default-signal=HUP", "setsid", "--ctty", *prefix], stdin=inner, stdout=log, stderr=log)
         self.inner = inner
 
     def __enter__(self):

@@ -2,11 +2,9 @@
 
 import os
 import random
-import subprocess
 import urllib.parse
 
 import pytest
-from harness import BUILD
 
 import sluice
 
@@ -106,6 +104,5 @@ def test_the_python_client_and_the_cli_start_after_a_key_or_group(shared_store):
         assert [each.key for each in client.list("clients/", start_after="clients/b/1", limit=2)] == ["clients/b/2", "clients/c/1"]
         assert client.list("clients/", delimiter="/", start_after="clients/b/").prefixes == ["clients/c/"]
         assert len(client.list("clients/", start_after="")) == 5
-    done = subprocess.run([BUILD / "sluice", "ls", "/clients/", "--delimiter", "/", "--start-after", "/clients/b/",
-                           "--url", f"http://127.0.0.1:{shared_store.http_port}"], capture_output=True, text=True, timeout=30, check=True)
+    done = shared_store.cli("ls", "/clients/", "--delimiter", "/", "--start-after", "/clients/b/", timeout=30)
     assert done.stdout.split() == ["clients/c/", "clients/d"]

@@ -11,6 +11,7 @@ import urllib.request
 
 import pytest
 from harness import BUILD, Cluster, free_ports, reserve_ports
+from sluice_cli import start_cli
 
 NODE, GATEWAY, UP = ("sluiced",), ("sluice-gateway",), ("sluice", "up")
 BUILT_IN = {"help", "usage", "version", "config", "check-config"}
@@ -89,8 +90,7 @@ def up(directory, *arguments, host="127.0.0.1"):
     http, grpc = (f"{host}:{port}" for port in free_ports(2))
     log = directory / "up.log"
     with log.open("w") as output:
-        process = subprocess.Popen([BUILD / "sluice", "up", "--listen", http, "--grpc", grpc, *arguments], cwd=directory,
-                                   stdout=output, stderr=output)
+        process = start_cli("up", "--listen", http, "--grpc", grpc, *arguments, cwd=directory, stdout=output, stderr=output)
     try:
         Cluster.wait_for(lambda: "Ctrl-C" in log.read_text() or process.poll() is not None, 60, "sluice up starts")
         assert process.poll() is None, log.read_text()

@@ -8,6 +8,7 @@ import socket
 import pytest
 from harness import BUILD
 from labels_kit import APPEND, ok, refused
+from lambda_upload import lambda_form
 
 CHUNK = 4 << 20
 
@@ -40,12 +41,11 @@ def test_a_mismatch_names_both_digests_and_writes_nothing(http, prefix, algorith
 
 def test_every_kind_of_body_is_checked(http, prefix):
     ok(http.put(prefix, b"a"))
-    form = (b'--mark\r\nContent-Disposition: form-data; name="file"; filename="' + prefix.encode() + b'.so"\r\n\r\n'
-            + (BUILD / "lambdas/hello.so").read_bytes() + b"\r\n--mark--\r\n")
+    form, form_type = lambda_form((BUILD / "lambdas/hello.so").read_bytes(), f"{prefix}.so", {"name": prefix})
     batch = json.dumps({"operations": [{"op": "put", "key": prefix, "data": ""}]}).encode()
     for method, path, body, kind in (("PATCH", f"objects/{prefix}", b"b", APPEND), ("POST", "batch", batch, "application/json"),
                                      ("PUT", f"pools/p{prefix}", b'{"shards":1}', "application/json"),
-                                     ("POST", "lambdas", form, "multipart/form-data; boundary=mark")):
+                                     ("POST", "lambdas", form, form_type)):
         refused(http.call(method, f"/v1/{path}", body, Content_Type=kind, **field("sha-256", body + b" ")), 400, "nothing was written")
         assert path in ("batch", f"objects/{prefix}") or http.call("GET", f"/v1/{path}" + (f"/{prefix}" if method == "POST" else "")).status == 404
         ok(http.call(method, f"/v1/{path}", body, Content_Type=kind, Sluice_Timeout="30s", **field("sha-256", body)))

@@ -1,11 +1,11 @@
 """Reads the repository's Markdown files: their prose, fenced blocks and heading anchors."""
 
 import collections
-import pathlib
 import re
 import subprocess
 
-ROOT = pathlib.Path(__file__).resolve().parents[4]
+from folders import ROOT
+
 FENCE = re.compile(r"(?ms)^ *```(\w*)\n(.*?)^ *```$")
 
 

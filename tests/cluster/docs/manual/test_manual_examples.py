@@ -14,6 +14,7 @@ from harness import BUILD, Cluster, free_ports
 from pages import ROOT, blocks, read, source_files
 
 from mount_kit import why_not_mountable
+from sluice_cli import start_cli
 
 QUICK = ["README.md", "docs/lambdas/tutorial.md", "docs/operations/mirrors.md"]
 DEEP = [page for page in source_files(r"^docs/.*\.md$") if page not in QUICK and "```sh\n" in read(page)]
@@ -26,8 +27,7 @@ def store(directory):
     http, grpc = (f"127.0.0.1:{port}" for port in free_ports(2))
     log = directory / "up.log"
     with log.open("w") as output:
-        process = subprocess.Popen([BUILD / "sluice", "up", "--http", http, "--grpc", grpc], cwd=directory,
-                                   stdout=output, stderr=output)
+        process = start_cli("up", "--http", http, "--grpc", grpc, cwd=directory, stdout=output, stderr=output)
     try:
         Cluster.wait_for(lambda: "Ctrl-C" in log.read_text() or process.poll() is not None, 60, "sluice up starts")
         assert process.poll() is None, log.read_text()

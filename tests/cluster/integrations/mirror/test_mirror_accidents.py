@@ -3,12 +3,11 @@
 import base64
 import os
 import shutil
-import subprocess
 
 import pytest
 from fake_clock import FakeClock
-from harness import BUILD
 from mirror_sites import Mirror, Site
+from sluice_cli import run_cli
 from waiting import wait_for
 
 pytestmark = [pytest.mark.deep, pytest.mark.parametrize("direction", ["to", "from"])]
@@ -51,8 +50,7 @@ def recover_from_node_1(site):
     for node in (2, 3):
         site.nodes[node].kill()
     site.nodes[1].start()
-    command = [BUILD / "sluice", "cluster", "recover", "--yes", "--url", site.url]
-    wait_for(lambda: subprocess.run(command, check=False).returncode == 0, 90, "the cluster is not recovered")
+    wait_for(lambda: run_cli("cluster", "recover", "--yes", "--url", site.url, status=None).returncode == 0, 90, "the cluster is not recovered")
     site.wait_ready(60)
 
 

@@ -2,10 +2,8 @@
 
 import os
 import random
-import subprocess
 
 import pytest
-from harness import BUILD
 from mirror_sites import Mirror, Site
 from waiting import wait_for
 
@@ -167,7 +165,7 @@ def test_restarts_lose_only_volatile_objects_and_a_restored_target_resumes(tmp_p
             mirror.put("live/frame")
             times = [mirror.put("k"), source.delete("farm/k")]
             mirror.catch_up()
-            subprocess.run([BUILD / "sluice", "backup", "--history", tmp_path / "backup"], env={"SLUICE_URL": target.url}, check=True)
+            target.cli("backup", "--history", tmp_path / "backup")
             with mirror.disconnected():
                 times += [mirror.put("k"), mirror.put("k")]
                 for site in (source, target):
@@ -176,7 +174,7 @@ def test_restarts_lose_only_volatile_objects_and_a_restored_target_resumes(tmp_p
                     site.start()
             assert mirror.times()["k"] == times
             assert (set(target.values(mirror.into)), mirror.status()["gap_count"]) == ({"k"}, 1)
-        subprocess.run([BUILD / "sluice", "restore", tmp_path / "backup"], env={"SLUICE_URL": restored.url}, check=True)
+        restored.cli("restore", tmp_path / "backup")
         with Mirror("farm", source, restored, "to") as mirror:
             assert mirror.try_add().status == 409
             mirror.add(resume=True)

@@ -1,11 +1,11 @@
 """What is refused: other writers, cycles, bad definitions, and tokens without the role."""
 
 import json
-import subprocess
 
 import pytest
-from harness import BUILD, free_ports
+from harness import free_ports
 from mirror_sites import Mirror, Site
+from sluice_cli import run_cli
 from waiting import wait_for
 
 
@@ -61,7 +61,7 @@ def test_the_other_cluster_can_remove_its_end(push):
         assert b"--force" in push.owner.ask("DELETE", f"mirrors/{push.name}").body
     push.other.ok("DELETE", "mirrors/" + push.status()["name"])
     push.fails_with("has no mirror")
-    doctor = subprocess.run([BUILD / "sluice", "doctor", "--url", push.owner.url], capture_output=True, text=True, check=False)
+    doctor = run_cli("doctor", "--url", push.owner.url, status=None)
     assert f"{push.name} is failing" in doctor.stdout
     assert push.try_add().status == 409
 

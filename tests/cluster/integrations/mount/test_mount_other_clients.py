@@ -1,13 +1,12 @@
 """The mount, `sluice cp` and fsspec each implement the mapping of files to objects, and must agree on it."""
 
 import os
-import subprocess
 
 import pytest
-from harness import BUILD
 from random_operations import tree
 
 from sluice.fs import SluiceFileSystem
+from sluice_cli import run_cli
 
 pytestmark = pytest.mark.deep
 MTIME_NS = 1_500_000_000_250_000_000
@@ -54,5 +53,5 @@ def test_a_tree_passes_between_the_mount_and_sluice_cp(store, url, top, scratch)
     (top / "first").mkdir()
     fill(top / "first")
     for source, target in (f"sluice://{store.prefix}/first", scratch / "local"), (scratch / "local", f"sluice://{store.prefix}/second"):
-        subprocess.run([BUILD / "sluice", "cp", "-r", "--url", url, source, target], check=True, timeout=60)
+        run_cli("cp", "-r", "--url", url, source, target, timeout=60)
     assert tree(top / "first") == tree(scratch / "local") == tree(top / "second")

@@ -122,7 +122,6 @@ def test_a_restore_does_not_hold_the_wheels_in_memory(tmp_path, monkeypatch):
         monkeypatch.setenv("TMPDIR", str(tmp_path))
         # A child's peak memory starts at that of its parent, so a small process starts the command.
         measure = "import resource as r, subprocess as s, sys; s.run(sys.argv[1:], check=True); print(r.getrusage(r.RUSAGE_CHILDREN).ru_maxrss)"
-        restore = [BUILD / "sluice", "restore", tmp_path / "backups", "--only-lambdas", "--url", f"http://127.0.0.1:{target.http_port}"]
-        done = subprocess.run([sys.executable, "-c", measure, *restore], stdout=subprocess.PIPE, text=True, check=True)
+        done = target.cli("restore", tmp_path / "backups", "--only-lambdas", before=[sys.executable, "-c", measure])
         assert int(done.stdout.split()[-1]) < 96 << 10
         assert ask(target, "app", "load('os').path.getsize(load('large').__path__[0] + '/weights')") == str(96 << 20)

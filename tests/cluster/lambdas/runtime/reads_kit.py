@@ -1,7 +1,6 @@
 """What the tests of lambdas' reads share: uploads, writes that survive a failover, and a thread that kills nodes."""
 
 import contextlib
-import http.client
 import itertools
 import json
 import threading
@@ -10,6 +9,7 @@ import uuid
 
 import pytest
 from lambda_kit import PATIENCE_S
+from waiting import wait_for
 
 ISOLATIONS = [pytest.param("inprocess", marks=pytest.mark.deep), "process"]
 numbers = itertools.count()
@@ -31,15 +31,13 @@ def act(cluster, name, action):
 def put(client, key, body, object_time=None):
     """Writes once, however often the request must be repeated. Returns the new version's metadata."""
     headers = {"Idempotency_Key": uuid.uuid4().hex, **({"Sluice_Object_Time": str(object_time)} if object_time else {})}
-    ends = time.monotonic() + PATIENCE_S
-    while time.monotonic() < ends:
-        with contextlib.suppress(OSError, http.client.HTTPException):
-            answer = client.put(key, body, **headers)
-            if answer.status < 300:
-                return answer.json
-            assert answer.status in (429, 503, 504), answer.body
-        time.sleep(0.02)
-    raise AssertionError(f"{key} cannot be written")
+
+    def attempt():
+        answer = client.put(key, body, **headers)
+        assert answer.status < 300 or answer.status in (429, 503, 504), answer.body
+        return answer.status < 300 and answer
+
+    return wait_for(attempt, PATIENCE_S, f"{key} cannot be written").json
 
 
 def result(cluster, name, key):

@@ -2,14 +2,12 @@
 
 import collections
 import subprocess
-from pathlib import Path
 
 import pytest
 from delivery_kit import Feeder, kill_leader, names, objects, pool, put, status, upload, wait_idle, wait_status
-from harness import Cluster
+from harness import ROOT, Cluster
 from lambda_kit import PATIENCE_S, value
 
-ROOT = Path(__file__).resolve().parents[4]
 # Each joins the values of a batch, and adds what it reads of the last event's key.
 SOURCES = {
     "py": """

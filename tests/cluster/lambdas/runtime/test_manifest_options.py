@@ -1,13 +1,12 @@
 """The options of a manifest and a lambda's identity survive everything that makes a new version of it."""
 
 import json
-import os
-import subprocess
 
 import pytest
 from harness import BUILD, Empty
 from lambda_kit import value
 from mixed import LEVEL, RELEASED_LEVEL, Mixed
+from sluice_cli import run_cli
 
 SOURCE = """
 from sluice_lambda import config, on_prefix
@@ -147,8 +146,7 @@ def test_a_restore_keeps_options_and_identities_and_repeats_no_backfill(source, 
 def test_options_wait_for_the_cluster_level(released, source):
     with Mixed(released) as mixed:
         mixed.wait_level(RELEASED_LEVEL)
-        environment = {**os.environ, "SLUICE_URL": f"http://127.0.0.1:{mixed.http_port}"}
-        subprocess.run([released / "sluice", "lambda", "put", source], env=environment, check=True)
+        run_cli("lambda", "put", source, url=mixed.url, build=released)
         mixed.gateway.kill()
         mixed.gateway.command[0] = str(BUILD / "sluice-gateway")
         mixed.gateway.start()

@@ -8,6 +8,16 @@ import textwrap
 
 
 PATIENCE_S = 90
+# Runs a program on what seems to be a kernel without Landlock.
+WITHOUT_LANDLOCK = """
+import ctypes, errno, os, sys
+seccomp = ctypes.CDLL("libseccomp.so.2")
+seccomp.seccomp_init.restype = ctypes.c_void_p
+rules = ctypes.c_void_p(seccomp.seccomp_init(0x7FFF0000))
+assert seccomp.seccomp_rule_add(rules, 0x50000 | errno.ENOSYS, seccomp.seccomp_syscall_resolve_name(b"landlock_create_ruleset"), 0) == 0
+assert seccomp.seccomp_load(rules) == 0
+os.execv(sys.argv[1], sys.argv[1:])
+"""
 # The code's last statement is an expression. An OSError becomes the name of its errno.
 PROBE = """
 import ast, errno, json, os

@@ -16,20 +16,10 @@ import tempfile
 
 import pytest
 from harness import BUILD, Cluster
-from sandbox_kit import PATIENCE_S, PROBE, Probe
+from sandbox_kit import PATIENCE_S, PROBE, WITHOUT_LANDLOCK, Probe
 
 CAPS = "--lambda-caps", "memory_mib=2048, network=yes", "--lambda-caps", "subprocesses=4", "--lambda-env", "MODEL_NAME"
 NOBODY = 65534
-# Runs a program on what seems to be a kernel without Landlock.
-WITHOUT_LANDLOCK = """
-import ctypes, errno, os, sys
-seccomp = ctypes.CDLL("libseccomp.so.2")
-seccomp.seccomp_init.restype = ctypes.c_void_p
-rules = ctypes.c_void_p(seccomp.seccomp_init(0x7FFF0000))
-assert seccomp.seccomp_rule_add(rules, 0x50000 | errno.ENOSYS, seccomp.seccomp_syscall_resolve_name(b"landlock_create_ruleset"), 0) == 0
-assert seccomp.seccomp_load(rules) == 0
-os.execv(sys.argv[1], sys.argv[1:])
-"""
 
 
 @pytest.fixture(scope="module")

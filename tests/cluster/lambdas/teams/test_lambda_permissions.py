@@ -5,11 +5,11 @@ import subprocess
 import sys
 
 import pytest
+from harness import ROOT
+from sandbox_kit import WITHOUT_LANDLOCK
 from teams_kit import PATIENCE_S, Teams
-from test_sandbox_limits import WITHOUT_LANDLOCK
 
 HERE = pathlib.Path(__file__).parent
-ROOT = HERE.parents[3]
 KEY_READS = ["get", "get_version", "get_at", "history", "snapshot", "nearest", "event_time", "range", "resource"]
 PREFIX_READS = ["list", "prefix_range"]
 WRITES = ["put", "patch", "remove", "trigger"]

@@ -2,7 +2,6 @@
 
 import json
 import signal
-import subprocess
 import time
 import urllib.request
 
@@ -196,8 +195,7 @@ def test_a_restore_waits_for_a_backup_that_is_slightly_ahead(tmp_path, lead, res
     with Clocked(1, {1: lead, "gateway": lead}) as source, Empty(nodes=1) as target:
         source.served("PUT", "/v1/objects/a", b"new")
         source.cli("backup", tmp_path / "fresh")
-        done = subprocess.run([BUILD / "sluice", "restore", tmp_path / "fresh", "--url", f"http://127.0.0.1:{target.http_port}"],
-                              capture_output=True, text=True, check=False, timeout=60)
+        done = target.cli("restore", tmp_path / "fresh", status=None, timeout=60)
         if restores:
             assert done.returncode == 0, done.stderr
             assert target.http().get("a").body == b"new"

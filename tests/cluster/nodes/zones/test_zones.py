@@ -1,13 +1,12 @@
 """Placement over zones and hosts, with real processes."""
 
 import shutil
-import subprocess
 
 import pytest
 from designated_kit import Designated
 from doctor_kit import until
-from harness import BUILD
 from lambda_kit import PATIENCE_S
+from sluice_cli import run_cli
 
 
 def wait_spread(cluster, label):
@@ -58,8 +57,8 @@ def test_a_cluster_that_grew_zone_by_zone_outlives_the_zone_with_most_of_its_nod
         read_all_shards(cluster, "before")
         cluster.wait_for(lambda: cluster.put_pool("new", shards=1).status in (200, 201), PATIENCE_S, "the map takes no change")
 
-        remove = [BUILD / "sluice", "cluster", "remove", "2", "--domain", "zone", "--force", "--url", cluster.url]
-        cluster.wait_for(lambda: subprocess.run(remove, timeout=60, check=False).returncode == 0, PATIENCE_S, "the zone is not removed")
+        remove = "cluster", "remove", "2", "--domain", "zone", "--force"
+        cluster.wait_for(lambda: run_cli(*remove, url=cluster.url, timeout=60, status=None).returncode == 0, PATIENCE_S, "the zone is not removed")
         cluster.wait_for(lambda: cluster.holders() == {4, 5}, PATIENCE_S, "the lost zone keeps replicas")
 
 

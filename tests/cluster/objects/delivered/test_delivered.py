@@ -10,6 +10,7 @@ from collections.abc import Iterator
 import pytest
 from harness import BUILD, Answer, Cluster
 from mixed import LEVEL, Mixed
+from sluice_cli import run_cli
 
 PATIENCE_S = 60
 POOL = "early"
@@ -66,8 +67,7 @@ def test_every_interface_gets_its_response_while_no_disk_writes(cluster: Cluster
         assert (rest.status, rest.json["version"], rest.json["durable"]) == (201, 1, False)
         written = stub.put(key, b"grpc", ack=grpc_stubs.pb.ACK_DELIVERED)
         assert (written.version, written.durable) == (2, False)
-        cli = json.loads(subprocess.run([BUILD / "sluice", "put", key, "--ack", "delivered", "--json", "--url", url],
-                                        input=b"cli", capture_output=True, check=True).stdout)
+        cli = json.loads(run_cli("put", key, "--ack", "delivered", "--json", "--url", url, input=b"cli").stdout)
         assert (cli["version"], cli["durable"]) == (3, False)
         made = [python.delete(key, ack="delivered"), python.put(key, b"python", ack="delivered"),
                 *python.batch([sluice.Put(key, b"batch"), sluice.Put(key + "2", b"batch")], ack="delivered")]

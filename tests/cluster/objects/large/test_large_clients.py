@@ -10,13 +10,13 @@ import subprocess
 import sys
 
 import pytest
-from harness import BUILD, ROOT, Cluster
+from harness import ROOT, Cluster
 from large_kit import CHUNK, MIB, SIZE, Gateway, append, begin, commit, content, run, same, stored
 from mixed import Mixed
 from relay import Relay
 
 import sluice
-from sluice_cli import run_cli
+from sluice_cli import run_cli, start_cli
 
 pytestmark = pytest.mark.deep
 VALUE = content(1)
@@ -42,7 +42,7 @@ def test_the_cli_shows_progress_only_on_a_terminal(cluster, path, tmp_path):
     for arguments, verb in (["put", "cli/file", path], b"uploaded"), (["get", "cli/piped", "-o", tmp_path / "out"], b"downloaded"):
         ours, theirs = pty.openpty()
         shown = b""
-        with subprocess.Popen([BUILD / "sluice", *arguments, "--url", cluster.url, "--timeout", "30"], stdout=subprocess.DEVNULL, stderr=theirs) as command:
+        with start_cli(*arguments, "--url", cluster.url, "--timeout", "30", stdout=subprocess.DEVNULL, stderr=theirs) as command:
             os.close(theirs)
             with contextlib.suppress(OSError):  # the end of a terminal's output
                 while piece := os.read(ours, 1 << 16):
@@ -65,7 +65,7 @@ def test_the_cli_continues_after_broken_connections(cluster, path):
 def test_the_cli_waits_for_a_gateway_that_is_killed(cluster):
     with Gateway(cluster) as gateway:
         before = len(stored(cluster))
-        with subprocess.Popen([BUILD / "sluice", "put", "cli/killed", "--url", gateway.url, "--timeout", "30"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as put:
+        with start_cli("put", "cli/killed", "--url", gateway.url, "--timeout", "30", stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as put:
             put.stdin.write(VALUE)
             cluster.wait_for(lambda: len(stored(cluster)) > before + 2, 60, "the upload does not begin")
             gateway.kill()
@@ -162,7 +162,7 @@ def test_the_released_gateway_never_shows_an_empty_value(cluster, released):
 
 def test_a_replay_between_releases_works_and_never_writes_an_empty_value(cluster, released):
     arguments = "--prefix-to", "replayed/", "--speed", "max"
-    done = subprocess.run([released / "sluice", "replay", "ready/", *arguments, "--url", f"http://127.0.0.1:{cluster.http_port}"], capture_output=True, check=False)
+    done = run_cli("replay", "ready/", *arguments, url=cluster.url, build=released, status=None, text=False)
     assert (done.returncode, b"64 MiB" in done.stderr, cluster.http().get("replayed/made").status) == (1, True, 404)
     cluster.http().put("few/bytes", b"moo")
     with Gateway(cluster, programs=released) as old:

@@ -1,15 +1,15 @@
 """What an operator does around large objects: moving their chunks, freeing their space, interrupting a transfer."""
 
 import signal
-import subprocess
 
 import pytest
-from harness import BUILD, Cluster
+from harness import Cluster
 from large_kit import CHUNK, MIB, append, begin, content, hurry, run, same, stored
 from relay import Relay
 
 from delivery_kit import upload  # isort: skip  (large_kit extends the path)
 from designated_kit import Designated  # isort: skip
+from sluice_cli import start_cli
 
 pytestmark = pytest.mark.deep
 VALUE = content(1)
@@ -68,7 +68,7 @@ def test_a_signal_leaves_no_partial_file(tmp_path, command):
         for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:
             with Relay(cluster.url) as relay:
                 relay.response = lambda data, relay=relay: stalled(relay, data)
-                with subprocess.Popen(["env", "--default-signal", BUILD / "sluice", *arguments, "--url", relay.url, "--timeout", "60"]) as transfer:
+                with start_cli(*arguments, "--url", relay.url, "--timeout", "60", before=["env", "--default-signal"]) as transfer:
                     try:
                         cluster.wait_for(lambda: any(each.stat().st_size for each in tmp_path.iterdir()), 30, "nothing arrives")
                     finally:

@@ -7,9 +7,9 @@ import signal
 import subprocess
 
 import pytest
-from harness import BUILD, ROOT, Cluster, free_ports
+from harness import ROOT, Cluster, free_ports
 from mixed import Mixed
-from sluice_cli import run_cli
+from sluice_cli import run_cli, start_cli
 
 # Everything may take long on a busy machine, except the rows themselves.
 SHORT = ("--duration", "20ms", "--timeout", "60s", "--shards", "2", "--keys", "16")
@@ -47,9 +47,8 @@ def running(cluster, *arguments):
     """A benchmark that is in the middle of a long row of puts."""
     wait_until_clean(cluster)
     before = figure(cluster, "writes")
-    command = [BUILD / "sluice", "bench", nodes_of(cluster), "--json", *SHORT, "--kind=volatile", "--op=put", "--size=1K", "--rate=500",
-               "--duration=10m", *arguments]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+    command = ["bench", nodes_of(cluster), "--json", *SHORT, "--kind=volatile", "--op=put", "--size=1K", "--rate=500", "--duration=10m", *arguments]
+    with start_cli(*command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
         try:
             cluster.wait_for(lambda: figure(cluster, "writes") > before + 50 and bench_pools(cluster), 60, "the benchmark does not write")
             yield process
@@ -114,8 +113,7 @@ def test_a_signal_removes_the_pool_which_users_never_saw(single, number):
 @pytest.mark.deep
 def test_a_running_watch_of_all_keys_sees_nothing_and_goes_on(single, tmp_path):
     log = tmp_path / "watch"
-    command = [BUILD / "sluice", "watch", "--json", "--glob", "**", "--url", f"http://127.0.0.1:{single.http_port}"]
-    with log.open("w") as output, subprocess.Popen(command, stdout=output) as watch:
+    with log.open("w") as output, start_cli("watch", "--json", "--glob", "**", url=single.url, stdout=output) as watch:
         try:
             single.wait_for(lambda: single.http().put("watched/before", b"1") and "watched/before" in log.read_text(), 30, "no event")
             rows_of(single, "--size=1", "--in-flight=1")

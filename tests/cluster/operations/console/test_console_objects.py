@@ -4,11 +4,9 @@ import gzip
 import json
 
 import pytest
-from console_tools import call_json, encode, plain_picture, put, put_many, quote, see_cut, see_tiles, shown
+from console_tools import PLOTTED, call_json, encode, plain_picture, put, put_many, quote, see_cut, see_tiles, shown
 from harness import ROOT, Empty
 from PIL import Image
-
-PLOTTED = "return Chart.getChart(document.querySelector('#plot canvas'))?.data.datasets[0].data.slice(0, -1).map(({y}) => y)"
 
 
 def open_key(page, cluster, key):

@@ -1,10 +1,9 @@
 """The console after retention has removed a key's oldest versions."""
 
 import pytest
-from console_tools import put
+from console_tools import PLOTTED, put
 from harness import Cluster
 from ledger import make_pool
-from test_console_objects import PLOTTED
 from waiting import wait_for
 
 

@@ -8,8 +8,8 @@ import subprocess
 
 import pytest
 from doctor_kit import follow, host, in_namespace
-from harness import BUILD, Cluster
-from sluice_cli import environment
+from harness import Cluster
+from sluice_cli import run_cli
 
 NOBODY = 65534
 
@@ -123,5 +123,5 @@ def test_it_finds_what_the_kernel_refuses(tmp_path):
 
 @pytest.mark.parametrize("arguments", [["--only", "all"], ["--only", "host", "now"], ["--only", "cluster", "--data", "x"], ["--only", "host", "--data", ""]])
 def test_wrong_usage_is_refused(arguments):
-    done = subprocess.run([BUILD / "sluice", "doctor", *arguments], capture_output=True, text=True, timeout=30, check=False, env=environment())
+    done = run_cli("doctor", *arguments, status=None, timeout=30)
     assert done.returncode == 2 and done.stdout == "" and done.stderr.startswith("sluice doctor: ")

@@ -12,6 +12,7 @@ import pytest
 from farm import status
 from harness import BUILD, ROOT, Cluster, free_ports
 from lambda_upload import upload_lambda
+from sluice_cli import start_cli
 
 HERE = pathlib.Path(__file__).parent
 
@@ -83,8 +84,8 @@ def test_up_logs_json_for_itself_and_its_processes(nodes, tmp_path):
     http, grpc = (f"127.0.0.1:{port}" for port in free_ports(2))
     out, log = tmp_path / "out", tmp_path / "log"
     with out.open("w") as stdout, log.open("w") as stderr:
-        up = subprocess.Popen([BUILD / "sluice", "up", "--nodes", str(nodes), "--http", http, "--grpc", grpc, "--verbose", "--log-level=debug"],
-                              cwd=tmp_path, stdout=stdout, stderr=stderr, env={**os.environ, "SLUICE_LOG_FORMAT": "json"})
+        up = start_cli("up", "--nodes", str(nodes), "--http", http, "--grpc", grpc, "--verbose", "--log-level=debug",
+                       cwd=tmp_path, stdout=stdout, stderr=stderr, env={"SLUICE_LOG_FORMAT": "json"})
     try:
         Cluster.wait_for(lambda: "Ctrl-C" in out.read_text(), 60, "sluice up does not start")
         if nodes > 1:

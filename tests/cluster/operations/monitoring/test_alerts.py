@@ -5,19 +5,14 @@ import os
 import re
 import shutil
 import subprocess
-import time
 
 import pytest
 import yaml
 from accidents import running
 from fake_clock import FakeClock
-from harness import ROOT, Busy, Http, Process, free_ports
-from monitoring_kit import Monitored
+from monitoring_kit import FOLDER, PAGE, Monitored, Prometheus, feed, needs_prometheus
 
-FOLDER = ROOT / "deploy/monitoring"
-PAGE = (ROOT / "docs/operations/monitoring.md").read_text()
 RULES = {rule["alert"]: rule for group in yaml.safe_load((FOLDER / "alerts.yml").read_text())["groups"] for rule in group["rules"]}
-needs_prometheus = pytest.mark.skipif(shutil.which("promtool") is None, reason="Prometheus is not installed (Debian package prometheus)")
 
 
 def promtool(*arguments, text=None):
@@ -83,45 +78,6 @@ def test_promtool_accepts_the_files_and_the_rules_fire_on_synthetic_series(tmp_p
     promtool("test", "rules", tmp_path / "tests.yml")
 
 
-class Prometheus(Process):
-    """Runs the shipped files with other targets, shorter intervals and a shorter `for`."""
-
-    def __init__(self, site, directory):
-        self.site, (self.port,) = site, free_ports(1)
-        rules = yaml.safe_load((FOLDER / "alerts.yml").read_text())
-        for group in rules["groups"]:
-            for rule in group["rules"]:
-                rule["for"] = "1s"
-        config = yaml.safe_load((FOLDER / "prometheus.yml").read_text())
-        config["global"] = {"scrape_interval": "1s", "evaluation_interval": "500ms"}
-        nodes, gateways = config["scrape_configs"]
-        nodes["static_configs"] = [{"targets": [f"127.0.0.1:{port}" for port in site.health.values()]}]
-        gateways["static_configs"] = [{"targets": [f"127.0.0.1:{site.http_port}"]}]
-        gateways["scrape_interval"] = "2s"
-        (directory / "alerts.yml").write_text(yaml.safe_dump(rules))
-        (directory / "prometheus.yml").write_text(yaml.safe_dump(config))
-        super().__init__("prometheus", ["prometheus", f"--config.file={directory}/prometheus.yml", f"--storage.tsdb.path={directory}/data",
-                                        f"--web.listen-address=127.0.0.1:{self.port}"], directory / "prometheus.log")
-
-    def get(self, path):
-        return Http(self.port, 10).call("GET", f"/api/v1/{path}").json["data"]
-
-    def firing(self):
-        """Each alert's name, with the node or lambda that it names. A busy machine may cause many elections."""
-        labels = [alert["labels"] for alert in self.get("alerts")["alerts"] if alert["state"] == "firing"]
-        return {" ".join(each[name] for name in ("alertname", "node", "lambda") if name in each)
-                for each in labels if each["alertname"] != "SluiceFrequentElections"}
-
-    def expect(self, *alerts):
-        """Waits until exactly these alerts fire."""
-        try:
-            self.site.until(lambda: time.sleep(0.1) or self.firing() == set(alerts), f"{alerts} do not fire")
-        except AssertionError as error:
-            raise AssertionError(f"{error}, but {self.firing()}") from None
-        for alert in self.get("alerts")["alerts"]:
-            assert not re.search("error expanding|<no value>|  ", alert["annotations"]["summary"]), alert
-
-
 @contextlib.contextmanager
 def small_disks(site, directory):
     """Gives each node a file system of its own, so that the machine's disk causes no alert."""
@@ -145,15 +101,6 @@ from sluice_lambda import on_prefix
 def parse(event, context):
     int(bytes(event.value))
 """
-
-
-def feed(site, value):
-    def run(_):
-        while not feeder.stopping.wait(0.1):
-            site.http().put(f"numbers/{time.monotonic_ns()}", value)
-
-    feeder = Busy(run, [None])
-    return feeder
 
 
 @pytest.mark.deep

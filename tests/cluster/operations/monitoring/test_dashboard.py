@@ -8,8 +8,7 @@ import urllib.parse
 import grpc
 import pytest
 from accidents import running
-from monitoring_kit import Monitored
-from test_alerts import FOLDER, PAGE, Prometheus, feed, needs_prometheus
+from monitoring_kit import FOLDER, PAGE, Monitored, Prometheus, feed, needs_prometheus
 
 PANELS = json.loads((FOLDER / "dashboard.json").read_text())["panels"]
 QUERIES = [(panel["title"], target) for panel in PANELS for target in panel.get("targets", [])]
