@@ -222,7 +222,7 @@ test: ## build, and test every feature in a few minutes (ONLY="unit sim" picks s
 	@scripts/deps build test
 	@set -f; exec scripts/test $(ONLY)
 
-test-deep: ## the remaining tests: sanitizers, the RDMA machine, chaos, models, fuzzers, long variants (ONLY=)
+test-deep: ## the remaining tests: sanitizers, the RDMA machine, chaos, fuzzers, fault scenarios (ONLY=)
 	@scripts/deps build test deep
 	@set -f; exec scripts/test --deep $(ONLY)
 
@@ -360,6 +360,12 @@ $(out)/fuzz_peer: $(out)/core/shard/replication/peer.c.o
 unfuzzed := $(foreach d,node core/cluster core/shard core/consensus,$(call library,$(d)))
 $(out)/fuzz_%: $(out)/tests/fuzz/fuzz_%.c.o $(filter-out $(unfuzzed),$(libraries))
 	$(call say,LINK,$@)$(subst -no-link,,$(link))
+# CI saves a build by linking the fuzzers with the objects of MODE=asan. Only a fuzzer's own file then guides libFuzzer.
+ifeq ($(MODE),asan)
+$(out)/tests/fuzz/%.o: private CC := clang
+$(out)/tests/fuzz/%.o: private CFLAGS += -fsanitize=fuzzer-no-link -Wno-error
+$(out)/fuzz_%: LDLIBS += $(shell clang -print-file-name=libclang_rt.fuzzer-$$(uname -m).a)
+endif
 
 format: ## bring every C file into shape
 	@git ls-files '*.c' '*.h' '*.cc' '*.hpp' | xargs clang-format -i
