@@ -6,8 +6,9 @@ from mirror_sites import Mirror, Site
 numbers = itertools.count()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def two_sites():
+    """With so short a history, the nodes keep sweeping all keys that earlier tests have left."""
     with Site("--history-ms-min", "200") as source, Site("--history-ms-min", "200") as target:
         yield source, target
     assert [site.gateway.child.returncode for site in (source, target)] == [0, 0]
