@@ -10,7 +10,7 @@ from testbed.chart import VARIANTS, manifests
 from testbed.kubernetes import Kubernetes, control_plane
 from testbed.system import ROOT, background, private_network, run, wait_for
 
-pytestmark = pytest.mark.deep
+pytestmark = pytest.mark.long
 CORE = "statefulset/sluice-core"
 RELEASED = "a977242"
 numbers = itertools.count()

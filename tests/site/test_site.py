@@ -10,7 +10,7 @@ import pytest
 
 @pytest.mark.parametrize("arguments", [
     pytest.param(("--seed", "1"), marks=pytest.mark.deep, id="one-node"),
-    pytest.param(("--seed", "5"), marks=pytest.mark.deep, id="three-nodes"),
+    pytest.param(("--seed", "5"), marks=pytest.mark.long, id="three-nodes"),
     pytest.param(("--seed", os.environ.get("SLUICE_SEED", "100"), "--minutes", "8"), marks=pytest.mark.long, id="campaign"),
 ])
 def test_a_site_keeps_its_history_and_heals(arguments):

@@ -10,7 +10,7 @@ import pytest
 from harness import BUILD, Cluster
 from sandbox_kit import Probe, direct
 
-pytestmark = pytest.mark.deep
+pytestmark = pytest.mark.long
 
 PACKAGES = ["onnxruntime==1.32.0", "opencv-python-headless==5.1.0.95", "scikit-learn==1.9.1", "pandas==3.1.2", "requests==2.34.2"]
 ENVIRONMENT = BUILD.resolve() / "sandbox-environments" / "libraries"
