@@ -5,7 +5,6 @@
 
 #include "core/base/text.h"
 #include "core/shard/machine/machine_order.h"
-#include "core/shard/retention/purged.h"
 #include "protocol/close_prefix.h"
 #include "protocol/stored_type.h"
 
@@ -221,7 +220,7 @@ static enum sluice_status apply_prefix(struct machine *self, const struct wire_c
     if (command->kind == WIRE_COMMAND_CLOSE_PREFIX &&
         (at == SIZE_MAX || view.operation->if_version == CLOSE_PREFIX_RECOUNT)) {
         uint64_t count = 0;
-        status = purged__count_blockers(self->versions, &view, UINT64_MAX, &count);
+        status = machine_count_blockers(self->versions, &view, UINT64_MAX, &count);
         if (status != SLUICE_OK)
             return status;
         if (count != 0) {

@@ -135,6 +135,9 @@ bool machine_purges(const struct machine *self);
 /* May there be some that retention has not counted in yet? Replicas can differ in this. */
 bool machine_new_tombstones(const struct machine *self);
 bool machine_prefix_closed(const struct machine *self, const char *key, size_t size);
+/* Counts what prevents a WIRE_COMMAND_CLOSE_PREFIX with this operation, up to `limit`. */
+enum sluice_status machine_count_blockers(struct versions *versions, const struct wire_operation_view *view,
+                                          uint64_t limit, uint64_t *out);
 
 /* The time of the latest WIRE_COMMAND_CLOCK that reported a step; 0: none. */
 uint64_t machine_steps_noted(const struct machine *self);

@@ -4,6 +4,7 @@
 
 #include "core/shard/machine/machine__.h"
 #include "core/versions/floors.h"
+#include "protocol/close_prefix.h"
 
 #define FLOOR_FACT 'X' /* followed by the revision of the purge */
 
@@ -130,4 +131,33 @@ enum sluice_status machine__purge_key(struct machine *self, const struct version
     }
     floor_fact(facts, mark.revision, facts->text.data, facts->text.size);
     return floors_put(self->versions, key, &mark);
+}
+
+struct blockers {
+    const struct versions *versions;
+    uint64_t count, limit;
+};
+
+static bool count_unpurged(void *arg, const struct version *latest)
+{
+    struct blockers *self = arg;
+    const struct floor *floor = floors_find(self->versions, (struct slice){latest->key, latest->key_size});
+    self->count += floor == NULL || floor->mark.revision != latest->revision;
+    return self->count < self->limit;
+}
+
+enum sluice_status machine_count_blockers(struct versions *versions, const struct wire_operation_view *view,
+                                          uint64_t limit, uint64_t *out)
+{
+    const size_t size = view->operation->key_size;
+    if (view->operation->if_version != CLOSE_PREFIX_OVER_PURGED || floors_count(versions) == 0)
+        return versions_count(versions, (struct slice){view->key, size}, limit, out);
+    char folder[WIRE_KEY_BYTES_MAX + 1];
+    memcpy(folder, view->key, size);
+    folder[size] = '/';
+    struct blockers blockers = {.versions = versions, .limit = limit};
+    const struct versions_range range = {.prefix = {folder, size + 1}, .at = UINT64_MAX, .tombstones = true};
+    enum sluice_status status = versions_list(versions, &range, count_unpurged, &blockers);
+    *out = blockers.count;
+    return status;
 }

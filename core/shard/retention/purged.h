@@ -11,9 +11,6 @@ bool purged__after_time(const struct host__reader *reader);
 /* The time of the latest purge that leaves this range incomplete; 0: none does. */
 uint64_t purged__from_range(const struct replica *replica, const struct wire_query *query);
 
-/* Counts what prevents a WIRE_COMMAND_CLOSE_PREFIX with this operation, up to `limit`. */
-enum sluice_status purged__count_blockers(struct versions *versions, const struct wire_operation_view *view,
-                                          uint64_t limit, uint64_t *out);
 /* Has another pool taken this key? The tombstone of its purge can still be here, and no read may show it. */
 bool purged__left_behind(const struct replica *replica, const char *key, size_t size);
 

@@ -10,7 +10,6 @@
 #include "core/shard/machine/idempotency.h"
 #include "core/shard/machine/machine_runs.h"
 #include "core/shard/retention/pins.h"
-#include "core/shard/retention/purged.h"
 #include "core/shard/write/delivered.h"
 #include "core/shard/write/mirrored.h"
 #include "core/shard/write/quota.h"
@@ -449,7 +448,7 @@ static bool refuse_crowded_prefix(struct replica *self, void *link, const struct
     size_t offset = 0;
     struct machine_outcome outcome = {.status = SLUICE_CONFLICT};
     if (command->kind != WIRE_COMMAND_CLOSE_PREFIX || !wire_operation_next(command, &offset, &view) ||
-        purged__count_blockers(self->versions, &view, WIRE_PREFIX_COUNT_MAX, &outcome.version) != SLUICE_OK ||
+        machine_count_blockers(self->versions, &view, WIRE_PREFIX_COUNT_MAX, &outcome.version) != SLUICE_OK ||
         outcome.version < WIRE_PREFIX_COUNT_MAX)
         return false;
     const struct host__pending who = {.link = link, .request_id = header->request_id, .type = WIRE_WRITE};
