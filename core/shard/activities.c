@@ -1,6 +1,6 @@
 #include "core/shard/activities.h"
 
-#include "core/shard/host__.h"
+#include "core/shard/read/read__.h"
 
 /* A node that is down is reported as such, and not once for each of its replicas. */
 static void sample_followers(const struct replica *self, uint64_t now, struct activities *out)

@@ -2,8 +2,8 @@
  * timeline, and before the first write with an object time in the future, or from cluster level 5 with any. */
 #include <string.h>
 
-#include "core/shard/host__.h"
 #include "core/shard/machine/machine_order.h"
+#include "core/shard/replication/replication__.h"
 
 struct clock_command {
     struct wire_command command;

@@ -2,9 +2,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/shard/host__.h"
+#include "core/shard/read/read__.h"
+#include "core/shard/replication/replication__.h"
+#include "core/shard/retention/retention__.h"
 #include "core/shard/write/delivered.h"
 #include "core/shard/write/quota.h"
+#include "core/shard/write/write__.h"
 
 /* Records of a promise under a group's number with this bit, with the placement where an epoch is otherwise, say from
  * which replica (its instance) on the node's vote is good again: it had lost something, or begins without what its node

@@ -4,10 +4,13 @@
 #include <string.h>
 
 #include "core/base/crc.h"
-#include "core/shard/host__.h"
+#include "core/shard/read/read__.h"
+#include "core/shard/replication/replication__.h"
+#include "core/shard/retention/retention__.h"
 #include "core/shard/retention/unfinished.h"
 #include "core/shard/write/delivered.h"
 #include "core/shard/write/quota.h"
+#include "core/shard/write/write__.h"
 
 #define TICK_ALL_NS (250 * NS_PER_MS)
 

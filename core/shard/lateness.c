@@ -2,7 +2,7 @@
  * the log does. What is written before that is judged by the one before; every replica does alike. */
 #include <string.h>
 
-#include "core/shard/host__.h"
+#include "core/shard/replication/replication__.h"
 
 struct lateness_command {
     struct wire_command command;

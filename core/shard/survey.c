@@ -2,7 +2,7 @@
 
 #include <stdio.h>
 
-#include "core/shard/host__.h"
+#include "core/shard/replication/replication__.h"
 
 /* An election is over by then. A replica that has just started gives its peers longer to connect. */
 #define OUTAGE_AFTER_NS       NS_PER_S

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
+#include "core/shard/replication/replication__.h"
 #include "tests/check/check.h"
 #include "tests/sim/delivered.h"
 #include "tests/sim/sim.h"

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
+#include "core/shard/replication/replication__.h"
 #include "tests/sim/expiry.h"
 #include "tests/sim/mirror.h"
 #include "tests/sim/sim.h"

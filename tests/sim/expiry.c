@@ -9,6 +9,7 @@
 
 #include "api/sluice_removal.h"
 #include "core/base/crc.h"
+#include "core/shard/read/read__.h"
 
 #define KEYS         8U
 #define STATES_MAX   256U /* of one key; the user stops before */

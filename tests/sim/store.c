@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "core/cluster/cluster.h"
+#include "core/shard/replication/replication__.h"
 #include "tests/sim/sim.h"
 
 void __real_versions_destroy(struct versions *self);

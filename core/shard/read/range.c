@@ -7,11 +7,12 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "core/shard/host__.h"
 #include "core/shard/read/gaps.h"
+#include "core/shard/read/read__.h"
 #include "core/shard/read/read_cut.h"
 #include "core/shard/replication/repair.h"
 #include "core/shard/retention/purged.h"
+#include "core/shard/write/write__.h"
 #include "protocol/stored_type.h"
 
 #define RANGE_ENTRIES_MAX 256u

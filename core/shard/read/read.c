@@ -2,12 +2,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/shard/host__.h"
+#include "core/shard/read/read__.h"
 #include "core/shard/read/read_author.h"
 #include "core/shard/read/read_cut.h"
 #include "core/shard/replication/repair.h"
+#include "core/shard/replication/replication__.h"
 #include "core/shard/retention/purged.h"
 #include "core/shard/write/delivered.h"
+#include "core/shard/write/write__.h"
 #include "protocol/lambda/author.h"
 #include "protocol/stored_type.h"
 

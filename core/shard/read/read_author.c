@@ -1,5 +1,6 @@
 #include "core/shard/read/read_author.h"
 
+#include "core/shard/write/write__.h"
 #include "protocol/lambda/author.h"
 
 /* An operation of an entry. */

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/shard/host__.h"
+#include "core/shard/read/read__.h"
 
 #define SLOTS         64u /* a bit each in `filled` */
 #define SLOT_NS       (UINT64_C(1) << 24)

@@ -4,12 +4,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/shard/host__.h"
 #include "core/shard/read/gaps.h"
+#include "core/shard/read/read__.h"
 #include "core/shard/replication/repair.h"
+#include "core/shard/replication/replication__.h"
 #include "core/shard/retention/missed.h"
 #include "core/shard/retention/purged.h"
 #include "core/shard/retention/unfinished.h"
+#include "core/shard/write/write__.h"
 #include "core/versions/floors.h"
 #include "protocol/stored_type.h"
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/shard/host__.h"
+#include "core/shard/replication/replication__.h"
 
 /* ---- In ---- */
 

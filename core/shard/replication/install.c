@@ -8,7 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/shard/host__.h"
+#include "core/shard/replication/replication__.h"
+#include "core/shard/retention/retention__.h"
 #include "core/versions/corruption/placeholder.h"
 #include "core/versions/dedup.h"
 #include "core/versions/survivors.h"

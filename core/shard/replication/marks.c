@@ -4,7 +4,7 @@
  * forward when it recycles segments, and releases without marks ignore such a group. */
 #include <string.h>
 
-#include "core/shard/host__.h"
+#include "core/shard/replication/replication__.h"
 
 #define MARK_KIND_SHIFT 8
 

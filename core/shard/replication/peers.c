@@ -3,7 +3,8 @@
 
 #include "core/base/crc.h"
 #include "core/base/log/repeat.h"
-#include "core/shard/host__.h"
+#include "core/shard/replication/replication__.h"
+#include "core/shard/retention/retention__.h"
 #include "core/shard/write/quota.h"
 
 static void persist_ceiling(struct host *self, const struct pairs_effect *effect)

@@ -3,7 +3,7 @@
  * receiver; only a value that both lack travels beside them, once. */
 #include <string.h>
 
-#include "core/shard/host__.h"
+#include "core/shard/replication/replication__.h"
 
 /* Does the message after this one go by way of its receiver? One that had to wait for the disk is followed by none. */
 static bool is_followed(const struct host *self, const struct paxos_effect *effect)

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "core/shard/activities.h"
+#include "core/shard/replication/replication__.h"
 #include "core/versions/corruption/placeholder.h"
 #include "protocol/map/map.h"
 

@@ -2,8 +2,11 @@
 #include <string.h>
 
 #include "core/base/crc.h"
-#include "core/shard/host__.h"
+#include "core/shard/read/read__.h"
+#include "core/shard/replication/replication__.h"
+#include "core/shard/retention/retention__.h"
 #include "core/shard/write/quota.h"
+#include "core/shard/write/write__.h"
 
 #define CAUGHT_UP_EVERY_NS (100 * NS_PER_MS)
 #define BUSY_TICK_NS       (5 * NS_PER_MS) /* a leader with work is ticked at least so often */

@@ -2,7 +2,7 @@
  * what lies there and is long is read by a thread, and the message waits for it. */
 #include <stdlib.h>
 
-#include "core/shard/host__.h"
+#include "core/shard/replication/replication__.h"
 
 /* Does this value go as the payload of the message? Consensus sends a large one alone. Of what is stable it does not
  * know the sizes: a page of several is worth a copy, since each page is waited for. */

@@ -9,8 +9,9 @@
 #include <string.h>
 
 #include "core/shard/activities.h"
-#include "core/shard/host__.h"
+#include "core/shard/read/read__.h"
 #include "core/shard/replication/repair.h"
+#include "core/shard/replication/replication__.h"
 #include "core/versions/dedup.h"
 #include "core/versions/space.h"
 #include "core/versions/survivors.h"

@@ -5,6 +5,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/shard/read/read__.h"
+#include "core/shard/replication/replication__.h"
 #include "core/shard/retention/missed.h"
 #include "core/shard/retention/unfinished.h"
 #include "protocol/lambda/author.h"

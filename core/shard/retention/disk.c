@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "core/shard/replication/repair.h"
+#include "core/shard/replication/replication__.h"
 #include "core/shard/write/quota__.h"
 #include "core/versions/space.h"
 #include "protocol/lambda/parked.h"

@@ -6,7 +6,9 @@
 
 #include <string.h>
 
+#include "core/shard/read/read__.h"
 #include "core/shard/replication/repair.h"
+#include "core/shard/replication/replication__.h"
 
 #define PAUSE_NS          (10 * NS_PER_MS) /* between steps, so that one command carries the deletes of many puts */
 #define IDLE_NS           NS_PER_S

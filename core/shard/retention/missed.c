@@ -9,6 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/shard/read/read__.h"
+#include "core/shard/retention/retention__.h"
 #include "protocol/lambda/permissions.h"
 #include "protocol/large.h"
 #include "protocol/map/map.h"

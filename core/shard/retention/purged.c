@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "core/shard/read/read__.h"
 #include "core/versions/floors.h"
 
 static bool wants(const struct host__reader *reader, const struct floor *floor)

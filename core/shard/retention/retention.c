@@ -4,11 +4,13 @@
 #include <string.h>
 
 #include "core/shard/activities.h"
-#include "core/shard/host__.h"
 #include "core/shard/machine/idempotency.h"
+#include "core/shard/read/read__.h"
+#include "core/shard/replication/replication__.h"
 #include "core/shard/retention/expiry.h"
 #include "core/shard/retention/missed.h"
 #include "core/shard/retention/pins.h"
+#include "core/shard/retention/retention__.h"
 #include "core/versions/floors.h"
 #include "protocol/map/mirror.h"
 

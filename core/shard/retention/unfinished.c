@@ -8,6 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/shard/read/read__.h"
+#include "core/shard/retention/retention__.h"
+
 #define LOOK_EVERY_NS (50 * NS_PER_MS)
 #define BATCHES_MAX   16U
 

@@ -1,7 +1,7 @@
 /* Patches that users' code applies: what is handed out for it, and what comes back. patch.c says when. */
 #include <stdlib.h>
 
-#include "core/shard/host__.h"
+#include "core/shard/write/write__.h"
 #include "protocol/stored_type.h"
 
 #define BYTES_MAX (16u << 20) /* of further patches together, each with the value that it makes */

@@ -9,6 +9,7 @@
 
 #include "core/shard/machine/machine_predict.h"
 #include "core/shard/write/quota.h"
+#include "core/shard/write/write__.h"
 #include "protocol/lambda/run.h"
 #include "protocol/large.h"
 

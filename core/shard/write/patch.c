@@ -12,7 +12,9 @@
 #include <string.h>
 
 #include "core/base/crc.h"
+#include "core/shard/replication/replication__.h"
 #include "core/shard/write/patch__.h"
+#include "core/shard/write/write__.h"
 
 #define CODING_BYTES_MAX (32u << 20) /* a shard's, with users' code at a time; one may be larger */
 #define TRIES_ALONE      2u          /* met that often by other writes, a patch has the key to itself */

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/shard/replication/replication__.h"
 #include "core/shard/write/quota__.h"
 
 #define LOOK_EVERY_NS    (10 * NS_PER_MS)

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/shard/write/quota__.h"
+#include "core/shard/write/write__.h"
 #include "protocol/lambda/run.h"
 #include "protocol/large.h"
 

@@ -5,6 +5,7 @@
 
 #include "core/base/crc.h"
 #include "core/shard/write/patch__.h"
+#include "core/shard/write/write__.h"
 #include "core/versions/delta.h"
 #include "protocol/stored_type.h"
 

@@ -1,7 +1,8 @@
 /* Trigger pools: a write there is an event. It gets a time and goes to whoever reads the shard at this moment; nothing
  * is proposed, written or kept. The group's log serves to have one leader, and times that rise across its successors.
  */
-#include "core/shard/host__.h"
+#include "core/shard/read/read__.h"
+#include "core/shard/write/write__.h"
 
 /* Conditions compare with what is stored; the rest asks for something to be. NULL: it is an event. */
 static const char *refusal(const struct wire_command *command, enum sluice_status *status)

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "core/shard/replication/repair.h"
+#include "core/shard/replication/replication__.h"
 #include "protocol/release.h"
 #include "tests/unit/shard/stalls.h"
 

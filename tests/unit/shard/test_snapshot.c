@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "core/shard/machine/machine__.h"
+#include "core/shard/replication/replication__.h"
 #include "tests/unit/shard/stalls.h"
 
 static uint64_t entries_seen, chunks_seen;

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "core/shard/read/read__.h"
 #include "core/versions/memory.h"
 #include "tests/unit/shard/small.h"
 

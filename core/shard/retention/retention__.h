@@ -1,0 +1,39 @@
+/* Retention, and the memory budget of volatile replicas. */
+#ifndef SHARD_RETENTION_INTERNAL_H
+#define SHARD_RETENTION_INTERNAL_H
+
+#include "core/shard/host__.h"
+
+/* budget.c: the memory of volatile replicas. For others the first two do nothing. */
+/* Counts what the replica holds now. */
+void budget__account(struct replica *self);
+/* OK: the write fits. BUSY: it may fit soon. STORAGE_FULL: the budget is used up. */
+enum sluice_status budget__admit(struct replica *self, const struct wire_command *command) SLUICE_MUST_CHECK;
+/* Tells all nodes the earliest time at which this node's lambdas may still read; 0: they have no unfinished event. */
+void budget__set_needed(struct host *self, uint64_t time);
+/* The earliest such time of all nodes; UINT64_MAX: there is none. */
+uint64_t budget__needed(const struct host *self);
+void budget__release(struct replica *self);
+void budget__heard(struct host *self, uint16_t from, const void *data, size_t size);
+/* Twice what the replica may hold before its history is trimmed: what others leave, and an equal share at least. */
+uint64_t budget__share(const struct replica *self);
+/* Are three quarters of the budget used, on any voter? */
+bool budget__tight(const struct replica *self);
+
+/* retention.c: what the leader says of it, and its carrying out. */
+void retain__turn(struct replica *self, uint64_t now);
+uint64_t retain__next_ns(const struct replica *self);
+void retain__applied(struct replica *self, const struct entry *entry);
+uint64_t retain__compact_upto(const struct replica *self);
+/* Before a purge is queued: queues the removal of holds that this cluster map no longer has. False: the leader has yet
+ * to learn that map. */
+bool retain__holds_follow(struct replica *self, uint64_t map_epoch);
+/* Memory is short: retention looks at once. Returns the bytes of history that it could still drop. */
+uint64_t retain__pressed(struct replica *self);
+/* The state machine is another one, which has counted nothing yet. */
+void retain__count_anew(struct replica *self);
+/* Just before the first entry from `revision` on; UINT64_MAX: there is none. */
+uint64_t retain__time_before(const struct replica *self, uint64_t revision);
+void retain__deinit(struct replica *self);
+
+#endif

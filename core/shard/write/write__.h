@@ -1,0 +1,62 @@
+/* Clients' requests and responses, triggers and patches. */
+#ifndef SHARD_WRITE_INTERNAL_H
+#define SHARD_WRITE_INTERNAL_H
+
+#include "core/shard/host__.h"
+
+/* serve.c */
+void serve__message(struct host *self, void *link, const struct wire_header *header, const uint8_t *body);
+void serve__written(struct replica *self, const struct host__pending *who, const struct entry *entry,
+                    const struct machine_outcome *outcome, char *reply);
+void serve__lost(struct replica *self, const struct host__pending *who);
+void serve__not_leader(struct replica *self, void *link, uint64_t request_id);
+void serve__send(struct host *self, void *link, const struct wire_header *header, const struct slice *parts,
+                 unsigned count, struct buf *payload, uint32_t offset, uint32_t size);
+struct wire_header serve__header(struct host *self, uint64_t request_id, uint32_t shard, enum sluice_status status,
+                                 uint32_t flags, size_t body_size);
+void serve__text(struct host *self, void *link, const struct wire_header *request, enum sluice_status status,
+                 const char *text);
+/* What a client is told that must look elsewhere: who leads, or that nobody can. */
+void serve__elsewhere(struct replica *self, void *link, uint64_t request_id);
+/* A record as it goes to clients: fills `record`; the strings are the version's, and the type is what
+ * stored_type_shown leaves of it for the request's flags. */
+void serve__record(const struct replica *self, const struct version *version, size_t type_size, uint32_t carried,
+                   struct wire_record *record);
+enum sluice_status serve__append(struct bytes *out, const struct replica *self, const struct version *version,
+                                 uint32_t flags, bool with_value);
+
+/* trigger.c: where a write is an event, and there is nothing to read. */
+void trigger__serve(struct replica *self, void *link, const struct wire_header *header,
+                    const struct wire_command *command);
+bool trigger__refuses_read(const struct replica *self, const struct wire_header *header,
+                           const struct wire_query *query);
+
+/* patch.c */
+/* Is this a write that must be settled here before it is proposed, or wait for one that is? */
+bool patch__concerns(const struct replica *self, const struct wire_command *command);
+/* Takes such a write, and the reference on its body. BUSY, MEMORY: it was not taken. */
+enum sluice_status patch__take(struct replica *self, struct buf *body,
+                               const struct host__pending *who) SLUICE_MUST_CHECK;
+/* Settles and queues what waits, at the end of a round. */
+void patch__pump(struct replica *self);
+/* Its entry is applied. True: it was settled on a version that was not the latest one any more, and goes again. */
+bool patch__applied(struct replica *self, const struct host__pending *who, struct machine_outcome *outcome);
+/* It was not proposed after all, or others answered it. */
+void patch__gone(struct replica *self, uint64_t number);
+bool patch__waiting(const struct replica *self);
+void patch__link_down(struct replica *self, void *link);
+/* This replica leads no more, or ends: whoever waits is told so. */
+void patch__drop_all(struct replica *self);
+
+/* coding.c: patches that users' code applies. */
+/* For a patch of this version, which is applied, and further ones behind it. NULL: no memory. */
+struct host_coding *coding__create(const struct replica *self, uint64_t patch, const struct version *base);
+/* False: it has enough. `body` holds the patch. */
+bool coding__add(struct host_coding *self, struct buf *body, struct slice patch);
+/* Of a list, with what came back: what the patch makes of `base`, or (`follows`) of what the one before it made in this
+ * round. NULL: that was not asked, or of another version. */
+struct host_coded *coding__take(struct host_coding *list, struct slice patch, const struct version *base, bool follows);
+/* Keeps what is to tell of the patch in `body` next (NULL: nothing): is there any? The rest is of no use any more. */
+bool coding__keep(struct host_coding **list, const struct buf *body);
+
+#endif
