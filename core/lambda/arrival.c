@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
-#include "core/lambda/lambda__.h"
+#include "core/lambda/delivery/feed__.h"
 #include "protocol/lambda/graph.h"
 
 void lambda__arrivals_free(struct lambda__slot *slot)

@@ -11,6 +11,7 @@
 
 #include "core/base/log/log.h"
 #include "core/lambda/delivery/remote__.h"
+#include "core/lambda/load/load__.h"
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/run/crash__.h"
 #include "core/lambda/run/permit__.h"

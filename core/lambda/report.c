@@ -8,6 +8,7 @@
 #include "core/lambda/delivery/delivery__.h"
 #include "core/lambda/delivery/remote__.h"
 #include "core/lambda/resources/resources__.h"
+#include "core/lambda/run/run__.h"
 
 struct lambda_log_subscription {
     struct lambda_log_subscription *next;

@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "core/lambda/lambda__.h"
+#include "core/lambda/run/run__.h"
 
 /* Who runs again, after a failure or on another node, is the same step: of all these runs one counts. Where every
  * replica runs the lambda, each node's counts. */

@@ -12,7 +12,7 @@
 
 #include "core/base/thread.h"
 #include "core/lambda/bundle/bundle__.h"
-#include "core/lambda/lambda__.h"
+#include "core/lambda/load/load__.h"
 
 #define KEEP_NS       (3600 * NS_PER_S)
 #define PASSES_A_KEEP 4

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "core/lambda/bundle/bundle__.h"
-#include "core/lambda/lambda__.h"
+#include "core/lambda/load/load__.h"
 
 _Static_assert(BUNDLE_ERROR_BYTES == LAMBDA__ERROR_BYTES, "the host passes its buffers for messages");
 

@@ -7,6 +7,7 @@
 
 #include "core/lambda/delivery/delivery__.h"
 #include "core/lambda/delivery/remote__.h"
+#include "core/lambda/run/run__.h"
 
 #define AHEAD           2u                /* runs at one node, for each worker: it has the next one at hand */
 #define SHUN_BUSY_NS    (100 * NS_PER_MS) /* who has enough to do is asked again after so long … */

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "core/lambda/delivery/delivery__.h"
+#include "core/lambda/run/run__.h"
 #include "core/lambda/run/values__.h"
 #include "protocol/stored_type.h"
 

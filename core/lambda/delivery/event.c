@@ -7,7 +7,7 @@
 
 #include "core/base/crc.h"
 #include "core/base/memory/shared.h"
-#include "core/lambda/lambda__.h"
+#include "core/lambda/delivery/feed__.h"
 #include "protocol/stored_type.h"
 
 #define SPARE_BYTES 512u  /* of an event with such memory; larger ones are allocated */

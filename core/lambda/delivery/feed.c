@@ -10,6 +10,7 @@
 #include "core/lambda/delivery/delivery__.h"
 #include "core/lambda/delivery/remote__.h"
 #include "core/lambda/run/origin__.h"
+#include "core/lambda/run/run__.h"
 #include "core/lambda/timers/timed__.h"
 
 static void intake_push(struct lambda_host *host, struct lambda__item *item)

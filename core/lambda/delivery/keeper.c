@@ -6,6 +6,8 @@
 
 #include "core/base/log/log.h"
 #include "core/lambda/delivery/remote__.h"
+#include "core/lambda/load/load__.h"
+#include "core/lambda/run/run__.h"
 
 #define REPORT_PAUSE_FIRST_NS (100 * NS_PER_MS)
 #define REPORT_PAUSE_LAST_NS  (1 * NS_PER_S)

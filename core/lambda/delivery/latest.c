@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "core/lambda/delivery/delivery__.h"
+#include "core/lambda/run/run__.h"
 
 static void supersede(struct lambda__event *event)
 {

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "core/lambda/delivery/delivery__.h"
+#include "core/lambda/run/run__.h"
 
 enum lambda__order lambda__ordered(const struct map_lambda *map)
 {

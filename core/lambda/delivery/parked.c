@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/lambda/lambda__.h"
 #include "core/lambda/run/origin__.h"
+#include "core/lambda/run/run__.h"
 #include "core/lambda/timers/timed__.h"
 #include "protocol/lambda/parked.h"
 #include "protocol/stored_type.h"

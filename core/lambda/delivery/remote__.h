@@ -2,7 +2,9 @@
 #ifndef LAMBDA_REMOTE_INTERNAL_H
 #define LAMBDA_REMOTE_INTERNAL_H
 
-#include "core/lambda/lambda__.h"
+#include "core/lambda/delivery/feed__.h"
+
+struct lambda__batch;
 
 #define LAMBDA__ERRAND_WAIT_NS (60 * NS_PER_S) /* so long an event waits for its turn on a selected node */
 

@@ -4,6 +4,7 @@
 
 #include "core/lambda/effects/effects__.h"
 #include "core/lambda/process/channel__.h"
+#include "core/lambda/run/run__.h"
 #include "core/lambda/run/values__.h"
 #include "protocol/stored_type.h"
 

@@ -2,7 +2,7 @@
 #ifndef LAMBDA_EFFECTS_INTERNAL_H
 #define LAMBDA_EFFECTS_INTERNAL_H
 
-#include "core/lambda/lambda__.h"
+#include "core/lambda/delivery/feed__.h"
 
 enum lambda__outcome {
     OUTCOME_DONE,
@@ -90,5 +90,12 @@ int lambda__code_of(enum sluice_status status);
 int lambda__effect_add(struct sluice_context *context, const struct lambda__effect *effect, const char *labels);
 /* Marks the puts of the run that overwrite a key that it has read. */
 void lambda__effects_match_reads(struct sluice_context *context);
+
+/* effects.c */
+/* Lays them out as wire_lambda_effect, one behind the other; returns their size. NULL: only that. */
+uint64_t lambda__effects_lay(const struct lambda__outbox *outbox, uint8_t *out);
+/* One effect, judged anew: INVALID for what the other side could not have been allowed to put down. Its value is copied
+ * while a process may change it; nothing is made of it but bytes. */
+int lambda__effect_take(struct sluice_context *context, const uint8_t *at, uint64_t size, uint64_t *used);
 
 #endif

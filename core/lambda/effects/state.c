@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/lambda/effects/effects__.h"
+#include "core/lambda/run/run__.h"
 
 int lambda__state_add(struct sluice_context *context, const char *name, const struct sluice_lambda_object *loaded,
                       struct lambda__effect **out)

@@ -9,6 +9,9 @@
 
 #include <uthash.h>
 
+#include "core/lambda/load/load__.h"
+#include "core/lambda/run/run__.h"
+
 #define CACHE_BYTES_MAX (32u << 20)
 #define DISTRUST_LOADS  64u /* after a conflict: another node probably writes the name too */
 

@@ -11,7 +11,7 @@
 
 #include "core/base/log/log.h"
 #include "core/base/thread.h"
-#include "core/lambda/lambda__.h"
+#include "core/lambda/load/load__.h"
 #include "core/lambda/process/child__.h"
 #include "core/lambda/run/permit__.h"
 

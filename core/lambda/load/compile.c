@@ -11,7 +11,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "core/lambda/lambda__.h"
+#include "core/lambda/load/load__.h"
 #include "core/lambda/process/child__.h"
 
 #define FOLDER_BYTES PATH_MAX

@@ -5,6 +5,7 @@
 
 #include "core/base/text.h"
 #include "core/lambda/run/crash__.h"
+#include "core/lambda/run/run__.h"
 #include "core/lambda/timers/timed__.h"
 
 static void words_set(struct lambda__library *self, const char *format, va_list arguments)

@@ -7,6 +7,7 @@
 
 #include "core/base/memory/shared.h"
 #include "core/lambda/process/child__.h"
+#include "core/lambda/run/run__.h"
 #include "core/lambda/run/values__.h"
 
 #define EXIT_NO_VALUE 3 /* user code has closed the socket, or has used up all descriptors */

@@ -6,6 +6,7 @@
 
 #include "core/lambda/lambda__.h"
 #include "core/lambda/process/channel__.h"
+#include "core/lambda/run/arena__.h"
 
 struct lambda__process {
     struct lambda__process *next; /* lambda->idle */

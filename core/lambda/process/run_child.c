@@ -9,12 +9,13 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "core/lambda/lambda__.h"
+#include "core/lambda/effects/effects__.h"
 #include "core/lambda/process/channel__.h"
 #include "core/lambda/process/child__.h"
 #include "core/lambda/process/loans__.h"
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/run/query__.h"
+#include "core/lambda/run/run__.h"
 #include "core/lambda/run/values__.h"
 #include "core/lambda/sandbox/jail__.h"
 

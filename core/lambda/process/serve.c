@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "core/lambda/effects/effects__.h"
 #include "core/lambda/process/loans__.h"
 #include "core/lambda/process/process__.h"
 #include "core/lambda/resources/resources__.h"

@@ -8,6 +8,7 @@
 #include "core/lambda/process/process__.h"
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/run/crash__.h"
+#include "core/lambda/run/run__.h"
 
 #define ENTRIES_MAX   1024u
 #define SUPERSEDED_NS (10 * NS_PER_S)  /* events of a shard that lags may still need the previous version */

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/lambda/resources/resources__.h"
+#include "core/lambda/run/run__.h"
 
 #define CPU_BUDGET_BYTES (UINT64_C(2) << 30)
 

@@ -8,6 +8,7 @@
 
 #include "core/lambda/effects/effects__.h"
 #include "core/lambda/resources/resources__.h"
+#include "core/lambda/run/run__.h"
 
 #define KEYS_MAX          8u
 #define UNUSED_EVENTS_MAX 65536u /* offered since a key's last use, before the reactor stops following it */

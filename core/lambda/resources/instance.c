@@ -5,6 +5,7 @@
 
 #include "core/base/text.h"
 #include "core/lambda/resources/resources__.h"
+#include "core/lambda/run/run__.h"
 
 int resource__fail(struct sluice_context *context, int result, const char *format, ...)
 {

@@ -4,6 +4,7 @@
  * run's cut. They cannot be unloaded until the run asks for another resource, or ends. */
 #include "core/lambda/process/process__.h"
 #include "core/lambda/resources/resources__.h"
+#include "core/lambda/run/run__.h"
 
 static bool is_current(struct sluice_context *context, const struct resource__entry *entry)
 {

@@ -8,6 +8,7 @@
 #include "core/base/memory/shared.h"
 #include "core/lambda/process/process__.h"
 #include "core/lambda/resources/resources__.h"
+#include "core/lambda/run/run__.h"
 #include "core/lambda/run/values__.h"
 
 /* Gives the process the turn until it reports `wanted`. False: it is dead, and `words` say how it ended. */

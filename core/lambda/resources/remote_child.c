@@ -3,6 +3,7 @@
 
 #include "core/lambda/process/loans__.h"
 #include "core/lambda/resources/resources__.h"
+#include "core/lambda/run/run__.h"
 #include "core/lambda/run/values__.h"
 
 static struct resource__instance *instances; /* the newest first */

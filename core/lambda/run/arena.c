@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "core/lambda/lambda__.h"
+#include "core/lambda/run/arena__.h"
 
 #define CHUNK_BYTES 4096u
 

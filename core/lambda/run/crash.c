@@ -20,6 +20,7 @@
 #include "core/base/log/log_capture.h"
 #include "core/base/text.h"
 #include "core/lambda/run/crash__.h"
+#include "core/lambda/run/run__.h"
 
 #define STACK_BYTES     (64u << 10)
 #define ARGUMENTS_BYTES (64u << 10)

@@ -3,6 +3,7 @@
 #ifndef LAMBDA_LARGE_INTERNAL_H
 #define LAMBDA_LARGE_INTERNAL_H
 
+#include "core/lambda/run/run__.h"
 #include "core/lambda/run/values__.h"
 
 #define LAMBDA__LARGE_BYTES_MAX (2047u << 20) /* a shared value is smaller than 2 GiB */

@@ -1,6 +1,7 @@
 #include <string.h>
 
 #include "core/lambda/run/lost_pools__.h"
+#include "core/lambda/run/run__.h"
 
 struct lost_pool {
     struct lost_pool *next; /* sorted */

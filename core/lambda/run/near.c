@@ -9,7 +9,7 @@
 #include <sched.h>
 #include <unistd.h>
 
-#include "core/lambda/lambda__.h"
+#include "core/lambda/run/run__.h"
 
 bool lambda__near_take(struct lambda_host *self)
 {

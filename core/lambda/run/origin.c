@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "core/lambda/delivery/feed__.h"
 #include "core/lambda/run/origin__.h"
 
 void lambda__origin_cut(struct lambda_call *call, const struct lambda__event *event)

@@ -2,7 +2,7 @@
 #ifndef LAMBDA_PERMIT_INTERNAL_H
 #define LAMBDA_PERMIT_INTERNAL_H
 
-#include "core/lambda/lambda__.h"
+#include "core/lambda/run/run__.h"
 #include "protocol/lambda/permissions.h"
 
 /* Counts and logs a denied call, and describes it in context->error. Takes host->lock. */

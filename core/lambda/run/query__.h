@@ -3,6 +3,7 @@
 #define LAMBDA_QUERY_INTERNAL_H
 
 #include "core/lambda/lambda__.h"
+#include "core/lambda/run/arena__.h"
 
 struct lambda__page_item {
     struct lambda__page_item *next;

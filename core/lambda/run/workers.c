@@ -5,6 +5,7 @@
 #include "core/base/log/log.h"
 #include "core/base/thread.h"
 #include "core/lambda/run/crash__.h"
+#include "core/lambda/run/run__.h"
 
 /* Takes back one's own announcement of sleep. False: somebody has promised a wake-up for it already. */
 static bool sleep_withdraw(struct lambda_host *self)

@@ -3,6 +3,7 @@
  * timeout, and the last one, or else the timeout, calls the handler. */
 #include <string.h>
 
+#include "core/lambda/run/run__.h"
 #include "core/lambda/timers/timed__.h"
 
 #define SLOTS 4096u

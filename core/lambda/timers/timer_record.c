@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/base/text.h"
+#include "core/lambda/load/load__.h"
 #include "core/lambda/timers/upstream__.h"
 
 static bool valid(struct lambda__timer *self)

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/base/log/log.h"
+#include "core/lambda/run/run__.h"
 #include "core/lambda/timers/upstream__.h"
 #include "protocol/lambda/window_origin.h"
 

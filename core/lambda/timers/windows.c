@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "core/lambda/run/run__.h"
 #include "core/lambda/timers/upstream__.h"
 
 #define SLOTS_MAX 65536u

@@ -11,7 +11,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "core/lambda/lambda__.h"
+#include "core/lambda/delivery/feed__.h"
 #include "core/lambda/sandbox/jail__.h"
 #include "fake.h"
 

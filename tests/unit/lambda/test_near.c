@@ -5,7 +5,7 @@
 #include <semaphore.h>
 #include <unistd.h>
 
-#include "core/lambda/lambda__.h"
+#include "core/lambda/run/run__.h"
 #include "fake.h"
 
 /* Libraries that are checked while they run need one that starts threads. */

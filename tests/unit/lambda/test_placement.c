@@ -4,7 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "core/lambda/lambda__.h"
+#include "core/lambda/run/run__.h"
 #include "fake.h"
 
 static struct lambda_host *open_host(const struct lambda_host_options *options)

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "core/lambda/lambda__.h"
+#include "core/lambda/run/run__.h"
 #include "fake.h"
 
 Test(python, what_a_text_imports_says_what_it_is)

@@ -5,7 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "core/lambda/lambda__.h"
+#include "core/lambda/run/run__.h"
 #include "fake.h"
 #include "protocol/lambda/errand.h"
 
