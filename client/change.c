@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/client__.h"
+#include "client/control__.h"
 
 /* The reply names the map that has the change; an earlier one may have some other change that ours had not seen. Where
  * nothing was to be changed it is the one that is here. A refusal names the map that caused it, which has the change

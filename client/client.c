@@ -5,7 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/client__.h"
+#include "client/lambda/lambda__.h"
+#include "client/watch/watch__.h"
 #include "core/base/address.h"
 #include "core/base/panic.h"
 

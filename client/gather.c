@@ -2,7 +2,7 @@
 #include <jansson.h>
 #include <stdlib.h>
 
-#include "client/client__.h"
+#include "client/control__.h"
 
 #define GATHER_TIMEOUT_NS NS_PER_S
 /* Who is not linked may be in a moment, if it was dialled just now. */

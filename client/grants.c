@@ -1,6 +1,7 @@
 #include <jansson.h>
 
 #include "api/sluice_grants.h"
+#include "client/control__.h"
 #include "client/grants__.h"
 
 enum sluice_status sluice_act_for(struct sluice_client *client, const char *grants_json)

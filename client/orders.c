@@ -1,7 +1,8 @@
 /* Commands to several shards of which all have to answer before a job goes on. */
 #include <stdlib.h>
 
-#include "client/client__.h"
+#include "client/control__.h"
+#include "client/objects/objects__.h"
 
 void orders__drop(struct orders *self)
 {

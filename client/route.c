@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/client__.h"
+#include "client/watch/watch__.h"
 #include "core/base/crc.h"
 #include "core/base/log/log.h"
 #include "core/base/panic.h"

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "api/sluice_backup.h"
-#include "client/client__.h"
+#include "client/control__.h"
 #include "protocol/lambda/signature.h"
 
 struct backup_job {

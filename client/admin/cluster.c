@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/client__.h"
+#include "client/control__.h"
 #include "client/grants__.h"
 #include "protocol/hex.h"
 #include "protocol/lambda/permissions.h"

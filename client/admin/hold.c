@@ -6,7 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/client__.h"
+#include "client/control__.h"
+#include "client/objects/objects__.h"
 
 struct hold_job {
     struct job job;

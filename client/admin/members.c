@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/client__.h"
+#include "client/control__.h"
 
 /* --- Changes of the members --- */
 

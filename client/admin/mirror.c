@@ -2,7 +2,9 @@
 
 #include <jansson.h>
 
+#include "client/control__.h"
 #include "client/objects/gaps__.h"
+#include "client/objects/objects__.h"
 
 struct mirror_job {
     struct job job;

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "client/admin/retained.h"
+#include "client/control__.h"
 #include "client/objects/gaps__.h"
 #include "protocol/retained.h"
 

@@ -6,7 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/control__.h"
 #include "client/grants__.h"
+#include "client/objects/objects__.h"
 #include "core/base/text.h"
 #include "protocol/close_prefix.h"
 #include "protocol/duration.h"

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "api/sluice_quota.h"
-#include "client/client__.h"
+#include "client/control__.h"
 #include "core/base/text.h"
 #include "protocol/map/quota.h"
 

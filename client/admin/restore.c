@@ -5,6 +5,7 @@
 
 #include "client/admin/retained.h"
 #include "client/large/large__.h"
+#include "client/objects/objects__.h"
 #include "core/base/crc.h"
 #include "core/base/text.h"
 #include "protocol/retained.h"

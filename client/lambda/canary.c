@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "client/grants__.h"
+#include "client/lambda/lambda__.h"
 
 struct canary_job {
     struct job job;

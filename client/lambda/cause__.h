@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "client/client__.h"
+#include "client/control__.h"
 #include "client/objects/reads.h"
 #include "protocol/lambda/author.h"
 

@@ -6,6 +6,7 @@
 
 #include "api/sluice_cause.h"
 #include "client/lambda/cause__.h"
+#include "client/lambda/lambda__.h"
 #include "protocol/lambda/permissions.h"
 
 #define UPLOADED_AGAIN                                                                                                 \

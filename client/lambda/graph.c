@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "client/grants__.h"
+#include "client/lambda/lambda__.h"
 #include "protocol/lambda/graph.h"
 #include "protocol/lambda/graph_time.h"
 

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/client__.h"
+#include "client/lambda/lambda__.h"
 
 static void got(struct ask *ask, const struct reply *reply)
 {

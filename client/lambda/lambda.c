@@ -11,6 +11,7 @@
 #include "client/lambda/lambda_job__.h"
 #include "client/lambda/lambda_object__.h"
 #include "client/lambda/lambda_status__.h"
+#include "client/objects/objects__.h"
 #include "protocol/lambda/bundle.h"
 
 #define SETTLE_NS       (2 * NS_PER_S) /* so long an upload waits until the nodes have loaded it */

@@ -1,7 +1,7 @@
 /* The progress of a backfill, summed over the shards. */
 #include <jansson.h>
 
-#include "client/client__.h"
+#include "client/lambda/lambda__.h"
 #include "protocol/lambda/permissions.h"
 #include "protocol/large.h"
 

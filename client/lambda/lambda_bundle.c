@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "client/client.h"
+#include "client/control__.h"
 #include "protocol/lambda/bundle.h"
 
 static bool add_defaults(const struct bundle *bundle, json_t *manifest)

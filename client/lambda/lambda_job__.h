@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "client/client__.h"
+#include "client/lambda/lambda__.h"
 #include "protocol/lambda/signature.h"
 
 struct lambda_job {

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/client__.h"
+#include "client/lambda/lambda__.h"
 #include "client/lambda/lambda_status__.h"
 #include "protocol/lambda/permissions.h"
 

@@ -1,7 +1,7 @@
 #ifndef CLIENT_LAMBDA_STATUS_INTERNAL_H
 #define CLIENT_LAMBDA_STATUS_INTERNAL_H
 
-#include "client/client__.h"
+#include "client/control__.h"
 
 #define LAMBDA_STATUS_WORDS_BYTES 400u
 

@@ -6,6 +6,8 @@
 #include <string.h>
 
 #include "client/grants__.h"
+#include "client/lambda/lambda__.h"
+#include "client/objects/objects__.h"
 #include "protocol/lambda/parked.h"
 
 #define SHOWN_MAX   1000u  /* with what they say: for one lambda */

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/client__.h"
+#include "client/lambda/lambda__.h"
 
 static bool has_cursor(const json_t *cursors, uint32_t shard)
 {

@@ -2,7 +2,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "client/lambda/lambda__.h"
 #include "client/lambda/runs__.h"
+#include "client/objects/objects__.h"
 
 static void past_clear(struct run_past *self)
 {

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "client/lambda/runs__.h"
+#include "client/objects/objects__.h"
 #include "protocol/lambda/outbox.h"
 #include "protocol/stored_type.h"
 

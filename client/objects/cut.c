@@ -2,7 +2,7 @@
  * at or above everything that it has acknowledged, so all of that is in the cut. */
 #include <stdlib.h>
 
-#include "client/client__.h"
+#include "client/objects/objects__.h"
 
 #define CUTS_MAX 3U /* of one call, if they keep expiring */
 

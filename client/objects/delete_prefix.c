@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "api/sluice_removal.h"
-#include "client/client__.h"
+#include "client/objects/objects__.h"
 #include "core/base/text.h"
 
 #define IN_FLIGHT_MAX 64U /* deletes: enough to share group commits, few enough to leave room for other calls */

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/client__.h"
 #include "client/large/large__.h"
+#include "client/objects/objects__.h"
 #include "client/objects/reads.h"
 #include "protocol/stored_type.h"
 

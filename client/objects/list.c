@@ -4,7 +4,9 @@
 
 #include "api/sluice_backup.h"
 #include "client/objects/gaps__.h"
+#include "client/objects/objects__.h"
 #include "client/objects/reads.h"
+#include "client/watch/watch__.h"
 #include "core/base/text.h"
 #include "protocol/stored_type.h"
 

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/client__.h"
+#include "client/objects/objects__.h"
 
 void pages__free(struct pages *self)
 {

@@ -7,6 +7,7 @@
 #include "client/admin/mirror.h"
 #include "client/admin/retained.h"
 #include "client/objects/gaps__.h"
+#include "client/objects/objects__.h"
 #include "client/objects/reads.h"
 #include "protocol/stored_type.h"
 

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/client__.h"
+#include "client/objects/objects__.h"
 
 static void page_drop(struct scan_shard *shard)
 {

@@ -2,7 +2,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/client__.h"
+#include "client/objects/objects__.h"
+#include "client/watch/watch__.h"
 
 #define BYTES_MAX  (64u << 20)
 #define AT_ONCE    64u /* keys that are asked for at the same time */

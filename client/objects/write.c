@@ -10,8 +10,8 @@
 
 #include "api/sluice_removal.h"
 #include "client/client.h"
-#include "client/client__.h"
 #include "client/large/large__.h"
+#include "client/objects/objects__.h"
 #include "core/base/crc.h"
 #include "core/base/memory/shared.h"
 #include "core/base/text.h"

@@ -2,7 +2,7 @@
 #ifndef CLIENT_WATCH___H
 #define CLIENT_WATCH___H
 
-#include "client/client__.h"
+#include "client/objects/objects__.h"
 
 #define WATCH_CURSOR_BYTES 512u /* at most, as text */
 #define WATCH_PAYLOAD_MAX  376u /* what fits in, as bytes */
@@ -115,5 +115,10 @@ void feed__destroy(struct feed *self);
 void feed__remove(struct feed *self);
 /* Hands over what was put off, until the user pauses again. */
 bool feed__drain(struct sluice_watch *watch) SLUICE_MUST_CHECK;
+
+/* The cursor of a watch that has seen everything up to `time`. Heap; NULL without memory. */
+char *watch__cursor_at(uint64_t time, struct history_stamp history);
+void watch__map_changed(struct sluice_client *self);
+void watch__close_all(struct sluice_client *self);
 
 #endif

@@ -1,5 +1,5 @@
 /* Watches: nothing is missed and nothing repeated from a cursor on, whoever dies on the way. */
-#include "client/client__.h"
+#include "client/watch/watch__.h"
 #include "tests/unit/client/fake.h"
 #include "tests/unit/seed.h"
 
