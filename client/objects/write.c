@@ -1,46 +1,20 @@
 /* Writes: puts, deletes and batches of one shard, built once as the log entry's body and sent, as it is, until somebody
  * answers. */
 #include <jansson.h>
-#include <openssl/err.h>
-#include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "api/sluice_removal.h"
 #include "client/client.h"
 #include "client/large/large__.h"
-#include "client/objects/objects__.h"
+#include "client/objects/write__.h"
 #include "core/base/crc.h"
 #include "core/base/memory/shared.h"
 #include "core/base/text.h"
 #include "protocol/stored_type.h"
 
 #define PREFIX_BYTES_MAX (12u << 10) /* of a command before its value; the fabric takes 16 KiB with the header */
-
-struct write_job {
-    struct job job;
-    struct ask ask;
-    struct list order; /* client->sequences */
-    uint64_t sequence;
-    uint64_t former_digest;       /* see digest_as_before; 0: there is no other to try */
-    struct wire_command *command; /* all of it, or up to the value that is sent out of its own buffer */
-    size_t command_size;          /* of what lies in `command` */
-    struct buf *value;
-    struct buf *operations; /* of a large command: a copy, which is sent in bulk */
-    size_t count;
-    uint32_t shard;    /* that it must go to; 0: that of its keys */
-    bool keyed;        /* an Idempotency-Key was given */
-    bool patches;      /* there is one among its operations */
-    bool purges;       /* its one operation is a purge */
-    bool labeled;      /* one of its operations is */
-    bool traced;       /* with a trace context, which not all nodes may understand */
-    uint64_t until_ns; /* not 0: it writes a descriptor, and its deadline is never later */
-    enum sluice_write_into into;
-    bool epochs;                    /* a condition names one */
-    struct sluice_object objects[]; /* one per operation; room for the answer, until then the epoch of its condition */
-};
 
 static void write_deinit(struct job *job)
 {
@@ -141,279 +115,6 @@ static void written(struct ask *ask, const struct reply *reply)
         answer.retry_after_ms = reply->status == SLUICE_BUSY ? 100 : reply->status == SLUICE_UNAVAILABLE ? 1000 : 0;
     }
     job__answer(&self->job, &answer);
-}
-
-/* --- Building --- */
-
-static const char *labels_error(const struct sluice_operation *operation)
-{
-    struct sluice_labels labels;
-    if (operation->kind == SLUICE_DELETE && !operation->mirrored)
-        return "a delete carries no labels";
-    return sluice_labels_read(operation->labels, operation->labels_size, &labels);
-}
-
-static const char *operation_error(const struct sluice_operation *operation, bool admin, enum sluice_status *status)
-{
-    const char *why = NULL;
-    *status = query__check_key(operation->key, operation->key_size, admin, &why);
-    if (*status != SLUICE_OK)
-        return why;
-    *status = SLUICE_INVALID;
-    if (operation->kind < SLUICE_PUT || operation->kind > SLUICE_PATCH)
-        return "an operation is a put, a delete or a patch";
-    if (operation->kind == SLUICE_PATCH &&
-        (operation->codec < SLUICE_CODEC_APPEND || operation->codec > SLUICE_CODEC_LAMBDA))
-        return "a patch is an append, a JSON merge patch, a zstd frame or in the format of the pool's lambda";
-    if (operation->kind == SLUICE_PATCH && operation->content_type_size > 0)
-        return "a patch leaves the object's content type as it is";
-    if (operation->content_type_size > WIRE_CONTENT_TYPE_BYTES_MAX)
-        return "a content type is at most 255 bytes long";
-    if (operation->has_object_time && operation->object_time_ns == 0)
-        return "an object time lies after 1970";
-    if (operation->kind == SLUICE_DELETE && operation->data_size > 0)
-        return "a delete carries no value";
-    if (operation->data_size > WIRE_VALUE_BYTES_MAX) {
-        *status = SLUICE_TOO_LARGE;
-        return "a value is at most 64 MiB long in one write; a larger one needs an upload";
-    }
-    if (stored_type_may_have_labels(operation->content_type, operation->content_type_size) &&
-        stored_type_read(operation->content_type, operation->content_type_size).labels != NULL)
-        return "the content type has a zero byte, and would be read as labels";
-    return operation->labels_size > 0 ? labels_error(operation) : NULL;
-}
-
-static uint8_t operation_flags(const struct sluice_operation *operation)
-{
-    return (uint8_t)((operation->if_match ? WIRE_IF_VERSION : 0u) | (operation->if_absent ? WIRE_IF_ABSENT : 0u) |
-                     (operation->if_present ? WIRE_IF_PRESENT : 0u) | (operation->mirrored ? WIRE_MIRRORED : 0u) |
-                     (operation->has_object_time ? WIRE_OBJECT_TIME : 0u));
-}
-
-static const void *operation_data(const struct sluice_operation *operation)
-{
-    return operation->value != NULL ? sluice_value_data(operation->value) : operation->data;
-}
-
-/* Of what lies behind the names. */
-static size_t value_bytes(const struct sluice_operation *operation)
-{
-    return operation->data_size + (operation->kind == SLUICE_PATCH ? sizeof(struct wire_delta) : 0);
-}
-
-static struct stored_type type_of(const struct sluice_operation *operation, const struct sluice_trace *trace)
-{
-    return (struct stored_type){.type = operation->content_type,
-                                .type_size = operation->content_type_size,
-                                .labels = operation->labels,
-                                .labels_size = operation->labels_size,
-                                .trace = trace};
-}
-
-static size_t operation_bytes(const struct sluice_operation *operation, const struct sluice_trace *trace)
-{
-    const struct stored_type type = type_of(operation, trace);
-    return wire_operation_bytes(operation->key_size, stored_type_size(&type), value_bytes(operation));
-}
-
-/* Writes head, names and (unless it travels in its own buffer) value; returns the bytes written. `at` is zeroed. */
-static size_t put_operation(uint8_t *at, const struct sluice_operation *operation, const struct sluice_trace *trace,
-                            bool with_value)
-{
-    const struct stored_type type = type_of(operation, trace);
-    size_t type_size = stored_type_size(&type);
-    size_t value_at = wire_operation_value_offset(operation->key_size, type_size);
-    const struct wire_operation head = {
-        .kind = (uint8_t)operation->kind,
-        .flags = operation_flags(operation),
-        .key_size = (uint16_t)operation->key_size,
-        .content_type_size = (uint16_t)type_size,
-        .value_size = (uint32_t)value_bytes(operation),
-        .size = (uint32_t)operation_bytes(operation, trace),
-        .if_version = operation->if_version,
-        .object_time = operation->has_object_time ? operation->object_time_ns : 0,
-    };
-    memcpy(at, &head, sizeof(head));
-    memcpy(at + sizeof(head), operation->key, operation->key_size);
-    stored_type_put(&type, at + sizeof(head) + operation->key_size);
-    if (!with_value)
-        return value_at;
-    if (operation->kind == SLUICE_PATCH) {
-        const struct wire_delta delta = {.codec = (uint8_t)operation->codec, .bytes = (uint32_t)operation->data_size};
-        memcpy(at + value_at, &delta, sizeof(delta));
-        value_at += sizeof(delta);
-    }
-    if (operation->data_size > 0)
-        memcpy(at + value_at, operation_data(operation), operation->data_size);
-    return head.size;
-}
-
-/* A single value goes out of the user's buffer, where its room ends at a multiple of 8 as sluice_value_create's does.
- * What lies between the value's end and that multiple is sent too: zeroes, as the log should not keep stray bytes. */
-static bool goes_uncopied(const struct sluice_write *request)
-{
-    const struct sluice_operation *operation = &request->operations[0];
-    struct buf *buf = (struct buf *)(void *)operation->value;
-    if (request->operation_count != 1 || buf == NULL || operation->kind == SLUICE_PATCH || operation->data_size == 0 ||
-        wire_pad(operation->data_size) > buf->size)
-        return false;
-    for (size_t i = operation->data_size; i < wire_pad(operation->data_size); i++)
-        if (buf->data[i] != 0)
-            buf->data[i] = 0;
-    return true;
-}
-
-/* A large value gets a buffer of its own, which is its only copy here. NULL: it goes inside the command. */
-static struct buf *value_apart(const struct sluice_write *request)
-{
-    const struct sluice_operation *operation = &request->operations[0];
-    if (goes_uncopied(request))
-        return buf_ref((struct buf *)(void *)operation->value);
-    if (request->operation_count != 1 || operation->kind != SLUICE_PUT || operation->data_size < FABRIC_BULK_BYTES_MIN)
-        return NULL;
-    struct buf *copy = shared_create(operation->data_size, 0);
-    if (copy == NULL)
-        copy = (struct buf *)(void *)sluice_value_create((uint32_t)operation->data_size);
-    if (copy != NULL)
-        memcpy(copy->data, operation_data(operation), operation->data_size);
-    if (shared_is_value(copy))
-        shared_filled(copy, copy->size);
-    return copy;
-}
-
-static bool build(struct write_job *self, const struct sluice_write *request, const struct wire_run *run)
-{
-    self->value = value_apart(request);
-    bool uncopied = self->value != NULL;
-    const struct sluice_trace *trace = request->trace;
-    size_t total = sizeof(struct wire_command) + (run == NULL ? 0 : run->size), held = total;
-    for (size_t i = 0; i < request->operation_count; i++) {
-        const struct sluice_operation *operation = &request->operations[i];
-        size_t size = operation_bytes(operation, trace);
-        total += size;
-        held += uncopied ? size - wire_pad(operation->data_size) : size;
-        if (total > WIRE_BODY_BYTES_MAX) {
-            job__refuse(&self->job, SLUICE_TOO_LARGE, "a batch is at most 65 MiB long, its keys included");
-            return false;
-        }
-    }
-    self->command = calloc(1, held);
-    if (self->command == NULL) {
-        job__refuse(&self->job, SLUICE_MEMORY, "no memory for the write; nothing was applied");
-        return false;
-    }
-    *self->command = (struct wire_command){
-        .version = run == NULL ? 1 : RUN_COMMAND_VERSION,
-        .kind = WIRE_COMMAND_WRITE,
-        .operation_count = (uint16_t)request->operation_count,
-        .size = (uint32_t)total,
-    };
-    if (run != NULL)
-        memcpy(self->command + 1, run, run->size);
-    uint8_t *at = (uint8_t *)self->command + wire_command_head_size(self->command);
-    for (size_t i = 0; i < request->operation_count; i++)
-        at += put_operation(at, &request->operations[i], trace, !uncopied);
-    self->command_size = held;
-    self->traced = trace != NULL;
-    return true;
-}
-
-/* --- Idempotency --- */
-
-static bool digest_field(EVP_MD_CTX *context, const void *bytes, size_t size)
-{
-    uint64_t length = size;
-    return EVP_DigestUpdate(context, &length, sizeof(length)) == 1 &&
-           (size == 0 || EVP_DigestUpdate(context, bytes, size) == 1);
-}
-
-static bool digest_name(EVP_MD_CTX *context, const struct sluice_write *request)
-{
-    const char *subject = request->subject == NULL ? "" : request->subject;
-    bool good = digest_field(context, subject, strlen(subject));
-    for (size_t i = 0; good && i < request->operation_count; i++) {
-        uint8_t kind = (uint8_t)request->operations[i].kind;
-        good = digest_field(context, &kind, sizeof(kind)) &&
-               digest_field(context, request->operations[i].key, request->operations[i].key_size);
-    }
-    return good && digest_field(context, request->idempotency_key, request->idempotency_key_size);
-}
-
-/* In their sorted form. An operation without labels has the digest that earlier releases gave it. */
-static bool digest_labels(EVP_MD_CTX *context, const struct sluice_operation *operation)
-{
-    struct sluice_labels labels;
-    return operation->labels_size == 0 ||
-           (sluice_labels_read(operation->labels, operation->labels_size, &labels) == NULL &&
-            digest_field(context, labels.text, labels.size));
-}
-
-static bool is_untyped(const struct sluice_operation *operation)
-{
-    return operation->kind == SLUICE_PUT && operation->content_type_size == 0;
-}
-
-static bool digest_operations(EVP_MD_CTX *context, const struct sluice_write *request, bool fill_in)
-{
-    static const char untyped[] = "application/octet-stream";
-    bool good = digest_field(context, &request->ack_delivered, sizeof(request->ack_delivered));
-    for (size_t i = 0; good && i < request->operation_count; i++) {
-        const struct sluice_operation *operation = &request->operations[i];
-        uint8_t flags = operation_flags(operation), codec = (uint8_t)operation->codec;
-        const uint64_t numbers[3] = {operation->if_match ? operation->if_version : 0,
-                                     operation->if_match ? MAX(operation->if_epoch, fill_in ? 1u : 0u) : 0,
-                                     operation->has_object_time ? operation->object_time_ns : 0};
-        /* A repeated put of a large value is another upload, so only the descriptor's size and checksum count. */
-        size_t id_size =
-            large_find(operation->content_type, operation->content_type_size) != NULL ? LARGE_ID_DIGITS : 0;
-        good = digest_field(context, &flags, sizeof(flags)) &&
-               (operation->kind != SLUICE_PATCH || digest_field(context, &codec, sizeof(codec))) &&
-               digest_field(context, numbers, sizeof(numbers)) &&
-               (fill_in && is_untyped(operation)
-                    ? digest_field(context, untyped, sizeof(untyped) - 1)
-                    : digest_field(context, operation->content_type, operation->content_type_size - id_size)) &&
-               digest_field(context, operation_data(operation), operation->data_size) &&
-               digest_labels(context, operation);
-    }
-    return good;
-}
-
-/* REST fills in a content type and the first epoch where other clients leave them out. Both spellings count as one
- * request, so that it can be retried over another transport. */
-static bool digest_request(EVP_MD_CTX *context, const struct sluice_write *request)
-{
-    return digest_operations(context, request, true);
-}
-
-/* The previous release filled in nothing, and may have sent the first attempt. */
-static bool digest_as_before(EVP_MD_CTX *context, const struct sluice_write *request)
-{
-    return digest_operations(context, request, false);
-}
-
-static bool leaves_out(const struct sluice_write *request)
-{
-    for (size_t i = 0; i < request->operation_count; i++) {
-        const struct sluice_operation *operation = &request->operations[i];
-        if (is_untyped(operation) || (operation->if_match && operation->if_epoch == 0))
-            return true;
-    }
-    return false;
-}
-
-static bool digest(const struct sluice_write *request,
-                   bool (*feed)(EVP_MD_CTX *context, const struct sluice_write *request), void *out, size_t size)
-{
-    unsigned char whole[EVP_MAX_MD_SIZE];
-    EVP_MD_CTX *context = EVP_MD_CTX_new();
-    bool good = context != NULL && EVP_DigestInit_ex(context, EVP_sha256(), NULL) == 1 && feed(context, request) &&
-                EVP_DigestFinal_ex(context, whole, NULL) == 1;
-    EVP_MD_CTX_free(context);
-    if (good)
-        memcpy(out, whole, size);
-    else
-        ERR_clear_error(); /* TLS in the same thread would take it for its own */
-    return good;
 }
 
 /* --- Starting --- */
@@ -585,7 +286,7 @@ static struct write_job *write_create(struct sluice_client *client, const struct
     }
     for (size_t i = 0; i < self->count; i++) {
         enum sluice_status status;
-        const char *why = operation_error(&request->operations[i], request->call.admin, &status);
+        const char *why = write__operation_error(&request->operations[i], request->call.admin, &status);
         if (why == NULL && until_ns == 0 &&
             large_find(request->operations[i].content_type, request->operations[i].content_type_size) != NULL)
             why = "the content type ends with the descriptor of a large object, which only an upload can write";
@@ -598,7 +299,7 @@ static struct write_job *write_create(struct sluice_client *client, const struct
         self->objects[i].epoch = request->operations[i].if_match ? request->operations[i].if_epoch : 0;
         self->epochs = self->epochs || self->objects[i].epoch != 0;
     }
-    return build(self, request, run) ? self : NULL;
+    return write__build(self, request, run) ? self : NULL;
 }
 
 /* Moves everything up over the trace contexts, which older nodes would take for parts of the content types. */
@@ -693,10 +394,7 @@ static void write_start(struct write_job *self, const struct sluice_write *reque
     const bool keyed = request->idempotency_key != NULL;
     self->keyed = self->keyed || keyed;
     self->into = request->into;
-    if (keyed && (!digest(request, digest_name, command->idempotency, sizeof(command->idempotency)) ||
-                  !digest(request, digest_request, &command->request_digest, sizeof(command->request_digest)) ||
-                  (leaves_out(request) &&
-                   !digest(request, digest_as_before, &self->former_digest, sizeof(self->former_digest))))) {
+    if (keyed && !write__digest(self, request)) {
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the write; nothing was applied");
         return;
     }
@@ -746,12 +444,6 @@ void write__large(struct sluice_client *client, const struct sluice_write *reque
     struct write_job *self = write_create(client, request, NULL, until_ns, done, arg);
     if (self != NULL)
         write_own(self, request);
-}
-
-bool write__key_of(const struct sluice_write *request, struct write__key *out)
-{
-    return digest(request, digest_name, out->name, sizeof(out->name)) &&
-           digest(request, digest_request, &out->digest, sizeof(out->digest));
 }
 
 void write__try(struct sluice_client *client, const struct sluice_write *request, const struct write__attempt *attempt,
@@ -810,30 +502,4 @@ void write__as(struct sluice_client *client, const struct sluice_write *request,
     self->command->request_digest = as->origin_time; /* of no use without an idempotency key */
     self->shard = as->shard;
     write_start(self, request);
-}
-
-/* --- Commands without values --- */
-
-struct wire_command *write__command(enum wire_command_kind kind, const char *key, size_t key_size, uint64_t if_version)
-{
-    const struct sluice_operation operation = {
-        .kind = SLUICE_PUT, .key = key, .key_size = key_size, .if_version = if_version};
-    size_t size = sizeof(struct wire_command) + wire_operation_bytes(key_size, 0, 0);
-    struct wire_command *command = calloc(1, size);
-    if (command == NULL)
-        return NULL;
-    *command = (struct wire_command){.version = 1, .kind = (uint8_t)kind, .operation_count = 1, .size = (uint32_t)size};
-    (void)put_operation((uint8_t *)(command + 1), &operation, NULL, true);
-    return command;
-}
-
-void write__ask(struct ask *ask, const struct wire_command *command, uint32_t shard)
-{
-    ask->target = ASK_SHARD;
-    ask->shard = shard;
-    ask->writes = true;
-    ask->flags |= WIRE_FLAG_ADMIN;
-    ask->body = command;
-    ask->body_size = command->size;
-    ask->body_crc = crc32c(command, command->size);
 }
