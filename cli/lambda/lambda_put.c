@@ -1,0 +1,468 @@
+/* lambda put, lambda config: a new version of a lambda. */
+#include <ctype.h>
+#include <libgen.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cli/lambda/bundle.h"
+#include "cli/lambda/lambda.h"
+#include "core/base/clock.h"
+#include "protocol/bom.h"
+#include "protocol/hex.h"
+#include "protocol/lambda/lambda_name.h"
+
+/* To be compiled, and then to be tried: the store gives each 5 s, and says what was wrong when they are over. */
+#define TRIAL_TIMEOUT_MS 15000
+
+/* --- put --------------------------------------------------------------------------------------------------------- */
+
+static const struct argp_option put_options[] = {
+    {"name", OPTION_NAME, "NAME", 0,
+     "Name of the lambda (default: that in a bundle's sluice.json, or the name of the file or folder)", 0},
+    {"environment", OPTION_ENVIRONMENT, "NAME", 0,
+     "Take Python packages from this virtual or conda environment, which is installed on the nodes", 0},
+    {"object", OPTION_OBJECT, "KEY", 0,
+     "Take the code from this object in the store instead of from FILE. The lambda keeps a copy, so later changes to "
+     "the object do not affect it",
+     0},
+    {"version", OPTION_VERSION, "N", 0, "With --object: take this version (default: the latest)", 0},
+    {"sha256", OPTION_SHA256, "HASH", 0, "With --object: refuse an object with another SHA-256; --sign needs it", 0},
+    {"config", OPTION_CONFIG, "JSON", 0, "Configuration passed to the lambda; @FILE reads it from a file", 0},
+    {"read", OPTION_READ, "PREFIX", 0,
+     "Let the lambda watch and read only below PREFIX and its --write prefixes; repeatable (default: what your token "
+     "may)",
+     0},
+    {"write", OPTION_WRITE, "PREFIX", 0, "Let the lambda read and write below PREFIX; repeatable", 0},
+    {"owner", OPTION_OWNER, "PREFIX", 0,
+     "Let the admins of PREFIX manage the lambda (default: the prefix of your token)", 0},
+    {"isolation", OPTION_ISOLATION, "process|inprocess", 0,
+     "Run in a sandboxed process, or in the node's process, which is faster but only for trusted code (default: "
+     "inprocess if the nodes allow it)",
+     0},
+    {"placement", OPTION_PLACEMENT, "leader|spread|all", 0,
+     "Run on the shard's leader, spread over its replicas, or on every replica; with all, the lambda cannot put or "
+     "remove (default: leader)",
+     0},
+    {"order", OPTION_ORDER, "key|shard|free|latest", 0,
+     "Handle events in order per key, in order per shard, in any order, or skip to the newest version of each key "
+     "(default: key)",
+     0},
+    {"from", OPTION_FROM, "TIME", 0,
+     "Backfill: handle the changes since TIME, such as -2h or 2026-11-23T02:40:00Z, then continue with new ones", 0},
+    {"no-wait", OPTION_NO_WAIT, NULL, 0,
+     "With --from: return at once instead of showing the progress until the backfill has finished", 0},
+    {"sign", OPTION_SIGN, "KEYFILE", 0, "Sign it with this Ed25519 private key (PEM); see sluice lambda key", 0},
+    {"canary", OPTION_CANARY, "SHARE", 0,
+     "Run as a canary for this share of the keys, such as 0.05; see sluice lambda canary", 0},
+    {"for-graphs", OPTION_FOR_GRAPHS, NULL, 0, "Run it only as a stage of a graph", 0},
+    {0},
+};
+
+static json_t *read_config(const struct argp_state *state, const struct lambda *self, const char *arg)
+{
+    struct bytes text = {0};
+    json_error_t error;
+    if (arg[0] == '@' && !cli_read_file(&self->common, arg + 1, &text))
+        exit(CLI_ERROR);
+    json_t *config = arg[0] == '@' ? bom_json_load((const char *)text.data, text.size, JSON_REJECT_DUPLICATES, &error)
+                                   : bom_json_load(arg, strlen(arg), JSON_REJECT_DUPLICATES, &error);
+    if (!json_is_object(config))
+        argp_error(state, "--config: a JSON object was expected: %s",
+                   config == NULL ? error.text : "this is another value");
+    bytes_free(&text);
+    return config;
+}
+
+static double read_share(const struct argp_state *state, const char *arg)
+{
+    char *end = NULL;
+    double share = strtod(arg, &end);
+    if (end == arg || *end != '\0' || !(share > 0 && share < 1))
+        argp_error(state, "--canary: a share of the keys between 0 and 1 was expected; came: %s", arg);
+    return share;
+}
+
+static void read_sha256(const struct argp_state *state, struct lambda *self, const char *arg)
+{
+    if (strlen(arg) != sizeof(self->sha256) - 1 || arg[strspn(arg, "0123456789abcdefABCDEF")] != '\0')
+        argp_error(state, "--sha256: expected 64 hexadecimal digits, got: %s", arg);
+    for (size_t i = 0; i < sizeof(self->sha256); i++)
+        self->sha256[i] = (char)tolower((unsigned char)arg[i]);
+}
+
+static bool is_folder(const char *path)
+{
+    return strcmp(path, "-") != 0 && path[0] != '\0' && cli_folder_holds(path, ".");
+}
+
+static bool is_python(const char *path)
+{
+    const char *dot = strrchr(path, '.');
+    return dot != NULL && strcmp(dot, ".py") == 0;
+}
+
+static void check_source(const struct argp_state *state, const struct lambda *self)
+{
+    if ((self->object == NULL) == (self->argument == NULL))
+        argp_error(state,
+                   self->object == NULL ? "a FILE was expected, or --object KEY" : "give FILE or --object, not both");
+    if (self->object == NULL && (self->version != 0 || self->sha256[0] != '\0'))
+        argp_error(state, "--version and --sha256 need --object");
+    if (self->environment != NULL &&
+        (self->object != NULL || !(is_folder(self->argument) || is_python(self->argument))))
+        argp_error(state, "--environment needs a folder or a .py file");
+    if (self->object != NULL && self->sign != NULL && self->sha256[0] == '\0')
+        argp_error(state, "--sign with --object needs --sha256, the hash of the code that you sign");
+}
+
+static json_t *split_list(const char *text)
+{
+    json_t *list = cli_must(json_array());
+    for (size_t size;; text += size + 1) {
+        size = strcspn(text, ",");
+        json_array_append_new(list, cli_must(json_stringn_nocheck(text, size)));
+        if (text[size] == '\0')
+            return list;
+    }
+}
+
+static uint64_t read_number(const struct argp_state *state, const char *flag, const struct lambda_option *option,
+                            const char *arg)
+{
+    return strcmp(option->argument, "MS") == 0 ? cli_duration(state, flag, arg, NS_PER_MS, 0, option->max)
+                                               : cli_number(state, flag, arg, 0, option->max);
+}
+
+static void read_option(const struct argp_state *state, struct lambda *self, const struct lambda_option *option,
+                        const char *arg)
+{
+    char flag[32], error[LAMBDA_OPTION_ERROR_BYTES];
+    snprintf(flag, sizeof(flag), "--%s", option->flag);
+    json_t *value = option->kind == LAMBDA_OPTION_FLAG  ? json_true()
+                    : option->kind == LAMBDA_OPTION_SET ? split_list(arg)
+                    : option->kind == LAMBDA_OPTION_NUMBER
+                        ? json_integer((json_int_t)read_number(state, flag, option, arg))
+                        : json_string_nocheck(arg);
+    json_t *object = cli_must(json_pack("{s:o}", option->name, value));
+    if (!lambda_options_read(&self->options, object, error, sizeof(error)))
+        argp_error(state, "%s%s; came: %s", flag, error + strlen(option->name), arg);
+    if (self->given != NULL)
+        json_object_update_missing(object, self->given);
+    json_decref(self->given);
+    self->given = object;
+}
+
+static void read_permission(const struct argp_state *state, struct lambda *self, const char *member, const char *arg)
+{
+    json_t *prefix = json_string(arg);
+    /* An unset shell variable must not stand for all keys. */
+    if (prefix == NULL || arg[0] == '\0')
+        argp_error(state, "--%s needs a prefix in UTF-8, such as farm/, or / for all keys", member);
+    if (self->permissions == NULL)
+        self->permissions = cli_must(json_object());
+    bool single = strcmp(member, "owner") == 0;
+    if (single || json_object_get(self->permissions, member) == NULL)
+        json_object_set_new(self->permissions, member, single ? prefix : cli_must(json_array()));
+    if (!single)
+        json_array_append_new(json_object_get(self->permissions, member), prefix);
+}
+
+static error_t parse_put(int key, char *arg, struct argp_state *state)
+{
+    struct lambda *self = state->input;
+    if (key >= OPTION_TABLE && key < OPTION_TABLE + (int)LAMBDA_OPTION_COUNT) {
+        read_option(state, self, &lambda_option_table[key - OPTION_TABLE], arg);
+        return 0;
+    }
+    switch (key) {
+    case OPTION_READ:
+    case OPTION_WRITE:
+    case OPTION_OWNER:
+        read_permission(state, self, key == OPTION_READ ? "read" : key == OPTION_WRITE ? "write" : "owner", arg);
+        return 0;
+    case OPTION_NO_WAIT:
+        self->no_wait = true;
+        return 0;
+    case OPTION_ENVIRONMENT:
+        self->environment = arg;
+        return 0;
+    case OPTION_FROM:
+        cli_store_time(state, arg, self->from);
+        return 0;
+    case OPTION_NAME:
+        self->name = arg;
+        return 0;
+    case OPTION_ISOLATION:
+        self->isolation = arg;
+        return 0;
+    case OPTION_PLACEMENT:
+        self->placement = arg;
+        return 0;
+    case OPTION_ORDER:
+        self->order = arg;
+        return 0;
+    case OPTION_CONFIG:
+        json_decref(self->config);
+        self->config = read_config(state, self, arg);
+        return 0;
+    case OPTION_SIGN:
+        self->sign = arg;
+        return 0;
+    case OPTION_CANARY:
+        self->canary = read_share(state, arg);
+        return 0;
+    case OPTION_OBJECT:
+        self->object = arg;
+        return 0;
+    case OPTION_VERSION:
+        self->version = cli_number(state, "--version", arg, 1, INT64_MAX);
+        return 0;
+    case OPTION_SHA256:
+        read_sha256(state, self, arg);
+        return 0;
+    case ARGP_KEY_END:
+        check_source(state, self);
+        return 0;
+    case OPTION_FOR_GRAPHS:
+        self->for_graphs = true;
+        return 0;
+    default:
+        return cli_lambda_parse(key, arg, state);
+    }
+}
+
+static void add_part(curl_mime *mime, const char *name, const char *type, const char *file_name, const void *data,
+                     size_t size)
+{
+    curl_mimepart *part = cli_must(curl_mime_addpart(mime));
+    if (curl_mime_name(part, name) != CURLE_OK || curl_mime_type(part, type) != CURLE_OK ||
+        (file_name != NULL && curl_mime_filename(part, file_name) != CURLE_OK) ||
+        curl_mime_data(part, data, size) != CURLE_OK)
+        cli_must(NULL);
+}
+
+/* What came of an upload; NULL: nothing that can be read. Returns an exit code. */
+static int show_upload(const struct lambda *self, const char *name, const json_t *json)
+{
+    char version[CLI_NUMBER_BYTES], scratch[CLI_NUMBER_BYTES];
+    if (json != NULL && self->common.json)
+        cli_print_json(json);
+    else if (json != NULL)
+        printf("%s: version %s, %s\n", name, cli_member(json, "version", version), cli_member(json, "state", scratch));
+    cli_lambda_warn(self, json);
+    if (json != NULL && !self->common.json && self->object != NULL)
+        printf("from version %s of the object, SHA-256 %s\n",
+               cli_member(json_object_get(json, "object"), "version", version), cli_member(json, "sha256", scratch));
+    return json != NULL ? CLI_OK : CLI_ERROR;
+}
+
+static json_t *object_json(const struct lambda *self)
+{
+    json_t *object = json_pack("{s:s}", "key", self->object);
+    if (object != NULL && self->version != 0)
+        json_object_set_new(object, "version", json_integer((json_int_t)self->version));
+    if (object != NULL && self->sha256[0] != '\0')
+        json_object_set_new(object, "sha256", json_string(self->sha256));
+    return object;
+}
+
+static bool sign(const struct lambda *self, const char *name, struct bytes *file, struct bytes *out)
+{
+    uint8_t digest[SHA256_DIGEST_LENGTH];
+    char sha256[sizeof(self->sha256)];
+    if (self->object == NULL)
+        hex_write(cli_must(SHA256((const uint8_t *)cli_text(file), file->size, digest)), sizeof(digest), sha256);
+    return cli_sign_lambda(&self->common, self->sign, name, self->object == NULL ? sha256 : self->sha256, out);
+}
+
+static int upload(const struct lambda *self, const char *name, struct bytes *file)
+{
+    struct bytes signature = {0};
+    if (self->sign != NULL && !sign(self, name, file, &signature))
+        return CLI_ERROR;
+    json_t *manifest = json_pack("{s:s}", "name", name);
+    if (manifest == NULL || (self->object != NULL && json_object_set_new(manifest, "object", object_json(self)) != 0)) {
+        cli_complain(&self->common, "names and keys must be UTF-8");
+        json_decref(manifest);
+        bytes_free(&signature);
+        return CLI_USAGE;
+    }
+    if (self->sign != NULL)
+        json_object_set_new(manifest, "signature", json_string(cli_text(&signature)));
+    bytes_free(&signature);
+    if (self->config != NULL)
+        json_object_set(manifest, "config", self->config);
+    if (self->permissions != NULL)
+        json_object_set(manifest, "permissions", self->permissions);
+    if (self->isolation != NULL)
+        json_object_set_new(manifest, "isolation", json_string(self->isolation));
+    if (self->placement != NULL)
+        json_object_set_new(manifest, "placement", json_string(self->placement));
+    if (self->order != NULL)
+        json_object_set_new(manifest, "order", json_string(self->order));
+    if (self->from[0] != '\0')
+        json_object_set_new(manifest, "from", json_string(self->from));
+    if (!lambda_options_write(&self->options, false, manifest))
+        cli_must(NULL);
+    if (bundle_is(file->data, file->size) && self->given != NULL)
+        json_object_update(manifest, self->given); /* a default value replaces the bundle's too */
+    if (self->canary > 0)
+        json_object_set_new(manifest, "canary", json_real(self->canary));
+    if (self->for_graphs)
+        json_object_set_new(manifest, "enabled", json_false());
+    char *text = cli_must(json_dumps(manifest, JSON_COMPACT));
+    struct http_request request = {.method = "POST", .path = "/v1/lambdas", .what = name};
+    /* A bundle can have a load timeout that this manifest does not show. */
+    if (self->object == NULL && !bundle_is(file->data, file->size))
+        request.silence_s =
+            (self->common.timeout_ms + 2L * self->options.limits.load_timeout_ms + TRIAL_TIMEOUT_MS) / 1000;
+    struct http_answer answer = {0};
+    request.mime = cli_must(curl_mime_init(http_handle()));
+    add_part(request.mime, "manifest", "application/json", NULL, text, strlen(text));
+    if (self->object == NULL)
+        add_part(request.mime, "file", "application/octet-stream", "lambda.so", cli_text(file), file->size);
+    int code = http_call(&self->common, &request, &answer);
+    json_t *json = code == CLI_OK ? http_json(&self->common, &answer) : NULL;
+    if (code == CLI_OK)
+        code = show_upload(self, name, json);
+    if (code == CLI_OK && self->from[0] != '\0' && !self->no_wait) {
+        struct bytes path = {0};
+        cli_lambda_path(&path, name, NULL);
+        code = cli_follow_backfill(&self->common, name, cli_text(&path));
+        bytes_free(&path);
+    }
+    json_decref(json);
+    json_decref(manifest);
+    free(text);
+    http_answer_free(&answer);
+    return code;
+}
+
+static int read_source(struct lambda *self, struct bytes *file)
+{
+    if (self->object != NULL)
+        return CLI_OK;
+    bool packs = is_folder(self->argument) || self->environment != NULL;
+    if (!packs && !cli_read_file(&self->common, self->argument, file))
+        return CLI_ERROR;
+    if ((packs || bundle_is(file->data, file->size)) && self->common.timeout_ms == TRIAL_TIMEOUT_MS)
+        self->common.timeout_ms = CLI_PATIENCE_MS;
+    const struct cli_bundle bundle = {.path = self->argument, .environment = self->environment, .secret = self->sign};
+    return packs ? cli_bundle_pack(&self->common, &bundle, file) : CLI_OK;
+}
+
+static char *choose_name(const struct lambda *self, const struct bytes *file)
+{
+    char *name = self->name != NULL ? cli_must(strdup(self->name)) : bundle_name(file->data, file->size);
+    if (name != NULL)
+        return name;
+    char *path = cli_must(strdup(self->object != NULL ? self->object : self->argument));
+    if (self->object == NULL && is_folder(path)) {
+        const char *last = basename(path);
+        char *real = last[strspn(last, ".")] == '\0' ? realpath(self->argument, NULL) : NULL;
+        name = strdup(real != NULL ? basename(real) : last);
+        free(real);
+    } else {
+        name = lambda_name_from_path(path);
+    }
+    free(path);
+    return cli_must(name);
+}
+
+int cli_lambda_put(int argc, char **argv)
+{
+    struct argp_option options[LAMBDA_OPTION_COUNT + sizeof(put_options) / sizeof(put_options[0])];
+    for (size_t i = 0; i < LAMBDA_OPTION_COUNT; i++) {
+        const struct lambda_option *option = &lambda_option_table[i];
+        options[i] = (struct argp_option){option->flag, OPTION_TABLE + (int)i, option->argument, 0, option->help, 0};
+    }
+    memcpy(options + LAMBDA_OPTION_COUNT, put_options, sizeof(put_options));
+    const struct argp argp = {
+        .options = options,
+        .parser = parse_put,
+        .children = cli_common_child,
+        .args_doc = "FILE\nFOLDER\n--object=KEY",
+        .doc = "Uploads a shared object, or Python or C source, as a new lambda or as the next version of an existing "
+               "one. A folder or a zip archive is a bundle of modules, libraries and data; pip resolves a folder's "
+               "requirements.txt or pyproject.toml. A node validates it in a temporary process first; if that fails, "
+               "the previous version keeps "
+               "running. The default timeout is 15 seconds, or 60 for a bundle, plus the time that --load-timeout-ms "
+               "allows.\v"
+               "Examples:\n"
+               "  sluice lambda put greet.py\n"
+               "  sluice lambda put greet.c\n"
+               "  sluice lambda put shapes.so\n"
+               "  sluice lambda put classify/\n"
+               "  sluice lambda put detect.py --environment vision\n"
+               "  sluice lambda put --object releases/shapes.so --version 3\n"
+               "  sluice lambda put shapes.so --name cows --config '{\"watch\":\"farm/*/photo\"}'\n"
+               "  sluice lambda put risky.so --isolation process\n"
+               "  sluice lambda put alarm.py --placement all\n"
+               "  sluice lambda put thumbnail.so --order free\n"
+               "  sluice lambda put model.py --order latest --batch 8 --batch-ms 20\n"
+               "  sluice lambda put model.py --load-timeout-ms 60000 --memory-mib 3000 --processes 1\n"
+               "  sluice lambda put report.py --from -2h\n"
+               "  sluice lambda put shapes.so --sign release.key\n"
+               "  sluice lambda put shapes.so --canary 0.05\n"
+               "  sluice lambda put shapes.so --for-graphs\n" CLI_EXIT_DOC};
+    struct lambda self = {.common.timeout_ms = TRIAL_TIMEOUT_MS, .expected = "FILE"};
+    struct bytes file = {0};
+    cli_parse(&argp, argc, argv, &self);
+    int code = read_source(&self, &file);
+    char *name = choose_name(&self, &file);
+    if (code == CLI_OK)
+        code = upload(&self, name, &file);
+    json_decref(self.given);
+    json_decref(self.permissions);
+    json_decref(self.config);
+    bytes_free(&file);
+    free(name);
+    return code;
+}
+
+/* --- config ------------------------------------------------------------------------------------------------------ */
+
+static error_t parse_configure(int key, char *arg, struct argp_state *state)
+{
+    struct lambda *self = state->input;
+    if (key != ARGP_KEY_ARG || self->argument == NULL)
+        return cli_lambda_parse(key, arg, state);
+    if (self->config != NULL)
+        argp_error(state, "one configuration was expected; came another: %s", arg);
+    self->config = read_config(state, self, arg);
+    return 0;
+}
+
+int cli_lambda_config(int argc, char **argv)
+{
+    static const struct argp argp = {.parser = parse_configure,
+                                     .children = cli_common_child,
+                                     .args_doc = "NAME JSON|@FILE",
+                                     .doc = "Changes a lambda's configuration without a new upload. If validation "
+                                            "fails, the previous configuration stays. No events are lost.\v"
+                                            "Examples:\n"
+                                            "  sluice lambda config cows '{\"watch\":\"farm/*/photo\"}'\n"
+                                            "  sluice lambda config cows @cows.json\n" CLI_EXIT_DOC};
+    struct lambda self = {.expected = "NAME"};
+    struct bytes path = {0};
+    struct http_answer answer = {0};
+    cli_parse(&argp, argc, argv, &self);
+    if (self.config == NULL) {
+        cli_complain(&self.common, "a configuration was expected behind the name: a JSON object, or @FILE");
+        return CLI_USAGE;
+    }
+    char *text = cli_must(json_dumps(self.config, JSON_COMPACT));
+    cli_lambda_path(&path, self.argument, "config");
+    struct http_request request = {.method = "PUT", .path = cli_text(&path), .what = self.argument, .repeatable = true};
+    http_add_json(&self.common, &request, text);
+    int code = http_call(&self.common, &request, &answer);
+    json_t *json = code == CLI_OK ? http_json(&self.common, &answer) : NULL;
+    if (code == CLI_OK)
+        code = show_upload(&self, self.argument, json);
+    json_decref(json);
+    json_decref(self.config);
+    http_answer_free(&answer);
+    bytes_free(&path);
+    free(text);
+    return code;
+}
