@@ -310,3 +310,39 @@ const char *cli_text(struct bytes *bytes)
     bytes->data[bytes->size] = '\0';
     return (const char *)bytes->data;
 }
+
+static void list(FILE *file, const char *parent, const char *about, const struct cli_command *of)
+{
+    fprintf(file, "Usage: %s COMMAND [ARGUMENT...]\n%s\n", parent, about);
+    for (const struct cli_command *command = of; command->name != NULL; command++)
+        fprintf(file, "  %-10s %s\n", command->name, command->summary);
+    fprintf(file, "\n\"%s COMMAND --help\" explains a command, with examples.\n", parent);
+}
+
+int cli_dispatch(const char *parent, const char *about, const struct cli_command *of, int argc, char **argv)
+{
+    if (argc < 2) {
+        list(stderr, parent, about, of);
+        return CLI_USAGE;
+    }
+    if (strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0 || strcmp(argv[1], "help") == 0) {
+        if (argc < 3) {
+            list(stdout, parent, about, of);
+            return CLI_OK;
+        }
+        argv[1] = argv[2]; /* sluice help put */
+        argv[2] = (char *)(uintptr_t) "--help";
+    }
+    for (const struct cli_command *command = of; command->name != NULL; command++) {
+        if (strcmp(argv[1], command->name) != 0)
+            continue;
+        struct bytes name = {0};
+        cli_must_status(bytes_printf(&name, "%s %s", parent, command->name));
+        argv[1] = (char *)(uintptr_t)cli_text(&name);
+        int code = command->run(argc - 1, argv + 1);
+        bytes_free(&name);
+        return code;
+    }
+    fprintf(stderr, "%s: there is no command \"%s\"; \"%s --help\" lists them\n", parent, argv[1], parent);
+    return CLI_USAGE;
+}

@@ -117,6 +117,18 @@ static struct curl_slist *all_headers(const struct cli_common *common, const str
     return all;
 }
 
+/* --if-match takes 3, "3" or an epoch and a version, 2.3; the header wants quotes. */
+void http_add_if_match(const struct cli_common *common, struct http_request *request, const char *version)
+{
+    struct bytes tag = {0};
+    if (version == NULL)
+        return;
+    bool bare = version[0] != '"' && strcmp(version, "*") != 0;
+    cli_must_status(bytes_printf(&tag, bare ? "\"%s\"" : "%s", version));
+    http_add(common, request, "If-Match", cli_text(&tag));
+    bytes_free(&tag);
+}
+
 void http_add_json(const struct cli_common *common, struct http_request *request, const char *body)
 {
     request->body = body;
@@ -568,6 +580,35 @@ void http_answer_free(struct http_answer *answer)
 {
     clear(answer);
     bytes_free(&answer->body);
+}
+
+/* What a write answers: a line for people, or the server's JSON. */
+int http_show_written(const struct cli_common *common, struct http_answer *answer, const char *verb)
+{
+    json_t *json = http_json(common, answer);
+    char version[CLI_NUMBER_BYTES], shard[CLI_NUMBER_BYTES], size[CLI_NUMBER_BYTES];
+    if (json == NULL)
+        return CLI_ERROR;
+    if (common->json) {
+        cli_print_json(json);
+    } else if (answer->status == 202) { /* a trigger pool keeps nothing */
+        struct bytes line = {0};
+        cli_must_status(bytes_printf(&line, "%s: triggered at %s\n", cli_member(json, "key", version),
+                                     cli_member(json, "time", shard)));
+        cli_print_text(stdout, cli_text(&line), line.size);
+        bytes_free(&line);
+    } else {
+        struct bytes line = {0};
+        cli_member_size(json, "size", size);
+        bool sized = json_object_get(json, "size") != NULL && strcmp(verb, "deleted") != 0;
+        cli_must_status(bytes_printf(&line, "%s: version %s %s at %s%s%s, shard %s\n", cli_member(json, "key", shard),
+                                     cli_member(json, "version", version), verb, cli_member(json, "time", shard),
+                                     sized ? ", " : "", sized ? size : "", cli_member(json, "shard", shard)));
+        cli_print_text(stdout, cli_text(&line), line.size);
+        bytes_free(&line);
+    }
+    json_decref(json);
+    return CLI_OK;
 }
 
 int http_do(const struct cli_common *common, struct http_request *request, const char *name, const char *done)
