@@ -2,6 +2,7 @@
 
 import os
 import re
+import runpy
 import shutil
 import subprocess
 
@@ -52,6 +53,17 @@ def test_old_files_are_exempt_after_moves_and_when_new_files_include_them(tree):
     (tree / "new.c").write_text('#include "again.h"\nint one(void) { return number("1"); }\n')
     git(tree, "add", "new.c")
     assert lint(tree) == (0, "1 passed, 0 failed, 0 skipped\n")
+
+
+def test_listed_parts_of_old_files_are_exempt_and_their_neighbors_are_not(tree):
+    for name in runpy.run_path(ROOT / "scripts/lint")["SPLIT_OFF"]:
+        assert (ROOT / name).is_file()
+        (tree / name).parent.mkdir(parents=True, exist_ok=True)
+        (tree / name).write_text(BAD_HEADER)
+    (tree / "client/new.h").write_text(BAD_HEADER)
+    git(tree, "add", ".")
+    status, output = lint(tree)
+    assert status == 1 and output.endswith("FAIL  clang-tidy client/new.h\n0 passed, 1 failed, 0 skipped\n")
 
 
 def test_what_a_reader_of_the_manual_leaves_in_the_checkout_is_not_checked(tree):
