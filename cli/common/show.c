@@ -7,6 +7,7 @@
 
 #include "cli/common/cli.h"
 #include "core/base/panic.h"
+#include "protocol/base64.h"
 #include "protocol/wire.h"
 
 void cli_print_json(const json_t *json)
@@ -110,40 +111,19 @@ void cli_table_print(struct cli_table *self)
 
 /* --- values ------------------------------------------------------------------------------------------------------ */
 
-static const char alphabet[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-
 void cli_base64_encode(const void *data, size_t size, struct bytes *out)
 {
-    const uint8_t *in = data;
-    for (size_t i = 0; i < size; i += 3) {
-        size_t left = size - i;
-        uint32_t word = (uint32_t)in[i] << 16 | (left > 1 ? (uint32_t)in[i + 1] << 8 : 0) | (left > 2 ? in[i + 2] : 0);
-        char four[4] = {alphabet[word >> 18], alphabet[word >> 12 & 63], left > 1 ? alphabet[word >> 6 & 63] : '=',
-                        left > 2 ? alphabet[word & 63] : '='};
-        cli_must_status(bytes_append(out, four, sizeof(four)));
-    }
+    cli_must_status(bytes_reserve(out, BASE64_TEXT_BYTES(size)));
+    out->size += base64_encode(BASE64_PADDED, data, size, (char *)out->data + out->size);
 }
 
 bool cli_base64_decode(const char *text, struct bytes *out)
 {
-    size_t length = strlen(text);
-    if (length % 4 != 0)
-        return false;
-    for (size_t i = 0; i < length; i += 4) {
-        uint32_t word = 0;
-        unsigned padding = 0;
-        for (size_t k = 0; k < 4; k++) {
-            const char *at = text[i + k] == '\0' ? NULL : strchr(alphabet, text[i + k]);
-            if (text[i + k] == '=' && i + 4 == length && k >= 2)
-                padding++;
-            else if (at == NULL || padding > 0)
-                return false;
-            word = word << 6 | (at != NULL ? (uint32_t)(at - alphabet) : 0);
-        }
-        uint8_t three[3] = {(uint8_t)(word >> 16), (uint8_t)(word >> 8), (uint8_t)word};
-        cli_must_status(bytes_append(out, three, 3 - padding));
-    }
-    return true;
+    size_t length = strlen(text), size = 0;
+    cli_must_status(bytes_reserve(out, length * 3 / 4 + 1));
+    const bool good = base64_decode(BASE64_LENIENT, text, length, out->data + out->size, &size);
+    out->size += size;
+    return good;
 }
 
 bool cli_read_up_to(const struct cli_common *common, const char *path, uint64_t limit, struct bytes *out)

@@ -9,6 +9,7 @@
 #include "gateway/text/batch_body.h"
 #include "gateway/text/labels.h"
 #include "gateway/text/media.h"
+#include "protocol/base64.h"
 
 /* False: it has replied, naming the member. */
 static bool check_members(struct request *request, const json_t *object, const char *const *known)
@@ -256,8 +257,9 @@ static bool read_data(struct request *request, size_t i, const json_t *json, str
         reply__problem(request, SLUICE_MEMORY, "there is no memory for this request now; try again");
         return false;
     }
-    if (text == NULL || !(split.size > 0 ? batch_body_decode(split, sluice_value_data(value), &operation->data_size)
-                                         : parse_base64(text, size, sluice_value_data(value), &operation->data_size))) {
+    if (text == NULL ||
+        !(split.size > 0 ? batch_body_decode(split, sluice_value_data(value), &operation->data_size)
+                         : base64_decode(BASE64_PADDED, text, size, sluice_value_data(value), &operation->data_size))) {
         reply__problem(request, SLUICE_INVALID, "operations[%zu]: data is base64 with its padding", i);
         return false;
     }

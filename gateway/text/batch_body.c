@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gateway/text/parse.h"
+#include "protocol/base64.h"
 
 #define DATA_NAME       "\"data\""
 #define OPERATION_DEPTH 3 /* as in {"operations":[{ */
@@ -64,13 +64,14 @@ static char take_character(struct json_text *rest)
 bool batch_body_decode(struct json_text data, uint8_t *out, size_t *out_size)
 {
     if (memchr(data.data, '\\', data.size) == NULL)
-        return parse_base64(data.data, data.size, out, out_size);
+        return base64_decode(BASE64_PADDED, data.data, data.size, out, out_size);
     for (*out_size = 0; data.size > 0;) {
         char block[BLOCK_BYTES];
         size_t size = 0, decoded = 0;
         while (size < sizeof(block) && data.size > 0)
             block[size++] = take_character(&data);
-        if ((data.size > 0 && block[size - 1] == '=') || !parse_base64(block, size, out + *out_size, &decoded))
+        if ((data.size > 0 && block[size - 1] == '=') ||
+            !base64_decode(BASE64_PADDED, block, size, out + *out_size, &decoded))
             return false;
         *out_size += decoded;
     }

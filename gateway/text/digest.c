@@ -7,9 +7,9 @@
 #include <string.h>
 #include <strings.h>
 
-#include "gateway/text/parse.h"
+#include "protocol/base64.h"
 
-#define BASE64_BYTES ((EVP_MAX_MD_SIZE + 2) / 3 * 4 + 1)
+#define BASE64_BYTES BASE64_TEXT_BYTES(EVP_MAX_MD_SIZE)
 #define BLANKS       " \t"
 #define LETTERS      "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 #define BASE64       LETTERS "0123456789+/="
@@ -77,7 +77,7 @@ static bool decode(const char *text, size_t size, size_t wanted, uint8_t out[EVP
         return false;
     memset(padded, '=', padded_size);
     memcpy(padded, text, size);
-    if (!parse_base64(padded, padded_size, bytes, &decoded) || decoded != wanted)
+    if (!base64_decode(BASE64_PADDED, padded, padded_size, bytes, &decoded) || decoded != wanted)
         return false;
     memcpy(out, bytes, wanted);
     return true;
@@ -209,7 +209,8 @@ void digest_update(struct digest *self, const void *data, size_t size)
 static enum sluice_status verify(const struct hash *hash, enum algorithm algorithm, const struct slice *body,
                                  char *error)
 {
-    uint8_t found[EVP_MAX_MD_SIZE], sent_text[BASE64_BYTES], found_text[BASE64_BYTES];
+    uint8_t found[EVP_MAX_MD_SIZE];
+    char sent_text[BASE64_BYTES], found_text[BASE64_BYTES];
     size_t size = algorithms[algorithm].size;
     if (hash->context == NULL && body == NULL) {
         (void)snprintf(error, DIGEST_ERROR_BYTES,
@@ -224,8 +225,8 @@ static enum sluice_status verify(const struct hash *hash, enum algorithm algorit
         return openssl_failed(error);
     if (memcmp(found, hash->expected, size) == 0)
         return SLUICE_OK;
-    (void)EVP_EncodeBlock(sent_text, hash->expected, (int)size);
-    (void)EVP_EncodeBlock(found_text, found, (int)size);
+    base64_encode(BASE64_PADDED, hash->expected, size, sent_text);
+    base64_encode(BASE64_PADDED, found, size, found_text);
     (void)snprintf(error, DIGEST_ERROR_BYTES, "%s says that the body's %s is %s, but it is %s; nothing was written",
                    hash->field, algorithms[algorithm].name, sent_text, found_text);
     return SLUICE_INVALID;

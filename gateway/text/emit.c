@@ -5,6 +5,7 @@
 #include "core/base/clock.h"
 #include "gateway/text/labels.h"
 #include "gateway/text/media.h"
+#include "protocol/base64.h"
 
 _Static_assert(EMIT_TIME_BYTES == CLOCK_TEXT_BYTES, "the same text");
 
@@ -110,31 +111,10 @@ void emit_string(struct emit *self, const char *text, size_t size)
 
 void emit_base64(struct emit *self, const void *data, size_t size)
 {
-    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    const uint8_t *from = data;
-    size_t needed = (size + 2) / 3 * 4;
-    if (size == 0)
-        return;
-    if (bytes_reserve(&self->out, needed) != SLUICE_OK) {
+    if (bytes_reserve(&self->out, BASE64_TEXT_BYTES(size)) == SLUICE_OK)
+        self->out.size += base64_encode(BASE64_PADDED, data, size, (char *)self->out.data + self->out.size);
+    else
         self->failed = true;
-        return;
-    }
-    char *to = (char *)self->out.data + self->out.size;
-    self->out.size += needed;
-    for (; size >= 3; size -= 3, from += 3) {
-        uint32_t bits = (uint32_t)from[0] << 16 | (uint32_t)from[1] << 8 | from[2];
-        *to++ = digits[bits >> 18];
-        *to++ = digits[bits >> 12 & 63];
-        *to++ = digits[bits >> 6 & 63];
-        *to++ = digits[bits & 63];
-    }
-    if (size > 0) {
-        uint32_t bits = (uint32_t)from[0] << 16 | (size == 2 ? (uint32_t)from[1] << 8 : 0);
-        *to++ = digits[bits >> 18];
-        *to++ = digits[bits >> 12 & 63];
-        *to++ = size == 2 ? digits[bits >> 6 & 63] : '=';
-        *to++ = '=';
-    }
 }
 
 void emit_path(struct emit *self, const char *text, size_t size)

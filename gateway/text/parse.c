@@ -394,39 +394,3 @@ bool parse_host_is_loopback(const char *host, size_t size)
         return (ntohl(four.s_addr) >> 24) == 127;
     return inet_pton(AF_INET6, text, &six) == 1 && IN6_IS_ADDR_LOOPBACK(&six);
 }
-
-static int base64_digit(char c)
-{
-    if (c >= 'A' && c <= 'Z')
-        return c - 'A';
-    if (c >= 'a' && c <= 'z')
-        return c - 'a' + 26;
-    if (c >= '0' && c <= '9')
-        return c - '0' + 52;
-    return c == '+' ? 62 : c == '/' ? 63 : -1;
-}
-
-bool parse_base64(const char *text, size_t size, uint8_t *out, size_t *out_size)
-{
-    if (size % 4 != 0)
-        return false;
-    size_t padding = size > 0 && text[size - 1] == '=' ? 1u + (text[size - 2] == '=') : 0;
-    size_t filled = 0;
-    for (size_t at = 0; at < size; at += 4) {
-        size_t digits = at + 4 == size ? 4 - padding : 4;
-        uint32_t bits = 0;
-        for (size_t i = 0; i < 4; i++) {
-            int digit = i < digits ? base64_digit(text[at + i]) : 0;
-            if (digit < 0)
-                return false;
-            bits = bits << 6 | (uint32_t)digit;
-        }
-        /* Bits that no byte takes are zero, so that one value has one spelling. */
-        if ((digits == 3 && (bits & 0xff) != 0) || (digits == 2 && (bits & 0xffff) != 0))
-            return false;
-        for (size_t i = 0; i + 1 < digits; i++)
-            out[filled++] = (uint8_t)(bits >> (16 - 8 * i));
-    }
-    *out_size = filled;
-    return true;
-}

@@ -111,7 +111,4 @@ bool parse_host(const char *text, size_t size, const char **out_host, size_t *ou
 bool parse_host_is_loopback(const char *host, size_t size);
 bool parse_host_is_address(const char *host, size_t size);
 
-/* Base64 (RFC 4648, 4) with its padding; `out` has room for size / 4 * 3 bytes. False where it is malformed. */
-bool parse_base64(const char *text, size_t size, uint8_t *out, size_t *out_size);
-
 #endif

@@ -5,8 +5,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "protocol/base64.h"
+
 #define SIGNATURE_BYTES 64u
-#define BASE64          "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
 
 /* SubjectPublicKeyInfo of an Ed25519 key (RFC 8410): 12 bytes that are always the same, then the key. So the first 16
  * characters of its base64 are too. */
@@ -21,22 +22,22 @@ size_t signature_message(const char *name, const char *sha256, char out[SIGNATUR
     return (size_t)snprintf(out, SIGNATURE_MESSAGE_BYTES_MAX, "sluice-lambda-1\n%.255s\n%.64s\n", name, sha256);
 }
 
-/* `size` characters with `padding` at their end, and nothing else. */
-static bool is_base64(const char *text, size_t size, size_t padding)
+/* Lenient, because the replicas of all releases must accept the same map changes. */
+static bool decode(const char *text, size_t length, uint8_t *out, size_t expected)
 {
-    return strlen(text) == size && strspn(text, BASE64) == size - padding && text[size - 1] == '=' &&
-           text[size - padding] == '=';
+    size_t size = 0;
+    return base64_decode(BASE64_LENIENT, text, length, out, &size) && size == expected;
 }
 
 bool signature_text_good(const char *text)
 {
-    return is_base64(text, SIGNATURE_TEXT_BYTES, 2);
+    uint8_t signature[SIGNATURE_TEXT_BYTES / 4 * 3];
+    return strlen(text) == SIGNATURE_TEXT_BYTES && decode(text, SIGNATURE_TEXT_BYTES, signature, SIGNATURE_BYTES);
 }
 
 bool signature_key_parse(const char *text, uint8_t out[MAP_KEY_BYTES])
 {
     static const char begin[] = "-----BEGIN PUBLIC KEY-----", end[] = "-----END PUBLIC KEY-----";
-    char line[SIGNATURE_KEY_TEXT_BYTES + 1];
     uint8_t der[SIGNATURE_KEY_TEXT_BYTES / 4 * 3];
     text += strspn(text, " \t\r\n");
     bool framed = strncmp(text, begin, sizeof(begin) - 1) == 0;
@@ -49,10 +50,7 @@ bool signature_key_parse(const char *text, uint8_t out[MAP_KEY_BYTES])
     rest += framed ? sizeof(end) - 1 : 0;
     if (size != SIGNATURE_KEY_TEXT_BYTES || rest[strspn(rest, " \t\r\n")] != '\0')
         return false;
-    memcpy(line, text, size);
-    line[size] = '\0';
-    if (!is_base64(line, size, 1) || EVP_DecodeBlock(der, (const uint8_t *)line, (int)size) != (int)sizeof(der) ||
-        memcmp(der, der_head, sizeof(der_head)) != 0)
+    if (!decode(text, size, der, DER_BYTES) || memcmp(der, der_head, sizeof(der_head)) != 0)
         return false;
     memcpy(out, der + sizeof(der_head), MAP_KEY_BYTES);
     return true;
@@ -63,7 +61,7 @@ void signature_key_text(const uint8_t key[MAP_KEY_BYTES], char out[SIGNATURE_KEY
     uint8_t der[DER_BYTES];
     memcpy(der, der_head, sizeof(der_head));
     memcpy(der + sizeof(der_head), key, MAP_KEY_BYTES);
-    EVP_EncodeBlock((uint8_t *)out, der, sizeof(der));
+    base64_encode(BASE64_PADDED, der, sizeof(der), out);
 }
 
 void signature_claim_make(const struct map *map, const char *name, const char *signature, struct signature_claim *out)
@@ -95,10 +93,9 @@ enum sluice_status signature_signer(const struct signature_claim *self, const ch
     char message[SIGNATURE_MESSAGE_BYTES_MAX];
     uint8_t signature[SIGNATURE_TEXT_BYTES / 4 * 3];
     *signer = -1;
-    if (self->signature[0] == '\0')
+    if (!decode(self->signature, SIGNATURE_TEXT_BYTES, signature, SIGNATURE_BYTES))
         return SLUICE_OK;
     size_t size = signature_message(self->name, sha256, message);
-    EVP_DecodeBlock(signature, (const uint8_t *)self->signature, SIGNATURE_TEXT_BYTES);
     for (size_t i = 0; i < self->key_count; i++) {
         int good = verify(self->keys[i], signature, message, size);
         if (good < 0)

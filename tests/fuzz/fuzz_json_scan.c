@@ -5,7 +5,7 @@
 
 #include "core/base/panic.h"
 #include "gateway/text/batch_body.h"
-#include "gateway/text/parse.h"
+#include "protocol/base64.h"
 
 #define OPERATIONS 4
 
@@ -29,7 +29,8 @@ static void check_data(struct json_text text, const json_t *parsed)
     ASSERT(ours != NULL && theirs != NULL);
     const bool good = batch_body_decode(text, ours, &our_size);
     if (parsed != NULL) {
-        ASSERT(good == parse_base64(json_string_value(parsed), json_string_length(parsed), theirs, &their_size));
+        ASSERT(good == base64_decode(BASE64_PADDED, json_string_value(parsed), json_string_length(parsed), theirs,
+                                     &their_size));
         ASSERT(!good || (our_size == their_size && memcmp(ours, theirs, our_size) == 0));
     }
     free(ours);

@@ -9,6 +9,7 @@
 #include "gateway/text/emit.h"
 #include "gateway/text/media.h"
 #include "gateway/text/parse.h"
+#include "protocol/base64.h"
 #include "protocol/lambda/lambda_limits.h"
 
 static void try_caps(const char *text)
@@ -148,16 +149,17 @@ static void try_host(const char *text, size_t size)
 
 static void try_base64(const char *text, size_t size)
 {
-    uint8_t *out = malloc(size / 4 * 3 + 1);
+    uint8_t *out = malloc(size * 3 / 4 + (size < 2));
+    char *again = malloc(size + 1);
     size_t out_size = 0;
-    ASSERT(out != NULL);
-    if (parse_base64(text, size, out, &out_size)) {
-        struct emit again = {0};
-        ASSERT(out_size <= size / 4 * 3);
-        emit_base64(&again, out, out_size);
-        ASSERT(again.out.size == size && (size == 0 || memcmp(again.out.data, text, size) == 0));
-        emit_free(&again);
+    ASSERT(out != NULL && again != NULL);
+    for (enum base64_form form = BASE64_PADDED; form <= BASE64_URL; form++) {
+        if (!base64_decode(form, text, size, out, &out_size))
+            continue;
+        ASSERT(out_size <= size * 3 / 4 && base64_encode(form, out, out_size, again) == size);
+        ASSERT(memcmp(again, text, form == BASE64_LENIENT ? out_size * 4 / 3 : size) == 0);
     }
+    free(again);
     free(out);
 }
 

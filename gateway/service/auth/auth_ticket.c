@@ -7,6 +7,7 @@
 
 #include "core/base/text.h"
 #include "gateway/service/auth/auth__.h"
+#include "protocol/base64.h"
 
 #define TICKET_FORMAT 1
 #define TAG_BYTES     16
@@ -27,13 +28,11 @@ struct body {
 struct sealed {
     struct header header;
     struct body body;
-    uint8_t rest[KEY_BYTES_MAX + TAG_BYTES + 8]; /* the scope, the tag, and room for base64's padding */
+    uint8_t rest[KEY_BYTES_MAX + TAG_BYTES]; /* the scope and the tag */
 };
 
 #define FIXED_BYTES (sizeof(struct header) + sizeof(struct body) + TAG_BYTES)
-#define TEXT_BYTES  ((FIXED_BYTES + KEY_BYTES_MAX + 2) / 3 * 4 + 1)
 _Static_assert(sizeof(struct header) == 24 && offsetof(struct sealed, rest) == 88, "other gateways read this layout");
-_Static_assert(TEXT_BYTES / 4 * 3 <= sizeof(struct sealed), "the longest text can be decoded");
 
 /* Encrypts or decrypts in place. False: the tag does not match, or there is no memory. */
 static bool cipher(const uint8_t key[TICKET_KEY_BYTES], struct sealed *sealed, size_t scope_size, bool encrypt)
@@ -52,31 +51,13 @@ static bool cipher(const uint8_t key[TICKET_KEY_BYTES], struct sealed *sealed, s
     return good;
 }
 
-/* Returns the length of the text. */
-static size_t encode(const struct sealed *sealed, size_t size, char out[TEXT_BYTES])
-{
-    size_t length = (size_t)EVP_EncodeBlock((uint8_t *)out, (const uint8_t *)sealed, (int)size);
-    while (out[length - 1] == '=')
-        length--;
-    for (size_t i = 0; i < length; i++)
-        out[i] = out[i] == '+' ? '-' : out[i] == '/' ? '_' : out[i];
-    return length;
-}
-
-/* Accepts only what `encode` writes. */
 static bool decode(const char *text, size_t length, struct sealed *out, size_t *scope_size)
 {
-    char standard[TEXT_BYTES];
-    size_t size = length * 3 / 4, padded = (length + 3) / 4 * 4;
-    if (size < FIXED_BYTES || size > FIXED_BYTES + KEY_BYTES_MAX || padded >= sizeof(standard))
+    size_t size = length * 3 / 4;
+    if (size < FIXED_BYTES || size > FIXED_BYTES + KEY_BYTES_MAX)
         return false;
-    memset(standard, 'A', padded);
-    for (size_t i = 0; i < length; i++)
-        standard[i] = text[i] == '-' ? '+' : text[i] == '_' ? '/' : text[i];
     *scope_size = size - FIXED_BYTES;
-    return EVP_DecodeBlock((uint8_t *)out, (const uint8_t *)standard, (int)padded) == (int)(padded / 4 * 3) &&
-           encode(out, size, standard) == length && memcmp(standard, text, length) == 0 &&
-           out->header.format == TICKET_FORMAT;
+    return base64_decode(BASE64_URL, text, length, out, &size) && out->header.format == TICKET_FORMAT;
 }
 
 enum sluice_status auth__ticket_allowed(const struct auth_subject *issuer, const struct auth_ticket *ticket,
@@ -94,7 +75,7 @@ enum sluice_status auth__ticket_seal(const struct auth_subject *issuer, const st
 {
     struct auth *self = issuer->auth;
     uint8_t key[TICKET_KEY_BYTES];
-    char text[TEXT_BYTES];
+    char text[BASE64_TEXT_BYTES(sizeof(struct sealed))];
     struct sealed sealed = {.header = {.issued_ns = auth__now_ns(self), .format = TICKET_FORMAT},
                             .body = {.expires_ns = ticket->expires_ns, .one_key = ticket->one_key}};
     if (ticket->scope_size > KEY_BYTES_MAX)
@@ -111,7 +92,7 @@ enum sluice_status auth__ticket_seal(const struct auth_subject *issuer, const st
     if (RAND_bytes(sealed.header.nonce, sizeof(sealed.header.nonce)) != 1 ||
         !cipher(key, &sealed, ticket->scope_size, true))
         return SLUICE_MEMORY;
-    size_t length = encode(&sealed, FIXED_BYTES + ticket->scope_size, text);
+    size_t length = base64_encode(BASE64_URL, &sealed, FIXED_BYTES + ticket->scope_size, text);
     return bytes_printf(out, TICKET_TEXT_PREFIX "%.*s", (int)length, text);
 }
 

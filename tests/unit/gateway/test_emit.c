@@ -5,7 +5,7 @@
 
 #include "core/base/random.h"
 #include "gateway/text/emit.h"
-#include "gateway/text/parse.h"
+#include "protocol/base64.h"
 #include "tests/unit/seed.h"
 
 static void expect_text(struct emit *self, const char *expected)
@@ -62,8 +62,8 @@ Test(emit, base64_is_what_its_reader_reads)
             bytes[i] = (uint8_t)random_below(&random, 256);
         struct emit out = {0};
         emit_base64(&out, bytes, size);
-        cr_assert(parse_base64(size > 0 ? (char *)out.out.data : "", out.out.size, back, &back_size), "seed %llu",
-                  (unsigned long long)seed);
+        cr_assert(base64_decode(BASE64_PADDED, size > 0 ? (char *)out.out.data : "", out.out.size, back, &back_size),
+                  "seed %llu", (unsigned long long)seed);
         cr_assert(back_size == size && memcmp(bytes, back, size) == 0, "seed %llu, size %zu", (unsigned long long)seed,
                   size);
         emit_free(&out);

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "gateway/text/parse.h"
+#include "protocol/base64.h"
 
 static bool percent(const char *text, char out[64])
 {
@@ -229,10 +230,10 @@ Test(parse, base64_has_one_spelling)
 {
     uint8_t out[16];
     size_t size;
-    cr_expect(parse_base64("", 0, out, &size) && size == 0);
-    cr_expect(parse_base64("aGVsbG8=", 8, out, &size) && size == 5 && memcmp(out, "hello", 5) == 0);
-    cr_expect(parse_base64("+/8=", 4, out, &size) && size == 2 && out[0] == 0xfb && out[1] == 0xff);
+    cr_expect(base64_decode(BASE64_PADDED, "", 0, out, &size) && size == 0);
+    cr_expect(base64_decode(BASE64_PADDED, "aGVsbG8=", 8, out, &size) && size == 5 && memcmp(out, "hello", 5) == 0);
+    cr_expect(base64_decode(BASE64_PADDED, "+/8=", 4, out, &size) && size == 2 && out[0] == 0xfb && out[1] == 0xff);
     const char *const bad[] = {"a", "ab", "abc", "a===", "ab=c", "aGVsbG9=", "aG\nV", "-_8=", "===="};
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++)
-        cr_expect_not(parse_base64(bad[i], strlen(bad[i]), out, &size), "%s", bad[i]);
+        cr_expect_not(base64_decode(BASE64_PADDED, bad[i], strlen(bad[i]), out, &size), "%s", bad[i]);
 }
