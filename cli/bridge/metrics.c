@@ -8,6 +8,7 @@
 
 #include "cli/common/cli.h"
 #include "core/base/options/option.h"
+#include "core/base/prometheus.h"
 
 #define IDLE_S          10u
 #define CONNECTIONS_MAX 64u
@@ -32,13 +33,15 @@ static const struct {
 
 static void write_page(const struct bridge_metrics *self, struct bytes *out)
 {
+    bool failed = false;
+    struct prometheus page = {
+        .out = out, .failed = &failed, .common = PROMETHEUS_LABELS({"bridge", .text = self->bridge_name})};
     for (size_t i = 0; i < BRIDGE_METRICS; i++) {
-        const char *name = families[i].name;
-        cli_must_status(bytes_printf(
-            out, "# HELP sluice_bridge_%s %s\n# TYPE sluice_bridge_%s %s\nsluice_bridge_%s{bridge=\"%s\"} %llu\n", name,
-            families[i].help, name, strstr(name, "_total") != NULL ? "counter" : "gauge", name, self->bridge_name,
-            (unsigned long long)self->values[i]));
+        char name[64];
+        (void)snprintf(name, sizeof(name), "sluice_bridge_%s", families[i].name);
+        prometheus_single(&page, name, self->values[i], families[i].help);
     }
+    cli_must_status(failed ? SLUICE_MEMORY : SLUICE_OK);
 }
 
 static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, const char *path, const char *method,

@@ -7,6 +7,7 @@
 #include "core/base/clock.h"
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
+#include "core/base/prometheus.h"
 #include "gateway/grpc/grpc.h"
 #include "gateway/grpc/grpc__core.h"
 #include "gateway/grpc/grpc_accept.h"
@@ -211,11 +212,10 @@ void gateway_grpc_log_cut(const struct gateway_grpc *self)
 
 void gateway_grpc_metrics(const struct gateway_grpc *self, struct emit *out)
 {
+    struct prometheus page = {.out = &out->out, .failed = &out->failed};
     rpc__metrics(&self->totals, atomic_load(&self->calls), out);
-    emit_text(out, "# HELP sluice_grpc_connections_refused_total gRPC connections closed at the connection limit.\n"
-                   "# TYPE sluice_grpc_connections_refused_total counter\nsluice_grpc_connections_refused_total ");
-    emit_u64(out, accept_limit_refused(self->limit));
-    emit_char(out, '\n');
+    prometheus_single(&page, "sluice_grpc_connections_refused_total", accept_limit_refused(self->limit),
+                      "gRPC connections closed at the connection limit.");
 }
 
 bool gateway_grpc_transferring(const struct gateway_grpc *self)

@@ -4,6 +4,7 @@
 
 #include "core/base/clock.h"
 #include "core/base/panic.h"
+#include "core/base/prometheus.h"
 #include "gateway/grpc/grpc__.h"
 #include "gateway/grpc/protowire.h"
 #include "gateway/service/times.h"
@@ -148,40 +149,21 @@ size_t rpc__trailers(const struct rpc_outcome *outcome, struct rpc_trailer out[R
     return count;
 }
 
-static void emit_line(struct emit *out, const char *name, const char *path, unsigned code, uint64_t value)
-{
-    emit_text(out, name);
-    if (path != NULL) {
-        emit_text(out, "{method=\"");
-        emit_text(out, path[0] == '/' ? path + 1 : path);
-        emit_text(out, "\",code=\"");
-        emit_u64(out, code);
-        emit_text(out, "\"}");
-    }
-    emit_char(out, ' ');
-    emit_u64(out, value);
-    emit_char(out, '\n');
-}
-
 void rpc__metrics(const struct rpc_totals *totals, unsigned calls, struct emit *out)
 {
-    emit_text(out, "# HELP sluice_grpc_calls_total Calls ended, by method and gRPC's code.\n"
-                   "# TYPE sluice_grpc_calls_total counter\n");
+    struct prometheus page = {.out = &out->out, .failed = &out->failed};
+    prometheus_begin(&page, "sluice_grpc_calls_total", "Calls ended, by method and gRPC's code.");
     for (size_t i = 0; i < totals->figures_count; i++)
         for (unsigned code = 0; code < RPC_CODES; code++) {
+            const char *path = totals->figures[i].path;
             uint64_t count = atomic_load_explicit(&totals->figures[i].ended[code], memory_order_relaxed);
             if (count > 0)
-                emit_line(out, "sluice_grpc_calls_total", totals->figures[i].path, code, count);
+                prometheus_integer(
+                    &page, PROMETHEUS_LABELS({"method", .text = path + (path[0] == '/')}, {"code", .number = code}),
+                    (long long)count);
         }
-    emit_text(out, "# HELP sluice_grpc_in_flight Calls under way, streams included.\n"
-                   "# TYPE sluice_grpc_in_flight gauge\n");
-    emit_line(out, "sluice_grpc_in_flight", NULL, 0, calls);
-    emit_text(out,
-              "# HELP sluice_grpc_triggers_missed_total Events of trigger pools that a client did not get since it "
-              "read too slowly.\n"
-              "# TYPE sluice_grpc_triggers_missed_total counter\n");
-    emit_line(out, "sluice_grpc_triggers_missed_total", NULL, 0, totals->triggers_missed);
-    emit_text(out, "# HELP sluice_grpc_memory_bytes Requests under way.\n"
-                   "# TYPE sluice_grpc_memory_bytes gauge\n");
-    emit_line(out, "sluice_grpc_memory_bytes", NULL, 0, atomic_load(&totals->held_bytes));
+    prometheus_single(&page, "sluice_grpc_in_flight", calls, "Calls under way, streams included.");
+    prometheus_single(&page, "sluice_grpc_triggers_missed_total", totals->triggers_missed,
+                      "Events of trigger pools that a client did not get since it read too slowly.");
+    prometheus_single(&page, "sluice_grpc_memory_bytes", atomic_load(&totals->held_bytes), "Requests under way.");
 }

@@ -2,6 +2,7 @@
 #include <sys/param.h>
 
 #include "core/base/activity.h"
+#include "core/base/prometheus.h"
 #include "gateway/mirror/mirror__.h"
 
 #define BEHIND_NS (10 * NS_PER_S)
@@ -181,27 +182,27 @@ bool status__get(struct local_store *store, struct mirror_task *task)
 void status__emit_metrics(struct local_store *store, const struct sluice_answer *records, struct emit *out)
 {
     static const struct {
-        const char *name, *type, *help;
+        const char *name, *help;
     } families[FIGURES] = {
-        {"sluice_mirror_lag_seconds", "gauge", "The age of the source time up to which everything has arrived."},
-        {"sluice_mirror_behind", "gauge", "1 if the lag exceeds what the mirror's options explain."},
-        {"sluice_mirror_failing", "gauge", "1 if this cluster runs the mirror and its last attempt failed."},
-        {"sluice_mirror_versions_total", "counter", "Versions that the mirror has sent."},
-        {"sluice_mirror_bytes_total", "counter", "Bytes of keys, metadata and values that the mirror has sent."},
-        {"sluice_mirror_gaps_total", "counter", "Spans of source time whose versions may be missing."}};
+        {"sluice_mirror_lag_seconds", "The age of the source time up to which everything has arrived."},
+        {"sluice_mirror_behind", "1 if the lag exceeds what the mirror's options explain."},
+        {"sluice_mirror_failing", "1 if this cluster runs the mirror and its last attempt failed."},
+        {"sluice_mirror_versions_total", "Versions that the mirror has sent."},
+        {"sluice_mirror_bytes_total", "Bytes of keys, metadata and values that the mirror has sent."},
+        {"sluice_mirror_gaps_total", "Spans of source time whose versions may be missing."}};
     const struct map *map = sluice__map(store->client);
     const size_t count = map->mirror_count;
     struct view views[MIRROR_ENDS_MAX];
+    struct prometheus page = {.out = &out->out, .failed = &out->failed};
     for (size_t i = 0; i < count; i++)
         views[i] = view_of(store, records, &map->mirrors[i]);
     for (enum figure figure = 0; figure < FIGURES && count > 0; figure++) {
-        const char *name = families[figure].name;
-        out->failed |= bytes_printf(&out->out, "# HELP %s %s\n# TYPE %s %s\n", name, families[figure].help, name,
-                                    families[figure].type) != SLUICE_OK;
+        prometheus_begin(&page, families[figure].name, families[figure].help);
         for (size_t i = 0; i < count; i++)
-            out->failed |= bytes_printf(&out->out, "%s{mirror=\"%s\",role=\"%s\"} %.15g\n", name, map->mirrors[i].name,
-                                        map->mirrors[i].target ? "target" : "source",
-                                        (double)views[i].figures[figure] / (figure == LAG_MS ? 1000 : 1)) != SLUICE_OK;
+            prometheus_real(&page,
+                            PROMETHEUS_LABELS({"mirror", .text = map->mirrors[i].name},
+                                              {"role", .text = map->mirrors[i].target ? "target" : "source"}),
+                            (double)views[i].figures[figure] / (figure == LAG_MS ? 1000 : 1));
     }
     for (size_t i = 0; i < count; i++)
         view_free(&views[i]);

@@ -1,11 +1,11 @@
 #include "gateway/service/metrics.h"
 
 #include <jansson.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/prometheus.h"
 #include "protocol/lambda/graph_time.h"
 
 static const char *route_name(size_t route)
@@ -13,9 +13,9 @@ static const char *route_name(size_t route)
     return route < operation_count ? operation_table[route].path : "other";
 }
 
-/* Upper bounds in microseconds. */
-static const uint32_t bounds_us[METRICS_BUCKET_COUNT] = {50,    100,   250,    500,    1000,    2500,    5000,
-                                                         10000, 25000, 100000, 250000, 1000000, 5000000, 60000000};
+static const uint64_t bounds_ns[METRICS_BUCKET_COUNT] = {50000,     100000,     250000,     500000,     1000000,
+                                                         2500000,   5000000,    10000000,   25000000,   100000000,
+                                                         250000000, 1000000000, 5000000000, 60000000000};
 
 enum sluice_status metrics_init(struct metrics *self)
 {
@@ -37,7 +37,7 @@ void metrics_count(struct metrics *self, size_t route, unsigned status, uint64_t
     metrics_add(&self->requests[route * METRICS_STATUS_MAX + status], 1);
     struct metrics_histogram *latency = &self->latency[route];
     size_t bucket = 0;
-    while (bucket < METRICS_BUCKET_COUNT && took_ns > bounds_us[bucket] * UINT64_C(1000))
+    while (bucket < METRICS_BUCKET_COUNT && took_ns > bounds_ns[bucket])
         bucket++;
     metrics_add(&latency->buckets[bucket], 1);
     metrics_add(&latency->count, 1);
@@ -59,12 +59,9 @@ static void merge_route(struct metrics *self, const struct metrics *other, size_
 {
     for (size_t i = route * METRICS_STATUS_MAX; i < (route + 1) * METRICS_STATUS_MAX; i++)
         MERGE(requests[i]);
-    /* The other thread goes on counting, so the count is taken from the buckets as they were read. */
-    for (size_t i = 0; i <= METRICS_BUCKET_COUNT; i++) {
-        uint64_t count = other->latency[route].buckets[i];
-        metrics_add(&self->latency[route].buckets[i], count);
-        metrics_add(&self->latency[route].count, count);
-    }
+    for (size_t i = 0; i <= METRICS_BUCKET_COUNT; i++)
+        MERGE(latency[route].buckets[i]);
+    MERGE(latency[route].count);
     MERGE(latency[route].sum_ns);
 }
 
@@ -91,160 +88,65 @@ void metrics_merge(struct metrics *self, const struct metrics *other)
     MERGE(client.triggers_missed);
 }
 
-static void emit_format(struct emit *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
-static void emit_format(struct emit *out, const char *format, ...)
+static void emit_requests(const struct metrics *self, struct prometheus *page)
 {
-    char line[256];
-    va_list arguments;
-    va_start(arguments, format);
-    int size = vsnprintf(line, sizeof(line), format, arguments);
-    va_end(arguments);
-    if (size > 0)
-        emit_bytes(out, line, (size_t)size < sizeof(line) ? (size_t)size : sizeof(line) - 1);
-}
-
-static void emit_one(struct emit *out, const char *name, const char *type, const char *help, uint64_t value)
-{
-    emit_format(out, "# HELP %s %s\n# TYPE %s %s\n%s %llu\n", name, help, name, type, name, (unsigned long long)value);
-}
-
-static void emit_requests(const struct metrics *self, struct emit *out)
-{
-    emit_text(out, "# HELP sluice_http_requests_total Requests answered, by route and status.\n"
-                   "# TYPE sluice_http_requests_total counter\n");
+    prometheus_begin(page, "sluice_http_requests_total", "Requests answered, by route and status.");
     for (size_t route = 0; route < METRICS_ROUTE_COUNT; route++) {
-        for (size_t status = 0; status < METRICS_STATUS_MAX; status++) {
-            uint64_t count = self->requests[route * METRICS_STATUS_MAX + status];
+        for (unsigned status = 0; status < METRICS_STATUS_MAX; status++) {
+            long long count = (long long)self->requests[route * METRICS_STATUS_MAX + status];
             if (count > 0)
-                emit_format(out, "sluice_http_requests_total{route=\"%s\",status=\"%zu\"} %llu\n", route_name(route),
-                            status, (unsigned long long)count);
+                prometheus_integer(
+                    page, PROMETHEUS_LABELS({"route", .text = route_name(route)}, {"status", .number = status}), count);
         }
     }
 }
 
-static void emit_latency(const struct metrics *self, struct emit *out)
+static void emit_latency(const struct metrics *self, struct prometheus *page)
 {
-    emit_text(out, "# HELP sluice_http_request_seconds From a request's first line to the end of its answer.\n"
-                   "# TYPE sluice_http_request_seconds histogram\n");
+    prometheus_begin_histogram(page, "sluice_http_request_seconds",
+                               "From a request's first line to the end of its answer.");
     for (size_t route = 0; route < METRICS_ROUTE_COUNT; route++) {
         const struct metrics_histogram *latency = &self->latency[route];
-        if (latency->count == 0)
-            continue;
-        uint64_t below = 0;
-        for (size_t i = 0; i < METRICS_BUCKET_COUNT; i++) {
-            below += latency->buckets[i];
-            emit_format(out, "sluice_http_request_seconds_bucket{route=\"%s\",le=\"%g\"} %llu\n", route_name(route),
-                        bounds_us[i] / 1e6, (unsigned long long)below);
-        }
-        emit_format(out, "sluice_http_request_seconds_bucket{route=\"%s\",le=\"+Inf\"} %llu\n", route_name(route),
-                    (unsigned long long)latency->count);
-        emit_format(out, "sluice_http_request_seconds_sum{route=\"%s\"} %.9f\n", route_name(route),
-                    (double)latency->sum_ns / 1e9);
-        emit_format(out, "sluice_http_request_seconds_count{route=\"%s\"} %llu\n", route_name(route),
-                    (unsigned long long)latency->count);
+        uint64_t buckets[METRICS_BUCKET_COUNT + 1];
+        for (size_t i = 0; i <= METRICS_BUCKET_COUNT; i++)
+            buckets[i] = latency->buckets[i];
+        if (latency->count > 0)
+            prometheus_histogram(page, PROMETHEUS_LABELS({"route", .text = route_name(route)}), bounds_ns,
+                                 METRICS_BUCKET_COUNT, buckets, latency->sum_ns);
     }
 }
 
 void metrics_emit(const struct metrics *self, bool ready, struct emit *out)
 {
-    emit_requests(self, out);
-    emit_latency(self, out);
-    emit_one(out, "sluice_http_in_flight", "gauge", "Requests under way, event streams included.", self->in_flight);
-    emit_one(out, "sluice_http_connections", "gauge", "Open connections.", self->connections);
-    emit_one(out, "sluice_http_memory_bytes", "gauge", "Bodies and answers under way.", self->memory);
-    emit_one(out, "sluice_http_received_bytes_total", "counter", "Bytes of bodies received.", self->received_bytes);
-    emit_one(out, "sluice_http_sent_bytes_total", "counter", "Bytes of values sent.", self->sent_bytes);
-    emit_one(out, "sluice_http_streams", "gauge", "Open event streams.", self->streams);
-    emit_one(out, "sluice_http_stream_events_total", "counter", "Events queued for event streams.",
-             self->stream_events);
-    emit_one(out, "sluice_http_streams_cut_total", "counter", "Event streams cut since their client did not read.",
-             self->streams_cut);
-    emit_one(out, "sluice_triggers_missed_total", "counter",
-             "Events of trigger pools that a client did not get since it read too slowly.",
-             self->triggers_missed + self->client.triggers_missed);
-    emit_one(out, "sluice_watches_upstream", "gauge", "Watches at the store that several streams may share.",
-             self->hubs);
-    emit_one(out, "sluice_client_calls_total", "counter", "Calls to the store.", self->client.calls);
-    emit_one(out, "sluice_client_retries_total", "counter", "Calls repeated by the client library.",
-             self->client.retries);
-    emit_one(out, "sluice_client_reconnects_total", "counter", "Connections to nodes made anew.",
-             self->client.reconnects);
-    emit_one(out, "sluice_client_in_flight", "gauge", "Calls that wait for the store.", self->client.in_flight);
-    emit_one(out, "sluice_ready", "gauge", "1 while a majority of the nodes responds and has a quorum.", ready);
+    struct prometheus page = {.out = &out->out, .failed = &out->failed, .decimals = 9};
+    emit_requests(self, &page);
+    emit_latency(self, &page);
+    prometheus_single(&page, "sluice_http_in_flight", self->in_flight, "Requests under way, event streams included.");
+    prometheus_single(&page, "sluice_http_connections", self->connections, "Open connections.");
+    prometheus_single(&page, "sluice_http_memory_bytes", self->memory, "Bodies and answers under way.");
+    prometheus_single(&page, "sluice_http_received_bytes_total", self->received_bytes, "Bytes of bodies received.");
+    prometheus_single(&page, "sluice_http_sent_bytes_total", self->sent_bytes, "Bytes of values sent.");
+    prometheus_single(&page, "sluice_http_streams", self->streams, "Open event streams.");
+    prometheus_single(&page, "sluice_http_stream_events_total", self->stream_events,
+                      "Events queued for event streams.");
+    prometheus_single(&page, "sluice_http_streams_cut_total", self->streams_cut,
+                      "Event streams cut since their client did not read.");
+    prometheus_single(&page, "sluice_triggers_missed_total", self->triggers_missed + self->client.triggers_missed,
+                      "Events of trigger pools that a client did not get since it read too slowly.");
+    prometheus_single(&page, "sluice_watches_upstream", self->hubs,
+                      "Watches at the store that several streams may share.");
+    prometheus_single(&page, "sluice_client_calls_total", self->client.calls, "Calls to the store.");
+    prometheus_single(&page, "sluice_client_retries_total", self->client.retries,
+                      "Calls repeated by the client library.");
+    prometheus_single(&page, "sluice_client_reconnects_total", self->client.reconnects,
+                      "Connections to nodes made anew.");
+    prometheus_single(&page, "sluice_client_in_flight", self->client.in_flight, "Calls that wait for the store.");
+    prometheus_single(&page, "sluice_ready", ready, "1 while a majority of the nodes responds and has a quorum.");
 }
 
-static void emit_node_series(struct emit *out, const json_t *nodes, const char *figure, bool counter, const char *help)
+static struct prometheus_label node_label(const json_t *node, const char *member)
 {
-    const char *suffix = counter ? "_total" : "";
-    const json_t *node;
-    size_t i;
-    emit_format(out, "# HELP sluice_node_%s%s %s\n# TYPE sluice_node_%s%s %s\n", figure, suffix, help, figure, suffix,
-                counter ? "counter" : "gauge");
-    json_array_foreach(nodes, i, node)
-    {
-        const json_t *value = json_object_get(json_object_get(node, "figures"), figure);
-        if (value != NULL)
-            emit_format(out, "sluice_node_%s%s{node=\"%d\"} %llu\n", figure, suffix,
-                        (int)json_integer_value(json_object_get(node, "id")),
-                        (unsigned long long)json_integer_value(value));
-    }
-}
-
-static void emit_clock_seconds(struct emit *out, const json_t *nodes, const char *field, const char *name,
-                               const char *help)
-{
-    const json_t *node;
-    size_t i;
-    emit_format(out, "# HELP %s %s\n# TYPE %s gauge\n", name, help, name);
-    json_array_foreach(nodes, i, node)
-    {
-        const json_t *value = json_object_get(json_object_get(node, "clock"), field);
-        if (value != NULL)
-            emit_format(out, "%s{node=\"%d\"} %.3f\n", name, (int)json_integer_value(json_object_get(node, "id")),
-                        (double)json_integer_value(value) / 1000);
-    }
-}
-
-static void emit_clocks(struct emit *out, const json_t *nodes)
-{
-    const json_t *node;
-    size_t i;
-    emit_text(out, "# HELP sluice_node_clock_skewed 1 while the node's wall clock disagrees with the cluster's.\n"
-                   "# TYPE sluice_node_clock_skewed gauge\n");
-    json_array_foreach(nodes, i, node)
-    {
-        const char *state = json_string_value(json_object_get(json_object_get(node, "clock"), "state"));
-        if (state != NULL)
-            emit_format(out, "sluice_node_clock_skewed{node=\"%d\"} %d\n",
-                        (int)json_integer_value(json_object_get(node, "id")), strcmp(state, "skewed") == 0);
-    }
-    emit_clock_seconds(out, nodes, "skew_ms", "sluice_node_clock_skew_seconds",
-                       "The node's wall clock minus the cluster's.");
-    emit_clock_seconds(out, nodes, "lead_ms", "sluice_node_time_lead_seconds",
-                       "Cluster time, from which commit timestamps come, minus the cluster's wall clock.");
-}
-
-static void emit_devices(struct emit *out, const json_t *nodes, const char *figure, const char *help)
-{
-    const json_t *node, *device;
-    size_t i, k;
-    emit_format(out, "# HELP sluice_node_device_%s %s\n# TYPE sluice_node_device_%s gauge\n", figure, help, figure);
-    json_array_foreach(nodes, i, node)
-    {
-        json_array_foreach(json_object_get(node, "devices"), k, device)
-        {
-            const char *name = json_string_value(json_object_get(device, "name"));
-            if (name != NULL)
-                emit_format(out, "sluice_node_device_%s{node=\"%d\",device=\"%s\"} %lld\n", figure,
-                            (int)json_integer_value(json_object_get(node, "id")), name,
-                            (long long)json_integer_value(json_object_get(device, figure)));
-        }
-    }
-}
-
-static void emit_node_figure(struct emit *out, const json_t *nodes, const char *figure, const char *help)
-{
-    emit_node_series(out, nodes, figure, true, help);
+    return (struct prometheus_label){"node", .number = json_integer_value(json_object_get(node, member))};
 }
 
 static bool is_text(const json_t *object, const char *member, const char *wanted)
@@ -253,163 +155,191 @@ static bool is_text(const json_t *object, const char *member, const char *wanted
     return text != NULL && strcmp(text, wanted) == 0;
 }
 
-static void emit_shards(struct emit *out, const json_t *cluster)
+/* A member of one part of each node. The values of the clock are milliseconds, and become seconds. */
+static void emit_member(struct prometheus *page, const json_t *nodes, const char *part, const char *member,
+                        const char *name, const char *help)
+{
+    const json_t *node;
+    size_t i;
+    prometheus_begin(page, name, help);
+    json_array_foreach(nodes, i, node)
+    {
+        const json_t *value = json_object_get(json_object_get(node, part), member);
+        if (value != NULL && strcmp(part, "clock") == 0)
+            prometheus_real(page, PROMETHEUS_LABELS(node_label(node, "id")), (double)json_integer_value(value) / 1000);
+        else if (value != NULL)
+            prometheus_integer(page, PROMETHEUS_LABELS(node_label(node, "id")), json_integer_value(value));
+    }
+}
+
+/* Whether that part of each node is in the state. */
+static void emit_in_state(struct prometheus *page, const json_t *nodes, const char *part, const char *state,
+                          const char *name, const char *help)
+{
+    const json_t *node;
+    size_t i;
+    prometheus_begin(page, name, help);
+    json_array_foreach(nodes, i, node)
+    {
+        const char *found = json_string_value(json_object_get(json_object_get(node, part), "state"));
+        if (found != NULL)
+            prometheus_integer(page, PROMETHEUS_LABELS(node_label(node, "id")), strcmp(found, state) == 0);
+    }
+}
+
+static void emit_devices(struct prometheus *page, const json_t *nodes, const char *figure, const char *metric,
+                         const char *help)
+{
+    const json_t *node, *device;
+    size_t i, k;
+    prometheus_begin(page, metric, help);
+    json_array_foreach(nodes, i, node)
+    {
+        json_array_foreach(json_object_get(node, "devices"), k, device)
+        {
+            const char *name = json_string_value(json_object_get(device, "name"));
+            if (name != NULL)
+                prometheus_integer(page, PROMETHEUS_LABELS(node_label(node, "id"), {"device", .text = name}),
+                                   json_integer_value(json_object_get(device, figure)));
+        }
+    }
+}
+
+static void emit_shards(struct prometheus *page, const json_t *cluster)
 {
     static const char *const states[] = {"ok", "under_replicated", "no_leader", "no_quorum"};
-    emit_text(out, "# HELP sluice_shards Shards by state as this gateway sees them, the cluster map's included.\n"
-                   "# TYPE sluice_shards gauge\n");
+    prometheus_begin(page, "sluice_shards", "Shards by state as this gateway sees them, the cluster map's included.");
     for (size_t k = 0; k < sizeof(states) / sizeof(states[0]); k++) {
         const json_t *shard;
         size_t i, count = is_text(json_object_get(cluster, "map_group"), "state", states[k]);
         json_array_foreach(json_object_get(cluster, "shards"), i, shard) count += is_text(shard, "state", states[k]);
-        emit_format(out, "sluice_shards{state=\"%s\"} %zu\n", states[k], count);
+        prometheus_integer(page, PROMETHEUS_LABELS({"state", .text = states[k]}), (long long)count);
     }
-}
-
-static void emit_members(struct emit *out, const json_t *nodes)
-{
-    const json_t *node;
-    size_t i;
-    emit_text(out, "# HELP sluice_node_member 1 if the node should be running: it has joined and was not removed.\n"
-                   "# TYPE sluice_node_member gauge\n");
-    json_array_foreach(nodes, i, node)
-        emit_format(out, "sluice_node_member{node=\"%d\"} %d\n", (int)json_integer_value(json_object_get(node, "id")),
-                    is_text(node, "membership", "up") || is_text(node, "membership", "draining"));
 }
 
 void metrics_emit_nodes(const char *cluster_json, struct emit *out)
 {
+    struct prometheus page = {.out = &out->out, .failed = &out->failed, .decimals = 3};
     json_t *document = json_loads(cluster_json, 0, NULL);
     const json_t *nodes = json_object_get(document, "nodes"), *node;
     size_t i;
-    emit_text(out, "# HELP sluice_node_up 1 while the node answers.\n# TYPE sluice_node_up gauge\n");
+    prometheus_begin(&page, "sluice_node_up", "1 while the node answers.");
+    json_array_foreach(nodes, i, node) prometheus_integer(&page, PROMETHEUS_LABELS(node_label(node, "id")),
+                                                          json_is_true(json_object_get(node, "reachable")));
+    emit_in_state(&page, nodes, "storage", "damaged", "sluice_node_damaged",
+                  "1 while the node's store can't be read in places: others answer for it.");
+    prometheus_begin(&page, "sluice_node_member",
+                     "1 if the node should be running: it has joined and was not removed.");
     json_array_foreach(nodes, i, node)
-        emit_format(out, "sluice_node_up{node=\"%d\"} %d\n", (int)json_integer_value(json_object_get(node, "id")),
-                    json_is_true(json_object_get(node, "reachable")));
-    emit_text(out,
-              "# HELP sluice_node_damaged 1 while the node's store can't be read in places: others answer for it.\n"
-              "# TYPE sluice_node_damaged gauge\n");
-    json_array_foreach(nodes, i, node)
-    {
-        const char *disk = json_string_value(json_object_get(json_object_get(node, "storage"), "state"));
-        if (disk != NULL)
-            emit_format(out, "sluice_node_damaged{node=\"%d\"} %d\n",
-                        (int)json_integer_value(json_object_get(node, "id")), strcmp(disk, "damaged") == 0);
-    }
-    emit_members(out, nodes);
-    emit_shards(out, document);
-    emit_clocks(out, nodes);
-    emit_node_figure(out, nodes, "writes", "Writes that the node was asked for.");
-    emit_node_figure(out, nodes, "reads", "Reads that the node answered.");
-    emit_node_figure(out, nodes, "cache_hits", "Looks at one version, by reads and writes, that memory answered.");
-    emit_node_figure(out, nodes, "cache_misses", "Looks at one version, by reads and writes, that went to the store.");
-    emit_node_figure(out, nodes, "index_hits", "Looks into the store's index that memory answered.");
-    emit_node_figure(out, nodes, "index_misses", "Looks into the store's index that went to its tables.");
-    emit_node_figure(out, nodes, "background_errors", "Flushes and compactions of the storage engine that failed.");
-    emit_node_series(out, nodes, "disk_reserve_bytes", false, "Free disk space that the node keeps for compaction.");
-    emit_node_series(out, nodes, "peer_timeout_ms", false, "How long the node now waits for a silent leader.");
-    emit_node_series(out, nodes, "volatile_bytes", false, "Memory that the node's volatile replicas hold.");
-    emit_node_series(out, nodes, "volatile_limit_bytes", false, "The node's --volatile-bytes.");
-    emit_devices(out, nodes, "used_bytes", "Memory of the device that cached resources take.");
-    emit_devices(out, nodes, "budget_bytes", "Memory of the device that cached resources may take.");
+        prometheus_integer(&page, PROMETHEUS_LABELS(node_label(node, "id")),
+                           is_text(node, "membership", "up") || is_text(node, "membership", "draining"));
+    emit_shards(&page, document);
+    emit_in_state(&page, nodes, "clock", "skewed", "sluice_node_clock_skewed",
+                  "1 while the node's wall clock disagrees with the cluster's.");
+    emit_member(&page, nodes, "clock", "skew_ms", "sluice_node_clock_skew_seconds",
+                "The node's wall clock minus the cluster's.");
+    emit_member(&page, nodes, "clock", "lead_ms", "sluice_node_time_lead_seconds",
+                "Cluster time, from which commit timestamps come, minus the cluster's wall clock.");
+    emit_member(&page, nodes, "figures", "writes", "sluice_node_writes_total", "Writes that the node was asked for.");
+    emit_member(&page, nodes, "figures", "reads", "sluice_node_reads_total", "Reads that the node answered.");
+    emit_member(&page, nodes, "figures", "cache_hits", "sluice_node_cache_hits_total",
+                "Looks at one version, by reads and writes, that memory answered.");
+    emit_member(&page, nodes, "figures", "cache_misses", "sluice_node_cache_misses_total",
+                "Looks at one version, by reads and writes, that went to the store.");
+    emit_member(&page, nodes, "figures", "index_hits", "sluice_node_index_hits_total",
+                "Looks into the store's index that memory answered.");
+    emit_member(&page, nodes, "figures", "index_misses", "sluice_node_index_misses_total",
+                "Looks into the store's index that went to its tables.");
+    emit_member(&page, nodes, "figures", "background_errors", "sluice_node_background_errors_total",
+                "Flushes and compactions of the storage engine that failed.");
+    emit_member(&page, nodes, "figures", "disk_reserve_bytes", "sluice_node_disk_reserve_bytes",
+                "Free disk space that the node keeps for compaction.");
+    emit_member(&page, nodes, "figures", "peer_timeout_ms", "sluice_node_peer_timeout_ms",
+                "How long the node now waits for a silent leader.");
+    emit_member(&page, nodes, "figures", "volatile_bytes", "sluice_node_volatile_bytes",
+                "Memory that the node's volatile replicas hold.");
+    emit_member(&page, nodes, "figures", "volatile_limit_bytes", "sluice_node_volatile_limit_bytes",
+                "The node's --volatile-bytes.");
+    emit_devices(&page, nodes, "used_bytes", "sluice_node_device_used_bytes",
+                 "Memory of the device that cached resources take.");
+    emit_devices(&page, nodes, "budget_bytes", "sluice_node_device_budget_bytes",
+                 "Memory of the device that cached resources may take.");
     json_decref(document);
 }
 
-static void emit_graph_time(struct emit *out, const char *graph, const char *vertex, const json_t *node)
+static void emit_graph_time(struct prometheus *page, const char *graph, const char *vertex, const json_t *node)
 {
     struct graph_time time = {0};
-    char labels[128];
-    unsigned long long below = 0;
     graph_time_add(&time, node);
-    snprintf(labels, sizeof(labels), "graph=\"%s\",vertex=\"%s\",node=\"%d\"", graph, vertex,
-             (int)json_integer_value(json_object_get(node, "node")));
-    for (size_t i = 0; i < GRAPH_TIME_BOUNDS; i++) {
-        below += time.buckets[i];
-        emit_format(out, "sluice_graph_seconds_bucket{%s,le=\"%g\"} %llu\n", labels,
-                    (double)graph_time_bounds_ns[i] / 1e9, below);
-    }
-    below += time.buckets[GRAPH_TIME_BOUNDS];
-    emit_format(out, "sluice_graph_seconds_bucket{%s,le=\"+Inf\"} %llu\n", labels, below);
-    emit_format(out, "sluice_graph_seconds_sum{%s} %.9f\n", labels, (double)time.sum_ns / 1e9);
-    emit_format(out, "sluice_graph_seconds_count{%s} %llu\n", labels, below);
+    prometheus_histogram(
+        page, PROMETHEUS_LABELS({"graph", .text = graph}, {"vertex", .text = vertex}, node_label(node, "node")),
+        graph_time_bounds_ns, GRAPH_TIME_BOUNDS, time.buckets, time.sum_ns);
 }
 
 void metrics_emit_graphs(const char *graphs_json, struct emit *out)
 {
+    struct prometheus page = {.out = &out->out, .failed = &out->failed, .decimals = 9};
     json_t *document = json_loads(graphs_json, 0, NULL);
     const json_t *graph, *time, *node;
     size_t i, k, n;
     if (json_array_size(json_object_get(document, "graphs")) > 0)
-        emit_text(out, "# HELP sluice_graph_seconds From the first put of a pipeline until an event was done with at a "
-                       "vertex, counted by the node.\n"
-                       "# TYPE sluice_graph_seconds histogram\n");
+        prometheus_begin_histogram(
+            &page, "sluice_graph_seconds",
+            "From the first put of a pipeline until an event was done with at a vertex, counted by the node.");
     json_array_foreach(json_object_get(document, "graphs"), i, graph)
     {
         const char *name = json_string_value(json_object_get(graph, "name"));
         json_array_foreach(json_object_get(graph, "times"), k, time)
         {
             const char *vertex = json_string_value(json_object_get(time, "vertex"));
-            json_array_foreach(json_object_get(time, "nodes"), n, node) emit_graph_time(out, name, vertex, node);
+            json_array_foreach(json_object_get(time, "nodes"), n, node) emit_graph_time(&page, name, vertex, node);
         }
     }
     json_decref(document);
 }
 
-/* A label's value; what a lambda calls its counters is its own affair. */
-static void emit_label(struct emit *out, const char *text)
+static struct prometheus_label lambda_label(const json_t *lambda)
 {
-    for (; *text != '\0'; text++) {
-        if (*text == '\\' || *text == '"')
-            emit_char(out, '\\');
-        if (*text == '\n')
-            emit_text(out, "\\n");
-        else
-            emit_char(out, *text);
-    }
+    return (struct prometheus_label){"lambda", .text = json_string_value(json_object_get(lambda, "name"))};
 }
 
 /* One of the figures of all lambdas, by the node that counted. */
-static void emit_lambda_figure(struct emit *out, const json_t *lambdas, const char *figure, const char *name,
-                               const char *type, const char *help)
+static void emit_lambda_figure(struct prometheus *page, const json_t *lambdas, const char *figure, const char *name,
+                               const char *help)
 {
     const json_t *lambda, *node;
     size_t i, n;
     bool seconds = strstr(name, "_seconds") != NULL;
-    emit_format(out, "# HELP sluice_lambda_%s %s\n# TYPE sluice_lambda_%s %s\n", name, help, name, type);
+    char metric[64];
+    snprintf(metric, sizeof(metric), "sluice_lambda_%s", name);
+    prometheus_begin(page, metric, help);
     json_array_foreach(lambdas, i, lambda)
     {
         json_array_foreach(json_object_get(lambda, "nodes"), n, node)
         {
             const long long value = json_integer_value(json_object_get(node, figure));
-            emit_format(out, "sluice_lambda_%s{lambda=\"%s\",node=\"%d\"} ", name,
-                        json_string_value(json_object_get(lambda, "name")),
-                        (int)json_integer_value(json_object_get(node, "node")));
+            const struct prometheus_label *labels = PROMETHEUS_LABELS(lambda_label(lambda), node_label(node, "node"));
             if (seconds)
-                emit_format(out, "%.9f\n", (double)value / 1e9);
+                prometheus_real(page, labels, (double)value / 1e9);
             else
-                emit_format(out, "%lld\n", value);
+                prometheus_integer(page, labels, value);
         }
     }
 }
 
-static void emit_lambda_counters(struct emit *out, const json_t *lambdas)
+static void emit_lambda_counters(struct prometheus *page, const json_t *lambdas)
 {
     const json_t *lambda, *node, *value;
     const char *name;
     size_t i, n;
-    emit_text(out, "# HELP sluice_lambda_count What lambdas count themselves.\n# TYPE sluice_lambda_count gauge\n");
+    prometheus_begin(page, "sluice_lambda_count", "What lambdas count themselves.");
     json_array_foreach(lambdas, i, lambda)
     {
         json_array_foreach(json_object_get(lambda, "nodes"), n, node)
         {
-            json_object_foreach((json_t *)(uintptr_t)json_object_get(node, "counters"), name, value)
-            {
-                emit_format(out, "sluice_lambda_count{lambda=\"%s\",node=\"%d\",name=\"",
-                            json_string_value(json_object_get(lambda, "name")),
-                            (int)json_integer_value(json_object_get(node, "node")));
-                emit_label(out, name);
-                emit_format(out, "\"} %lld\n", (long long)json_integer_value(value));
-            }
+            json_object_foreach((json_t *)(uintptr_t)json_object_get(node, "counters"), name, value) prometheus_integer(
+                page, PROMETHEUS_LABELS(lambda_label(lambda), node_label(node, "node"), {"name", .text = name}),
+                json_integer_value(value));
         }
     }
 }
@@ -417,32 +347,33 @@ static void emit_lambda_counters(struct emit *out, const json_t *lambdas)
 void metrics_emit_lambdas(const char *lambdas_json, struct emit *out)
 {
     static const struct {
-        const char *figure, *name, *type, *help;
+        const char *figure, *name, *help;
     } figures[] = {
-        {"queued", "queued", "gauge", "Events that wait for a run, or are in one."},
-        {"lag_ns", "lag_seconds", "gauge", "For how long the oldest event that is not done with has been there."},
-        {"events", "events_total", "counter", "Events that it was given."},
-        {"runs", "runs_total", "counter", "Runs."},
-        {"run_ns", "run_seconds_total", "counter", "What runs that did not fail took together."},
-        {"failures", "failures_total", "counter", "Runs that failed."},
-        {"crashes", "crashes_total", "counter", "Processes of its own that died while they handled an event."},
-        {"effects", "effects_total", "counter", "Puts and deletes that were applied."},
-        {"conflicts", "conflicts_total", "counter", "Runs that were repeated because another run changed their state."},
-        {"stale_writes", "stale_writes_total", "counter", "Puts over a newer version than their run had read."},
-        {"stalled", "stalled", "gauge", "Events that have been unable to proceed for over 3 seconds."},
-        {"refused", "refused_total", "counter", "Puts and deletes that their target refused."},
-        {"denied", "denied_total", "counter", "Calls that its permissions do not allow."},
-        {"resource_hits", "resource_hits_total", "counter", "Resources that a run found in the cache."},
-        {"resource_loads", "resource_loads_total", "counter", "Resources that were loaded."},
-        {"resource_load_ns", "resource_load_seconds_total", "counter", "Time spent reading and loading resources."},
-        {"resource_evictions", "resource_evictions_total", "counter", "Resources that were evicted from the cache."},
-        {"resource_bytes", "resource_bytes", "gauge", "Memory of the cached resources, on all devices."},
+        {"queued", "queued", "Events that wait for a run, or are in one."},
+        {"lag_ns", "lag_seconds", "For how long the oldest event that is not done with has been there."},
+        {"events", "events_total", "Events that it was given."},
+        {"runs", "runs_total", "Runs."},
+        {"run_ns", "run_seconds_total", "What runs that did not fail took together."},
+        {"failures", "failures_total", "Runs that failed."},
+        {"crashes", "crashes_total", "Processes of its own that died while they handled an event."},
+        {"effects", "effects_total", "Puts and deletes that were applied."},
+        {"conflicts", "conflicts_total", "Runs that were repeated because another run changed their state."},
+        {"stale_writes", "stale_writes_total", "Puts over a newer version than their run had read."},
+        {"stalled", "stalled", "Events that have been unable to proceed for over 3 seconds."},
+        {"refused", "refused_total", "Puts and deletes that their target refused."},
+        {"denied", "denied_total", "Calls that its permissions do not allow."},
+        {"resource_hits", "resource_hits_total", "Resources that a run found in the cache."},
+        {"resource_loads", "resource_loads_total", "Resources that were loaded."},
+        {"resource_load_ns", "resource_load_seconds_total", "Time spent reading and loading resources."},
+        {"resource_evictions", "resource_evictions_total", "Resources that were evicted from the cache."},
+        {"resource_bytes", "resource_bytes", "Memory of the cached resources, on all devices."},
     };
+    struct prometheus page = {.out = &out->out, .failed = &out->failed, .decimals = 9};
     json_t *document = json_loads(lambdas_json, 0, NULL);
     const json_t *lambdas = json_object_get(document, "lambdas");
     for (size_t i = 0; i < sizeof(figures) / sizeof(figures[0]) && json_array_size(lambdas) > 0; i++)
-        emit_lambda_figure(out, lambdas, figures[i].figure, figures[i].name, figures[i].type, figures[i].help);
+        emit_lambda_figure(&page, lambdas, figures[i].figure, figures[i].name, figures[i].help);
     if (json_array_size(lambdas) > 0)
-        emit_lambda_counters(out, lambdas);
+        emit_lambda_counters(&page, lambdas);
     json_decref(document);
 }

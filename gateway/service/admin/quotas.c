@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "api/sluice_quota.h"
+#include "core/base/prometheus.h"
 #include "gateway/service/admin/handlers__.h"
 #include "gateway/service/rates.h"
 #include "protocol/map/quota.h"
@@ -104,62 +105,49 @@ bool quotas__charge(struct service_call *call, enum parameter_type type, const c
 
 /* --- Metrics --- */
 
-static void emit_sample(struct emit *out, const char *metric, const char *prefix, enum quota_limit limit,
-                        uint64_t value)
+static void emit_sample(struct prometheus *page, const char *prefix, enum quota_limit limit, long long value)
 {
-    emit_text(out, metric);
-    emit_text(out, "{prefix=\"");
-    for (; *prefix != '\0'; prefix++) { /* a key has no control character */
-        if (*prefix == '\\' || *prefix == '"')
-            emit_char(out, '\\');
-        emit_char(out, *prefix);
-    }
-    emit_text(out, "\",resource=\"");
-    emit_text(out, quota_limit_names[limit]);
-    emit_text(out, "\"} ");
-    emit_u64(out, value);
-    emit_char(out, '\n');
+    const char *resource = quota_limit_names[limit];
+    prometheus_integer(page, PROMETHEUS_LABELS({"prefix", .text = prefix}, {"resource", .text = resource}), value);
 }
 
 /* `member` of each quota holds the values by resource; NULL: the quota itself does. */
-static void emit_family(struct emit *out, const json_t *quotas, const char *member, const char *metric,
-                        const char *type, const char *help)
+static void emit_family(struct prometheus *page, const json_t *quotas, const char *member, const char *metric,
+                        const char *help)
 {
-    const char *const head[] = {"# HELP ", metric, " ", help, "\n# TYPE ", metric, " ", type, "\n"};
-    for (size_t i = 0; i < sizeof(head) / sizeof(head[0]); i++)
-        emit_text(out, head[i]);
+    prometheus_begin(page, metric, help);
     for (size_t i = 0; i < json_array_size(quotas); i++) {
         const json_t *quota = json_array_get(quotas, i);
         const json_t *values = member == NULL ? quota : json_object_get(quota, member);
         for (enum quota_limit limit = 0; limit < QUOTA_LIMITS; limit++) {
             const json_t *value = json_object_get(values, quota_limit_names[limit]);
             if (value != NULL)
-                emit_sample(out, metric, prefix_of(quota), limit, (uint64_t)json_integer_value(value));
+                emit_sample(page, prefix_of(quota), limit, json_integer_value(value));
         }
     }
 }
 
-static void emit_rate_refusals(const struct service_call *call, const char *prefix, struct emit *out)
+static void emit_rate_refusals(const struct service_call *call, const char *prefix, struct prometheus *page)
 {
     struct sluice_quota_rate rates[SLUICE_QUOTA_DEPTH_MAX];
     size_t count = sluice_quota_rates(call->service->client, prefix, strlen(prefix), rates);
     for (size_t i = 0; i < count; i++)
         if (strcmp(rates[i].prefix, prefix) == 0)
-            emit_sample(out, "sluice_quota_refused_total", prefix, QUOTA_RATE,
-                        rates_refused(&process_rates, rates[i].id));
+            emit_sample(page, prefix, QUOTA_RATE, (long long)rates_refused(&process_rates, rates[i].id));
 }
 
 void quotas__emit_metrics(const struct service_call *call, const char *list_json, struct emit *out)
 {
+    struct prometheus page = {.out = &out->out, .failed = &out->failed};
     json_t *list = visible(call, list_json);
     const json_t *quotas = json_object_get(list, "quotas");
     if (json_array_size(quotas) > 0) {
-        emit_family(out, quotas, NULL, "sluice_quota_limit", "gauge", "What a quota allows.");
-        emit_family(out, quotas, "used", "sluice_quota_used", "gauge", "What is in use below a quota's prefix.");
-        emit_family(out, quotas, "refused", "sluice_quota_refused_total", "counter",
+        emit_family(&page, quotas, NULL, "sluice_quota_limit", "What a quota allows.");
+        emit_family(&page, quotas, "used", "sluice_quota_used", "What is in use below a quota's prefix.");
+        emit_family(&page, quotas, "refused", "sluice_quota_refused_total",
                     "Writes that the running nodes refused, and requests that this gateway refused for their rate.");
     }
     for (size_t i = 0; i < json_array_size(quotas); i++)
-        emit_rate_refusals(call, prefix_of(json_array_get(quotas, i)), out);
+        emit_rate_refusals(call, prefix_of(json_array_get(quotas, i)), &page);
     json_decref(list);
 }

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/prometheus.h"
 #include "core/base/text.h"
 #include "gateway/service/auth/auth__.h"
 #include "gateway/service/auth/log_file.h"
@@ -219,12 +220,11 @@ void audit_call(struct service_call *call)
 
 void audit_emit_metrics(const struct audit *self, struct emit *out)
 {
-    emit_text(out, "# HELP sluice_log_dropped_total Lines that were left out of the audit log or the access log.\n"
-                   "# TYPE sluice_log_dropped_total counter\n"
-                   "sluice_log_dropped_total{log=\"audit\"} ");
-    emit_u64(out, self != NULL && self->audit != NULL ? log_file_dropped(self->audit) : 0);
-    emit_text(out, "\nsluice_log_dropped_total{log=\"access\"} ");
-    emit_u64(out,
-             self != NULL && self->access != NULL && self->access != self->audit ? log_file_dropped(self->access) : 0);
-    emit_char(out, '\n');
+    struct prometheus page = {.out = &out->out, .failed = &out->failed};
+    prometheus_begin(&page, "sluice_log_dropped_total", "Lines that were left out of the audit log or the access log.");
+    const uint64_t audit = self != NULL && self->audit != NULL ? log_file_dropped(self->audit) : 0;
+    const uint64_t access =
+        self != NULL && self->access != NULL && self->access != self->audit ? log_file_dropped(self->access) : 0;
+    prometheus_integer(&page, PROMETHEUS_LABELS({"log", .text = "audit"}), (long long)audit);
+    prometheus_integer(&page, PROMETHEUS_LABELS({"log", .text = "access"}), (long long)access);
 }
