@@ -73,46 +73,54 @@ def opened(value: Any, content_type: str | None) -> Iterator[Value]:
         yield Value(body, content_type, size=len(body))
 
 
-def _send_part(transport: Transport, route: str, name: str, offset: int, part: bytes, progress: Progress | None) -> None:
-    """A part can take longer than the timeout, so each time that the store has got further, the attempts start again."""
-    stored = None
-    while True:
-        skipped = stored or 0
-        shifted = None if progress is None else lambda done, _, skipped=skipped: progress(offset + skipped + done, 0)
-        try:
-            transport.call(Request("PATCH", route, {"upload": name, "offset": offset + skipped}, {}, part[skipped:], shifted), _http.read_json)
-            return
-        except Unavailable:
-            before, stored = stored, transport.call(Request("GET", route, {"upload": name}), _http.read_json)["offset"] - offset
-            if stored == before or stored < 0:
-                raise
+class Upload:
+    """A resumable upload. `query` has its ID and the number of bytes stored; a put with that query commits it."""
+
+    def __init__(self, transport: Transport, key: str, progress: Progress | None = None, total: int = 0) -> None:
+        self._transport, self._key, self._progress, self._total = transport, key, progress, total
+        self.query, self._shown = {"upload": self._call("POST", {})["upload"], "offset": 0}, 0
+
+    def _call(self, method: str, query: dict[str, Any], **more: Any) -> Any:
+        return self._transport.call(Request(method, _http.path("uploads", self._key), query, **more), _http.read_json)
+
+    def _report(self, sent: int, _: int) -> None:
+        if self._progress is not None and (done := self.query["offset"] + sent) > self._shown:
+            self._shown = done
+            self._progress(done, self._total)
+
+    def send(self, part: bytes) -> None:
+        """A part can take longer than the timeout, so each time that the store has got further, the attempts start again."""
+        start, failed_at = self.query["offset"], None
+        while rest := part[self.query["offset"] - start:]:
+            try:
+                self._call("PATCH", self.query, body=rest, progress=self._report)
+                self.query["offset"] += len(rest)
+            except Unavailable:
+                stored = self._call("GET", {"upload": self.query["upload"]})["offset"]
+                if stored == failed_at or stored < start:
+                    raise
+                failed_at = self.query["offset"] = stored
+
+    def abort(self, cause: BaseException | None) -> None:
+        if not isinstance(cause, Unavailable):  # otherwise it expires
+            with contextlib.suppress(Error):
+                self._call("DELETE", {"upload": self.query["upload"]}, seconds=1)
 
 
 def upload(transport: Transport, key: str, value: Value, progress: Progress | None) -> dict[str, object]:
     """Stores the value in an upload. Returns the query with which a put commits it."""
     if value.size > VALUE_BYTES_MAX:
         raise TooLarge(f"the value has {value.size} bytes; the limit is {VALUE_BYTES_MAX}", status=413)
-    route, offset, shown = _http.path("uploads", key), 0, 0
-
-    def report(done: int, _: int) -> None:
-        nonlocal shown
-        if progress is not None and done > shown:
-            shown = done
-            progress(done, value.size)
-
-    name = transport.call(Request("POST", route), _http.read_json)["upload"]
+    stored = Upload(transport, key, progress, value.size)
     try:
         for part in value.parts():
-            _send_part(transport, route, name, offset, part, report)
-            offset += len(part)
-        if value.size not in (0, offset):
-            raise OSError(f"the file changed while it was read: it had {value.size} bytes, and then {offset}")
-    except Exception as error:
-        if not isinstance(error, Unavailable):
-            with contextlib.suppress(Error):
-                transport.call(Request("DELETE", route, {"upload": name}, seconds=1), _http.read_json)
+            stored.send(part)
+        if value.size not in (0, size := stored.query["offset"]):
+            raise OSError(f"the file changed while it was read: it had {value.size} bytes, and then {size}")
+    except BaseException as error:
+        stored.abort(error)
         raise
-    return {"upload": name, "offset": offset}
+    return stored.query
 
 
 def download(transport: Transport, request: Request, write: Callable[[bytes], object], progress: Progress | None,

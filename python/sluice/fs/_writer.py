@@ -13,9 +13,8 @@ import sys
 from collections.abc import Iterator
 from typing import Any
 
-from .. import _http, _labels, _large, _values
-from .._errors import ConditionFailed, Error, NotFound, Unavailable, add_note
-from .._http import Request
+from .. import _labels, _large, _values
+from .._errors import ConditionFailed, NotFound, add_note
 from .._writes import Put
 from ._paths import failure, translated
 from ._tree import Node
@@ -45,7 +44,7 @@ class Writer(io.BufferedIOBase):
     def __init__(self, fs: Any, path: str, node: Node, mode: str, *, autocommit: bool = True, content_type: str | None = None,
                  labels: _labels.Labels | None = None) -> None:
         self.fs, self.path, self.mode, self.autocommit = fs, path, mode, autocommit
-        self._client, self._key, self._route = node.tree.client, node.key, _http.path("uploads", node.key)
+        self._client, self._key = node.tree.client, node.key
         old = node.file
         self._new_labels = None if labels is None else _labels.checked(labels)
         kept = {name: value for name, value in old.labels.items() if name not in ("fs.mtime", "fs.size")} if old else {}
@@ -56,7 +55,7 @@ class Writer(io.BufferedIOBase):
         self._extends = mode == "ab" and old is not None
         self._start = old.size if old and self._extends else 0
         self._buffer, self._sent = bytearray(), 0
-        self._upload: str | None = None
+        self._upload: _large.Upload | None = None
         self._failure: BaseException | None = None
         self._process, self._failing_at_open = os.getpid(), _failing_blocks()
         self._pending = True
@@ -82,8 +81,12 @@ class Writer(io.BufferedIOBase):
                 raise failure(errno.EFBIG, self.path, f"{what} can have at most {limit} bytes")
             for start in range(0, len(view), _large.PART_BYTES):
                 self._buffer += view[start:start + _large.PART_BYTES]
-                if self._upload is not None or len(self._buffer) > _large.PLAIN_BYTES_MAX:
-                    self._send_parts()
+                if self._upload is None and len(self._buffer) > _large.PLAIN_BYTES_MAX:
+                    self._upload = _large.Upload(self._client._transport, self._key)
+                while self._upload is not None and len(self._buffer) >= _large.PART_BYTES:
+                    self._upload.send(bytes(memoryview(self._buffer)[:_large.PART_BYTES]))
+                    del self._buffer[:_large.PART_BYTES]
+                    self._sent += _large.PART_BYTES
         return len(view)
 
     @contextlib.contextmanager
@@ -93,23 +96,12 @@ class Writer(io.BufferedIOBase):
                 yield
         except BaseException as error:
             self._failure = error
-            if isinstance(error.__cause__, Unavailable):
-                self._upload = None  # it expires
             self.discard()
             raise
 
-    def _send_parts(self) -> None:
-        transport = self._client._transport
-        if self._upload is None:
-            self._upload = transport.call(Request("POST", self._route), _http.read_json)["upload"]
-        while len(self._buffer) >= _large.PART_BYTES:
-            _large._send_part(transport, self._route, self._upload, self._sent, bytes(memoryview(self._buffer)[:_large.PART_BYTES]), None)
-            del self._buffer[:_large.PART_BYTES]
-            self._sent += _large.PART_BYTES
-
     def _put(self, value: bytes) -> None:
         put = Put(self._key, value, self._content_type, if_absent=self.mode != "wb", labels=self._labels)
-        self._client._write("PUT", put, None, query=None if self._upload is None else {"upload": self._upload, "offset": self._sent})
+        self._client._write("PUT", put, None, query=None if self._upload is None else self._upload.query)
 
     def _append(self, value: bytes) -> None:
         """Other clients may create or delete the file meanwhile."""
@@ -138,8 +130,7 @@ class Writer(io.BufferedIOBase):
         """Drops what has been written."""
         upload, self._upload, self._pending, self._buffer = self._upload, None, False, bytearray()
         if upload is not None and self._process == os.getpid():
-            with contextlib.suppress(Error):
-                self._client._transport.call(Request("DELETE", self._route, {"upload": upload}, seconds=1), _http.read_json)
+            upload.abort(None if self._failure is None else self._failure.__cause__)
 
     def close(self) -> None:
         if self.closed:
