@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "api/sluice_large.h"
+#include "cli/remote/remote.h"
 #include "core/base/clock.h"
 #include "protocol/wire.h"
 
@@ -18,7 +18,6 @@
 struct progress {
     const char *verb;
     uint64_t total; /* 0: not known */
-    uint64_t base;  /* where the present request's body begins */
     uint64_t done, begun_ns, shown_ns;
 };
 
@@ -45,9 +44,10 @@ struct upload {
     const struct cli_common *common;
     const char *key, *name;
     FILE *file;
-    struct bytes read; /* from the file, at `offset` */
-    uint64_t offset;
-    char id[SLUICE_UPLOAD_ID_BYTES];
+    struct bytes read; /* from the file */
+    struct remote remote;
+    struct remote_upload stored;
+    int code; /* of the last request */
     struct progress progress;
 };
 
@@ -68,76 +68,32 @@ static bool fill(struct upload *self, size_t size)
 
 static bool on_moved(void *arg, uint64_t sent, uint64_t received)
 {
-    struct progress *progress = arg;
+    struct upload *self = arg;
     (void)received;
-    progress_show(progress, progress->base + sent, false);
+    progress_show(&self->progress, self->stored.offset + sent, false);
     return true;
 }
 
-static void add_upload(const struct upload *self, struct bytes *path, bool with_offset, uint64_t offset)
+static int send_request(void *arg, struct http_request *request, struct http_answer *answer)
 {
-    char number[CLI_NUMBER_BYTES];
-    (void)snprintf(number, sizeof(number), "%llu", (unsigned long long)offset);
-    cli_query(path, "upload", self->id[0] != '\0' ? self->id : NULL);
-    cli_query(path, "offset", with_offset ? number : NULL);
-}
-
-/* One request about the upload, whose body begins at `*offset`. Sets that to the number of bytes stored. */
-static int upload_call(struct upload *self, struct http_request request, uint64_t *offset)
-{
-    struct bytes path = {0};
-    struct http_answer answer = {0};
-    cli_key_path(&path, "/v1/uploads/", self->key);
-    add_upload(self, &path, request.body != NULL, *offset);
-    request.path = cli_text(&path);
-    request.what = self->key;
-    request.repeatable = true;
-    request.resumes = self->id[0] != '\0';
-    request.quiet[0] = self->id[0] == '\0' ? 404 : 0;
-    int code = http_call(self->common, &request, &answer);
-    json_t *state = code == CLI_OK ? http_json(self->common, &answer) : NULL;
-    const char *id = json_string_value(json_object_get(state, "upload"));
-    if (id != NULL) {
-        (void)snprintf(self->id, sizeof(self->id), "%s", id);
-        *offset = (uint64_t)json_integer_value(json_object_get(state, "offset"));
-    } else if (answer.status == request.quiet[0] && answer.status != 0) {
+    struct upload *self = arg;
+    request->repeatable = true;
+    request->resumes = self->stored.id[0] != '\0';
+    request->quiet[0] = request->resumes ? 0 : 404;
+    request->moved = request->body != NULL ? on_moved : NULL;
+    request->arg = self;
+    self->code = http_call(self->common, request, answer);
+    self->remote.down = self->code == CLI_UNAVAILABLE;
+    if (!request->resumes && answer->status == 404)
         cli_complain(self->common, "%s: this gateway is of an earlier release, and takes at most 64 MiB", self->key);
-    }
-    json_decref(state);
-    http_answer_free(&answer);
-    bytes_free(&path);
-    return code == CLI_OK && id == NULL ? CLI_ERROR : code;
-}
-
-/* A part can take longer than the timeout, so each time that the store has got further, the attempts start again. */
-static int send_part(struct upload *self, const uint8_t *data, size_t size)
-{
-    const uint64_t end = self->offset + size;
-    int code = CLI_OK;
-    for (uint64_t at = self->offset, failed_at = UINT64_MAX; code == CLI_OK && at < end;) {
-        self->progress.base = at;
-        code = upload_call(self,
-                           (struct http_request){.method = "PATCH",
-                                                 .body = data + (at - self->offset),
-                                                 .body_size = end - at,
-                                                 .moved = on_moved,
-                                                 .arg = &self->progress},
-                           &at);
-        if (code != CLI_UNAVAILABLE)
-            break;
-        code = upload_call(self, (struct http_request){.method = "GET"}, &at);
-        if (code == CLI_OK && (at == failed_at || at < self->offset))
-            code = CLI_UNAVAILABLE;
-        failed_at = at;
-    }
-    self->offset = code == CLI_OK ? end : self->offset;
-    return code;
+    return self->code == CLI_OK ? 0 : EIO;
 }
 
 static int send_parts(struct upload *self)
 {
-    uint64_t stored = 0;
-    int code = upload_call(self, (struct http_request){.method = "POST"}, &stored);
+    const struct remote_write write = {.key = self->key};
+    int code = CLI_OK;
+    self->remote = (struct remote){.common = self->common, .send = send_request, .arg = self};
     for (size_t taken = 0; code == CLI_OK;) {
         if (self->read.size - taken < PART_BYTES) {
             self->read.size -= taken;
@@ -149,12 +105,13 @@ static int send_parts(struct upload *self)
         size_t size = self->read.size - taken < PART_BYTES ? self->read.size - taken : PART_BYTES;
         if (code != CLI_OK || size == 0)
             break;
-        code = send_part(self, self->read.data + taken, size);
+        if (remote_upload_part(&self->remote, &write, &self->stored, self->read.data + taken, -1, size) != 0)
+            code = self->remote.down ? CLI_UNAVAILABLE : self->code != CLI_OK ? self->code : CLI_ERROR;
         taken += size;
     }
     if (self->progress.shown_ns != 0)
-        progress_show(&self->progress, self->offset, true);
-    if (code == CLI_OK && self->progress.total != 0 && self->offset != self->progress.total) {
+        progress_show(&self->progress, self->stored.offset, true);
+    if (code == CLI_OK && self->progress.total != 0 && self->stored.offset != self->progress.total) {
         cli_complain(self->common, "%s changed its size while it was read; nothing was written", self->name);
         code = CLI_ERROR;
     }
@@ -187,10 +144,12 @@ int large_put(const struct cli_common *common, const char *key, FILE *file, cons
         code = CLI_ERROR;
     } else if (request->bad_header == NULL && (size > WIRE_VALUE_BYTES_MAX || self.read.size > WIRE_VALUE_BYTES_MAX)) {
         code = send_parts(&self);
-        add_upload(&self, &path, true, self.offset);
+        if (code != CLI_OK)
+            remote_upload_abort(&self.remote, key, &self.stored);
+        remote_upload_query(&self.stored, &path);
         self.read.size = 0;
         request->resumes = true;
-        request->uploaded = self.offset;
+        request->uploaded = self.stored.offset;
     }
     request->path = cli_text(&path);
     request->body = cli_text(&self.read);

@@ -7,7 +7,7 @@
 #include <stdatomic.h>
 
 #include "api/sluice_large.h"
-#include "cli/common/cli.h"
+#include "cli/common/http.h"
 
 #define REMOTE_TAG_BYTES   48
 #define REMOTE_ID_BYTES    33
@@ -20,6 +20,8 @@ struct remote {
     atomic_bool down;     /* the last request timed out, so the next ones give up early */
     /* Or NULL: told the size of each piece of a value that has been read. */
     void (*received)(void *arg, size_t size);
+    /* Or NULL: sends the requests of remote_upload_part with a command's own retries and messages, and sets `down`. */
+    int (*send)(void *arg, struct http_request *request, struct http_answer *answer);
     void *arg;
 };
 
@@ -94,6 +96,11 @@ struct remote_upload {
     char id[SLUICE_UPLOAD_ID_BYTES];
     uint64_t offset;
 };
+/* Begins the upload if necessary, and adds `size` bytes: `data`, or if that is NULL, the next ones of `fd`. */
+int remote_upload_part(struct remote *self, const struct remote_write *write, struct remote_upload *upload,
+                       const uint8_t *data, int fd, size_t size);
+/* Adds the query with which a request continues or commits the upload, if that has begun. */
+void remote_upload_query(const struct remote_upload *upload, struct bytes *path);
 /* Sends the whole chunks of `fd` before `end`. Uses write->key and write->sent. */
 int remote_upload_send(struct remote *self, const struct remote_write *write, struct remote_upload *upload, int fd,
                        uint64_t end);

@@ -92,47 +92,78 @@ int remote_put(struct remote *self, const struct remote_write *write, const void
 
 /* --- Uploads --- */
 
-static int upload_begin(struct remote *self, const char *key, struct remote_upload *upload)
+void remote_upload_query(const struct remote_upload *upload, struct bytes *path)
 {
-    struct remote__call call;
-    json_t *json;
-    remote__begin(&call, "POST", "/v1/uploads/", key);
-    int error = remote__send_json(self, &call, &json);
+    if (upload->id[0] == '\0')
+        return;
+    cli_query(path, "upload", upload->id);
+    cli_must_status(bytes_printf(path, "&offset=%llu", (unsigned long long)upload->offset));
+}
+
+/* Sends and ends the call, and takes the upload's state from the response. */
+static int upload_call(struct remote *self, struct remote__call *call, struct remote_upload *upload)
+{
+    call->request.path = cli_text(&call->path);
+    int error = self->send != NULL ? self->send(self->arg, &call->request, &call->answer) : remote__send(self, call);
+    json_t *json = error == 0 ? http_json(self->common, &call->answer) : NULL;
     const char *id = json_string_value(json_object_get(json, "upload"));
-    *upload = (struct remote_upload){0};
-    if (id != NULL)
+    if (id != NULL) {
         (void)snprintf(upload->id, sizeof(upload->id), "%s", id);
+        upload->offset = (uint64_t)json_integer_value(json_object_get(json, "offset"));
+    }
     json_decref(json);
-    remote__end(&call);
+    remote__end(call);
     return error == 0 && id == NULL ? EIO : error;
 }
 
-static int upload_part(struct remote *self, const struct remote_write *write, struct remote_upload *upload, int fd,
-                       uint64_t end)
+/* Begins the upload, or asks how much of it is stored. */
+static int upload_open(struct remote *self, const char *key, struct remote_upload *upload)
 {
-    char memory[INLINE_BYTES];
     struct remote__call call;
-    remote__begin(&call, "PATCH", "/v1/uploads/", write->key);
-    cli_query(&call.path, "upload", upload->id);
-    remote__query_number(&call, "offset", upload->offset);
-    set_file_body(&call, fd, upload->offset, end, memory);
-    call.sent = write->sent;
-    call.sent_before = upload->offset;
-    call.arg = write->arg;
-    int error = remote__send(self, &call);
-    upload->offset = error == 0 ? end : upload->offset;
-    remote__end(&call);
+    const bool begun = upload->id[0] != '\0';
+    remote__begin(&call, begun ? "GET" : "POST", "/v1/uploads/", key);
+    cli_query(&call.path, "upload", begun ? upload->id : NULL);
+    return upload_call(self, &call, upload);
+}
+
+/* A part can take longer than the timeout, so each time that the store has got further, the attempts start again. */
+int remote_upload_part(struct remote *self, const struct remote_write *write, struct remote_upload *upload,
+                       const uint8_t *data, int fd, size_t size)
+{
+    const uint64_t start = upload->offset, end = start + size;
+    int error = upload->id[0] == '\0' ? upload_open(self, write->key, upload) : 0;
+    for (uint64_t failed_at = UINT64_MAX; error == 0 && upload->offset < end; failed_at = upload->offset) {
+        struct remote__call call;
+        remote__begin(&call, "PATCH", "/v1/uploads/", write->key);
+        remote_upload_query(upload, &call.path);
+        call.request.body = data != NULL ? data + (upload->offset - start) : NULL;
+        call.request.body_size = end - upload->offset;
+        call.request.file = (struct http_file){.given = data == NULL, .fd = fd, .offset = upload->offset};
+        call.sent = write->sent;
+        call.sent_before = upload->offset;
+        call.arg = write->arg;
+        error = upload_call(self, &call, upload);
+        if (error == 0 || !self->down || self->stopping)
+            break;
+        error = upload_open(self, write->key, upload);
+        if (error == 0 && (upload->offset == failed_at || upload->offset < start)) {
+            self->down = true;
+            error = EIO;
+        }
+    }
+    upload->offset = error == 0 ? end : start;
     return error;
 }
 
 int remote_upload_send(struct remote *self, const struct remote_write *write, struct remote_upload *upload, int fd,
                        uint64_t end)
 {
-    int error = upload->id[0] == '\0' ? upload_begin(self, write->key, upload) : 0;
+    int error = 0;
     end -= end % SLUICE_CHUNK_BYTES;
     while (error == 0 && upload->offset < end)
-        error = upload_part(self, write, upload, fd,
-                            end - upload->offset > REMOTE_PLAIN_BYTES ? upload->offset + REMOTE_PLAIN_BYTES : end);
+        error =
+            remote_upload_part(self, write, upload, NULL, fd,
+                               end - upload->offset > REMOTE_PLAIN_BYTES ? REMOTE_PLAIN_BYTES : end - upload->offset);
     return error;
 }
 
@@ -158,10 +189,7 @@ static int put_rest(struct remote *self, const struct remote_write *write, struc
     if (error != 0)
         return error;
     begin_put(self, &call, write);
-    if (upload->id[0] != '\0') {
-        cli_query(&call.path, "upload", upload->id);
-        remote__query_number(&call, "offset", upload->offset);
-    }
+    remote_upload_query(upload, &call.path);
     call.sent_before = call.request.uploaded = upload->offset;
     set_file_body(&call, fd, upload->offset, size, memory);
     return finish_write(self, &call, write, out);
