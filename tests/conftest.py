@@ -42,6 +42,14 @@ def release(request):
     return types.SimpleNamespace(build=released_build(request.param), level=level, node_format=node_format)
 
 
+@pytest.fixture(scope="session")
+def stubs():
+    """The generated gRPC stubs."""
+    import grpc_stubs
+
+    return grpc_stubs
+
+
 @pytest.fixture
 def disk(tmp_path):
     """A file system of 120 MiB."""

@@ -5,23 +5,7 @@
 
 #include "core/cluster/changes.h"
 #include "core/cluster/cluster.h"
-
-static struct map *map;
-static struct change last;
-
-static enum sluice_status apply(const char *json)
-{
-    free(last.reply);
-    last = (struct change){.map = map, .time = 77};
-    cr_assert_eq(change_apply(&last, json, strlen(json)), SLUICE_OK);
-    if (last.text != NULL) {
-        if (map != NULL)
-            map_destroy(map);
-        map = last.result;
-        free(last.text);
-    }
-    return last.outcome;
-}
+#include "tests/unit/cluster/applied.h"
 
 static enum sluice_status refused(const char *json, const char *words)
 {

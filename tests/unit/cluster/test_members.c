@@ -8,24 +8,8 @@
 #include "core/base/random.h"
 #include "core/cluster/changes.h"
 #include "core/cluster/cluster.h"
+#include "tests/unit/cluster/applied.h"
 #include "tests/unit/seed.h"
-
-static struct map *map;
-static struct change last;
-
-static enum sluice_status apply(const char *json)
-{
-    free(last.reply);
-    last = (struct change){.map = map, .time = 77};
-    cr_assert_eq(change_apply(&last, json, strlen(json)), SLUICE_OK);
-    if (last.text != NULL) {
-        if (map != NULL)
-            map_destroy(map);
-        map = last.result;
-        free(last.text);
-    }
-    return last.outcome;
-}
 
 __attribute__((format(printf, 1, 2))) static enum sluice_status change(const char *format, ...)
 {

@@ -16,6 +16,7 @@
 #include "core/base/log/log.h"
 #include "core/base/random.h"
 #include "core/versions/versions__.h"
+#include "tests/unit/versions/writer.h"
 #include "twin.h"
 
 #define GROUP 7u
@@ -251,11 +252,6 @@ Test(store, shards_share_a_cache_and_each_has_its_part)
 
 /* A process that applies and flushes, and tells what it was told is durable. It waits for a word before it begins: all
  * are forked before anything starts a thread. */
-struct writer {
-    pid_t pid;
-    int go, told;
-};
-
 static void write_until_killed(const char *path, int go, int told)
 {
     struct news news = {0};
@@ -277,21 +273,6 @@ static void write_until_killed(const char *path, int go, int told)
         if (news.durable > before && write(told, &news.durable, 8) != 8)
             _exit(5);
     }
-}
-
-static struct writer fork_writer(const char *path)
-{
-    int go[2], told[2];
-    cr_assert_eq(pipe(go), 0);
-    cr_assert_eq(pipe(told), 0);
-    pid_t pid = fork();
-    if (pid == 0) {
-        close(told[0]);
-        write_until_killed(path, go[0], told[1]);
-    }
-    close(go[0]);
-    close(told[1]);
-    return (struct writer){.pid = pid, .go = go[1], .told = told[0]};
 }
 
 /* Lets it work until it has told something durable and some time more; gives the last that it told. */
@@ -323,7 +304,7 @@ Test(store, after_kill_9_a_consistent_prefix_with_all_that_was_durable_is_there,
     random_seed(&random, test_seed("store crash"));
     twin_directory(path);
     for (int i = 0; i < CRASHES; i++)
-        writers[i] = fork_writer(path);
+        writers[i] = fork_writer(path, write_until_killed);
     for (int i = 0; i < CRASHES; i++) {
         uint64_t promised = run_and_kill(&writers[i], (useconds_t)random_below(&random, 60000));
         cr_assert_gt(promised, 0);

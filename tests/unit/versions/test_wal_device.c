@@ -15,6 +15,7 @@
 #include "core/base/log/log.h"
 #include "core/base/random.h"
 #include "core/versions/wal/wal_format.h"
+#include "tests/unit/versions/writer.h"
 #include "twin.h"
 
 #define SEGMENT (256u << 10)
@@ -136,11 +137,6 @@ Test(wal_device, without_a_thread_there_is_nothing_to_wait_on)
     twin_remove(path);
 }
 
-struct writer {
-    pid_t pid;
-    int go, told;
-};
-
 static void write_until_killed(const char *path, int go, int told)
 {
     struct seen seen;
@@ -172,21 +168,6 @@ static void write_until_killed(const char *path, int go, int told)
     }
 }
 
-static struct writer fork_writer(const char *path)
-{
-    int go[2], told[2];
-    cr_assert_eq(pipe(go), 0);
-    cr_assert_eq(pipe(told), 0);
-    pid_t pid = fork();
-    if (pid == 0) {
-        close(told[0]);
-        write_until_killed(path, go[0], told[1]);
-    }
-    close(go[0]);
-    close(told[1]);
-    return (struct writer){.pid = pid, .go = go[1], .told = told[0]};
-}
-
 #define CRASHES 8
 
 Test(wal_device, after_kill_9_everything_acknowledged_is_there, .timeout = 60)
@@ -198,7 +179,7 @@ Test(wal_device, after_kill_9_everything_acknowledged_is_there, .timeout = 60)
     random_seed(&random, test_seed("log crash"));
     twin_directory(path);
     for (int i = 0; i < CRASHES; i++)
-        writers[i] = fork_writer(path);
+        writers[i] = fork_writer(path, write_until_killed);
     uint64_t acknowledged = 0;
     for (int i = 0; i < CRASHES; i++) {
         uint64_t word;

@@ -8,11 +8,3 @@ def shared_store():
     with Empty(nodes=1) as cluster:
         Cluster.wait_for(lambda: cluster.status()["level"] >= 4, 20, "the cluster level does not rise")
         yield cluster
-
-
-@pytest.fixture(scope="session")
-def stubs():
-    """The generated gRPC stubs."""
-    import grpc_stubs
-
-    return grpc_stubs

@@ -8,11 +8,3 @@ def cluster():
     with Empty(nodes=1) as started:
         Cluster.wait_for(lambda: started.status()["level"] >= 4, 20, "the cluster level does not rise")
         yield started
-
-
-@pytest.fixture(scope="module")
-def stubs():
-    """The generated gRPC stubs."""
-    import grpc_stubs
-
-    return grpc_stubs

@@ -6,6 +6,7 @@ import json
 import zipfile
 
 from lambda_kit import value
+from lambda_upload import lambda_status as status
 
 # Evaluates what is put below the configured prefix, and writes the result below out/.
 MAIN = """
@@ -67,10 +68,6 @@ def refused(cluster, *arguments):
     done = cluster.cli(*arguments, status=None)
     assert done.returncode in (1, 2), (done.returncode, done.stdout, done.stderr)
     return done.stderr
-
-
-def status(cluster, name):
-    return cluster.http().call("GET", f"/v1/lambdas/{name}").json
 
 
 def ask(cluster, name, expression=""):

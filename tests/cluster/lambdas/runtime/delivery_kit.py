@@ -8,16 +8,13 @@ import time
 import urllib.parse
 
 from lambda_kit import PATIENCE_S
+from lambda_upload import lambda_status as status
 
 
 def upload(cluster, folder, file, source, *options):
     path = folder / file
     path.write_text(source)
     return cluster.cli("lambda", "put", path, *options)
-
-
-def status(cluster, name):
-    return cluster.http().call("GET", f"/v1/lambdas/{name}").json
 
 
 def wait_status(cluster, name, condition):

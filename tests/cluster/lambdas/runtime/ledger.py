@@ -11,15 +11,12 @@ import uuid
 
 from harness import Busy
 from lambda_kit import PATIENCE_S
+from lambda_upload import lambda_status as status
 
 
 def install(cluster, file, *options):
     done = cluster.cli("lambda", "put", file, "--timeout", 50, *options, status=None)
     assert done.returncode == 0, done.stderr
-
-
-def status(cluster, name):
-    return cluster.http().call("GET", f"/v1/lambdas/{name}").json
 
 
 def make_pool(cluster, prefix, **policy):

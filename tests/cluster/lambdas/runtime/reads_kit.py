@@ -9,6 +9,7 @@ import uuid
 
 import pytest
 from lambda_kit import PATIENCE_S
+from lambda_upload import lambda_status as status
 from waiting import wait_for
 
 ISOLATIONS = [pytest.param("inprocess", marks=pytest.mark.deep), "process"]
@@ -17,10 +18,6 @@ numbers = itertools.count()
 
 def fresh_name():
     return f"r{next(numbers)}"
-
-
-def status(cluster, name):
-    return cluster.http().call("GET", f"/v1/lambdas/{name}").json
 
 
 def act(cluster, name, action):

@@ -5,6 +5,7 @@ import json
 import pytest
 from harness import BUILD, Empty
 from lambda_kit import value
+from lambda_upload import lambda_status as status
 from mixed import LEVEL, RELEASED_LEVEL, Mixed
 from sluice_cli import run_cli
 
@@ -35,10 +36,6 @@ def source(tmp_path):
 
 def works(cluster, *arguments):
     return cluster.cli(*arguments).stdout
-
-
-def status(cluster, name):
-    return cluster.http().call("GET", f"/v1/lambdas/{name}").json
 
 
 def options(document):

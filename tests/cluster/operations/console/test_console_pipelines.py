@@ -6,6 +6,7 @@ import re
 import pytest
 from console_tools import call_json, put, see_tiles
 from harness import Busy
+from lambda_upload import lambda_status as status
 from sluice_cli import run_cli
 
 STAGE = """
@@ -41,10 +42,6 @@ def chain(name, **second):
                      {"name": "constructor", "prefix": f"{name}/mid/", "lambda": "stage", "config": {"from": f"{name}/mid/", "to": f"{name}/out/", **second}},
                      {"name": "__proto__", "prefix": f"{name}/out/"}],
         "edges": [{"from": "first", "to": "constructor"}, {"from": "constructor", "to": "__proto__"}]}
-
-
-def status(cluster, name):
-    return cluster.http().call("GET", f"/v1/lambdas/{name}").json
 
 
 @pytest.mark.deep
