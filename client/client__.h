@@ -402,6 +402,7 @@ void *job__create(struct sluice_client *client, size_t size, const struct sluice
 /* The same for what has a name; NULL: the call is about all there is. */
 void *job__create_named(struct sluice_client *client, size_t size, const struct sluice_call *call, const char *name,
                         sluice_done done, void *arg, void (*deinit)(struct job *self));
+uint64_t job__deadline(const struct sluice_client *client, const struct sluice_call *call);
 /* Until its deadline; at least 1. */
 uint64_t job__left_ns(const struct job *self);
 /* Answers from the next sluice_process on; for what is wrong with a call at its start. */
@@ -423,6 +424,28 @@ void job__nothing(void *arg, const struct sluice_answer *answer);
 /* The parts that all of a job's asks share. */
 void job__ask(struct job *self, struct ask *ask, enum wire_type type,
               void (*done)(struct ask *self, const struct reply *reply));
+
+/* --- Tasks (task.c): a call of the user's that makes several calls of libsluice, one at a time -------------------- */
+
+/* The first member of its owner, with which it is freed. */
+struct task {
+    struct sluice_client *client;
+    struct sluice_call call; /* the user's */
+    uint64_t deadline_ns;
+    sluice_done done;
+    void *arg;
+    void (*deinit)(struct task *self); /* or NULL */
+};
+
+/* NULL: `done` has been called. */
+void *task__create(struct sluice_client *client, size_t size, const struct sluice_call *call, sluice_done done,
+                   void *arg);
+/* For the task's next call. */
+struct sluice_call task__call(const struct task *self);
+void task__renew(struct task *self);
+/* Both end the task. A refusal is for an invalid call at its start: `done` is called later. */
+void task__answer(struct task *self, const struct sluice_answer *answer);
+void task__refuse(struct task *self, enum sluice_status status, const char *why);
 
 /* --- Records and queries (record.c) --------------------------------------------------------------------------------
  */

@@ -13,6 +13,12 @@ static void say_verdict(struct timer *timer)
     job__fail(self, self->status, self->detail);
 }
 
+uint64_t job__deadline(const struct sluice_client *client, const struct sluice_call *call)
+{
+    const uint64_t ms = call->timeout_ms == 0 ? client->timeout_ms : call->timeout_ms;
+    return clock_monotonic_ns() + (ms < CLIENT_TIMEOUT_MS_MAX ? ms : CLIENT_TIMEOUT_MS_MAX) * NS_PER_MS;
+}
+
 void *job__create(struct sluice_client *client, size_t size, const struct sluice_call *call, sluice_done done,
                   void *arg, void (*deinit)(struct job *self))
 {
@@ -23,13 +29,10 @@ void *job__create(struct sluice_client *client, size_t size, const struct sluice
         done(arg, &answer);
         return NULL;
     }
-    uint32_t timeout_ms = call->timeout_ms == 0                      ? client->timeout_ms
-                          : call->timeout_ms > CLIENT_TIMEOUT_MS_MAX ? CLIENT_TIMEOUT_MS_MAX
-                                                                     : call->timeout_ms;
     self->client = client;
     self->done = done;
     self->arg = arg;
-    self->deadline_ns = clock_monotonic_ns() + timeout_ms * NS_PER_MS;
+    self->deadline_ns = job__deadline(client, call);
     self->after = call->after_ns > client->restored_time ? call->after_ns : client->restored_time;
     self->admin = call->admin;
     self->grants = json_incref(client->grants);

@@ -17,7 +17,7 @@ static const struct sluice_large *descriptor_of(const struct sluice_version *ver
 
 static void finish(void *arg, const struct sluice_answer *answer)
 {
-    large__answer(arg, answer);
+    task__answer(arg, answer);
 }
 
 static void on_sealed(void *arg, const struct sluice_answer *answer)
@@ -54,18 +54,18 @@ static void adopt_next(struct large__task *task)
     while (self->at < self->count && descriptor_of(&self->versions[self->at]) == NULL)
         self->at++;
     if (self->at == self->count) {
-        restore__until(task->client, &task->call, self->versions, self->count, self->until_ns, finish, self);
+        restore__until(task->base.client, &task->base.call, self->versions, self->count, self->until_ns, finish, self);
         return;
     }
     const struct sluice_version *version = &self->versions[self->at];
-    if (task->client->map == NULL) {
-        large__refuse(task, SLUICE_UNAVAILABLE, "no core node has been reached yet; try again");
+    if (task->base.client->map == NULL) {
+        task__refuse(&task->base, SLUICE_UNAVAILABLE, "no core node has been reached yet; try again");
         return;
     }
     large_restored_id(descriptor_of(version), task->upload.id);
-    const char *why = large__place(task->client, version->key, version->key_size, task->upload.id);
+    const char *why = large__place(task->base.client, version->key, version->key_size, task->upload.id);
     if (why != NULL)
-        large__refuse(task, SLUICE_TOO_LARGE, why);
+        task__refuse(&task->base, SLUICE_TOO_LARGE, why);
     else if (large__task_name(task, version->key, version->key_size, NULL))
         large__load(task, on_loaded);
 }
@@ -73,7 +73,7 @@ static void adopt_next(struct large__task *task)
 void large__restore(struct sluice_client *client, const struct sluice_call *call, const struct sluice_version *versions,
                     size_t count, sluice_done done, void *arg)
 {
-    struct adoption *self = large__task_create(client, sizeof(*self), call, done, arg);
+    struct adoption *self = task__create(client, sizeof(*self), call, done, arg);
     if (self == NULL)
         return;
     self->versions = versions;

@@ -9,7 +9,7 @@ static void on_patched_again(void *arg, const struct sluice_answer *answer)
     if (answer->status == SLUICE_TOO_LARGE)
         derive__again(arg, &(struct sluice_answer){.status = SLUICE_CONDITION_FAILED});
     else
-        large__answer(arg, answer);
+        task__answer(arg, answer);
 }
 
 /* The shard replays an earlier success, refuses a condition or a missing object, or appends to a small value. */
@@ -53,18 +53,18 @@ static void read_latest(struct large__task *task)
 {
     const struct sluice_operation *patch = &((struct derive *)task)->operation;
     const struct sluice_get get = {
-        .call = large__call(task), .key = patch->key, .key_size = patch->key_size, .head = true};
-    sluice_get(task->client, &get, on_latest, task);
+        .call = task__call(&task->base), .key = patch->key, .key_size = patch->key_size, .head = true};
+    sluice_get(task->base.client, &get, on_latest, task);
 }
 
 static void on_patched(void *arg, const struct sluice_answer *answer)
 {
     struct derive *self = arg;
-    const struct sluice_client *client = self->task.client;
+    const struct sluice_client *client = self->task.base.client;
     char place[LARGE_PLACE_DIGITS];
     if (answer->status != SLUICE_TOO_LARGE || client->map == NULL ||
         large__place(client, self->operation.key, self->operation.key_size, place) != NULL) {
-        large__answer(&self->task, answer);
+        task__answer(&self->task.base, answer);
         return;
     }
     if (self->write.idempotency_key != NULL && !write__key_of(&self->write, &self->key)) {
@@ -89,7 +89,7 @@ void sluice_append(struct sluice_client *client, const struct sluice_write *requ
     self->keep_type = true;
     self->keep_labels = self->labels.size == 0;
     if (self->operation.kind != SLUICE_PATCH || self->operation.codec != SLUICE_CODEC_APPEND)
-        large__refuse(&self->task, SLUICE_INVALID, "an append is one patch with the codec SLUICE_CODEC_APPEND");
+        task__refuse(&self->task.base, SLUICE_INVALID, "an append is one patch with the codec SLUICE_CODEC_APPEND");
     else
         sluice_write(client, request, on_patched, self);
 }

@@ -45,7 +45,7 @@ static void on_version(void *arg, const struct sluice_answer *answer)
     if (answer->status == SLUICE_CONDITION_FAILED && self->operation.kind == SLUICE_PATCH)
         derive__again(self, answer);
     else
-        large__answer(&self->task, answer);
+        task__answer(&self->task.base, answer);
 }
 
 static void write_version(struct derive *self)
@@ -109,7 +109,7 @@ static void on_stored(void *arg, const struct sluice_answer *answer)
     self->task.upload.version = answer->objects[0].version;
     if (++self->pieces > self->furthest) {
         self->furthest = self->pieces;
-        large__task_renew(&self->task);
+        task__renew(&self->task.base);
     }
     if (self->in_place) {
         self->extended.source = self->source_large;
@@ -148,8 +148,8 @@ static void store_piece(struct derive *self, const void *data, size_t size, uint
         large__mark_sealed(&self->task);
     const struct sluice_operation operations[2] = {large__record_put(&self->task.upload, record_key), chunk};
     const struct sluice_write write = {
-        .call = large__call(&self->task), .operations = operations, .operation_count = 2};
-    sluice_write(self->task.client, &write, on_stored, self);
+        .call = task__call(&self->task.base), .operations = operations, .operation_count = 2};
+    sluice_write(self->task.base.client, &write, on_stored, self);
 }
 
 static void store_appended(struct derive *self, uint32_t before)
@@ -200,27 +200,27 @@ static void on_latest_range(void *arg, const struct sluice_answer *answer)
 static void next_piece(struct derive *self)
 {
     const uint64_t at = record_of(self)->size;
-    const struct sluice_call call = large__call(&self->task);
+    const struct sluice_call call = task__call(&self->task.base);
     char key[LARGE__KEY_BYTES];
     if (at >= final_size(self)) {
         large__seal(&self->task, on_sealed);
     } else if (at < self->source.size && self->source.large != NULL) {
         const struct sluice_object source = {
             .key = "", .content_type = "", .size = self->source.size, .large = self->source.large};
-        sluice_large_read(self->task.client, &call, &source, at, SLUICE_CHUNK_BYTES, on_source_chunk, self);
+        sluice_large_read(self->task.base.client, &call, &source, at, SLUICE_CHUNK_BYTES, on_source_chunk, self);
     } else if (at < self->source.size) {
         const struct sluice_get get = {.call = call,
                                        .key = self->operation.key,
                                        .key_size = self->operation.key_size,
                                        .offset = at,
                                        .length = SLUICE_CHUNK_BYTES};
-        sluice_get(self->task.client, &get, on_latest_range, self);
+        sluice_get(self->task.base.client, &get, on_latest_range, self);
     } else if (at % SLUICE_CHUNK_BYTES == 0) {
         store_appended(self, 0);
     } else {
         const struct sluice_get get = {
             .call = call, .key = key, .key_size = large__chunk_key(self->task.upload.id, at, key), .head = true};
-        sluice_get(self->task.client, &get, on_last_chunk, self);
+        sluice_get(self->task.base.client, &get, on_last_chunk, self);
     }
 }
 
@@ -242,10 +242,10 @@ static void on_begun(void *arg, const struct sluice_answer *answer)
 void derive__upload(struct derive *self)
 {
     const struct sluice_upload upload = {
-        .call = large__call(&self->task), .key = self->operation.key, .key_size = self->operation.key_size};
+        .call = task__call(&self->task.base), .key = self->operation.key, .key_size = self->operation.key_size};
     self->in_place = false;
     self->pieces = 0;
-    sluice_upload_begin(self->task.client, &upload, on_begun, self);
+    sluice_upload_begin(self->task.base.client, &upload, on_begun, self);
 }
 
 /* --- Sharing --- */
@@ -274,15 +274,15 @@ static void fork_upload(struct derive *self, const struct large__upload *source)
                                                .key_size = (uint16_t)self->operation.key_size,
                                                .crc = large_crc(self->source.large),
                                                .size = shared,
-                                               .from_ns = self->task.client->seen_time,
+                                               .from_ns = self->task.base.client->seen_time,
                                                .shared = shared};
     memcpy(fork->value.record.parent, shared == source->value.record.shared ? source->value.record.parent : source->id,
            LARGE_ID_DIGITS);
     const struct sluice_operation operations[2] = {large__record_put(fork, keys[0]),
                                                    large__record_put(source, keys[1])};
     const struct sluice_write write = {
-        .call = large__call(&self->task), .operations = operations, .operation_count = 2};
-    sluice_write(self->task.client, &write, on_forked, self);
+        .call = task__call(&self->task.base), .operations = operations, .operation_count = 2};
+    sluice_write(self->task.base.client, &write, on_forked, self);
 }
 
 /* Another append has stored bytes behind the source's end. Waiting for its version only saves a fork. */
@@ -296,7 +296,7 @@ static bool worth_waiting(struct derive *self, uint64_t size)
         return true;
     }
     const uint64_t waited = now - self->blocked.since_ns;
-    return waited < BLOCKED_NS && now + 2 * waited < self->task.deadline_ns;
+    return waited < BLOCKED_NS && now + 2 * waited < self->task.base.deadline_ns;
 }
 
 static void on_source_record(void *arg, const struct sluice_answer *answer)

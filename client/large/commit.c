@@ -21,8 +21,8 @@ struct commit {
 void large__mark_sealed(struct large__task *task)
 {
     struct large_record *record = &task->upload.value.record;
-    const struct sluice_call call = large__call(task);
-    uint64_t until_ns = client__cluster_time(task->client) + call.timeout_ms * NS_PER_MS + SLACK_NS;
+    const struct sluice_call call = task__call(&task->base);
+    uint64_t until_ns = client__cluster_time(task->base.client) + call.timeout_ms * NS_PER_MS + SLACK_NS;
     record->state = LARGE_SEALED;
     record->until_ns = until_ns > record->until_ns ? until_ns : record->until_ns;
 }
@@ -30,12 +30,12 @@ void large__mark_sealed(struct large__task *task)
 void large__seal(struct large__task *task, sluice_done sealed)
 {
     large__mark_sealed(task);
-    large__store(task->client, large__call(task), &task->upload, sealed, task);
+    large__store(task->base.client, task__call(&task->base), &task->upload, sealed, task);
 }
 
 static void finish(void *arg, const struct sluice_answer *answer)
 {
-    large__answer(arg, answer);
+    task__answer(arg, answer);
 }
 
 static struct sluice_large descriptor(const struct large__task *task)
@@ -54,14 +54,14 @@ static void on_sealed(void *arg, const struct sluice_answer *answer)
     memcpy(self->type + self->put.content_type_size, &large, sizeof(large));
     self->put.content_type_size += sizeof(large);
     self->put.data_size = 0;
-    self->write.call = large__call(&self->task);
-    write__large(self->task.client, &self->write, self->task.upload.value.record.until_ns, finish, self);
+    self->write.call = task__call(&self->task.base);
+    write__large(self->task.base.client, &self->write, self->task.upload.value.record.until_ns, finish, self);
 }
 
 static void on_searched(void *arg, const struct sluice_answer *answer)
 {
     if (answer->status == SLUICE_OK)
-        large__answer(arg, answer);
+        task__answer(arg, answer);
     else if (answer->status == SLUICE_NOT_FOUND)
         large__seal(arg, on_sealed);
     else
@@ -71,8 +71,8 @@ static void on_searched(void *arg, const struct sluice_answer *answer)
 static void put_plain(struct commit *self, const void *data)
 {
     self->put.data = data;
-    self->write.call = large__call(&self->task);
-    sluice_write(self->task.client, &self->write, finish, self);
+    self->write.call = task__call(&self->task.base);
+    sluice_write(self->task.base.client, &self->write, finish, self);
 }
 
 static void on_gathered(void *arg, const struct sluice_answer *answer)
@@ -80,18 +80,18 @@ static void on_gathered(void *arg, const struct sluice_answer *answer)
     if (answer->status == SLUICE_OK)
         put_plain(arg, answer->objects[0].data);
     else
-        large__answer(arg, answer);
+        task__answer(arg, answer);
 }
 
 static void gather(struct commit *self)
 {
     const struct sluice_large large = descriptor(&self->task);
     const struct sluice_object object = {.key = "", .content_type = "", .size = self->put.data_size, .large = &large};
-    const struct sluice_call call = large__call(&self->task);
+    const struct sluice_call call = task__call(&self->task.base);
     if (object.size == 0)
         put_plain(self, "");
     else
-        sluice_large_read(self->task.client, &call, &object, 0, object.size, on_gathered, self);
+        sluice_large_read(self->task.base.client, &call, &object, 0, object.size, on_gathered, self);
 }
 
 static void on_loaded(struct large__task *task)
@@ -107,13 +107,13 @@ static void on_loaded(struct large__task *task)
     else if (self->put.content_type_size > SLUICE_LARGE_TYPE_BYTES_MAX)
         large__fail(task, SLUICE_INVALID, "the content type of a value over 64 MiB is limited to %u bytes",
                     SLUICE_LARGE_TYPE_BYTES_MAX);
-    else if (large__place(task->client, self->put.key, self->put.key_size, place) != NULL ||
+    else if (large__place(task->base.client, self->put.key, self->put.key_size, place) != NULL ||
              (record->until_ns == 0 && memcmp(place, task->upload.id, sizeof(place)) != 0))
         large__fail(
             task, SLUICE_CONFLICT,
             "the kind, replicas or selector of the key's pool have changed since the upload began; start a new upload");
     else if (record->until_ns != 0)
-        large__find(task->client, large__call(task), &task->upload, record->until_ns, on_searched, task);
+        large__find(task->base.client, task__call(&task->base), &task->upload, record->until_ns, on_searched, task);
     else
         large__seal(task, on_sealed);
 }
@@ -123,7 +123,7 @@ static void commit_start(struct large__task *task)
     large__load(task, on_loaded);
 }
 
-static void commit_deinit(struct large__task *task)
+static void commit_deinit(struct task *task)
 {
     free(((struct commit *)task)->subject);
     free(((struct commit *)task)->idempotency_key);
@@ -165,20 +165,20 @@ void sluice_upload_commit(struct sluice_client *client, const char *id, const st
                           sluice_done done, void *arg)
 {
     const struct sluice_operation *put = request->operations;
-    struct commit *self = large__task_create(client, sizeof(*self), &request->call, done, arg);
+    struct commit *self = task__create(client, sizeof(*self), &request->call, done, arg);
     if (self == NULL)
         return;
     self->task.start = commit_start;
-    self->task.deinit = commit_deinit;
+    self->task.base.deinit = commit_deinit;
     const char *why = NULL;
     if (request->operation_count != 1 || put->kind != SLUICE_PUT || put->content_type_size > sizeof(self->type))
-        large__refuse(&self->task, SLUICE_INVALID, "a commit is one put, with a content type of at most 255 bytes");
+        task__refuse(&self->task.base, SLUICE_INVALID, "a commit is one put, with a content type of at most 255 bytes");
     else if ((why = sluice_labels_read(put->labels, put->labels_size, &self->labels)) != NULL)
-        large__refuse(&self->task, SLUICE_INVALID, why);
+        task__refuse(&self->task.base, SLUICE_INVALID, why);
     else if (!large__task_name(&self->task, put->key, put->key_size, id != NULL ? id : ""))
         return;
     else if (!copy_request(self, request))
-        large__refuse(&self->task, SLUICE_MEMORY, "no memory for the write; nothing was applied");
+        task__refuse(&self->task.base, SLUICE_MEMORY, "no memory for the write; nothing was applied");
     else
         commit_start(&self->task);
 }

@@ -45,7 +45,7 @@ static void on_probed_before_refusal(void *arg, const struct sluice_answer *answ
     if (is_unanswered(answer) || answer->status == SLUICE_QUOTA_EXCEEDED)
         report_refusal(arg);
     else
-        large__answer(arg, answer);
+        task__answer(arg, answer);
 }
 
 /* For a refusal that depends on the source, which may have been another when the request first came. */
@@ -65,14 +65,14 @@ static void on_probed_before_upload(void *arg, const struct sluice_answer *answe
     if (is_unanswered(answer))
         derive__upload(arg);
     else
-        large__answer(arg, answer);
+        task__answer(arg, answer);
 }
 
 static void copy_large(struct large__task *task)
 {
     struct derive *self = (struct derive *)task;
     char place[LARGE_PLACE_DIGITS];
-    const char *why = large__place(task->client, self->operation.key, self->operation.key_size, place);
+    const char *why = large__place(task->base.client, self->operation.key, self->operation.key_size, place);
     if (why != NULL)
         refuse(self, SLUICE_TOO_LARGE, "", why);
     else if (memcmp(place, self->source.large->id, sizeof(place)) == 0)
@@ -118,18 +118,20 @@ static void on_source(void *arg, const struct sluice_answer *answer)
 static void read_source(struct large__task *task)
 {
     const struct copying *self = (struct copying *)task;
-    struct sluice_get get = {
-        .call = large__call(task), .key = self->from.key, .key_size = self->key_size, .version = self->from.version};
-    get.call.admin = task->call.admin;
-    if (task->client->map->level < LARGE_LEVEL)
+    struct sluice_get get = {.call = task__call(&task->base),
+                             .key = self->from.key,
+                             .key_size = self->key_size,
+                             .version = self->from.version};
+    get.call.admin = task->base.call.admin;
+    if (task->base.client->map->level < LARGE_LEVEL)
         large__fail(task, SLUICE_INVALID, "a copy needs cluster level 4; finish upgrading the nodes");
     else
-        sluice_get(task->client, &get, on_source, task);
+        sluice_get(task->base.client, &get, on_source, task);
 }
 
 static void begin(struct large__task *task)
 {
-    if (task->client->map == NULL || task->client->map->level < LARGE_LEVEL)
+    if (task->base.client->map == NULL || task->base.client->map->level < LARGE_LEVEL)
         large__renew_map(task, read_source);
     else
         read_source(task);
@@ -161,7 +163,7 @@ void sluice_copy(struct sluice_client *client, const struct sluice_write *reques
                                     ? SLUICE_INVALID
                                     : query__check_key(copy->source, copy->source_size, request->call.admin, &why);
     if (status != SLUICE_OK) {
-        large__refuse(task, status, why);
+        task__refuse(&task->base, status, why);
         return;
     }
     self->from.version = copy->version;
@@ -174,5 +176,5 @@ void sluice_copy(struct sluice_client *client, const struct sluice_write *reques
     if (make_key(self))
         begin(task);
     else
-        large__refuse(task, SLUICE_MEMORY, "no memory for the write; nothing was applied");
+        task__refuse(&task->base, SLUICE_MEMORY, "no memory for the write; nothing was applied");
 }

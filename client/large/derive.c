@@ -7,7 +7,7 @@
 
 #define RACE_PAUSE_NS (16 * NS_PER_MS) /* at most */
 
-static void derive_deinit(struct large__task *task)
+static void derive_deinit(struct task *task)
 {
     struct derive *self = (struct derive *)task;
     free((char *)(uintptr_t)self->write.subject);
@@ -53,22 +53,23 @@ struct derive *derive__create(struct sluice_client *client, size_t size, const s
                               uint64_t bytes_max, sluice_done done, void *arg)
 {
     const struct sluice_operation *given = request->operations;
-    struct derive *self = large__task_create(client, size, &request->call, done, arg);
+    struct derive *self = task__create(client, size, &request->call, done, arg);
     const char *why = NULL;
     if (self == NULL)
         return NULL;
-    self->task.deinit = derive_deinit;
+    self->task.base.deinit = derive_deinit;
     self->bytes_max = bytes_max != 0 && bytes_max < SLUICE_LARGE_BYTES_MAX ? bytes_max : SLUICE_LARGE_BYTES_MAX;
     if (request->operation_count != 1 || given->content_type_size > sizeof(self->type))
-        large__refuse(&self->task, SLUICE_INVALID, "expected one operation, with a content type of at most 255 bytes");
+        task__refuse(&self->task.base, SLUICE_INVALID,
+                     "expected one operation, with a content type of at most 255 bytes");
     else if (given->kind == SLUICE_PATCH && given->data_size > WIRE_VALUE_BYTES_MAX)
-        large__refuse(&self->task, SLUICE_TOO_LARGE, "one append is limited to 64 MiB");
+        task__refuse(&self->task.base, SLUICE_TOO_LARGE, "one append is limited to 64 MiB");
     else if ((why = sluice_labels_read(given->labels, given->labels_size, &self->labels)) != NULL)
-        large__refuse(&self->task, SLUICE_INVALID, why);
+        task__refuse(&self->task.base, SLUICE_INVALID, why);
     else if (!large__task_name(&self->task, given->key, given->key_size, NULL))
         return NULL;
     else if (!copy_request(self, request))
-        large__refuse(&self->task, SLUICE_MEMORY, "no memory for the write; nothing was applied");
+        task__refuse(&self->task.base, SLUICE_MEMORY, "no memory for the write; nothing was applied");
     else
         return self;
     return NULL;
@@ -140,15 +141,15 @@ void derive__write(struct derive *self, const struct sluice_operation *operation
     struct sluice_write write = self->write;
     const struct write__attempt attempt = {
         .key = write.idempotency_key != NULL ? &self->key : NULL, .until_ns = until_ns, .tentative = tentative};
-    write.call = large__call(&self->task);
-    write.call.admin = self->task.call.admin;
+    write.call = task__call(&self->task.base);
+    write.call.admin = self->task.base.call.admin;
     write.operations = operation;
-    write__try(self->task.client, &write, &attempt, done, self);
+    write__try(self->task.base.client, &write, &attempt, done, self);
 }
 
 void derive__finish(void *arg, const struct sluice_answer *answer)
 {
-    large__answer(arg, answer);
+    task__answer(arg, answer);
 }
 
 void derive__again(struct derive *self, const struct sluice_answer *failure)

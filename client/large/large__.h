@@ -20,16 +20,10 @@ struct large__upload {
     } value;
 };
 
-/* One call of the user's, made of several calls of libsluice, one at a time. The first member of its owner, with which
- * it is freed. */
+/* A task about one upload. */
 struct large__task {
-    struct sluice_client *client;
-    struct sluice_call call; /* the user's */
-    uint64_t deadline_ns;
-    sluice_done done;
-    void *arg;
+    struct task base;
     void (*start)(struct large__task *self); /* and again after a failure that may pass */
-    void (*deinit)(struct large__task *self);
     void (*loaded)(struct large__task *self);
     struct large__upload upload;
     bool creates; /* a missing record is no error */
@@ -37,20 +31,11 @@ struct large__task {
 
 /* --- task.c --- */
 
-/* NULL: `done` has been called. */
-void *large__task_create(struct sluice_client *client, size_t size, const struct sluice_call *call, sluice_done done,
-                         void *arg);
 /* Names the upload; `id` may be NULL, or any text. False: the task has ended, and `done` is called later. */
 bool large__task_name(struct large__task *self, const char *key, size_t key_size, const char *id);
-void large__task_renew(struct large__task *self);
-/* For the task's next call. */
-struct sluice_call large__call(const struct large__task *self);
-/* These three end the task. */
-void large__answer(struct large__task *self, const struct sluice_answer *answer);
+/* Ends the task. */
 void large__fail(struct large__task *self, enum sluice_status status, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-/* For what is wrong with a call at its start: `done` is called later. */
-void large__refuse(struct large__task *self, enum sluice_status status, const char *why);
 /* Starts the task again if the failure may pass and there is time; otherwise ends it. */
 void large__retry(struct large__task *self, const struct sluice_answer *failure);
 void large__retry_after(struct large__task *self, const struct sluice_answer *failure, uint64_t pause_ns);

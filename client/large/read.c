@@ -41,7 +41,7 @@ static void keep_chunks(struct reading *self)
     char key[LARGE__KEY_BYTES];
     const struct sluice_get get = {
         .call = {.admin = true}, .key = key, .key_size = large__record_key(self->large.id, key)};
-    sluice_get(self->task.client, &get, on_record, self->task.client);
+    sluice_get(self->task.base.client, &get, on_record, self->task.base.client);
 }
 
 static void read_part(struct large__task *task);
@@ -91,7 +91,7 @@ static void on_part(void *arg, const struct sluice_answer *answer)
     if ((self->offset + self->filled) % SLUICE_CHUNK_BYTES == 0)
         keep_chunks(self);
     if (self->filled < self->length) {
-        large__task_renew(&self->task);
+        task__renew(&self->task.base);
         memcpy(self->owner, self->large.id, sizeof(self->owner));
         read_part(&self->task);
         return;
@@ -99,7 +99,7 @@ static void on_part(void *arg, const struct sluice_answer *answer)
     self->object.value = self->joined != NULL ? self->joined : chunk->value;
     self->object.data = self->joined != NULL ? sluice_value_data(self->joined) : chunk->data;
     self->object.data_size = self->length;
-    large__answer(&self->task, &self->answer);
+    task__answer(&self->task.base, &self->answer);
 }
 
 static void read_part(struct large__task *task)
@@ -107,15 +107,15 @@ static void read_part(struct large__task *task)
     const struct reading *self = (struct reading *)task;
     char key[LARGE__KEY_BYTES];
     uint64_t at = self->offset + self->filled;
-    const struct sluice_get get = {.call = large__call(task),
+    const struct sluice_get get = {.call = task__call(&task->base),
                                    .key = key,
                                    .key_size = large__chunk_key(self->owner, at, key),
                                    .offset = at % SLUICE_CHUNK_BYTES,
                                    .length = part_size(self)};
-    sluice_get(task->client, &get, on_part, task);
+    sluice_get(task->base.client, &get, on_part, task);
 }
 
-static void reading_deinit(struct large__task *task)
+static void reading_deinit(struct task *task)
 {
     sluice_value_unref(((struct reading *)task)->joined);
 }
@@ -137,7 +137,7 @@ void large__read(struct sluice_client *client, const struct sluice_call *call, c
                  uint64_t offset, uint64_t length, sluice_done done, void *arg)
 {
     const struct sluice_object *object = &of->objects[0];
-    struct reading *self = large__task_create(client, sizeof(*self), call, done, arg);
+    struct reading *self = task__create(client, sizeof(*self), call, done, arg);
     if (self == NULL)
         return;
     self->offset = offset;
@@ -145,7 +145,8 @@ void large__read(struct sluice_client *client, const struct sluice_call *call, c
     if (object->large == NULL || object->key_size > WIRE_KEY_BYTES_MAX ||
         object->content_type_size > sizeof(self->type) || object->labels_size > sizeof(self->labels) ||
         self->length == 0 || self->length > WIRE_VALUE_BYTES_MAX) {
-        large__refuse(&self->task, SLUICE_INVALID, "expected a large version, and 1 byte to 64 MiB within its value");
+        task__refuse(&self->task.base, SLUICE_INVALID,
+                     "expected a large version, and 1 byte to 64 MiB within its value");
         return;
     }
     copy_object(self, object);
@@ -157,11 +158,11 @@ void large__read(struct sluice_client *client, const struct sluice_call *call, c
                                           .durable = true,
                                           .fixed = of->fixed};
     self->task.start = read_part;
-    self->task.deinit = reading_deinit;
+    self->task.base.deinit = reading_deinit;
     bool joins = part_size(self) < self->length;
     self->joined = joins ? sluice_value_create((uint32_t)self->length) : NULL;
     if (joins && self->joined == NULL)
-        large__refuse(&self->task, SLUICE_MEMORY, "no memory for the value");
+        task__refuse(&self->task.base, SLUICE_MEMORY, "no memory for the value");
     else
         read_part(&self->task);
 }

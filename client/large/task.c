@@ -1,4 +1,4 @@
-/* Calls that are made of several others, and the records of uploads. */
+/* The retries of tasks, and the records of uploads. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,38 +8,16 @@
 
 #define RETRY_NS (100 * NS_PER_MS)
 
-void *large__task_create(struct sluice_client *client, size_t size, const struct sluice_call *call, sluice_done done,
-                         void *arg)
-{
-    struct large__task *self = calloc(1, size);
-    if (self == NULL) {
-        done(arg, &(struct sluice_answer){.status = SLUICE_MEMORY, .detail = sluice_status_text(SLUICE_MEMORY)});
-        return NULL;
-    }
-    self->client = client;
-    self->call = *call;
-    self->done = done;
-    self->arg = arg;
-    large__task_renew(self);
-    return self;
-}
-
-void large__task_renew(struct large__task *self)
-{
-    uint64_t ms = self->call.timeout_ms == 0 ? self->client->timeout_ms : self->call.timeout_ms;
-    self->deadline_ns = clock_monotonic_ns() + (ms < CLIENT_TIMEOUT_MS_MAX ? ms : CLIENT_TIMEOUT_MS_MAX) * NS_PER_MS;
-}
-
 bool large__task_name(struct large__task *self, const char *key, size_t key_size, const char *id)
 {
     const char *why = NULL;
-    enum sluice_status status = query__check_key(key, key_size, self->call.admin, &why);
+    enum sluice_status status = query__check_key(key, key_size, self->base.call.admin, &why);
     if (status == SLUICE_OK && id != NULL && !large_id_valid(id, strlen(id))) {
         status = SLUICE_INVALID;
         why = "this is not the ID of an upload; expected the 32 hexadecimal digits that its creation returned";
     }
     if (status != SLUICE_OK) {
-        large__refuse(self, status, why);
+        task__refuse(&self->base, status, why);
         return false;
     }
     if (id != NULL)
@@ -49,26 +27,6 @@ bool large__task_name(struct large__task *self, const char *key, size_t key_size
     return true;
 }
 
-struct sluice_call large__call(const struct large__task *self)
-{
-    uint64_t now = clock_monotonic_ns(), left = self->deadline_ns > now ? self->deadline_ns - now : 0;
-    return (struct sluice_call){
-        .timeout_ms = (uint32_t)(left / NS_PER_MS) + 1, .after_ns = self->call.after_ns, .admin = true};
-}
-
-static void task_free(struct large__task *self)
-{
-    if (self->deinit != NULL)
-        self->deinit(self);
-    free(self);
-}
-
-void large__answer(struct large__task *self, const struct sluice_answer *answer)
-{
-    self->done(self->arg, answer);
-    task_free(self);
-}
-
 void large__fail(struct large__task *self, enum sluice_status status, const char *format, ...)
 {
     char detail[CLIENT_DETAIL_BYTES];
@@ -76,15 +34,8 @@ void large__fail(struct large__task *self, enum sluice_status status, const char
     va_start(arguments, format);
     (void)vsnprintf(detail, sizeof(detail), format, arguments);
     va_end(arguments);
-    large__answer(self, &(struct sluice_answer){.status = status, .detail = detail, .at_ns = self->client->seen_time});
-}
-
-void large__refuse(struct large__task *self, enum sluice_status status, const char *why)
-{
-    struct job *job = job__create(self->client, sizeof(*job), &self->call, self->done, self->arg, NULL);
-    if (job != NULL)
-        job__refuse(job, status, "%s", why);
-    task_free(self);
+    task__answer(&self->base,
+                 &(struct sluice_answer){.status = status, .detail = detail, .at_ns = self->base.client->seen_time});
 }
 
 static void paused(void *arg, const struct sluice_answer *answer)
@@ -93,7 +44,7 @@ static void paused(void *arg, const struct sluice_answer *answer)
     if (answer->status == SLUICE_OK)
         self->start(self);
     else
-        large__answer(self, answer);
+        task__answer(&self->base, answer);
 }
 
 void large__retry(struct large__task *self, const struct sluice_answer *failure)
@@ -107,15 +58,15 @@ void large__retry_after(struct large__task *self, const struct sluice_answer *fa
     uint64_t again_ns = clock_monotonic_ns() + pause_ns;
     bool raced = status == SLUICE_CONDITION_FAILED;
     bool passes = raced || status == SLUICE_BUSY || status == SLUICE_UNAVAILABLE || status == SLUICE_OUTCOME_UNKNOWN;
-    if (!passes || self->client->closing || again_ns + RETRY_NS >= self->deadline_ns) {
+    if (!passes || self->base.client->closing || again_ns + RETRY_NS >= self->base.deadline_ns) {
         /* Without the objects, which are the store's own. */
         large__fail(self, raced ? SLUICE_BUSY : status, "%s",
                     raced ? "another request is changing this upload; try again" : failure->detail);
         return;
     }
-    struct job *pause = job__create(self->client, sizeof(*pause), &self->call, paused, self, NULL);
+    struct job *pause = job__create(self->base.client, sizeof(*pause), &self->base.call, paused, self, NULL);
     if (pause != NULL)
-        timer__set(&self->client->timers, &pause->verdict, again_ns);
+        timer__set(&self->base.client->timers, &pause->verdict, again_ns);
 }
 
 /* --- Records --- */
@@ -191,7 +142,7 @@ static void on_record(void *arg, const struct sluice_answer *answer)
     if (missing && self->creates) {
         self->upload.version = 0;
         self->upload.value.record = (struct large_record){
-            .format = 1, .state = LARGE_OPEN, .key_size = key_size, .from_ns = self->client->seen_time};
+            .format = 1, .state = LARGE_OPEN, .key_size = key_size, .from_ns = self->base.client->seen_time};
         self->loaded(self);
     } else if (!missing && answer->status != SLUICE_OK) {
         large__retry(self, answer);
@@ -210,8 +161,8 @@ static void on_record(void *arg, const struct sluice_answer *answer)
 void large__get_record(struct large__task *self, const char *id, sluice_done done)
 {
     char key[LARGE__KEY_BYTES];
-    const struct sluice_get get = {.call = large__call(self), .key = key, .key_size = large__record_key(id, key)};
-    sluice_get(self->client, &get, done, self);
+    const struct sluice_get get = {.call = task__call(&self->base), .key = key, .key_size = large__record_key(id, key)};
+    sluice_get(self->base.client, &get, done, self);
 }
 
 void large__load(struct large__task *self, void (*loaded)(struct large__task *self))

@@ -22,11 +22,11 @@ static void answer_state(struct large__task *task)
     char json[128];
     (void)snprintf(json, sizeof(json), "{\"upload\":\"%s\",\"offset\":%llu,\"chunk_size\":%llu}", task->upload.id,
                    (unsigned long long)task->upload.value.record.size, (unsigned long long)SLUICE_CHUNK_BYTES);
-    large__answer(task, &(struct sluice_answer){.status = SLUICE_OK,
-                                                .detail = sluice_status_text(SLUICE_OK),
-                                                .at_ns = task->client->seen_time,
-                                                .json = json,
-                                                .durable = true});
+    task__answer(&task->base, &(struct sluice_answer){.status = SLUICE_OK,
+                                                      .detail = sluice_status_text(SLUICE_OK),
+                                                      .at_ns = task->base.client->seen_time,
+                                                      .json = json,
+                                                      .durable = true});
 }
 
 static void on_stored(void *arg, const struct sluice_answer *answer)
@@ -46,7 +46,7 @@ static void load(struct large__task *task)
 static struct step *step_create(struct sluice_client *client, const struct sluice_upload *upload, const char *id,
                                 void (*loaded)(struct large__task *task), sluice_done done, void *arg)
 {
-    struct step *self = large__task_create(client, sizeof(*self), &upload->call, done, arg);
+    struct step *self = task__create(client, sizeof(*self), &upload->call, done, arg);
     if (self == NULL || !large__task_name(&self->task, upload->key, upload->key_size, id))
         return NULL;
     self->task.start = load;
@@ -100,30 +100,30 @@ static void choose_pool(struct large__task *task)
     char prefix[LARGE_POOL_BYTES], policy[192 + SELECTOR_BYTES];
     const char *key = task->upload.value.key;
     const size_t key_size = task->upload.value.record.key_size;
-    const char *why = large__place(task->client, key, key_size, task->upload.id);
+    const char *why = large__place(task->base.client, key, key_size, task->upload.id);
     if (why != NULL) {
         large__fail(task, SLUICE_TOO_LARGE, "%s", why);
         return;
     }
     (void)snprintf(prefix, sizeof(prefix), LARGE_POOL_PREFIX "%.8s", task->upload.id);
-    const struct map_pool *pool = map_pool_find(task->client->map, prefix, strlen(prefix));
+    const struct map_pool *pool = map_pool_find(task->base.client->map, prefix, strlen(prefix));
     if (pool != NULL && pool->state == MAP_POOL_LIVE) {
         load(task);
         return;
     }
-    const struct sluice_call call = large__call(task);
-    const struct map_pool *own = map_pool_of(task->client->map, key, key_size);
+    const struct sluice_call call = task__call(&task->base);
+    const struct map_pool *own = map_pool_of(task->base.client->map, key, key_size);
     (void)snprintf(
         policy, sizeof(policy),
         "{\"shards\":%u,\"replicas\":%u,\"selector\":\"%s\",\"affinity\":\"%s\",\"retention\":{\"count\":1}}",
         LARGE_POOL_SHARDS, own->replicas, own->selector, LARGE_POOL_AFFINITY);
-    sluice_pool_put(task->client, &call, prefix, policy, on_pool, task);
+    sluice_pool_put(task->base.client, &call, prefix, policy, on_pool, task);
 }
 
 static void on_map(void *arg, const struct sluice_answer *answer)
 {
     struct large__task *task = arg;
-    if (task->client->map != NULL && !task->client->closing)
+    if (task->base.client->map != NULL && !task->base.client->closing)
         task->loaded(task);
     else
         large__retry(task, answer);
@@ -131,11 +131,11 @@ static void on_map(void *arg, const struct sluice_answer *answer)
 
 void large__renew_map(struct large__task *task, void (*renewed)(struct large__task *task))
 {
-    struct sluice_backup_state request = {.call = large__call(task), .await_founding = true};
+    struct sluice_backup_state request = {.call = task__call(&task->base), .await_founding = true};
     if (request.call.timeout_ms > FOUNDING_MS)
         request.call.timeout_ms = FOUNDING_MS;
     task->loaded = renewed;
-    sluice_backup_state(task->client, &request, on_map, task);
+    sluice_backup_state(task->base.client, &request, on_map, task);
 }
 
 static void renew_map(struct large__task *task)
@@ -150,7 +150,7 @@ static void store_new(struct large__task *task)
     if (task->upload.version != 0)
         answer_state(task);
     else
-        large__store(task->client, large__call(task), &task->upload, on_stored, task);
+        large__store(task->base.client, task__call(&task->base), &task->upload, on_stored, task);
 }
 
 void sluice_upload_begin(struct sluice_client *client, const struct sluice_upload *upload, sluice_done done, void *arg)
@@ -181,7 +181,7 @@ static void store_dead(struct large__task *task)
         return;
     }
     task->upload.value.record.state = LARGE_DEAD;
-    large__store(task->client, large__call(task), &task->upload, on_stored, task);
+    large__store(task->base.client, task__call(&task->base), &task->upload, on_stored, task);
 }
 
 void sluice_upload_abort(struct sluice_client *client, const struct sluice_upload *upload, sluice_done done, void *arg)
@@ -214,8 +214,8 @@ static void store_chunk(struct large__task *task)
     char key[LARGE__KEY_BYTES], record_key[LARGE__KEY_BYTES], type[LARGE__CRC_BYTES];
     size_t key_size = large__chunk_key(task->upload.id, self->offset, key);
     if (self->offset < record->size) {
-        const struct sluice_get get = {.call = large__call(task), .key = key, .key_size = key_size, .head = true};
-        sluice_get(task->client, &get, on_earlier_chunk, task);
+        const struct sluice_get get = {.call = task__call(&task->base), .key = key, .key_size = key_size, .head = true};
+        sluice_get(task->base.client, &get, on_earlier_chunk, task);
         return;
     }
     if (self->offset > record->size || record->until_ns != 0) {
@@ -235,18 +235,19 @@ static void store_chunk(struct large__task *task)
                                                     .content_type_size = sizeof(type) - 1,
                                                     .data = self->data,
                                                     .data_size = self->size}};
-    const struct sluice_write write = {.call = large__call(task), .operations = operations, .operation_count = 2};
-    sluice_write(task->client, &write, on_stored, task);
+    const struct sluice_write write = {.call = task__call(&task->base), .operations = operations, .operation_count = 2};
+    sluice_write(task->base.client, &write, on_stored, task);
 }
 
 static void append(struct step *self, uint64_t offset, const void *data, size_t size)
 {
     if (offset % SLUICE_CHUNK_BYTES != 0 || size == 0 || size > SLUICE_CHUNK_BYTES) {
-        large__refuse(&self->task, SLUICE_INVALID, "a chunk has 1 byte to 4 MiB, and begins at a multiple of 4 MiB");
+        task__refuse(&self->task.base, SLUICE_INVALID,
+                     "a chunk has 1 byte to 4 MiB, and begins at a multiple of 4 MiB");
         return;
     }
     if (offset >= SLUICE_LARGE_BYTES_MAX) {
-        large__refuse(&self->task, SLUICE_TOO_LARGE, "a value is limited to 16 GiB");
+        task__refuse(&self->task.base, SLUICE_TOO_LARGE, "a value is limited to 16 GiB");
         return;
     }
     self->offset = offset;
@@ -273,7 +274,8 @@ void sluice_restore_chunk(struct sluice_client *client, const struct sluice_call
     if (self == NULL)
         return;
     if (!call->admin || large == NULL) {
-        large__refuse(&self->task, SLUICE_INVALID, "restoring a chunk needs admin and the descriptor of its version");
+        task__refuse(&self->task.base, SLUICE_INVALID,
+                     "restoring a chunk needs admin and the descriptor of its version");
         return;
     }
     large_restored_id(large, self->task.upload.id);

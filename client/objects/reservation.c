@@ -2,7 +2,6 @@
  * protocol/reservation.h describes the table. */
 #include <openssl/sha.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "api/sluice_backup.h"
@@ -13,58 +12,46 @@
 #define SLOT_HEAD_BYTES offsetof(struct reservation_slot, entries)
 #define NOT_RELEASED    "{\"released\":false}"
 
-/* One call of the user's. It makes one call of libsluice at a time, and ends in the callback of the last one. */
-struct task {
-    struct sluice_client *client;
-    uint64_t after_ns, deadline_ns;
-    sluice_done done;
-    void *arg;
+struct reserving {
+    struct task task;
     uint32_t seconds; /* 0: a release */
     struct reservation_entry own;
     char slot_key[sizeof(RESERVATION_PREFIX) + 8];
 };
 
-static struct sluice_call next_call(const struct task *self)
+static void finish(struct reserving *self, struct sluice_answer answer)
 {
-    const uint64_t now = clock_monotonic_ns(), left = self->deadline_ns > now ? self->deadline_ns - now : 0;
-    return (struct sluice_call){
-        .timeout_ms = (uint32_t)(left / NS_PER_MS) + 1, .after_ns = self->after_ns, .admin = true};
+    answer.at_ns = self->task.client->seen_time;
+    task__answer(&self->task, &answer);
 }
 
-static void finish(struct task *self, struct sluice_answer answer)
-{
-    answer.at_ns = self->client->seen_time;
-    self->done(self->arg, &answer);
-    free(self);
-}
-
-static void refuse(struct task *self, enum sluice_status status, const char *detail)
+static void refuse(struct reserving *self, enum sluice_status status, const char *detail)
 {
     finish(self, (struct sluice_answer){
                      .status = status, .detail = detail, .retry_after_ms = status == SLUICE_BUSY ? 1000 : 0});
 }
 
 /* Leaves out the objects, which are the store's own. */
-static void pass_on(struct task *self, const struct sluice_answer *failure)
+static void pass_on(struct reserving *self, const struct sluice_answer *failure)
 {
     finish(self, (struct sluice_answer){
                      .status = failure->status, .detail = failure->detail, .retry_after_ms = failure->retry_after_ms});
 }
 
-static void succeed(struct task *self, const char *json)
+static void succeed(struct reserving *self, const char *json)
 {
     finish(self, (struct sluice_answer){.status = SLUICE_OK, .detail = sluice_status_text(SLUICE_OK), .json = json});
 }
 
 /* --- The slot --- */
 
-static void read_slot(struct task *self);
+static void read_slot(struct reserving *self);
 
 static void on_written(void *arg, const struct sluice_answer *answer)
 {
-    struct task *self = arg;
+    struct reserving *self = arg;
     char json[48];
-    if (answer->status == SLUICE_CONDITION_FAILED && clock_monotonic_ns() < self->deadline_ns) {
+    if (answer->status == SLUICE_CONDITION_FAILED && clock_monotonic_ns() < self->task.deadline_ns) {
         read_slot(self);
     } else if (answer->status == SLUICE_CONDITION_FAILED) {
         refuse(self, SLUICE_BUSY, "other requests kept changing the reservations; nothing was applied, try again");
@@ -79,7 +66,7 @@ static void on_written(void *arg, const struct sluice_answer *answer)
 }
 
 /* `read` is the version that the slot was made from; NULL: there was none. */
-static void write_slot(struct task *self, const struct reservation_slot *slot, const struct sluice_object *read)
+static void write_slot(struct reserving *self, const struct reservation_slot *slot, const struct sluice_object *read)
 {
     const struct sluice_operation put = {.kind = SLUICE_PUT,
                                          .key = self->slot_key,
@@ -90,8 +77,8 @@ static void write_slot(struct task *self, const struct reservation_slot *slot, c
                                          .if_match = read != NULL,
                                          .if_version = read != NULL ? read->version : 0,
                                          .if_epoch = read != NULL ? read->epoch : 0};
-    const struct sluice_write write = {.call = next_call(self), .operations = &put, .operation_count = 1};
-    sluice_write(self->client, &write, on_written, self);
+    const struct sluice_write write = {.call = task__call(&self->task), .operations = &put, .operation_count = 1};
+    sluice_write(self->task.client, &write, on_written, self);
 }
 
 static bool parse_slot(const struct sluice_object *object, struct reservation_slot *out)
@@ -131,9 +118,9 @@ static struct findings sift(struct reservation_slot *slot, const struct reservat
 
 static void on_slot(void *arg, const struct sluice_answer *answer)
 {
-    struct task *self = arg;
+    struct reserving *self = arg;
     const struct sluice_object *read = answer->status == SLUICE_OK ? &answer->objects[0] : NULL;
-    const uint64_t now_ns = self->client->seen_time; /* the leader has just reported its time with the slot */
+    const uint64_t now_ns = self->task.client->seen_time; /* the leader has just reported its time with the slot */
     struct reservation_slot slot = {.format = RESERVATION_FORMAT};
     if (read == NULL && answer->status != SLUICE_NOT_FOUND && answer->status != SLUICE_DELETED) {
         pass_on(self, answer);
@@ -162,18 +149,19 @@ static void on_slot(void *arg, const struct sluice_answer *answer)
     }
 }
 
-static void read_slot(struct task *self)
+static void read_slot(struct reserving *self)
 {
-    const struct sluice_get get = {.call = next_call(self), .key = self->slot_key, .key_size = strlen(self->slot_key)};
-    sluice_get(self->client, &get, on_slot, self);
+    const struct sluice_get get = {
+        .call = task__call(&self->task), .key = self->slot_key, .key_size = strlen(self->slot_key)};
+    sluice_get(self->task.client, &get, on_slot, self);
 }
 
 /* --- The pool --- */
 
 /* Until then, a slot's key belongs to the root pool, where a write would prevent the creation of the pool. */
-static bool pool_is_live(const struct task *self)
+static bool pool_is_live(const struct reserving *self)
 {
-    const struct map *map = self->client->map;
+    const struct map *map = self->task.client->map;
     const struct map_pool *pool = map != NULL ? map_pool_find(map, RESERVATION_POOL, strlen(RESERVATION_POOL)) : NULL;
     return pool != NULL && pool->state == MAP_POOL_LIVE;
 }
@@ -188,23 +176,23 @@ static void on_pool(void *arg, const struct sluice_answer *answer)
 
 static void on_map(void *arg, const struct sluice_answer *answer)
 {
-    struct task *self = arg;
+    struct reserving *self = arg;
     if (answer->status != SLUICE_OK) {
         pass_on(self, answer);
-    } else if (self->client->map->level < RESERVATION_LEVEL) {
+    } else if (self->task.client->map->level < RESERVATION_LEVEL) {
         refuse(self, SLUICE_INVALID, "reservations need cluster level 4; finish upgrading the nodes");
     } else if (pool_is_live(self)) {
         read_slot(self);
     } else if (self->seconds == 0) {
         succeed(self, NOT_RELEASED);
     } else {
-        const struct sluice_call call = next_call(self);
-        const struct map_pool *root = map_pool_find(self->client->map, "", 0);
+        const struct sluice_call call = task__call(&self->task);
+        const struct map_pool *root = map_pool_find(self->task.client->map, "", 0);
         char policy[96];
         (void)snprintf(policy, sizeof(policy),
                        "{\"kind\":\"volatile\",\"shards\":1,\"replicas\":%u,\"retention\":{\"count\":1}}",
                        root != NULL ? root->replicas : 3);
-        sluice_pool_put(self->client, &call, RESERVATION_POOL, policy, on_pool, self);
+        sluice_pool_put(self->task.client, &call, RESERVATION_POOL, policy, on_pool, self);
     }
 }
 
@@ -243,31 +231,24 @@ static bool name_entry(const struct sluice_reservation *request, struct reservat
 static void start(struct sluice_client *client, const struct sluice_reservation *request, uint32_t seconds,
                   sluice_done done, void *arg)
 {
+    struct reserving *self = task__create(client, sizeof(*self), &request->call, done, arg);
+    if (self == NULL)
+        return;
     const char *why = NULL;
     const enum sluice_status status = check(request, &why);
-    struct task *self = status == SLUICE_OK ? calloc(1, sizeof(*self)) : NULL;
-    if (self == NULL || !name_entry(request, &self->own)) {
-        free(self);
-        struct job *job = job__create(client, sizeof(*job), &request->call, done, arg, NULL);
-        if (job != NULL && status != SLUICE_OK)
-            job__refuse(job, status, "%s", why);
-        else if (job != NULL)
-            job__refuse(job, SLUICE_MEMORY, "no memory for the request");
+    if (status != SLUICE_OK || !name_entry(request, &self->own)) {
+        task__refuse(&self->task, status != SLUICE_OK ? status : SLUICE_MEMORY,
+                     status != SLUICE_OK ? why : "no memory for the request");
         return;
     }
-    const uint64_t ms = request->call.timeout_ms != 0 ? request->call.timeout_ms : client->timeout_ms;
-    self->client = client;
-    self->after_ns = request->call.after_ns;
-    self->deadline_ns = clock_monotonic_ns() + (ms < CLIENT_TIMEOUT_MS_MAX ? ms : CLIENT_TIMEOUT_MS_MAX) * NS_PER_MS;
-    self->done = done;
-    self->arg = arg;
     self->seconds = seconds;
     (void)snprintf(self->slot_key, sizeof(self->slot_key), RESERVATION_PREFIX "%u",
                    (self->own.key[0] | (unsigned)self->own.key[1] << 8) % RESERVATION_SLOTS);
     if (pool_is_live(self))
         read_slot(self);
     else /* the pool, or the cluster's level, may be newer than this client's map */
-        sluice_backup_state(client, &(struct sluice_backup_state){.call = next_call(self), .await_founding = true},
+        sluice_backup_state(client,
+                            &(struct sluice_backup_state){.call = task__call(&self->task), .await_founding = true},
                             on_map, self);
 }
 
