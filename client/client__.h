@@ -425,6 +425,18 @@ void job__nothing(void *arg, const struct sluice_answer *answer);
 void job__ask(struct job *self, struct ask *ask, enum wire_type type,
               void (*done)(struct ask *self, const struct reply *reply));
 
+/* A job that sends one request. */
+struct single_job {
+    struct job job;
+    struct ask ask;
+    void *owned;     /* or NULL: freed with the job */
+    uint64_t number; /* storage for a body that is one number */
+};
+struct single_job *job__single(struct sluice_client *client, const struct sluice_call *call, sluice_done done,
+                               void *arg);
+/* For job__ask: ends the job with the reply. The body of a read's reply becomes the value of one object. */
+void job__pass_reply(struct ask *ask, const struct reply *reply);
+
 /* --- Tasks (task.c): a call of the user's that makes several calls of libsluice, one at a time -------------------- */
 
 /* The first member of its owner, with which it is freed. */

@@ -237,6 +237,31 @@ void job__ask(struct job *self, struct ask *ask, enum wire_type type,
     };
 }
 
+static void single_deinit(struct job *job)
+{
+    struct single_job *self = (struct single_job *)job;
+    ask__cancel(&self->ask);
+    free(self->owned);
+}
+
+struct single_job *job__single(struct sluice_client *client, const struct sluice_call *call, sluice_done done,
+                               void *arg)
+{
+    return job__create(client, sizeof(struct single_job), call, done, arg, single_deinit);
+}
+
+void job__pass_reply(struct ask *ask, const struct reply *reply)
+{
+    struct sluice_object object = {
+        .key = "", .data = reply->body, .data_size = reply->body_size, .size = reply->body_size, .content_type = ""};
+    const struct sluice_answer answer = {
+        .status = SLUICE_OK, .detail = reply->detail, .objects = &object, .object_count = ask->type != WIRE_WRITE};
+    if (reply->status == SLUICE_OK)
+        job__answer(ask->owner, &answer);
+    else
+        job__fail_reply(ask->owner, reply);
+}
+
 void job__nothing(void *arg, const struct sluice_answer *answer)
 {
     (void)arg;

@@ -194,33 +194,13 @@ void sluice__pin_advance(struct sluice__pin *self, uint32_t pool)
 
 /* --- The pins of a shard --- */
 
-struct pins_job {
-    struct job job;
-    struct ask ask;
-};
-
-static void cancel_request(struct job *job)
-{
-    ask__cancel(&((struct pins_job *)job)->ask);
-}
-
-static void on_pins(struct ask *ask, const struct reply *reply)
-{
-    struct sluice_object times = {.key = "", .content_type = "", .data = reply->body, .data_size = reply->body_size};
-    const struct sluice_answer answer = {.status = SLUICE_OK, .detail = "", .objects = &times, .object_count = 1};
-    if (reply->status == SLUICE_OK)
-        job__answer(ask->owner, &answer);
-    else
-        job__fail_reply(ask->owner, reply);
-}
-
 void sluice__pins_of(struct sluice_client *client, const struct sluice_call *call, const char *key, size_t key_size,
                      sluice_done done, void *arg)
 {
-    struct pins_job *self = job__create(client, sizeof(*self), call, done, arg, cancel_request);
+    struct single_job *self = job__single(client, call, done, arg);
     if (self == NULL)
         return;
-    job__ask(&self->job, &self->ask, WIRE_PINS, on_pins);
+    job__ask(&self->job, &self->ask, WIRE_PINS, job__pass_reply);
     self->ask.target = ASK_KEY;
     self->ask.key = key;
     self->ask.key_size = key_size;

@@ -1,26 +1,12 @@
 /* Forced recovery. The cluster map has no leader then, so the request goes to the lowest of the nodes that are kept. */
 #include <jansson.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "client/client__.h"
 
-struct recover_job {
-    struct job job;
-    struct ask ask;
-    char *text;
-};
-
-static void recover_deinit(struct job *job)
-{
-    struct recover_job *self = (struct recover_job *)job;
-    ask__cancel(&self->ask);
-    free(self->text);
-}
-
 static void replied(struct ask *ask, const struct reply *reply)
 {
-    struct recover_job *self = ask->owner;
+    struct single_job *self = ask->owner;
     if (reply->status != SLUICE_OK)
         job__fail_reply(&self->job, reply);
     else
@@ -43,8 +29,8 @@ static uint16_t lowest_kept(const char *text)
 
 static void go(struct job *job)
 {
-    struct recover_job *self = (struct recover_job *)job;
-    uint16_t node = lowest_kept(self->text);
+    struct single_job *self = (struct single_job *)job;
+    uint16_t node = lowest_kept(self->owned);
     const struct peer *peer = link__peer(job->client, node);
     if (node == 0) {
         job__fail(job, SLUICE_INVALID, "\"keep\" is a list of node numbers, and not empty");
@@ -55,8 +41,8 @@ static void go(struct job *job)
         self->ask.target = ASK_NODE;
         self->ask.node = node;
         self->ask.once = true;
-        self->ask.body = self->text;
-        self->ask.body_size = strlen(self->text);
+        self->ask.body = self->owned;
+        self->ask.body_size = strlen(self->owned);
         ask__start(&self->ask);
     }
 }
@@ -64,11 +50,11 @@ static void go(struct job *job)
 void sluice_recover(struct sluice_client *client, const struct sluice_call *call, const char *json, sluice_done done,
                     void *arg)
 {
-    struct recover_job *self = job__create(client, sizeof(*self), call, done, arg, recover_deinit);
+    struct single_job *self = job__single(client, call, done, arg);
     if (self == NULL)
         return;
-    self->text = strdup(json);
-    if (self->text == NULL)
+    self->owned = strdup(json);
+    if (self->owned == NULL)
         job__refuse(&self->job, SLUICE_MEMORY, "no memory; nothing was changed");
     else
         job__later(&self->job, go);

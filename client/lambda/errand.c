@@ -2,19 +2,9 @@
 #include "client/client.h"
 #include "client/client__.h"
 
-struct errand_job {
-    struct job job;
-    struct ask ask;
-};
-
-static void errand_deinit(struct job *job)
-{
-    ask__cancel(&((struct errand_job *)job)->ask);
-}
-
 static void ran(struct ask *ask, const struct reply *reply)
 {
-    struct errand_job *self = ask->owner;
+    struct single_job *self = ask->owner;
     const struct sluice_object effects = {.data = reply->body, .data_size = reply->body_size, .size = reply->body_size};
     const struct sluice_answer answer = {
         .status = reply->status, .detail = reply->detail, .objects = &effects, .object_count = reply->header != NULL};
@@ -25,7 +15,7 @@ void sluice__lambda_run(struct sluice_client *client, uint16_t node, uint32_t sh
                         uint32_t timeout_ms, sluice_done done, void *arg)
 {
     const struct sluice_call call = {.timeout_ms = timeout_ms, .admin = true};
-    struct errand_job *self = job__create(client, sizeof(*self), &call, done, arg, errand_deinit);
+    struct single_job *self = job__single(client, &call, done, arg);
     if (self == NULL)
         return;
     self->job.deadline_ns = clock_monotonic_ns() + timeout_ms * NS_PER_MS; /* a run may outlast any other call */

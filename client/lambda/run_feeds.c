@@ -157,47 +157,20 @@ struct wire_command *run_feed__command(const struct run_feed *feed, enum wire_co
 
 /* ---- One request, one reply ---- */
 
-struct plain_job {
-    struct job job;
-    struct ask ask;
-    struct wire_command *command;
-    uint64_t revision;
-};
-
-static void plain_deinit(struct job *job)
-{
-    struct plain_job *self = (struct plain_job *)job;
-    ask__cancel(&self->ask);
-    free(self->command);
-}
-
-static void plain_answered(struct ask *ask, const struct reply *reply)
-{
-    struct plain_job *self = ask->owner;
-    struct sluice_object object = {
-        .key = "", .data = reply->body, .data_size = reply->body_size, .size = reply->body_size, .content_type = ""};
-    const struct sluice_answer answer = {
-        .status = SLUICE_OK, .detail = reply->detail, .objects = &object, .object_count = ask->type == WIRE_OUTBOX};
-    if (reply->status == SLUICE_OK)
-        job__answer(&self->job, &answer);
-    else
-        job__fail_reply(&self->job, reply);
-}
-
 static void send_command(struct sluice_client *client, const struct run_feed *feed, enum wire_command_kind kind,
                          uint32_t shard, sluice_done done, void *arg)
 {
     const struct sluice_call call = {.admin = true};
-    struct plain_job *self = job__create(client, sizeof(*self), &call, done, arg, plain_deinit);
+    struct single_job *self = job__single(client, &call, done, arg);
     if (self == NULL)
         return;
-    self->command = run_feed__command(feed, kind, 0, kind == WIRE_COMMAND_CURSOR ? feed->settled : 0);
-    if (self->command == NULL) {
+    self->owned = run_feed__command(feed, kind, 0, kind == WIRE_COMMAND_CURSOR ? feed->settled : 0);
+    if (self->owned == NULL) {
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");
         return;
     }
-    job__ask(&self->job, &self->ask, WIRE_WRITE, plain_answered);
-    write__ask(&self->ask, self->command, shard);
+    job__ask(&self->job, &self->ask, WIRE_WRITE, job__pass_reply);
+    write__ask(&self->ask, self->owned, shard);
     ask__start(&self->ask);
 }
 
@@ -231,12 +204,12 @@ void sluice__run_cursor(struct sluice_client *client, const struct run_feed *fee
 void sluice__run_outbox(struct sluice_client *client, const struct sluice_call *call, uint32_t shard, uint64_t revision,
                         sluice_done done, void *arg)
 {
-    struct plain_job *self = job__create(client, sizeof(*self), call, done, arg, plain_deinit);
+    struct single_job *self = job__single(client, call, done, arg);
     if (self == NULL)
         return;
-    self->revision = revision;
-    job__ask(&self->job, &self->ask, WIRE_OUTBOX, plain_answered);
-    run_outbox__ask(&self->ask, shard, &self->revision);
+    self->number = revision;
+    job__ask(&self->job, &self->ask, WIRE_OUTBOX, job__pass_reply);
+    run_outbox__ask(&self->ask, shard, &self->number);
 }
 
 void run_outbox__ask(struct ask *ask, uint32_t shard, const uint64_t *revision)
