@@ -9,11 +9,7 @@
 
 static error_t parse(int key, char *arg, struct argp_state *state)
 {
-    struct cli_common *self = state->input;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = self;
-        return 0;
     case ARGP_KEY_ARG:
         argp_error(state, "no argument was expected; came: %s", arg);
         return 0;
@@ -356,9 +352,6 @@ static error_t parse_members(int key, char *arg, struct argp_state *state)
     struct members *self = state->input;
     json_t *addresses;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case OPTION_FORCE:
         self->force = true;
         return 0;

@@ -132,9 +132,6 @@ static error_t parse(int key, char *arg, struct argp_state *state)
 {
     struct mirror_command *self = state->input;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case OPTION_PREFIX ... OPTION_HOLD_BYTES:
         define_text(self, state, key, arg);
         return 0;

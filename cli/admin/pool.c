@@ -39,9 +39,6 @@ static error_t parse_prefix(int key, char *arg, struct argp_state *state)
 {
     struct pool *self = state->input;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case ARGP_KEY_ARG:
         if (self->prefix != NULL)
             argp_error(state, "one PREFIX was expected; came another: %s", arg);
@@ -58,11 +55,7 @@ static error_t parse_prefix(int key, char *arg, struct argp_state *state)
 
 static error_t parse_none(int key, char *arg, struct argp_state *state)
 {
-    struct pool *self = state->input;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case ARGP_KEY_ARG:
         argp_error(state, "no argument was expected; came: %s", arg);
         return 0;

@@ -44,7 +44,6 @@ static error_t parse(int key, char *arg, struct argp_state *state)
     struct quota *self = state->input;
     switch (key) {
     case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
         for (size_t i = 0; i < QUOTA_LIMITS; i++)
             self->limits[i] = QUOTA_UNLIMITED;
         return 0;

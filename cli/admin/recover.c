@@ -23,9 +23,6 @@ static error_t parse(int key, char *arg, struct argp_state *state)
 {
     struct recover *self = state->input;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case OPTION_KEEP:
         for (char *rest = arg, *item; (item = strsep(&rest, ",")) != NULL;)
             self->keep |= UINT64_C(1) << cli_number(state, "--keep", item + strspn(item, " "), 1, NODE_MAX);

@@ -50,9 +50,6 @@ static error_t parse(int key, char *arg, struct argp_state *state)
 {
     struct token *self = state->input;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case OPTION_GRANT:
         (void)json_array_append_new(json_object_get(self->body, "grants"), text_of(state, arg));
         return 0;

@@ -68,9 +68,6 @@ static error_t parse_backup(int key, char *arg, struct argp_state *state)
 {
     struct backup *self = state->input;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case OPTION_AT:
         cli_store_time(state, arg, self->at);
         return 0;

@@ -246,9 +246,6 @@ static error_t parse(int key, char *arg, struct argp_state *state)
 {
     struct bridge_options *self = state->input;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case OPTION_PREFIX:
         set_prefix(state, "--prefix", arg, &self->prefix);
         return 0;

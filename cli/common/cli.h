@@ -51,8 +51,7 @@ enum cli_exit {
     "With --clock source, each mirrored key is read as it was at its source. The read waits until the mirrors have "   \
     "passed TIME; without --at, it takes the latest instant that all have passed.\n"
 
-/* Options that every command takes. Place it in the command's own structure and hand it to cli_common_child through
- * state->child_inputs. */
+/* Options that every command takes. It is the first member of the command's own structure. */
 struct cli_common {
     const char *command; /* "sluice put", for messages */
     char url[512];       /* without a slash at its end */

@@ -83,9 +83,12 @@ static void set_timeout(const struct argp_state *state, struct cli_common *commo
     common->timeout_ms = (uint32_t)(ns / NS_PER_MS);
 }
 
+/* argp gives a child parser no input unless each command's parser passes it on. */
+static struct cli_common *being_parsed;
+
 static error_t parse_common(int key, char *arg, struct argp_state *state)
 {
-    struct cli_common *common = state->input;
+    struct cli_common *common = being_parsed;
     switch (key) {
     case OPTION_URL:
         set_url(state, common, arg);
@@ -119,7 +122,7 @@ const struct argp_child cli_common_child[] = {{&common_argp, 0, NULL, 100}, {0}}
 
 void cli_parse(const struct argp *argp, int argc, char **argv, void *input)
 {
-    struct cli_common *common = input;
+    struct cli_common *common = being_parsed = input;
     common->command = argv[0];
     if (common->timeout_ms == 0)
         common->timeout_ms = DEFAULT_TIMEOUT_MS;

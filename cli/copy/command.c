@@ -61,9 +61,6 @@ static error_t parse(int key, char *arg, struct argp_state *state)
     struct command *self = state->input;
     const char *error;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case 'r':
     case 'R':
     case 'a':

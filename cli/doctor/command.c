@@ -23,9 +23,6 @@ static error_t parse(int key, char *arg, struct argp_state *state)
 {
     struct doctor *self = state->input;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case OPTION_ONLY:
         self->host = strcmp(arg, "host") == 0;
         self->cluster = strcmp(arg, "cluster") == 0;

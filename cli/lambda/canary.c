@@ -15,9 +15,6 @@ static error_t parse_canary(int key, char *arg, struct argp_state *state)
     struct canary *self = state->input;
     char *end = NULL;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case ARGP_KEY_ARG:
         if (self->name == NULL) {
             self->name = arg;

@@ -17,9 +17,6 @@ static error_t parse_cause(int key, char *arg, struct argp_state *state)
 {
     struct cause *self = state->input;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case 'v':
         self->version = cli_number(state, "--version", arg, 1, INT64_MAX);
         return 0;

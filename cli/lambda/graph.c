@@ -23,9 +23,6 @@ static error_t parse_one(int key, char *arg, struct argp_state *state)
 {
     struct command *self = state->input;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case OPTION_NAME:
         self->name = arg;
         return 0;

@@ -61,9 +61,6 @@ static error_t parse(int key, char *arg, struct argp_state *state)
 {
     struct key *self = state->input;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case ARGP_KEY_ARG:
         if (self->count == self->expected)
             argp_error(state, "no further argument was expected; came: %s", arg);

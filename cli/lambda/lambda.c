@@ -9,9 +9,6 @@ error_t cli_lambda_parse(int key, char *arg, struct argp_state *state)
 {
     struct lambda *self = state->input;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case ARGP_KEY_ARG:
         if (self->expected == NULL)
             argp_error(state, "no argument was expected; came: %s", arg);

@@ -80,9 +80,6 @@ static error_t parse(int key, char *arg, struct argp_state *state)
         if (self->language == NULL)
             argp_error(state, "--language: expected c, cpp or python, got: %s", arg);
         return 0;
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case ARGP_KEY_ARG:
         take_path(state, self, arg);
         return 0;

@@ -52,9 +52,6 @@ static error_t parse(int key, char *arg, struct argp_state *state)
 {
     struct options *self = state->input;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case OPTION_PREFIX:
         set_prefix(state, self, arg);
         return 0;

@@ -149,9 +149,6 @@ static error_t parse_ls(int key, char *arg, struct argp_state *state)
 {
     struct ls *self = state->input;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case OPTION_DELIMITER:
         self->delimiter = arg;
         return 0;
@@ -336,9 +333,6 @@ static error_t parse_history(int key, char *arg, struct argp_state *state)
 {
     struct history *self = state->input;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case OPTION_FROM:
         cli_store_time(state, arg, self->from);
         self->from_set = true;
@@ -463,9 +457,6 @@ static error_t parse_snapshot(int key, char *arg, struct argp_state *state)
 {
     struct snapshot *self = state->input;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case OPTION_PREFIX:
         snapshot_add(self, "prefixes", arg);
         return 0;

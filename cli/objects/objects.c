@@ -88,9 +88,6 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
     case OPTION_TRACEPARENT:
         self->traceparent = arg;
         return 0;
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case 't':
         self->content_type = arg;
         return 0;
@@ -215,9 +212,6 @@ static error_t parse_rm(int key, char *arg, struct argp_state *state)
 {
     struct rm *self = state->input;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case 'p':
         if (self->prefix != NULL || arg[strspn(arg, "/")] == '\0')
             argp_error(state, "--prefix: expected one prefix that is neither empty nor /");
@@ -320,9 +314,6 @@ static error_t parse_get(int key, char *arg, struct argp_state *state)
 {
     struct get *self = state->input;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case 'o':
         self->file = arg;
         return 0;

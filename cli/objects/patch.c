@@ -39,9 +39,6 @@ static error_t parse(int key, char *arg, struct argp_state *state)
 {
     struct patch *self = state->input;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case OPTION_APPEND:
         return take_type(self, state, "application/vnd.sluice.append");
     case OPTION_DELTA:

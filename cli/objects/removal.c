@@ -79,9 +79,6 @@ static error_t parse_purge(int key, char *arg, struct argp_state *state)
 {
     struct purge *self = state->input;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case ARGP_KEY_ARG:
         if (self->key != NULL)
             argp_error(state, "expected one KEY, but got another: %s", arg);

@@ -87,9 +87,6 @@ static error_t parse_replay(int key, char *arg, struct argp_state *state)
 {
     struct replay *self = state->input;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case OPTION_FROM:
         cli_store_time(state, arg, self->from);
         return 0;

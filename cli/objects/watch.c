@@ -74,9 +74,6 @@ static error_t parse_watch(int key, char *arg, struct argp_state *state)
 {
     struct watch *self = state->input;
     switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &self->common;
-        return 0;
     case OPTION_KEY:
         set_kind(state, self, "key");
         return 0;
