@@ -64,6 +64,8 @@ def pytest_collection_modifyitems(items):
     for item in items:
         if {"released", "released_4", "release"} & set(item.fixturenames):  # `make test` does not build them
             item.add_marker("deep")
+        if any(item.callspec.id in mark.args for mark in item.iter_markers("long_variants")):
+            item.add_marker("long")
         if item.get_closest_marker("alone") and b"mark.alone" not in item.path.read_bytes():
             raise pytest.UsageError(f"{item.nodeid}: write pytest.mark.alone in the test's own file, where scripts/test looks for it")
 

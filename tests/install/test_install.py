@@ -109,7 +109,7 @@ def test_blocking_calls(blocking, cluster):
     run(blocking, cluster.addresses[1])
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_blocking_calls_after_a_long_pause_and_without_a_node(blocking):
     with Cluster(nodes=3, fabric="tcp") as cluster:
         nodes = ", ".join(cluster.addresses.values())

@@ -135,7 +135,7 @@ def share_rises(placement):
         assert "canary" not in seen and seen["version"] == 2 and seen["config"] == {"word": "v2"}, seen
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_the_share_rises_to_all_keys_while_leaders_are_killed():
     share_rises("leader")
 

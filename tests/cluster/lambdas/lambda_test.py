@@ -267,7 +267,7 @@ def test_effects_happen_exactly_once_while_leaders_are_killed_over_shm():
     exactly_once_while(kill_leaders)
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_effects_happen_exactly_once_from_a_process_of_its_own_too():
     exactly_once_while(kill_leaders, isolation="process")
 
@@ -305,7 +305,7 @@ def halt_leader(cluster):
     time.sleep(2)
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_effects_happen_exactly_once_when_a_leader_was_halted_and_wakes():
     exactly_once_while(halt_leader)
 
@@ -417,7 +417,7 @@ def test_what_it_prints_is_followed():
         stream.close()
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_a_lambda_in_a_process_of_its_own_harms_itself_alone():
     kinds = {"segv": "killed by signal 11", "abort": "killed by signal 6", "exit": "exit code 3", "loop": "killed at its deadline", "fork": "fork gives EPERM",
              "threads": "killed at its deadline", "hog": "no memory after", "socket": "socket gives EPERM", "kill": "kill gives EPERM", "log": "killed at its deadline"}

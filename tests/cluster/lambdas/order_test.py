@@ -94,7 +94,7 @@ def everything_once(cluster, writers):
     return found
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_by_shard_events_are_handled_in_the_order_of_revisions_while_leaders_die_and_runs_fail():
     with Cluster(nodes=3) as cluster:
         install(cluster, "journal", JOURNAL, "shard")

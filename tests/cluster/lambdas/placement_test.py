@@ -130,8 +130,7 @@ def test_events_are_spread_over_the_replicas_while_each_is_killed():
     spread_while(kill_each_in_turn)
 
 
-@pytest.mark.deep
-@pytest.mark.deep
+@pytest.mark.long
 def test_events_are_spread_over_the_replicas_while_each_is_halted_for_a_while():
     spread_while(halt_each_in_turn, isolation="process")
 

@@ -35,8 +35,8 @@ def wait_caught_up(cluster, node, seconds=20):
     cluster.wait_for(caught_up, seconds, f"node {node} has not caught up")
 
 
-@pytest.mark.deep
 @pytest.mark.alone
+@pytest.mark.long
 def test_killing_any_one_node_over_shm_loses_no_acknowledged_write_and_writes_go_on_within_two_seconds():
     kill_each_under_load("shm")
 

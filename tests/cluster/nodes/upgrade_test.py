@@ -33,7 +33,7 @@ def rolled_out(cluster, writers, nodes):
     cluster.wait_for(lambda: all(cluster.format_of(node) == NEXT_FORMAT for node in cluster.nodes), 20, "the later format is not written")
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_a_release_is_rolled_out_from_the_leader_of_the_map_on_and_no_request_fails():
     with Mixed() as cluster:
         cluster.wait_for(lambda: cluster.status()["level"] == OLD_LEVEL and cluster.whole(), 20, "the nodes do not agree on a level")

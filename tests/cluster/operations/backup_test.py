@@ -92,7 +92,7 @@ def test_a_history_and_its_increments_under_load_come_back_into_clusters_of_othe
             compare(source, other, times)
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_a_store_that_is_slow_for_a_while_ends_no_backup():
     with tempfile.TemporaryDirectory() as folder, Cluster(nodes=1) as cluster:
         for key in range(3):

@@ -26,7 +26,7 @@ def program():
     return venv.resolve() / "bin/st"
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_generated_requests_get_the_documented_responses(program):
     if subprocess.run([*NAMESPACE, "true"], check=False).returncode != 0:
         pytest.skip("this user cannot make a network namespace")

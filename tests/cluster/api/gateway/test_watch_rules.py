@@ -63,7 +63,7 @@ def h2_frame(kind, flags=0, payload=b""):
     return len(payload).to_bytes(3, "big") + bytes([kind, flags, 0, 0, 0, 0]) + payload
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_a_grpc_client_may_ping_every_few_seconds(shared_store):
     """gRPC's default ends the connection at the fourth ping."""
     with connect(shared_store.grpc_port) as connection, connection.makefile("rb") as frames:

@@ -15,6 +15,7 @@ SMALL = ("--segment-bytes", "4M", "--history-ms-min", "200")
 DAY_S = 86400
 
 
+@pytest.mark.long_variants("from")
 def test_a_source_that_its_backlog_has_filled_sends_it_and_takes_writes_again(two_sites, disk, direction):
     with Site(*SMALL, data=disk) as source, Mirror(f"full-{direction}", source, two_sites[1], direction) as mirror:
         source.ok("PUT", f"pools/{mirror.name}", {"shards": 1, "retention": {"age": "200ms"}})
@@ -32,6 +33,7 @@ def test_a_source_that_its_backlog_has_filled_sends_it_and_takes_writes_again(tw
             wait_for(lambda key=number: source.ask("PUT", f"objects/{key}", os.urandom(1 << 20)).status == 201, 60, "the source takes no writes")
 
 
+@pytest.mark.long_variants("from")
 def test_a_full_target_stops_the_mirror_until_it_has_space(two_sites, disk, direction):
     with Site(*SMALL, data=disk) as target, Mirror(f"stopped-{direction}", two_sites[0], target, direction) as mirror:
         mirror.add()
@@ -55,6 +57,7 @@ def recover_from_node_1(site):
 
 
 @pytest.mark.parametrize("end", ["source", "target"])
+@pytest.mark.long_variants("source-to", "target-from")
 def test_after_a_forced_recovery_the_mirror_continues(two_sites, direction, end):
     with Site(nodes=3) as site:
         source, target = (site, two_sites[1]) if end == "source" else (two_sites[0], site)

@@ -103,7 +103,7 @@ def test_the_bandwidth_is_capped(mirror):
     assert time.monotonic() - began > 2  # a lower bound, which a slow machine cannot break
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_a_value_may_take_longer_on_the_link_than_a_request_may_run(push):
     push.put("k", bytes(3_400_000))
     push.add(bandwidth="100kB")

@@ -27,6 +27,7 @@ def test_retention_waits_for_unsent_versions(mirror):
 
 
 @pytest.mark.parametrize("limit", [{"hold_bytes": "20kB"}, pytest.param({"hold_age": "3s"}, marks=pytest.mark.deep)], ids=["bytes", "age"])
+@pytest.mark.long_variants("from-age")
 def test_beyond_the_limit_a_gap_is_reported_and_all_keys_are_brought_up_to_date(mirror, limit):
     mirror.source.ok("PUT", f"pools/{mirror.name}", {"shards": 1, "retention": {"age": "200ms"}})
     mirror.add(**limit)

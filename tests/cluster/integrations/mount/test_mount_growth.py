@@ -61,7 +61,7 @@ def repeating(path, *actions):
 @pytest.mark.parametrize("actions", [
     pytest.param([tail, tail, tail, stat, list_folder], id="open-files"),
     pytest.param([tail, reopen, reopen, reopen], id="new-opens"),
-    pytest.param([tail] * 80, id="more-readers-than-workers", marks=pytest.mark.deep),
+    pytest.param([tail] * 80, id="more-readers-than-workers", marks=pytest.mark.long),
 ])
 def test_readers_get_only_what_was_written(store, top, actions):
     store.put("log", LINES[0])

@@ -78,6 +78,7 @@ def test_a_failover_is_a_pause_and_repeats_no_append(cluster, store, top):
 
 
 @pytest.mark.parametrize(("victim", "sign"), [("gateway", signal.SIGKILL), ("gateway", signal.SIGSTOP), ("node", signal.SIGKILL)])
+@pytest.mark.long_variants("gateway-19", "node-9")
 def test_an_outage_is_eio_after_the_timeout_and_then_sooner(cluster, store, mount, victim, sign):
     process, timeout = cluster.gateway if victim == "gateway" else cluster.nodes[1], 4
     store.put("file", b"1")

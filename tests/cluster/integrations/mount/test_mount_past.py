@@ -121,7 +121,7 @@ def test_versions_of_names_that_are_numbers_or_also_folders_are_reachable(store,
     assert (versions / "farm/cow/@object/1").read_bytes() == b"the cow"
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_a_history_of_several_pages_is_listed_completely(store, top):
     store.pool("fast", kind="volatile", shards=1)
     for _ in range(5100):

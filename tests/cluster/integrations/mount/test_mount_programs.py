@@ -87,6 +87,7 @@ def need(program):
 
 
 @pytest.mark.parametrize("script", ["cp -a {} copy", "rsync -a {}/ copy", "mkdir copy; tar -C {} --format=posix -c . | tar -C copy -xp"], ids=["cp", "rsync", "tar"])
+@pytest.mark.long_variants("cp", "rsync")
 def test_a_tree_is_copied_in_and_out_with_its_modes_and_times(rounds, other, source, scratch, script):
     need("rsync" if "rsync" in script else "tar")
     expected = tree(source, exact_times=True)
@@ -98,6 +99,7 @@ def test_a_tree_is_copied_in_and_out_with_its_modes_and_times(rounds, other, sou
     assert tree(scratch / "copy", exact_times=True) == expected
 
 
+@pytest.mark.long
 def test_rsync_finds_nothing_to_do_and_then_only_the_changes(rounds, other, source):
     need("rsync")
     for folder in rounds:
@@ -132,6 +134,7 @@ def test_an_editor_saves_whole_versions(rounds, store, other, script):
         assert (listing(other / folder.name), (other / name).read_bytes(), (other / name).stat().st_mode & 0o777) == (["gate.txt"], b"gate closed\n", 0o640)
 
 
+@pytest.mark.long
 def test_ffmpeg_writes_and_reads_an_mp4(rounds, store, other, scratch):
     need("ffmpeg")
     encode = "ffmpeg -v error -f lavfi -i testsrc=duration=2:size=320x240 -threads 1 -c:v mpeg4 -q:v 1 -g 1 -bitexact plain.mp4"
@@ -146,6 +149,7 @@ def test_ffmpeg_writes_and_reads_an_mp4(rounds, store, other, scratch):
 
 @pytest.mark.parametrize("job", ["--rw=write --bs=1m --size=70m", "--rw=randwrite --bsrange=1k-64k --size=4m --numjobs=2 --fsync=50",
                                  "--rw=randwrite --bs=4k --size=4m --ioengine=mmap"], ids=["sequential", "random", "mmap"])
+@pytest.mark.long_variants("sequential", "mmap")
 def test_fio_verifies_what_it_wrote(rounds, other, job):
     need("fio")
     command = f"fio --name=job {job} --verify=crc32c --verify_fatal=1 --verify_state_save=0 --end_fsync=1"

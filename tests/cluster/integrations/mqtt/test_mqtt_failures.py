@@ -137,7 +137,7 @@ def test_killed_nodes_and_gateways_cause_no_duplicates(tmp_path):
         assert [payload for _, payload in device.take(4)] == numbers(0, 4)
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_a_store_outage_longer_than_the_keepalive_loses_nothing(tmp_path):
     with Cluster(nodes=1) as cluster, Site(cluster, tmp_path) as site:
         site.bridge("--subscribe", "in/#", "--publish", f"{site.name}/out", "--keepalive=5").up()

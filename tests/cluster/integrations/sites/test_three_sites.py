@@ -8,7 +8,7 @@ import three_sites
 from three_sites import lab
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_histories_and_cuts_match_through_loss_partitions_and_kills(tmp_path):
     if reason := lab.missing():
         pytest.skip(reason)

@@ -140,7 +140,7 @@ def test_a_wheel_larger_than_a_value(cluster, tmp_path):
     assert ask(cluster, "large", expression) == hashlib.sha256(weights).hexdigest()
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_two_releases_of_numpy_from_the_package_index(cluster, tmp_path):
     versions = {"numpy1": "1.26.4", "numpy2": "2.1.3"}
     for name, version in versions.items():

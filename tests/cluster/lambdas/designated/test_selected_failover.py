@@ -29,6 +29,7 @@ def run(events, context):
 
 @pytest.mark.deep
 @pytest.mark.parametrize(("fabric", "batch"), [("shm", 1), ("tcp", 8)])
+@pytest.mark.long_variants("shm-1")
 def test_each_event_has_one_result_in_order_while_leaders_and_compute_nodes_are_killed(fabric, batch):
     with Designated("", "", "", fabric=fabric) as cluster:
         cluster.join(4, "gpu=a100")

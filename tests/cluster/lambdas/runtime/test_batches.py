@@ -131,6 +131,7 @@ def test_a_failed_batch_parks_only_the_faulty_event(cluster, tmp_path):
 
 @pytest.mark.deep
 @pytest.mark.parametrize("stateful", [False, True])
+@pytest.mark.long_variants("False")
 def test_under_kills_and_upgrades_each_event_is_in_exactly_one_batch(tmp_path, stateful):
     source = RANDOM.replace("STATEFUL", str(stateful))
     with Cluster() as cluster:

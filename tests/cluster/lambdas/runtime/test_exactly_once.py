@@ -49,8 +49,8 @@ def scatter(tmp_path):
     "options",
     [
         pytest.param(("--isolation", "inprocess"), id="ledger"),
-        pytest.param(("--isolation", "process"), id="process", marks=pytest.mark.deep),
-        pytest.param(("--placement", "spread"), id="spread", marks=pytest.mark.deep),
+        pytest.param(("--isolation", "process"), id="process", marks=pytest.mark.long),
+        pytest.param(("--placement", "spread"), id="spread", marks=pytest.mark.long),
     ],
 )
 def test_random_keys_values_and_counts_while_nodes_are_killed(scatter, options):

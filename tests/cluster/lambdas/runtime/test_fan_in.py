@@ -47,6 +47,7 @@ def reference(cluster, frames):
 
 @pytest.mark.deep
 @VARIANTS
+@pytest.mark.long_variants("c-spread", "cc-inprocess")
 def test_each_origin_runs_once_while_nodes_are_killed(tmp_path, language, manifest):
     with Cluster() as cluster:
         for side in ("left", "right"):

@@ -52,6 +52,7 @@ def test_large_frames_are_skipped_beyond_the_size_of_the_queue(tmp_path):
 
 @pytest.mark.deep
 @pytest.mark.parametrize("options", [("--placement", "spread", "--deterministic"), ("--batch", 2, "--batch-ms", 50)], ids=["spread", "batches"])
+@pytest.mark.long_variants("batches")
 def test_under_kills_runs_are_whole_and_in_order_and_no_key_starves(tmp_path, options):
     keys = [f"cam/{name}" for name in "abcde"]
     with Cluster() as cluster:

@@ -88,6 +88,7 @@ def build(folder, name):
     ],
 )
 @pytest.mark.deep
+@pytest.mark.long_variants("count.py---placement spread", "count.c---isolation inprocess", "count.cc---isolation process")
 def test_counts_per_key_and_per_barn_are_exact_while_nodes_are_killed(tmp_path, name, options):
     with Cluster() as cluster:
         install(cluster, build(tmp_path, name), *options.split())
@@ -103,6 +104,7 @@ def test_counts_per_key_and_per_barn_are_exact_while_nodes_are_killed(tmp_path, 
 
 @pytest.mark.parametrize("kind", ["persistent", "trigger"])
 @pytest.mark.deep
+@pytest.mark.long_variants("trigger")
 def test_a_burst_on_one_name_is_counted_exactly(tmp_path, kind):
     with Cluster() as cluster:
         make_pool(cluster, "in", kind=kind)

@@ -214,7 +214,7 @@ def test_history_has_all_30_frames_while_nodes_are_killed(cluster, isolation):
             assert answers == [30, list(range(29, -1, -1))]
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_a_range_may_be_larger_than_the_memory_of_a_run(cluster):
     """300 MiB are more than a sandboxed process is ever given at once. A history of that size is an error."""
     client, key = cluster.http(), "large/frames"
@@ -229,7 +229,7 @@ def test_a_range_may_be_larger_than_the_memory_of_a_run(cluster):
         assert refusal.startswith("MemoryError")
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_reads_of_many_pages_at_the_origins_cut(cluster):
     """More versions than libsluice returns at once, and more hidden ones than a shard skips in one reply."""
     name, client = probe(cluster, cut="origin"), cluster.http()
@@ -263,7 +263,7 @@ def fill(event, context):
     assert result(cluster, name, f"{name}/answer/a") == [11001, 11001, [key, 28001, "own"], [28001, 11000], sorted(map(list, listed.items()))]
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_an_incomplete_list_of_parked_events_says_so(cluster):
     name, client = probe(cluster), cluster.http()
     for number in range(1001):

@@ -44,6 +44,7 @@ def write(cluster, times, until):
 
 @pytest.mark.deep
 @VARIANTS
+@pytest.mark.long_variants("py-process", "cc-inprocess")
 def test_silences_and_ticks_are_exact_while_nodes_are_killed(tmp_path, language, manifest):
     with Cluster() as cluster:
         install(cluster, tmp_path, language, WATCHDOG + TICKS, "timers", **manifest)

@@ -32,6 +32,7 @@ def reference(readings):
 
 @pytest.mark.deep
 @VARIANTS
+@pytest.mark.long_variants("py-process", "c-spread")
 def test_windows_equal_the_reference_while_nodes_are_killed(tmp_path, language, manifest):
     with Cluster() as cluster:
         make_pool(cluster, "in", lateness=str(LATENESS), shards=3)

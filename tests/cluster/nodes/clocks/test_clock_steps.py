@@ -83,6 +83,7 @@ class Clocked(Cluster):
     pytest.param(2, YEAR, marks=pytest.mark.deep),
     pytest.param(2, -YEAR, marks=pytest.mark.deep),
 ])
+@pytest.mark.long_variants("3--31536000", "2--31536000")
 def test_a_node_with_a_wrong_clock_is_named_and_leads_nothing(nodes, offset):
     with Clocked(nodes) as cluster:
         cluster.write_history()

@@ -59,6 +59,7 @@ def test_kills_lose_no_frame_and_leave_no_second_copy():
 
 @pytest.mark.deep
 @pytest.mark.parametrize("missing", [False, True], ids=["garbage", "missing"])
+@pytest.mark.long_variants("missing")
 def test_the_other_replicas_repair_a_value_file(missing):
     with Cluster() as cluster:
         create_pool(cluster)

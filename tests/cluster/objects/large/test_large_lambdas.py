@@ -91,6 +91,7 @@ def cluster():
 
 
 @pytest.mark.parametrize("isolation", ISOLATIONS)
+@pytest.mark.long_variants("process")
 def test_a_large_model_is_mapped_and_swapped(cluster, isolation):
     probe = Lambda(cluster, isolation, SOURCE)
     for size in large_kit.SIZE, 270_000_000 if isolation == "process" else 170_000_000:  # more than the channel to a sandbox holds
@@ -112,6 +113,7 @@ def test_a_model_that_shares_chunks_is_mapped(cluster):
 
 
 @pytest.mark.parametrize("isolation", ISOLATIONS)
+@pytest.mark.long_variants("inprocess")
 def test_python_gets_large_events_and_reads(cluster, isolation):
     probe = Lambda(cluster, isolation, EVENTS, **({"processes": 1} if isolation == "process" else {}))
     check_events(probe)
@@ -120,6 +122,7 @@ def test_python_gets_large_events_and_reads(cluster, isolation):
 
 @pytest.mark.parametrize("isolation", ISOLATIONS)
 @pytest.mark.parametrize("source", ["sums.c", "sums.cc"])
+@pytest.mark.long_variants("sums.c-inprocess", "sums.cc-inprocess", "sums.cc-process")
 def test_native_code_gets_large_events_and_reads(cluster, isolation, source):
     probe = Lambda(cluster, isolation, compiled(source))
     value, other = content(FIRST), content(SECOND)
@@ -218,6 +221,7 @@ def handle(event, context):
     reader.remove()
 
 
+@pytest.mark.long
 def test_a_compute_node_gets_large_models_events_and_reads():
     value = large_kit.content(3)
     with Designated("disk=ssd") as cluster:

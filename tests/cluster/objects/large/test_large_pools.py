@@ -21,6 +21,7 @@ pytestmark = pytest.mark.deep
 VALUE = content(1)
 
 
+@pytest.mark.long
 def test_a_copy_to_a_pool_with_another_selector_gets_chunks_on_its_nodes() -> None:
     with Designated("disk=a", "disk=b", "disk=none") as cluster:
         client = cluster.http()

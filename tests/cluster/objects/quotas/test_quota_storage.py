@@ -168,6 +168,7 @@ def inflate(event, context):
 
 @pytest.mark.deep
 @pytest.mark.parametrize("order", ["key", "latest"])
+@pytest.mark.long_variants("key")
 def test_a_lambda_at_the_limit_does_not_pile_up_its_results_in_memory(order):
     events = 40
     with Cluster(nodes=1, sluiced_options=("--lambda-workers", 2)) as cluster:

@@ -57,7 +57,7 @@ class Starvation(Busy):
                 time.sleep(0.05)
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_starved_nodes_raise_their_timeout_and_keep_their_leaders():
     with Cluster() as cluster, Writers(cluster, count=1) as writers:
         with Starvation(cluster):

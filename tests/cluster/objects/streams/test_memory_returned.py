@@ -15,6 +15,7 @@ def anonymous_bytes(cluster):
 
 
 @pytest.mark.parametrize("value_bytes", [20_000, MIB])
+@pytest.mark.long_variants("20000")
 def test_deleting_a_volatile_pool_returns_its_memory(value_bytes):
     with Cluster(nodes=1) as cluster:
         http = cluster.http()

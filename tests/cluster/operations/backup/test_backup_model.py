@@ -178,7 +178,7 @@ def test_backups_restore_what_the_model_had(tmp_path):
     assert "SLUICE_SEED" in os.environ or (counts["since"] > 0 and counts["restores"] > 1)
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("number", range(int(os.environ.get("RUNS", "2"))))
+@pytest.mark.long
 def test_backups_restore_what_the_model_had_with_fresh_seeds(number, tmp_path):
     run(int(os.environ.get("SLUICE_SEED", "2")) + number, 200, tmp_path)

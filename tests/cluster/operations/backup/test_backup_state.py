@@ -53,7 +53,7 @@ def test_a_restored_lambda_counts_on(store, tmp_path):
         count(target, "in/a", "x", 4)
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_dropping_old_state_ends_no_chain_hold_or_watch(store, tmp_path):
     folder = tmp_path / "backups"
     store.backup(folder)

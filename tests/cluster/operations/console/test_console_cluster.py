@@ -45,7 +45,7 @@ def test_a_killed_gateway_is_reported_and_the_page_catches_up(page, three_nodes)
         assert page.run("return window.sameDocument")
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_a_frozen_gateway_is_reported(page, three_nodes):
     with gateway(three_nodes) as process:
         page.open(process.port, "cluster")

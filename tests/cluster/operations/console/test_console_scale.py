@@ -22,6 +22,7 @@ def elements(page):
     return page.run("return document.querySelectorAll('*').length")
 
 
+@pytest.mark.long
 def test_a_folder_of_100000_keys(page, large):
     put_many(large.http(), [(f"large/keys/{number:06}", str(number)) for number in range(COUNT)])
     page.open(large.http_port, "objects?prefix=large/keys/")

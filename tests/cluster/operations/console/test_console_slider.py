@@ -54,7 +54,7 @@ def open_river(page, cluster, query=""):
     page.until(lambda: len(page.texts(".lane")) == len(KEYS), what="all lanes are drawn")
 
 
-@pytest.mark.parametrize("clock", ["Commit time", pytest.param("Event time", marks=pytest.mark.deep)])
+@pytest.mark.parametrize("clock", ["Commit time", pytest.param("Event time", marks=pytest.mark.long)])
 def test_dragging_shows_only_consistent_cuts(page, three_nodes, versions, clock):
     open_river(page, three_nodes)
     page.click(".clocks button", clock)
