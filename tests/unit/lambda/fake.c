@@ -54,6 +54,14 @@ void fake_destroy(struct fake *self)
     free(self);
 }
 
+void fake_finish(struct fake *self, struct lambda_host *host, struct lambda *lambda, struct lambda_feed *feed)
+{
+    lambda_feed_stop(feed);
+    lambda_unref(lambda);
+    lambda_host_destroy(host);
+    fake_destroy(self);
+}
+
 struct owner {
     char text[256];
 };

@@ -64,6 +64,8 @@ struct fake {
 
 struct fake *fake_create(void);
 void fake_destroy(struct fake *self);
+/* Releases all four. */
+void fake_finish(struct fake *self, struct lambda_host *host, struct lambda *lambda, struct lambda_feed *feed);
 struct lambda_env fake_env(struct fake *self);
 /* Options with short pauses; `directory` is fresh, and removed by fake_destroy. */
 struct lambda_host_options fake_options(struct fake *self);

@@ -246,8 +246,5 @@ Test(context, log_lines_are_kept_within_bounds_and_followed)
     EVENTUALLY(fake_status_says(host, "probe", "\"counters\":{\"frames\":804,\"balance\":-2010}"), "%s",
                lambda_host_status(host, NULL));
     cr_assert_eq(atomic_load(&lines.count), LAMBDA_LOG_LINES + 1);
-    lambda_feed_stop(feed);
-    lambda_unref(lambda);
-    lambda_host_destroy(host);
-    fake_destroy(fake);
+    fake_finish(fake, host, lambda, feed);
 }

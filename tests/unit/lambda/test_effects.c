@@ -69,10 +69,7 @@ Test(effects, are_sent_in_order_after_the_run_with_their_identity)
         cr_assert_eq(write.sequence, (UINT64_C(7) << 20 | 5 << 10 | i));
     }
     cr_assert_eq(fake_status(host, "probe", "effects"), 4);
-    lambda_feed_stop(feed);
-    lambda_unref(lambda);
-    lambda_host_destroy(host);
-    fake_destroy(fake);
+    fake_finish(fake, host, lambda, feed);
 }
 
 Test(effects, the_identity_is_the_same_in_every_release)
@@ -114,10 +111,7 @@ Test(effects, what_another_leader_repeats_is_applied_once)
     cr_assert_eq(fake_write_count(fake), 6u, "each once: 1 of the first, 5 of the second");
     cr_assert_geq(fake_write_at(fake, 0).times, 2u);
     cr_assert_geq(fake_write_at(fake, 1).times, 2u);
-    lambda_feed_stop(feed);
-    lambda_unref(lambda);
-    lambda_host_destroy(host);
-    fake_destroy(fake);
+    fake_finish(fake, host, lambda, feed);
 }
 
 Test(effects, a_target_that_is_away_gets_them_later_in_order)
@@ -141,10 +135,7 @@ Test(effects, a_target_that_is_away_gets_them_later_in_order)
         cr_assert_gt(fake_write_at(fake, i).sequence, fake_write_at(fake, i - 1).sequence);
     cr_assert_eq(fake_status(host, "probe", "refused"), 0);
     cr_assert_eq(fake_status(host, "probe", "runs"), 5, "the callbacks ran once each");
-    lambda_feed_stop(feed);
-    lambda_unref(lambda);
-    lambda_host_destroy(host);
-    fake_destroy(fake);
+    fake_finish(fake, host, lambda, feed);
 }
 
 Test(effects, one_that_is_refused_is_reported_and_the_others_go_on)
@@ -164,10 +155,7 @@ Test(effects, one_that_is_refused_is_reported_and_the_others_go_on)
     cr_assert_eq(fake_write_at(fake, 1).sequence, UINT64_C(1) << 20 | 2, "numbers stay with their effects");
     cr_assert_eq(fake_status(host, "probe", "refused"), 1);
     cr_assert_eq(fake_status(host, "probe", "failures"), 0);
-    lambda_feed_stop(feed);
-    lambda_unref(lambda);
-    lambda_host_destroy(host);
-    fake_destroy(fake);
+    fake_finish(fake, host, lambda, feed);
 }
 
 Test(effects, a_run_has_at_most_1024)
@@ -184,10 +172,7 @@ Test(effects, a_run_has_at_most_1024)
     EVENTUALLY(fake_status(host, "probe", "parked") == 1, "too many");
     cr_assert(fake_status_says(host, "probe", "put 1024 was refused"));
     cr_assert_eq(fake_write_count(fake), 1024u);
-    lambda_feed_stop(feed);
-    lambda_unref(lambda);
-    lambda_host_destroy(host);
-    fake_destroy(fake);
+    fake_finish(fake, host, lambda, feed);
 }
 
 Test(effects, the_watermark_is_a_cursor_that_has_been_durable_for_a_while)
@@ -213,10 +198,7 @@ Test(effects, the_watermark_is_a_cursor_that_has_been_durable_for_a_while)
         struct fake_write each = fake_write_at(fake, i);
         cr_assert(each.watermark == 0 || each.ns >= start + 3000 * NS_PER_MS);
     }
-    lambda_feed_stop(feed);
-    lambda_unref(lambda);
-    lambda_host_destroy(host);
-    fake_destroy(fake);
+    fake_finish(fake, host, lambda, feed);
 }
 
 /* A shard that is full of answers takes no further effect before it may forget some, so no cursor moves either. */
@@ -236,10 +218,7 @@ Test(effects, the_watermark_follows_a_cursor_that_moves_no_more)
     cr_assert(fake_offer(feed, "in/a", 102, 0, "0"));
     EVENTUALLY(fake_write_count(fake) == 2, "handled");
     cr_assert_eq(fake_write_at(fake, 1).watermark, UINT64_C(102) << 20);
-    lambda_feed_stop(feed);
-    lambda_unref(lambda);
-    lambda_host_destroy(host);
-    fake_destroy(fake);
+    fake_finish(fake, host, lambda, feed);
 }
 
 Test(effects, are_not_sent_while_the_reactor_does_not_say_that_it_leads)
@@ -261,10 +240,7 @@ Test(effects, are_not_sent_while_the_reactor_does_not_say_that_it_leads)
     cr_assert_eq(fake_write_count(fake), 1u);
     lambda_host_alive(host);
     EVENTUALLY(fake_write_count(fake) == 2, "then it is sent");
-    lambda_feed_stop(feed);
-    lambda_unref(lambda);
-    lambda_host_destroy(host);
-    fake_destroy(fake);
+    fake_finish(fake, host, lambda, feed);
 }
 
 static int trigger_one(const struct sluice_host *host, struct sluice_context *context, const struct sluice_event *event,
@@ -290,10 +266,7 @@ Test(effects, a_trigger_is_sent_at_most_once)
     cr_assert_str_eq(fake_write_at(fake, 0).key, "out/b");
     cr_assert(fake_write_at(fake, 1).trigger);
     cr_assert_eq(fake_status(host, "probe", "refused"), 1);
-    lambda_feed_stop(feed);
-    lambda_unref(lambda);
-    lambda_host_destroy(host);
-    fake_destroy(fake);
+    fake_finish(fake, host, lambda, feed);
 }
 
 static int twice(const struct sluice_host *host, struct sluice_context *context, const struct sluice_event *event,
@@ -344,10 +317,7 @@ Test(effects, of_an_event_of_a_trigger_pool_happen_once_and_its_feed_keeps_no_cu
     EVENTUALLY(fake_write_count(fake) == 3, "it is another event");
     usleep(300 * 1000);
     cr_assert_eq(fake_cursor_calls(fake), 0u);
-    lambda_feed_stop(feed);
-    lambda_unref(lambda);
-    lambda_host_destroy(host);
-    fake_destroy(fake);
+    fake_finish(fake, host, lambda, feed);
 }
 
 /* --- Pipelines --- */
@@ -440,10 +410,7 @@ Test(effects, carry_the_origin_of_their_event_and_a_stage_counts_how_long_it_too
     EVENTUALLY(arrived(host, "first", &sum) == 2, "done");
     cr_assert_eq(arrived(host, "shown", &sum), 0);
     cr_assert_eq(arrived(host, "rare", &sum), 3, "what was refused got nowhere");
-    lambda_feed_stop(feed);
-    lambda_unref(lambda);
-    lambda_host_destroy(host);
-    fake_destroy(fake);
+    fake_finish(fake, host, lambda, feed);
 }
 
 static int put_one(const struct sluice_host *host, struct sluice_context *context, const struct sluice_event *event,
@@ -483,8 +450,5 @@ Test(effects, of_those_at_a_quota_few_are_sent_again_and_all_follow_when_there_i
     EVENTUALLY(fake_cursor(fake, 3) == EVENTS, "they are woken: the last would wait for 30 s");
     cr_assert_eq(fake_write_count(fake), (size_t)EVENTS);
     cr_assert_eq(fake_status(host, "probe", "runs"), EVENTS);
-    lambda_feed_stop(feed);
-    lambda_unref(lambda);
-    lambda_host_destroy(host);
-    fake_destroy(fake);
+    fake_finish(fake, host, lambda, feed);
 }

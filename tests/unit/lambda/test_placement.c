@@ -84,8 +84,5 @@ Test(placement, on_every_replica_a_lambda_looks_and_tells_and_changes_nothing)
     cr_expect_eq(fake_write_count(fake), 1u);
     cr_expect_eq(fake->word_count, 0u, "no note that others could read");
     cr_expect_eq(fake_cursor_calls(fake), 0u, "its cursor is nobody else's business");
-    lambda_feed_stop(feed);
-    lambda_unref(lambda);
-    lambda_host_destroy(host);
-    fake_destroy(fake);
+    fake_finish(fake, host, lambda, feed);
 }
