@@ -22,7 +22,6 @@
 #define NAME_BYTES     40
 #define TEMPORARY      "segment.new"
 #define LOCK_NAME      "LOCK"
-#define ZERO_BYTES     (1u << 20)
 #define OPEN_FILES_MAX 64u
 
 struct open_file {
