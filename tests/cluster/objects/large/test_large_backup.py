@@ -49,7 +49,6 @@ def source(tmp_path_factory):
         yield cluster, folder, between
 
 
-@pytest.mark.long
 def test_a_chain_restores_every_version_and_the_collector_leaves_them(source):
     with Empty(nodes=1) as target:
         http = target.http()
