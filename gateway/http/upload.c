@@ -13,6 +13,8 @@
 /* A stored chunk cannot be replaced, so a body with a digest waits in memory until it is checked, up to this size. */
 #define HELD_PARTS_MAX (SERVICE_VALUE_BYTES_MAX / SLUICE_CHUNK_BYTES)
 
+static const char expired[] = "the body paused for longer than --upload-keep-ms; nothing was stored, so send it again";
+
 struct part {
     struct part *next;
     size_t size;
@@ -24,7 +26,8 @@ struct upload {
     struct http_server *server;
     struct request *request; /* NULL: gone */
     char id[SLUICE_UPLOAD_ID_BYTES];
-    bool hidden; /* begun by a plain put, whose client cannot resume it */
+    bool hidden;           /* begun by a plain put, whose client cannot resume it */
+    sluice_done committed; /* NULL: no commit has been sent */
     bool busy;
     bool unchecked;  /* the body has a digest, and is not known to match it */
     bool appended;   /* part of the body has gone to the store */
@@ -80,8 +83,7 @@ static void on_step(void *arg, const struct sluice_answer *answer)
         return;
     }
     if (answer->status == SLUICE_NOT_FOUND && self->hidden) {
-        fail(self, SLUICE_UNAVAILABLE,
-             "the body paused for longer than --upload-keep-ms; nothing was stored, so send it again");
+        fail(self, SLUICE_UNAVAILABLE, expired);
     } else if (answer->status != SLUICE_OK) {
         fail(self, answer->status, answer->detail);
     } else if (self->id[0] != '\0') {
@@ -199,14 +201,23 @@ bool upload__reject(struct request *request)
     return !self->hidden && self->appended;
 }
 
+static void on_committed(void *arg, const struct sluice_answer *answer)
+{
+    struct request *request = arg;
+    if (answer->status == SLUICE_NOT_FOUND && request->upload->hidden)
+        reply__problem(request, SLUICE_UNAVAILABLE, "%s", expired);
+    else
+        request->upload->committed(request, answer);
+}
+
 void upload__commit(struct request *request, const struct sluice_write *write, sluice_done done)
 {
     struct sluice_operation put = write->operations[0];
     struct sluice_write commit = *write;
     put.data_size = request->upload->offset;
     commit.operations = &put;
-    request->upload->hidden = false;
-    service_write(&request->call, &commit, request->upload->id, done, request);
+    request->upload->committed = done;
+    service_write(&request->call, &commit, request->upload->id, on_committed, request);
 }
 
 static void ignore(void *arg, const struct sluice_answer *answer)
@@ -221,7 +232,8 @@ void upload__close(struct request *request)
     if (self == NULL)
         return;
     const struct sluice_upload upload = named(request, self->id);
-    if ((self->hidden || (self->unchecked && self->appended)) && self->id[0] != '\0' && !self->server->service->closing)
+    if (self->committed == NULL && (self->hidden || (self->unchecked && self->appended)) && self->id[0] != '\0' &&
+        !self->server->service->closing)
         sluice_upload_abort(self->server->service->client, &upload, ignore, NULL);
     server__pause_body(request, false);
     request->upload = NULL;
