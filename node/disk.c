@@ -42,7 +42,7 @@ static void set_full(struct node *self, bool full, uint64_t reserve)
     self->storage_full = full;
     store_want_space(self->store, full);
     if (self->lambdas != NULL && self->lambdas->collector != NULL)
-        large_collector_hurry(self->lambdas->collector, full);
+        large_collector_hurry(self->lambdas->collector, full, disk_blocks_puts(self->host));
 }
 
 void node__measure_disk(struct node *self, uint64_t now)

@@ -25,7 +25,7 @@ struct large_collector {
     struct timer timer;
     uint16_t node;
     uint64_t keep_ns;
-    atomic_bool hurried;
+    atomic_bool hurried, puts_blocked;
     uint64_t paused_ns;          /* monotonic: the end of the last pass */
     char pool[LARGE_POOL_BYTES]; /* that is being listed; the map has them in this order */
     char *cursor;
@@ -229,11 +229,11 @@ static void on_pins(void *arg, const struct sluice_answer *answer)
     next_hold(self);
 }
 
-/* A backup must not keep a disk full. */
+/* A backup must not keep the cluster read-only. */
 static void add_pins(struct large_collector *self)
 {
     const struct large__upload *upload = current(self);
-    if (sluice__retains(self->client) && !atomic_load(&self->hurried))
+    if (sluice__retains(self->client) && !atomic_load(&self->puts_blocked))
         sluice__pins_of(self->client, &admin, upload->value.key, upload->value.record.key_size, on_pins, self);
     else
         next_hold(self);
@@ -378,8 +378,9 @@ static void begin_pass(struct timer *timer)
         await_pass(self);
 }
 
-void large_collector_hurry(struct large_collector *self, bool hurried)
+void large_collector_hurry(struct large_collector *self, bool hurried, bool puts_blocked)
 {
+    atomic_store(&self->puts_blocked, puts_blocked);
     atomic_store(&self->hurried, hurried);
 }
 

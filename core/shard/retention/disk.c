@@ -368,6 +368,16 @@ static bool disks_are_full(const struct replica *self)
     return disk__pressed(self) && !quorum_below(self, DISK_NO_PUTS);
 }
 
+bool disk_blocks_puts(struct host *self)
+{
+    const struct replica *replica = self->disk.full != 0 ? self->replicas : NULL;
+    while (replica != NULL && !disks_are_full(replica))
+        replica = replica->next;
+    if (replica == NULL || self->disk.blocked_ns == 0)
+        self->disk.blocked_ns = replica == NULL ? 0 : host__now(self);
+    return replica != NULL && host__now(self) >= self->disk.blocked_ns + patience_ns(replica);
+}
+
 struct disk__shortage disk__shortage(const struct replica *self)
 {
     struct host *host = self->host;

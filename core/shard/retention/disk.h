@@ -23,6 +23,9 @@ void disk_report(struct host *self, enum disk_pressure pressure, uint64_t free_b
 uint64_t disk_unapplied_bytes(const struct host *self);
 /* Has a follower recently declined values that would not fit into `free_bytes` either? */
 bool disk_too_small(const struct host *self, uint64_t free_bytes);
+/* Has a shard of this node lacked a quorum with free space for longer than a peer's restart takes? Call it regularly.
+ */
+bool disk_blocks_puts(struct host *self);
 /* A replica that should be erased and rebuilt, because it cannot catch up beside its outdated data. Told once. */
 bool disk_take_outdated(struct host *self, uint32_t *group);
 
@@ -34,6 +37,7 @@ struct disk__host {
     uint64_t full;                              /* a mask of the nodes that are under pressure */
     uint64_t free_bytes;                        /* 0: not known */
     uint64_t declined_bytes, declined_until_ns; /* for disk_too_small */
+    uint64_t blocked_ns;                        /* since when, for disk_blocks_puts; 0: not now */
     uint32_t outdated;                          /* a group + 1; 0: none */
     char refusal[400];                          /* the text that disk__refusal returned last */
 };

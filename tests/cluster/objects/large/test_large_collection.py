@@ -3,6 +3,7 @@
 import contextlib
 import http.client
 import json
+import shutil
 import socket
 import subprocess
 
@@ -83,8 +84,11 @@ def test_a_running_read_renews_a_version_that_retention_has_removed():
         cluster.wait_for(lambda: (now := client.get(record)).body[1] == OPEN and now.headers["Sluice-Time"] > noticed, 30, "the expiry does not restart")
 
 
-def test_a_slow_backup_keeps_the_chunks_that_it_has_yet_to_read():
-    with Cluster(nodes=1, sluiced_options=("--history-ms-min", 100)) as cluster, Empty(nodes=1) as target:
+@pytest.mark.parametrize("nodes", [1, pytest.param(3, id="one of three disks is full", marks=pytest.mark.long)])
+def test_a_slow_backup_keeps_the_chunks_that_it_has_yet_to_read(nodes, tmp_path):
+    if nodes == 3 and (usage := shutil.disk_usage(tmp_path)).free > 0.89 * usage.total:
+        pytest.skip("the disk is too empty for --free-percent to call it full")
+    with Cluster(nodes=nodes, sluiced_options=("--history-ms-min", 100)) as cluster, Empty(nodes=1) as target:
         client = cluster.http()
         pool(cluster, "counted", count=1)
         first, pinned = put(cluster, "first"), put(cluster, "counted/clip")
@@ -93,6 +97,8 @@ def test_a_slow_backup_keeps_the_chunks_that_it_has_yet_to_read():
             assert client.put("counted/clip", b"small").status == 200
             later = put(cluster, "counted/clip", status=200)
             assert client.put("counted/clip", b"small").status == 200
+            if nodes == 3:
+                cluster.nodes[3].command += ["--free-percent", "90"]
             hurry(cluster)
             cluster.wait_for(lambda: later not in uploads(cluster), 60, "a version that no backup needs stays")
             assert uploads(cluster) == {first, pinned}
@@ -123,14 +129,17 @@ def test_collected_chunks_are_not_counted_as_events_that_a_lambda_skipped():
 
 def test_a_plain_put_whose_body_paused_too_long_can_be_retried():
     with Cluster(nodes=1) as cluster:
-        connection = http.client.HTTPConnection("127.0.0.1", cluster.http_port, timeout=30)
-        connection.request("PUT", "/v1/objects/paused", VALUE[:-1], {"Content-Length": SIZE})
-        cluster.wait_for(lambda: len(stored(cluster)) == 1 + SIZE // CHUNK, 30, "the whole chunks are not stored")
+        before_append, before_commit = (http.client.HTTPConnection("127.0.0.1", cluster.http_port, timeout=30) for _ in range(2))
+        before_append.request("PUT", "/v1/objects/paused", VALUE[:-1], {"Content-Length": SIZE})
+        whole = VALUE[:SIZE - SIZE % CHUNK]
+        before_commit.request("PUT", "/v1/objects/paused", b"%x\r\n%s\r\n" % (len(whole), whole), {"Transfer-Encoding": "chunked"})
+        cluster.wait_for(lambda: len(stored(cluster)) == 2 * (1 + SIZE // CHUNK), 30, "the whole chunks are not stored")
         hurry(cluster)
         cluster.wait_for(lambda: not uploads(cluster), 30, "the upload does not expire")
-        connection.send(VALUE[-1:])
-        response = connection.getresponse()
-        assert response.status == 503 and b"--upload-keep-ms" in response.read()
+        for connection, rest in ((before_append, VALUE[-1:]), (before_commit, b"0\r\n\r\n")):
+            connection.send(rest)
+            response = connection.getresponse()
+            assert response.status == 503 and b"--upload-keep-ms" in response.read()
 
 
 def test_the_disk_space_of_expired_evicted_and_purged_objects_returns():
