@@ -16,7 +16,7 @@ static int version(int argc, char **argv)
 {
     (void)argv;
     if (argc > 1) {
-        fprintf(stderr, "sluice version: no argument was expected\n");
+        fprintf(stderr, "sluice version: expected no argument\n");
         return CLI_USAGE;
     }
     puts("sluice " CLI_RELEASE);

@@ -176,7 +176,7 @@ static void send(struct ask *self, struct peer *peer)
             wait_a_little(self);
         else
             verdict_later(self, SLUICE_BUSY,
-                          "as much is under way to the shard's leader as it takes; nothing was applied, try again");
+                          "too many writes to the shard's leader are in flight; nothing was applied, try again");
         return;
     }
     if (self->prepare != NULL)
@@ -204,7 +204,7 @@ static void send(struct ask *self, struct peer *peer)
     enum sluice_status status = fabric_send_stream(peer->link, 0, sizeof(header), parts, self->body_size > 0 ? 2 : 1,
                                                    self->payload, 0, self->payload != NULL ? self->payload_size : 0);
     if (status == SLUICE_TOO_LARGE) {
-        verdict_later(self, SLUICE_TOO_LARGE, "the request is larger than the node takes");
+        verdict_later(self, SLUICE_TOO_LARGE, "the request exceeds the node's message size limit");
         return;
     }
     if (status != SLUICE_OK) {
@@ -272,7 +272,7 @@ void ask__route(struct ask *self)
         self->target == ASK_KEY ? route__of_key(client, self->key, self->key_size) : route__find(client, self->shard);
     if (route == NULL) {
         if (self->target == ASK_SHARD)
-            verdict_later(self, SLUICE_STALE_MAP, "the shard is no more: its pool was deleted");
+            verdict_later(self, SLUICE_STALE_MAP, "the shard no longer exists: its pool was deleted");
         else
             verdict_later(self, SLUICE_UNAVAILABLE, "no live pool holds the key; nothing was applied");
         return;
@@ -364,7 +364,7 @@ static bool is_event(const struct ask *self)
     return self->writes && shard != NULL && map->pools[shard->pool].kind == MAP_POOL_TRIGGER;
 }
 
-static const char event_lost[] = "no answer came: the event may have been dispatched, or not; sent again it is another";
+static const char event_lost[] = "no response: the event may have been dispatched; a retry would be a second event";
 
 void ask__lost(struct ask *self)
 {
@@ -415,16 +415,17 @@ static void deadline_passed(struct ask *self)
     else if (self->refusal != SLUICE_OK)
         fail_after_refusals(self);
     else if (ask__maybe_applied(self))
-        ask__fail(self, SLUICE_OUTCOME_UNKNOWN,
-                  "no answer came before the deadline; the write may have been applied: repeat it with the same key");
-    else if (self->writes)
         ask__fail(
-            self, SLUICE_UNAVAILABLE,
-            "nobody took the write before the deadline: no leader could be reached; nothing was applied, try again");
+            self, SLUICE_OUTCOME_UNKNOWN,
+            "no response before the deadline; the write may have been applied: retry with the same idempotency key");
+    else if (self->writes)
+        ask__fail(self, SLUICE_UNAVAILABLE,
+                  "no leader could be reached before the deadline; nothing was applied, try again");
     else if (self->state == ASK_IN_FLIGHT)
-        ask__fail(self, SLUICE_DEADLINE, "no answer came before the deadline; try again, or allow more time");
+        ask__fail(self, SLUICE_DEADLINE, "no response before the deadline; try again, or allow more time");
     else
-        ask__fail(self, SLUICE_UNAVAILABLE, "no node that can answer could be reached before the deadline; try again");
+        ask__fail(self, SLUICE_UNAVAILABLE,
+                  "no node that can serve the request could be reached before the deadline; try again");
 }
 
 /* In flight for long: the node may have stopped, or be cut off, without its link telling. */
@@ -613,9 +614,9 @@ static void answered(struct ask *self, struct peer *peer, const struct reply *re
         /* A leader refuses what comes too late before it looks at what came earlier: an attempt that was lost may stand
          * in the log, with a time before the deadline. */
         if (self->writes && self->maybe_applied) {
-            ask__fail(
-                self, SLUICE_OUTCOME_UNKNOWN,
-                "the write was repeated until its deadline; it may have been applied: repeat it with the same key");
+            ask__fail(self, SLUICE_OUTCOME_UNKNOWN,
+                      "the write was retried until its deadline; it may have been applied: retry with the same "
+                      "idempotency key");
             return;
         }
         if (self->writes && self->prepare != NULL && clock_monotonic_ns() < self->deadline_ns) {

@@ -16,7 +16,7 @@
 
 static struct sluice_answer no_memory = {
     .status = SLUICE_MEMORY,
-    .detail = "no memory to keep the answer; if the call was a write, it may have been applied"};
+    .detail = "no memory to keep the response; if the call was a write, it may have been applied"};
 
 /* The same code first measures a copy (`base` is NULL), then writes it. */
 struct space {

@@ -104,7 +104,7 @@ bool change__await_nodes(struct job *job, void (*go)(struct job *job))
         return false;
     job__when_mapped(job, nodes_known, go);
     snprintf(job->detail, sizeof(job->detail),
-             "the cluster has just begun, and not all of its nodes have said yet whether they know this; try again");
+             "the cluster has just started, and some nodes have not reported their level yet; try again");
     return true;
 }
 

@@ -48,15 +48,14 @@ static enum sluice_status check_nodes(const struct sluice_options *options, char
     for (size_t i = 0; i < options->node_count; i++) {
         const char *address = options->nodes[i];
         if (!address_known(address)) {
-            (void)snprintf(error, error_size, "addresses like " ADDRESS_FORMS " were expected; came: %s", address);
+            (void)snprintf(error, error_size, "expected addresses like " ADDRESS_FORMS "; got: %s", address);
             return SLUICE_INVALID;
         }
         if (address_is_verbs(address) && !options->trust_verbs_network) {
             (void)snprintf(
                 error, error_size,
-                "%s: verbs carries everything in the clear, with TLS too: if all who can reach that network "
-                "are trusted, say so (--trust-verbs-network; sluice_options.trust_verbs_network), else use a tcp: "
-                "address",
+                "%s: verbs links are not encrypted, even with TLS: set --trust-verbs-network "
+                "(sluice_options.trust_verbs_network) if you trust everyone on that network, or use a tcp: address",
                 address);
             return SLUICE_INVALID;
         }
@@ -152,7 +151,7 @@ void sluice_close(struct sluice_client *client)
         enum sluice_status status = job->closed == NULL ? SLUICE_UNAVAILABLE : job->closed(job);
         job__fail(job, status,
                   status == SLUICE_OUTCOME_UNKNOWN ? "the client was closed while the write was under way; it may have "
-                                                     "been applied: repeat it with the same key"
+                                                     "been applied: retry with the same idempotency key"
                                                    : "the client was closed; nothing was applied");
     }
     /* Routes first: they may be asking a peer who leads. */

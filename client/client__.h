@@ -260,7 +260,7 @@ bool route__no_quorum(struct route *self, const struct peer *peer);
 /* Answers those that wait and are certainly not applied. */
 void route__no_quorum_fail(struct route *self);
 #define ROUTE_NO_QUORUM                                                                                                \
-    "the shard has lost its quorum: fewer than half of its replicas can be reached; nothing was applied, try again"
+    "the shard has lost its quorum: no majority of its replicas is reachable; nothing was applied, try again"
 void route__link_up(struct sluice_client *self, const struct peer *peer);
 /* The leader has not answered for a while: is it the leader still? */
 void route__probe(struct route *self, const struct peer *silent);

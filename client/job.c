@@ -47,7 +47,7 @@ void *job__create(struct sluice_client *client, size_t size, const struct sluice
         return NULL;
     }
     if (client->in_flight > client->in_flight_max) {
-        job__refuse(self, SLUICE_BUSY, "%u calls are in flight, as many as this client takes; try again in a moment",
+        job__refuse(self, SLUICE_BUSY, "this client has reached its limit of %u calls in flight; try again in a moment",
                     client->in_flight_max);
         return NULL;
     }
@@ -216,7 +216,7 @@ void job__answer_document(struct job *self, void *document)
     char *text = document == NULL ? NULL : json_dumps(document, JSON_COMPACT | JSON_REAL_PRECISION(15));
     json_decref(document);
     if (text == NULL)
-        job__fail(self, SLUICE_MEMORY, "no memory for the answer");
+        job__fail(self, SLUICE_MEMORY, "no memory for the response");
     else
         job__answer_json(self, SLUICE_OK, sluice_status_text(SLUICE_OK), text);
     free(text);

@@ -302,7 +302,7 @@ enum sluice_status link__follow_map(struct sluice_client *self)
 static const char *stranger(const struct sluice_client *self, const struct fabric_identity *identity, uint16_t node)
 {
     if (identity->role != FABRIC_ROLE_NODE || identity->node == 0 || identity->node > UINT16_MAX)
-        return "it is no core node";
+        return "it is not a core node";
     if (node != 0 && identity->node != node)
         return "another node answers at that address";
     if (self->map != NULL && memcmp(identity->cluster, self->map->cluster, sizeof(identity->cluster)) != 0)
@@ -409,11 +409,11 @@ static void message(struct sluice_client *self, struct peer *peer, const uint8_t
                     struct buf *payload)
 {
     const struct wire_header *header = NULL;
-    const char *why = "a message of a header and a body was expected";
+    const char *why = "expected a message of a header and a body";
     bool parted = payload != NULL;
     if ((parted && size != sizeof(*header)) ||
         wire_header_read(data, size + (parted ? payload->size : 0), &header, &why) != SLUICE_OK) {
-        LOG_WARN("client", "node %u sent what is no answer: %s; its link was closed", peer->node, why);
+        LOG_WARN("client", "node %u sent an invalid response: %s; its link was closed", peer->node, why);
         struct fabric_link *link = peer->link;
         fabric_link_close(link);
         peer_down(peer);

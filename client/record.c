@@ -104,15 +104,15 @@ enum sluice_status query__check_key(const char *key, size_t size, bool admin, co
         return SLUICE_INVALID;
     if (admin || !wire_key_internal(key, size))
         return SLUICE_OK;
-    *why = "keys below _sluice/ are the store's own";
+    *why = "keys below _sluice/ are reserved for the store";
     return SLUICE_FORBIDDEN;
 }
 
 const char *query__prefix_error(const char *prefix, size_t size)
 {
     if (size > WIRE_KEY_BYTES_MAX)
-        return "a prefix is at most 1,024 bytes long";
-    return size > 0 && !text_utf8_valid(prefix, size) ? "a prefix is valid UTF-8" : NULL;
+        return "a prefix must be at most 1,024 bytes long";
+    return size > 0 && !text_utf8_valid(prefix, size) ? "a prefix must be valid UTF-8" : NULL;
 }
 
 char *text__dup(const char *text, size_t size)

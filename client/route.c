@@ -572,7 +572,7 @@ void route__take_map(struct sluice_client *self, const uint8_t *text, size_t siz
     timer__stop(&self->timers, &self->map_again);
     LOG_DEBUG("client", "cluster map of epoch %llu", (unsigned long long)map->epoch);
     if (link__follow_map(self) != SLUICE_OK) {
-        LOG_WARN("client", "no memory to follow the cluster map in full");
+        LOG_WARN("client", "no memory to apply the whole cluster map");
         take_later(self);
     }
     tell_waiters(self);

@@ -140,7 +140,8 @@ static enum sluice_status take_options(struct gateway *self, const struct gatewa
         return SLUICE_INVALID;
     }
     if (self->object_bytes_max > SLUICE_LARGE_BYTES_MAX) {
-        snprintf(error, error_size, "values are at most %llu bytes long", (unsigned long long)SLUICE_LARGE_BYTES_MAX);
+        snprintf(error, error_size, "the value limit must be at most %llu bytes",
+                 (unsigned long long)SLUICE_LARGE_BYTES_MAX);
         return SLUICE_INVALID;
     }
     return SLUICE_OK;
@@ -395,8 +396,8 @@ static void drain(struct gateway *self, struct loop *loop)
     join_threads(self);
     if (all_http_requests(self) == 0 && grpc_calls(self) == 0)
         return;
-    LOG_WARN("gateway", "the drain is over: cutting off %llu HTTP requests and %u gRPC calls", all_http_requests(self),
-             grpc_calls(self));
+    LOG_WARN("gateway", "the drain timeout has passed: cutting off %llu HTTP requests and %u gRPC calls",
+             all_http_requests(self), grpc_calls(self));
     for (size_t i = 0; i < self->worker_count; i++)
         http_log_cut(self->workers[i].loop.http);
     if (self->grpc != NULL)

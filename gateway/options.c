@@ -35,7 +35,7 @@ static bool parse_drain_timeout(void *settings, const char *text, char error[OPT
     struct gateway_settings *self = settings;
     uint64_t ns = 0;
     if (!duration_parse(text, NS_PER_S, &ns) || ns > DRAIN_MS_MAX * NS_PER_MS)
-        return option_refuse("a duration up to 60m, such as 500ms or 25s,", text, error);
+        return option_refuse("a duration up to 60m, such as 500ms or 25s", text, error);
     self->options.drain_ms = ns >= NS_PER_MS ? (uint32_t)(ns / NS_PER_MS) : 1; /* 0 would mean the default */
     return true;
 }

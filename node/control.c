@@ -227,7 +227,7 @@ static void transfer(struct node *self, struct fabric_link *link, const struct w
     json_int_t from = json_integer_value(json_object_get(document, "from"));
     json_int_t to = json_integer_value(json_object_get(document, "to"));
     if (!json_is_object(document) || (shard != NULL && !json_is_integer(shard)) || to < 0 || to >= PAIRS_NODES_MAX) {
-        static const char words[] = "\"shard\" is a shard's number, \"from\" and \"to\" are nodes' numbers, 1 to 63";
+        static const char words[] = "\"shard\" must be a shard ID, and \"from\" and \"to\" node IDs from 1 to 63";
         host_reply(self->host, link, header, SLUICE_INVALID, 0, words, sizeof(words) - 1);
         json_decref(document);
         return;

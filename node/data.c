@@ -55,8 +55,8 @@ static enum sluice_status lock_directory(struct node *self, char *error, size_t 
     int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0640);
     free(path);
     if (fd < 0) {
-        snprintf(error, error_size, "cannot open a file in %s: %s; check its owner and rights", self->options.data_path,
-                 strerror(errno));
+        snprintf(error, error_size, "cannot open a file in %s: %s; check its owner and permissions",
+                 self->options.data_path, strerror(errno));
         return SLUICE_IO;
     }
     if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
@@ -207,7 +207,7 @@ static enum sluice_status read_identity(struct node *self, const char *path, cha
     json_error_t where;
     json_t *document = json_load_file(path, 0, &where);
     if (document == NULL) {
-        snprintf(error, error_size, "%s is damaged: %s; restore it, or start this node with an empty data directory",
+        snprintf(error, error_size, "%s is corrupt: %s; restore it, or start this node with an empty data directory",
                  path, where.text);
         return SLUICE_CORRUPT;
     }
@@ -221,8 +221,8 @@ static enum sluice_status read_identity(struct node *self, const char *path, cha
         status = SLUICE_VERSION;
     } else if (!checksum_fits(document)) {
         snprintf(error, error_size,
-                 "%s is damaged: its " CHECKSUM " does not fit what it says; restore it, or take that line out if the "
-                 "file was changed on purpose",
+                 "%s is corrupt: its " CHECKSUM
+                 " does not match its contents; restore the file, or remove that line if you edited it on purpose",
                  path);
     } else if (json_is_true(json_object_get(document, "abandoned"))) {
         self->identity.abandoned = true;
@@ -239,7 +239,7 @@ static enum sluice_status read_identity(struct node *self, const char *path, cha
     } else if (!read_cluster(json_string_value(json_object_get(document, "cluster")), self->identity.cluster) ||
                read_members(self, json_object_get(document, "members"), json_object_get(document, "peers")) !=
                    SLUICE_OK) {
-        snprintf(error, error_size, "%s is damaged: its cluster or members make no sense; restore it", path);
+        snprintf(error, error_size, "%s is corrupt: its cluster or members are invalid; restore it", path);
     } else {
         self->identity.format = (uint32_t)format;
         self->identity.incarnation = (uint64_t)json_integer_value(json_object_get(document, "starts"));
@@ -355,7 +355,7 @@ static enum sluice_status begin_empty(struct node *self, char *error, size_t err
     bool has_log = access(log, F_OK) == 0;
     free(log);
     if (has_log) {
-        snprintf(error, error_size, "%s holds a log but no node.json that says whose; restore that file",
+        snprintf(error, error_size, "%s has a WAL but no node.json to identify its node; restore that file",
                  self->options.data_path);
         return SLUICE_CORRUPT;
     }
@@ -478,7 +478,7 @@ void data__keep_peers(struct node *self)
     }
     /* Not fatal: the file as it was is whole, and names peers that knew the others a moment ago. */
     if (status != SLUICE_OK)
-        LOG_WARN("node", "where the other nodes are could not be kept: %s", error);
+        LOG_WARN("node", "cannot save the addresses of the other nodes: %s", error);
     free(text);
     free(path);
 }

@@ -32,12 +32,12 @@ static void set_full(struct node *self, bool full, uint64_t reserve)
 {
     if (full && !self->storage_full)
         LOG_WARN("node",
-                 "%llu MiB of the disk are free, and this node needs %u%% of it, %llu MiB for compaction, and room for "
-                 "its log: it is read-only until there is room",
+                 "%llu MiB of the disk are free, and this node needs %u%% of it, %llu MiB for compaction, and space "
+                 "for its WAL: it is read-only until more space is free",
                  (unsigned long long)(self->free_bytes >> 20), self->options.free_percent_min,
                  (unsigned long long)(reserve >> 20));
     else if (!full && self->storage_full)
-        LOG_WARN("node", "more than %u%% of the disk is free again: this node takes writes",
+        LOG_WARN("node", "more than %u%% of the disk is free again: this node accepts writes",
                  self->options.free_percent_min);
     self->storage_full = full;
     store_want_space(self->store, full);

@@ -68,7 +68,7 @@ enum sluice_status health__start(struct node *self, char *error, size_t error_si
     const char *colon = strrchr(address, ':');
     char host[256];
     if (colon == NULL || colon == address || (size_t)(colon - address) >= sizeof(host)) {
-        snprintf(error, error_size, "the health address is written HOST:PORT, like 0.0.0.0:7080; came: %s", address);
+        snprintf(error, error_size, "the health address must be HOST:PORT, like 0.0.0.0:7080; got: %s", address);
         return SLUICE_INVALID;
     }
     snprintf(host, sizeof(host), "%.*s", (int)(colon - address), address);

@@ -55,9 +55,10 @@ static enum sluice_status own_addresses(struct node *self, char *error, size_t e
         const char *address = self->options.listen[i];
         size_t size = strlen(address);
         if (address_is_wildcard(address) || (size > 2 && strcmp(address + size - 2, ":0") == 0)) {
-            snprintf(error, error_size,
-                     "the others cannot reach this node at %s: say with --advertise tcp:HOST:PORT where they can",
-                     address);
+            snprintf(
+                error, error_size,
+                "other nodes cannot reach this node at %s: give a reachable address with --advertise tcp:HOST:PORT",
+                address);
             return SLUICE_INVALID;
         }
     }
@@ -291,12 +292,12 @@ static enum sluice_status attempt(struct node *self, char *error, size_t error_s
     struct answer answer = {0};
     enum sluice_status status = sluice_open(&options, &client);
     if (status != SLUICE_OK) {
-        snprintf(error, error_size, "the cluster to join cannot be asked: %s", why);
+        snprintf(error, error_size, "cannot contact the cluster to join: %s", why);
         return status;
     }
     status = enter(self, client, &answer);
     if (status != SLUICE_OK)
-        snprintf(error, error_size, "the cluster at %s does not take this node in: %s", seeds[0], answer.detail);
+        snprintf(error, error_size, "the cluster at %s did not admit this node: %s", seeds[0], answer.detail);
     sluice_close(client);
     json_decref(answer.json);
     return status;

@@ -34,7 +34,8 @@ static void dial(struct node *self, struct node__member *member, uint64_t now)
     enum sluice_status status =
         fabric_connect_lane(self->fabric, address, ++self->lanes_made, member, &member->lane_dialing);
     if (status != SLUICE_OK) {
-        LOG_WARN_ONCE("node", "no lane to node %u at %s: %s", member->id, address, sluice_status_text(status));
+        LOG_WARN_ONCE("node", "cannot open the direct path to node %u at %s: %s", member->id, address,
+                      sluice_status_text(status));
         member->lane_dialing = NULL;
     }
     member->lane_backoff_ns = member->lane_backoff_ns == 0 ? BACKOFF_MIN_NS : member->lane_backoff_ns * 2;
@@ -52,7 +53,7 @@ void lanes__dial(struct node *self, uint64_t now)
 
 static void refuse(struct fabric_link *link)
 {
-    LOG_INFO("node", "a lane of node %u was refused: it is not connected as the same process",
+    LOG_INFO("node", "the direct path from node %u was refused: it is not connected as the same process",
              fabric_link_peer(link)->node);
     fabric_link_close(link);
 }
@@ -107,7 +108,7 @@ bool lanes__event(struct node *self, const struct fabric_event *event)
         if (member->lane_in == event->link) {
             member->lane_in = NULL;
             if (event->status != SLUICE_OK)
-                node__fail(self, event->status, "what another node had placed in this one's memory cannot be read");
+                node__fail(self, event->status, "cannot read the entries that another node wrote by the direct path");
             host_direct_in_down(self->host, member->id);
         }
     }
@@ -143,7 +144,7 @@ void lanes__seal(void *arg, uint16_t node)
     enum sluice_status status = fabric_link_seal(member->lane_in, sealed_message, self);
     member->lane_in = NULL;
     if (status != SLUICE_OK)
-        node__fail(self, status, "what another node had placed in this one's memory cannot be read");
+        node__fail(self, status, "cannot read the entries that another node wrote by the direct path");
 }
 
 bool lanes__placed(struct node *self)

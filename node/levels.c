@@ -21,7 +21,7 @@ void levels__follow_map(struct node *self, const struct map *map)
         status = store_use_format(self->store, formats->store);
     }
     if (status != SLUICE_OK) {
-        node__fail(self, status, "what is on disk cannot be said to have a later format");
+        node__fail(self, status, "cannot upgrade the format of the data directory");
         return;
     }
     if (self->level_seen != 0)

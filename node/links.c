@@ -136,8 +136,7 @@ static void complain(const struct node__member *member, const char *what, const 
 static bool admits(const struct node *self, struct node__member *member, const struct fabric_identity *peer)
 {
     if (member == NULL || peer->node == self->options.id) {
-        LOG_WARN_ONCE("node", "node %u is no member of this cluster as far as is known here; its link was refused",
-                      peer->node);
+        LOG_WARN_ONCE("node", "node %u is not a known member of this cluster; its link was refused", peer->node);
         return false;
     }
     if ((peer->features & NODE_FEATURE_DIRECTORY) == 0 && generation_of(self->identity.incarnation) != 0) {
@@ -286,7 +285,7 @@ void links__send_peer_stream(void *arg, uint16_t node, uint64_t stream, const st
 /* One gateway asks for the values of many clients. If its link were closed, it would ask for all of them again. */
 static enum sluice_status refuse_value(struct fabric_link *link, struct wire_header reply)
 {
-    static const char text[] = "256 MiB of values are on their way to this client; try again";
+    static const char text[] = "this client has reached its limit of 256 MiB of values in flight; try again";
     reply.status = SLUICE_BUSY;
     reply.flags = 0;
     reply.body_size = sizeof(text) - 1;

@@ -69,8 +69,8 @@ static bool nodes_whole(const json_t *nodes, json_int_t own, char *why, size_t w
         /* Who does not say it is of a release that can't, or has not been fed everything yet. */
         if (!json_is_true(json_object_get(json_object_get(node, "storage"), "whole"))) {
             snprintf(why, why_size, "node %d %s", (int)number_of(node, "id"),
-                     json_is_true(json_object_get(node, "reachable")) ? "does not say that it is whole itself"
-                                                                      : "does not answer");
+                     json_is_true(json_object_get(node, "reachable")) ? "does not report that it is healthy"
+                                                                      : "does not respond");
             return false;
         }
     }
@@ -106,7 +106,7 @@ static bool shard_whole(const json_t *shard, json_int_t own, char *why, size_t w
     else if (lacking != 0)
         snprintf(why, why_size, "node %d does not hold all of shard %d", (int)lacking, id);
     else if (others < quorum_size(members))
-        snprintf(why, why_size, "the other replicas of shard %d are no quorum", id);
+        snprintf(why, why_size, "the other replicas of shard %d do not form a quorum", id);
     else
         return true;
     return false;
@@ -117,7 +117,7 @@ bool mend__others_whole(const json_t *cluster, uint16_t own, char *why, size_t w
     size_t i;
     const json_t *shard, *nodes = json_object_get(cluster, "nodes");
     if (json_array_size(nodes) < 2) {
-        snprintf(why, why_size, "there are no others");
+        snprintf(why, why_size, "there are no other nodes");
         return false;
     }
     bool whole = nodes_whole(nodes, own, why, why_size) &&
@@ -159,15 +159,16 @@ static void *look(void *arg)
         if (clock_monotonic_ns() < at)
             continue;
         if (may_set_aside(node, &self->others, self->store_path, why, sizeof(why))) {
-            LOG_WARN("node", "the store is damaged, and all other nodes are whole: this one begins anew, and they fill "
-                             "an empty store");
+            LOG_WARN("node",
+                     "the local database is corrupt and all peers are healthy; restarting to rebuild it from replicas");
             store_condemn(node->store, STORE_CONDEMNED);
             atomic_store(&node->anew, true);
             node__leave(node);
             break;
         }
         if (strcmp(why, said) != 0)
-            LOG_ERROR("node", "the store is damaged and is used as far as it goes; it can't be filled anew yet: %s",
+            LOG_ERROR("node",
+                      "the local database is corrupt; serving its readable data, because it cannot be rebuilt yet: %s",
                       why);
         memcpy(said, why, sizeof(said));
         at = clock_monotonic_ns() + LOOK_EVERY_NS;
@@ -234,11 +235,13 @@ enum sluice_status mend__decide(struct node *self, const char *store_path, char 
     if (may)
         return SLUICE_OK;
     if (verdict == STORE_CONDEMNED) {
-        LOG_ERROR("node", "the store is damaged and is used as far as it goes: %s", why);
+        LOG_ERROR("node",
+                  "the local database is corrupt; serving its readable data, because it cannot be rebuilt now: %s",
+                  why);
         return store_pardon(store_path);
     }
     snprintf(error, error_size,
-             "the store in %s is damaged, and this node can't go on before the others can fill an empty one: %s",
+             "the database in %s is corrupt, and this node cannot start until it can rebuild it from replicas: %s",
              store_path, why);
     return SLUICE_AGAIN;
 }

@@ -105,8 +105,8 @@ static bool trusted(const struct node *self, const char *address, char *error, s
     if (self->options.trust_verbs_network || !address_is_verbs(address))
         return true;
     snprintf(error, error_size,
-             "%s: verbs carries everything in the clear, with TLS too: if all who can reach that network are trusted, "
-             "say so (--trust-verbs-network yes), else use a tcp: address",
+             "%s: verbs links are not encrypted, even with TLS: set --trust-verbs-network yes if you trust everyone on "
+             "that network, or use a tcp: address",
              address);
     return false;
 }
@@ -153,8 +153,7 @@ static enum sluice_status parse_peers(struct node *self, char *error, size_t err
         const char *address = split_peer(text, &id);
         if (address == NULL) {
             snprintf(error, error_size,
-                     "a peer is written ID=ADDRESS with an ID from 1 to %d and an ADDRESS like " ADDRESS_FORMS
-                     "; came: %s",
+                     "a peer must be ID=ADDRESS with an ID from 1 to %d and an ADDRESS like " ADDRESS_FORMS "; got: %s",
                      PAIRS_NODES_MAX - 1, text);
             return SLUICE_INVALID;
         }
@@ -188,7 +187,7 @@ static enum sluice_status parse_peers(struct node *self, char *error, size_t err
 static enum sluice_status check_options(struct node *self, char *error, size_t error_size)
 {
     if (self->options.id < 1 || self->options.id >= PAIRS_NODES_MAX) {
-        snprintf(error, error_size, "a node's number lies between 1 and %d; came: %u (set --id)", PAIRS_NODES_MAX - 1,
+        snprintf(error, error_size, "a node ID must be from 1 to %d; got: %u (set --id)", PAIRS_NODES_MAX - 1,
                  self->options.id);
         return SLUICE_INVALID;
     }
@@ -197,7 +196,7 @@ static enum sluice_status check_options(struct node *self, char *error, size_t e
         return SLUICE_INVALID;
     }
     if (self->options.advertise != NULL && !address_known(self->options.advertise)) {
-        snprintf(error, error_size, "others reach a node at an address like " ADDRESS_FORMS "; came: %s",
+        snprintf(error, error_size, "--advertise needs an address like " ADDRESS_FORMS "; got: %s",
                  self->options.advertise);
         return SLUICE_INVALID;
     }
@@ -208,8 +207,7 @@ static enum sluice_status check_options(struct node *self, char *error, size_t e
     if (self->options.advertise != NULL && !trusted(self, self->options.advertise, error, error_size))
         return SLUICE_INVALID;
     if (self->options.free_percent_min > 90) {
-        snprintf(error, error_size, "the least free disk is a percentage up to 90; came: %u",
-                 self->options.free_percent_min);
+        snprintf(error, error_size, "--free-percent must be at most 90; got: %u", self->options.free_percent_min);
         return SLUICE_INVALID;
     }
     return parse_peers(self, error, error_size);
@@ -274,7 +272,7 @@ void node__fail(void *arg, enum sluice_status status, const char *what)
     if (self->failed)
         return;
     self->failed = true;
-    snprintf(self->error, sizeof(self->error), "%s: %s; the node stops so that nothing false is said", what,
+    snprintf(self->error, sizeof(self->error), "%s: %s; the node stops to protect consistency", what,
              sluice_status_text(status));
     LOG_ERROR("node", "%s", self->error);
     (void)mend__unusable(self, status);
@@ -325,8 +323,8 @@ static void damaged(void *arg, const struct wal_damage *damage)
 {
     (void)arg;
     LOG_ERROR("node",
-              "the log is damaged (segment %llu, offset %llu: %s): this node's replicas have no vote until their peers "
-              "have made them whole",
+              "the WAL is corrupt (segment %llu, offset %llu: %s): this node's replicas do not vote until they are "
+              "repaired from their peers",
               (unsigned long long)damage->segment, (unsigned long long)damage->offset, damage->what);
 }
 
@@ -417,7 +415,7 @@ static enum sluice_status open_disk(struct node *self, char *error, size_t error
     }
     status = wal_open(&log, replay, &recovery, &self->wal, error, error_size);
     if (status == SLUICE_OK && recovery.status != SLUICE_OK) {
-        snprintf(error, error_size, "the log in %s cannot be replayed: %s", log_path,
+        snprintf(error, error_size, "the WAL in %s cannot be replayed: %s", log_path,
                  sluice_status_text(recovery.status));
         status = recovery.status;
     }
@@ -513,12 +511,12 @@ static void look_at_disk(struct node *self)
     struct wal_progress progress;
     self->ticket = wal_completed(self->wal, &error);
     if (error != SLUICE_OK) {
-        node__fail(self, error, "a write to the log failed");
+        node__fail(self, error, "a write to the WAL failed");
         return;
     }
     error = store_poll(self->store, store_news_of, self);
     if (error != SLUICE_OK) {
-        node__fail(self, error, "the store failed");
+        node__fail(self, error, "the storage engine failed");
         return;
     }
     /* While the index thread is behind, the node acts as if its disk were slow. Commits then wait, and the reactor,

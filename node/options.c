@@ -31,7 +31,7 @@ static bool id_from_host_name(uint64_t *out, char error[OPTION_ERROR_BYTES])
     while (ordinal > host && ordinal[-1] >= '0' && ordinal[-1] <= '9')
         ordinal--;
     if (*ordinal == '\0')
-        return option_refuse("a host name that ends in a number, for \"auto\",", host, error);
+        return option_refuse("a host name that ends in a number, for \"auto\"", host, error);
     if (!option_parse_number(ordinal, 0, ID_MAX - 1, out, error))
         return false;
     ++*out;

@@ -20,9 +20,9 @@ static size_t media_type_size(const char *type, size_t size)
 const char *sluice_filter_error(const struct sluice_filter *self)
 {
     if (self->no_puts && self->no_deletes)
-        return "a watch without puts and deletes would never tell anything";
+        return "a watch must include puts, deletes or both";
     if (self->size_end != 0 && self->size_end <= self->size_min)
-        return "no size is as large as the smallest one asked for and no larger than the largest one";
+        return "the minimum size is larger than the maximum size";
     const char *wrong = sluice_label_filter_error(self->labels, self->labels_size);
     if (wrong != NULL || self->content_type == NULL)
         return wrong;
@@ -30,7 +30,7 @@ const char *sluice_filter_error(const struct sluice_filter *self)
     bool whole = slash != NULL && slash > type && slash + 1 < type + self->content_type_size;
     if (!whole || self->content_type_size > WIRE_CONTENT_TYPE_BYTES_MAX ||
         media_type_size(type, self->content_type_size) != self->content_type_size)
-        return "a content type to watch for is a media type without parameters, like image/jpeg or image/*";
+        return "a content type to watch for must be a media type without parameters, like image/jpeg or image/*";
     return NULL;
 }
 

@@ -5,7 +5,7 @@
 #include "api/sluice_labels.h"
 
 static const char bad_name[] =
-    "a label's name is 1 to 63 ASCII letters, digits and . _ - /, and starts with a letter or a digit";
+    "a label's name must be 1 to 63 ASCII letters, digits and . _ - /, and starts with a letter or a digit";
 
 static bool next_line(const char *text, size_t size, size_t *offset, const char **line, size_t *line_size)
 {
@@ -61,7 +61,7 @@ static const char *value_error(const char *value, size_t size)
         uint32_t code = 0;
         length = decode((const uint8_t *)value + at, size - at, &code);
         if (length == 0)
-            return "a label's value is valid UTF-8";
+            return "a label's value must be valid UTF-8";
         /* Line separators and bidirectional overrides and isolates would rearrange a terminal's lines too. */
         if (code < 0x20 || (code >= 0x7f && code <= 0x9f) || (code >= 0x2028 && code <= 0x202e) ||
             (code >= 0x2066 && code <= 0x2069))
@@ -159,7 +159,7 @@ const char *sluice_labels_add(struct sluice_labels *self, const struct sluice_la
 const char *sluice_labels_add_pair(struct sluice_labels *self, const char *pair, size_t size)
 {
     struct sluice_label label;
-    return split(pair, size, &label) ? sluice_labels_add(self, &label) : "a label is written as name=value";
+    return split(pair, size, &label) ? sluice_labels_add(self, &label) : "a label must be written as name=value";
 }
 
 const char *sluice_labels_read(const char *text, size_t size, struct sluice_labels *out)

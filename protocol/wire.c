@@ -36,11 +36,11 @@ enum sluice_status wire_header_read(const void *data, size_t size, const struct 
 {
     const struct wire_header *header = data;
     if (size < sizeof(*header))
-        return refuse(SLUICE_INVALID, "a message has a header of 64 bytes; fewer came", why);
+        return refuse(SLUICE_INVALID, "the message is shorter than its 64-byte header", why);
     if (!aligned(data))
         return refuse(SLUICE_INVALID, "a message begins at a multiple of 8 bytes", why);
     if (header->magic != WIRE_MAGIC)
-        return refuse(SLUICE_INVALID, "the message does not begin as core RPC does", why);
+        return refuse(SLUICE_INVALID, "the message is not a core RPC message", why);
     if (header->version != WIRE_VERSION)
         return refuse(SLUICE_VERSION, "the message is of another version of core RPC; this side speaks version 1", why);
     if (header->body_size > WIRE_BODY_BYTES_MAX)
@@ -80,12 +80,12 @@ static enum sluice_status check_delta(const struct wire_operation *operation, co
                  (delta->codec == WIRE_CODEC_LAMBDA && delta->state == WIRE_DELTA_ASKED);
     if (!known || delta->state > WIRE_DELTA_REFUSED ||
         (delta->state == WIRE_DELTA_ASKED && delta->chain > WIRE_CHAIN_MAX))
-        return refuse(SLUICE_INVALID, "a patch is written in a way that is not known here", why);
+        return refuse(SLUICE_INVALID, "a patch has an unknown format", why);
     bool settled = delta->state == WIRE_DELTA_SETTLED, whole = delta->state == WIRE_DELTA_WHOLE;
     if ((settled && (delta->chain == 0 || delta->chain > delta->base || delta->size > WIRE_VALUE_BYTES_MAX)) ||
         (whole && delta->bytes != delta->size) ||
         (delta->state == WIRE_DELTA_REFUSED && !sluice_status_known(delta->size)))
-        return refuse(SLUICE_INVALID, "a settled patch contradicts itself", why);
+        return refuse(SLUICE_INVALID, "a resolved patch is inconsistent", why);
     return SLUICE_OK;
 }
 
@@ -97,10 +97,10 @@ static enum sluice_status check_operation(const struct wire_operation *operation
     if (left < sizeof(*operation))
         return refuse(SLUICE_INVALID, "the command ends within an operation", why);
     if (operation->kind < WIRE_PUT || operation->kind > WIRE_PATCH)
-        return refuse(SLUICE_INVALID, "an operation is a put, a delete or a patch", why);
+        return refuse(SLUICE_INVALID, "an operation must be a put, a delete or a patch", why);
     uint32_t known = OPERATION_FLAGS | (operation->kind == WIRE_DELETE ? WIRE_EXPIRED | WIRE_PURGE : WIRE_TENTATIVE);
     if ((operation->flags & ~known) != 0 || operation->reserved != 0)
-        return refuse(SLUICE_INVALID, "an operation has a flag that is not known here", why);
+        return refuse(SLUICE_INVALID, "an operation has an unknown flag", why);
     if (operation->key_size == 0 || operation->key_size > WIRE_KEY_BYTES_MAX)
         return refuse(SLUICE_INVALID, "a key has 1 to 1,024 bytes", why);
     if (operation->content_type_size > WIRE_STORED_TYPE_BYTES_MAX)
@@ -164,7 +164,7 @@ enum sluice_status wire_command_read(const void *data, size_t size, const struct
 {
     const struct wire_command *command = data;
     if (size < sizeof(*command))
-        return refuse(SLUICE_INVALID, "a command has at least 64 bytes; fewer came", why);
+        return refuse(SLUICE_INVALID, "the command is shorter than 64 bytes", why);
     if (!aligned(data))
         return refuse(SLUICE_INVALID, "a command begins at a multiple of 8 bytes", why);
     if (command->version != 1 && command->version != RUN_COMMAND_VERSION)
@@ -215,12 +215,11 @@ enum sluice_status wire_restore_read(const struct wire_command *command, const c
                           why);
         if ((head->flags & ~(WIRE_RESTORED_TOMBSTONE | WIRE_RESTORED_LATE | WIRE_RESTORED_ORDERED)) != 0 ||
             head->reserved != 0)
-            return refuse(SLUICE_INVALID, "a restored version has a flag that is not known here", why);
+            return refuse(SLUICE_INVALID, "a restored version has an unknown flag", why);
         if ((head->flags & WIRE_RESTORED_TOMBSTONE) != 0 && operation->value_size != sizeof(*head))
             return refuse(SLUICE_INVALID, "a tombstone carries no value", why);
         if (head->time == 0 || operation->object_time == 0 || (!wire_restored_in_order(head) && head->time > head->cut))
-            return refuse(SLUICE_INVALID, "a restored version has two times, and none after the cut that it is of",
-                          why);
+            return refuse(SLUICE_INVALID, "a restored version needs two times, and none after its cut", why);
     }
     return SLUICE_OK;
 }
@@ -239,7 +238,7 @@ enum sluice_status wire_query_read(const void *data, size_t size, const struct w
 {
     const struct wire_query *query = data;
     if (size < sizeof(*query))
-        return refuse(SLUICE_INVALID, "a query has at least 88 bytes; fewer came", why);
+        return refuse(SLUICE_INVALID, "the query is shorter than 88 bytes", why);
     if (!aligned(data))
         return refuse(SLUICE_INVALID, "a query begins at a multiple of 8 bytes", why);
     if (query->version != 1)
@@ -247,9 +246,9 @@ enum sluice_status wire_query_read(const void *data, size_t size, const struct w
     if (query->kind > WIRE_PATTERN_REGEX)
         return refuse(SLUICE_INVALID, "a pattern is a key, a prefix, a glob or a regular expression", why);
     if ((query->flags & ~QUERY_FLAGS) != 0)
-        return refuse(SLUICE_INVALID, "the query has a flag that is not known here", why);
+        return refuse(SLUICE_INVALID, "the query has an unknown flag", why);
     if ((query->flags & WIRE_QUERY_OBJECT_CLOCK) && (query->flags & WIRE_QUERY_RANGE))
-        return refuse(SLUICE_INVALID, "versions of many keys come in the order of platform times alone", why);
+        return refuse(SLUICE_INVALID, "versions of several keys can be ordered only by commit timestamp", why);
     if ((query->flags & WIRE_QUERY_AUTHOR) && (query->flags & ~(WIRE_QUERY_AUTHOR | WIRE_QUERY_VERSION)))
         return refuse(SLUICE_INVALID, "an author is asked for by version or by revision, with no other flag", why);
     if (query->key_size > WIRE_KEY_BYTES_MAX || query->after_size > WIRE_KEY_BYTES_MAX)

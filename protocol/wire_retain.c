@@ -37,14 +37,14 @@ enum sluice_status wire_retain_read(const void *data, size_t size, struct wire_r
                                     struct wire_retain_rule rules[WIRE_RETAIN_RULES_MAX],
                                     uint64_t holds[WIRE_RETAIN_HOLDS_MAX], const char **why)
 {
-    *why = "a rule of retention is shorter than its head";
+    *why = "a retention command is shorter than its header";
     if (size < sizeof(*out))
         return SLUICE_INVALID;
     memcpy(out, data, sizeof(*out));
     *why = "retention is of a version or a kind that is not known here";
     if (out->version != 1 || out->kind < WIRE_RETAIN_RULES || out->kind > WIRE_RETAIN_UNPIN)
         return SLUICE_INVALID;
-    *why = "retention has at most 8 rules and 64 holds, and is as long as they are";
+    *why = "a retention command has more than 8 rules or 64 holds, or the wrong size";
     size_t rules_size = out->rule_count * sizeof(*rules), holds_size = out->hold_count * sizeof(*holds);
     if (out->rule_count > WIRE_RETAIN_RULES_MAX || out->hold_count > WIRE_RETAIN_HOLDS_MAX ||
         size != sizeof(*out) + rules_size + holds_size ||
@@ -52,7 +52,7 @@ enum sluice_status wire_retain_read(const void *data, size_t size, struct wire_r
         return SLUICE_INVALID;
     memcpy(rules, (const uint8_t *)data + sizeof(*out), rules_size);
     memcpy(holds, (const uint8_t *)data + sizeof(*out) + rules_size, holds_size);
-    *why = "a rule of retention keeps one version at least, and holds come by rising time";
+    *why = "a retention rule must keep at least one version, and holds must be sorted by time";
     for (uint16_t i = 0; i < out->rule_count; i++)
         if (rules[i].keep == 0 || rules[i].time == 0)
             return SLUICE_INVALID;

@@ -11,7 +11,7 @@ static error_t parse(int key, char *arg, struct argp_state *state)
 {
     switch (key) {
     case ARGP_KEY_ARG:
-        argp_error(state, "no argument was expected; came: %s", arg);
+        argp_error(state, "unexpected argument: %s", arg);
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
@@ -362,7 +362,7 @@ static error_t parse_members(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_ADDRESS:
         if (!address_known(arg))
-            argp_error(state, "--address: an address like " ADDRESS_FORMS " was expected; came: %s", arg);
+            argp_error(state, "--address: expected an address like " ADDRESS_FORMS "; got: %s", arg);
         addresses = json_object_get(self->body, "addresses");
         if (addresses == NULL)
             json_object_set_new(self->body, "addresses", addresses = json_array());
@@ -385,12 +385,12 @@ static error_t parse_members(int key, char *arg, struct argp_state *state)
         return 0;
     case ARGP_KEY_ARG:
         if (self->node != 0 || json_object_get(self->body, "shard") != NULL)
-            argp_error(state, "one NODE was expected; came another: %s", arg);
+            argp_error(state, "expected one NODE; got another: %s", arg);
         self->node = cli_number(state, "NODE", arg, 1, NODE_MAX);
         return 0;
     case ARGP_KEY_END:
         if (self->needs_node && self->node == 0)
-            argp_error(state, "a NODE's number was expected; sluice cluster shows them");
+            argp_error(state, "expected a NODE ID; sluice cluster lists them");
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
@@ -561,7 +561,7 @@ static int cluster_transfer(int argc, char **argv)
     json_t *json = NULL;
     cli_parse(&argp, argc, argv, &self);
     if (self.node != 0 || json_object_size(self.body) == 0) {
-        cli_complain(&self.common, "say whose lead is to be moved, with --shard, --from or --to (see --help)");
+        cli_complain(&self.common, "choose the leadership to transfer with --shard, --from or --to (see --help)");
         json_decref(self.body);
         return CLI_USAGE;
     }
@@ -591,10 +591,10 @@ static int cluster_transfer(int argc, char **argv)
 int cli_cluster(int argc, char **argv)
 {
     static const struct cli_command commands[] = {
-        {"add", "declare a node", cluster_add},
-        {"remove", "take a node out; its data move first", cluster_remove},
-        {"replace", "let a node take the places of another", cluster_replace},
-        {"transfer", "move the lead of shards", cluster_transfer},
+        {"add", "add a node", cluster_add},
+        {"remove", "remove a node after moving its replicas", cluster_remove},
+        {"replace", "move a node's replicas to another node", cluster_replace},
+        {"transfer", "transfer leadership of shards", cluster_transfer},
         {"recover", "continue from the surviving nodes after losing quorum", cli_cluster_recover},
         {0},
     };

@@ -27,12 +27,12 @@ static error_t parse(int key, char *arg, struct argp_state *state)
         return 0;
     case ARGP_KEY_ARG:
         if (!self->wants_name || self->name != NULL)
-            argp_error(state, "no further argument was expected; came: %s", arg);
+            argp_error(state, "unexpected argument: %s", arg);
         self->name = arg;
         return 0;
     case ARGP_KEY_END:
         if (self->wants_name && self->name == NULL)
-            argp_error(state, "the NAME of a hold was expected");
+            argp_error(state, "expected the NAME of a hold");
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;

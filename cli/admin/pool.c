@@ -41,12 +41,12 @@ static error_t parse_prefix(int key, char *arg, struct argp_state *state)
     switch (key) {
     case ARGP_KEY_ARG:
         if (self->prefix != NULL)
-            argp_error(state, "one PREFIX was expected; came another: %s", arg);
+            argp_error(state, "expected one PREFIX; got another: %s", arg);
         self->prefix = arg;
         return 0;
     case ARGP_KEY_END:
         if (self->prefix == NULL)
-            argp_error(state, "a PREFIX was expected; / is the root pool");
+            argp_error(state, "expected a PREFIX; / is the root pool");
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
@@ -57,7 +57,7 @@ static error_t parse_none(int key, char *arg, struct argp_state *state)
 {
     switch (key) {
     case ARGP_KEY_ARG:
-        argp_error(state, "no argument was expected; came: %s", arg);
+        argp_error(state, "unexpected argument: %s", arg);
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
@@ -294,7 +294,7 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_EVENT_TIME_UNIT:
         if (*arg != '\0' && time_unit_parse(arg, strlen(arg)) == 0)
-            argp_error(state, "--event-time-unit: " TIME_UNIT_NAMES " was expected; came: %s", arg);
+            argp_error(state, "--event-time-unit: " TIME_UNIT_NAMES "; got: %s", arg);
         json_object_set_new(self->policy, "event_time_unit", json_string(arg));
         return 0;
     case OPTION_TTL:
@@ -315,8 +315,7 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
     case OPTION_POLICY:
         policy = bom_json_load(arg, strlen(arg), JSON_REJECT_DUPLICATES, &error);
         if (!json_is_object(policy))
-            argp_error(state, "--policy: a JSON object was expected: %s",
-                       policy == NULL ? error.text : "this is another value");
+            argp_error(state, "--policy: expected a JSON object: %s", policy == NULL ? error.text : "got another type");
         json_object_update_missing(self->policy, policy);
         json_decref(policy);
         return 0;

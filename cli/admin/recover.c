@@ -34,7 +34,7 @@ static error_t parse(int key, char *arg, struct argp_state *state)
         self->dry_run = true;
         return 0;
     case ARGP_KEY_ARG:
-        argp_error(state, "no argument was expected; name nodes with --keep; came: %s", arg);
+        argp_error(state, "name nodes with --keep; unexpected argument: %s", arg);
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;

@@ -95,11 +95,11 @@ static error_t parse_backup(int key, char *arg, struct argp_state *state)
         return 0;
     case ARGP_KEY_END:
         if (self->path_count == 0)
-            argp_error(state, "a folder for the backup was expected, or - for standard output");
+            argp_error(state, "expected a folder for the backup, or - for standard output");
         if (!self->verify && self->path_count > 1)
-            argp_error(state, "one place for the backup was expected; came another: %s", self->paths[1]);
+            argp_error(state, "expected one destination for the backup; got another: %s", self->paths[1]);
         if (self->history && self->since != NULL && !self->or_full)
-            argp_error(state, "--history and --since exclude each other: what came since holds all versions");
+            argp_error(state, "--history and --since exclude each other: an incremental backup has all versions");
         if (self->or_full && self->since == NULL)
             argp_error(state, "--or-full needs --since");
         return 0;
@@ -172,7 +172,7 @@ static bool on_data(void *arg, const char *data, size_t size)
             break;
         good = good && backup_body_read(&self->reader, &block, body, &why) == SLUICE_OK;
         if (!good) {
-            cli_complain(&self->common, "%s sent a damaged block: %s", self->common.url, why);
+            cli_complain(&self->common, "%s sent a corrupt block: %s", self->common.url, why);
             return false; /* it is asked for again */
         }
         at += sizeof(block) + block.body_size;
@@ -252,7 +252,7 @@ static void complain_none(const struct backup *self, const char *since, int code
     else if (code == CLI_UNAVAILABLE)
         cli_complain(&self->common,
                      "there is no backup: the store sent nothing for %g s. \"sluice cluster\" shows whether a shard "
-                     "has no leader; if it only has much to do, begin later or allow more with --timeout (at most 60)",
+                     "has no leader; if it is only busy, try later or raise --timeout (at most 60)",
                      self->common.timeout_ms / 1000.0);
     else
         cli_complain(&self->common, "there is no backup");
@@ -286,7 +286,7 @@ static char *read_since(const struct backup *self)
         if (found != NULL)
             next = cli_must(strdup(found));
         else
-            cli_complain(&self->common, "%s is no manifest of a backup", self->since);
+            cli_complain(&self->common, "%s is not a backup manifest", self->since);
         json_decref(manifest);
     }
     bytes_free(&text);

@@ -31,7 +31,7 @@ void backup_file_close(struct backup_file *self)
 
 static int damaged(const struct cli_common *common, const struct backup_file *self, const char *why)
 {
-    cli_complain(common, "%s is damaged: at byte %llu %s", self->path, (unsigned long long)self->offset, why);
+    cli_complain(common, "%s is corrupt: at byte %llu, %s", self->path, (unsigned long long)self->offset, why);
     return -1;
 }
 
@@ -58,13 +58,13 @@ int backup_file_next(const struct cli_common *common, struct backup_file *self)
         json_decref(self->begin);
         self->begin = json_loadb((const char *)self->body.data, self->body.size, 0, &error);
         if (!json_is_object(self->begin))
-            return damaged(common, self, "its first block is no JSON document");
+            return damaged(common, self, "its first block is not a JSON document");
     }
     json_decref(self->note);
     self->note =
         self->block.kind == BACKUP_NOTE ? json_loadb((const char *)self->body.data, self->body.size, 0, &error) : NULL;
     if (self->block.kind == BACKUP_NOTE && !json_is_object(self->note))
-        return damaged(common, self, "a note is no JSON document");
+        return damaged(common, self, "a note is not a JSON document");
     self->offset += sizeof(head) + self->block.body_size;
     return 1;
 }
@@ -242,12 +242,10 @@ size_t backup_links_choose(const struct cli_common *common, const struct backup_
     if (partial < count)
         return follow(links, count, partial, *out, &broken);
     if (broken < count && find(links, count, links[broken].since) == count)
-        cli_complain(common,
-                     "%s goes on from the backup %s, which is not here: without it nothing after it can be "
-                     "restored; give its file too",
-                     links[broken].path, links[broken].since);
+        cli_complain(common, "%s continues the backup %s, which is missing; give that file too", links[broken].path,
+                     links[broken].since);
     else
-        cli_complain(common, "no backup here reaches that time; they are of %llu to %llu ns",
+        cli_complain(common, "no backup here reaches that time; they cover %llu to %llu ns",
                      (unsigned long long)(links[0].cut != 0 ? links[0].cut : links[0].at),
                      (unsigned long long)links[count - 1].at);
     free(*out);

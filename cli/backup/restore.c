@@ -63,7 +63,7 @@ static error_t parse_restore(int key, char *arg, struct argp_state *state)
         return 0;
     case ARGP_KEY_END:
         if (self->path_count == 0)
-            argp_error(state, "a folder of backups was expected, or files, or - for standard input");
+            argp_error(state, "expected a folder of backups, or files, or - for standard input");
         if (self->no_lambdas && self->only_lambdas)
             argp_error(state, "--no-lambdas and --only-lambdas exclude each other");
         return 0;
@@ -343,7 +343,7 @@ int cli_restore(int argc, char **argv)
     struct restore self = {.common.timeout_ms = CLI_PATIENCE_MS, .progress = {.verb = "restored"}};
     cli_parse(&argp, argc, argv, &self);
     if (self.at_text[0] != '\0' && !clock_parse(self.at_text, strlen(self.at_text), &self.at)) {
-        cli_complain(&self.common, "--at is a time, not \"%s\"", self.at_text);
+        cli_complain(&self.common, "--at must be a time, not \"%s\"", self.at_text);
         return CLI_USAGE;
     }
     self.chain = (struct backup_chain){.common = &self.common, .at = self.at};

@@ -33,7 +33,7 @@ static bool parse_nodes(void *settings, const char *text, char error[OPTION_ERRO
         if (!address_known(node) || port[1] == '\0' ||
             (!address_is_shm(node) &&
              (port <= strchr(node, ':') + 1 || !option_parse_number(port + 1, 1, UINT16_MAX, &number, error))))
-            return option_refuse("a node's address, " ADDRESS_FORMS ",", node, error);
+            return option_refuse("a node's address, " ADDRESS_FORMS, node, error);
     }
     return true;
 }
@@ -99,7 +99,7 @@ static bool parse_time(const char *text, uint64_t most_ns, uint64_t *out_ns)
 static bool parse_duration(void *settings, const char *text, char error[OPTION_ERROR_BYTES])
 {
     return parse_time(text, 3600 * NS_PER_S, &((struct bench_options *)settings)->duration_ns) ||
-           option_refuse("a duration from 10ms to 60m, such as 500ms or 5s,", text, error);
+           option_refuse("a duration from 10ms to 60m, such as 500ms or 5s", text, error);
 }
 
 static bool parse_timeout(void *settings, const char *text, char error[OPTION_ERROR_BYTES])

@@ -19,7 +19,7 @@ enum { OPTION_URL = 1000, OPTION_JSON, OPTION_TIMEOUT };
 void *cli_must(void *memory)
 {
     if (memory == NULL) {
-        fputs("sluice: no memory could be had\n", stderr);
+        fputs("sluice: out of memory\n", stderr);
         exit(CLI_ERROR);
     }
     return memory;
@@ -64,7 +64,7 @@ static char not_a_commit_time[TIMESTAMP_ERROR_BYTES]; /* an error, unless a late
 static void set_url(const struct argp_state *state, struct cli_common *common, const char *url)
 {
     if (strncmp(url, "http://", 7) != 0 && strncmp(url, "https://", 8) != 0)
-        argp_error(state, "an address like %s was expected as the store's URL; came: %s", DEFAULT_URL, url);
+        argp_error(state, "expected the store's URL, such as %s; got: %s", DEFAULT_URL, url);
     size_t length = strlen(url);
     while (length > 0 && url[length - 1] == '/')
         length--;
@@ -78,7 +78,7 @@ static void set_timeout(const struct argp_state *state, struct cli_common *commo
 {
     uint64_t ns = 0;
     if (!duration_parse(text, NS_PER_S, &ns) || ns < NS_PER_MS || ns > TIMEOUT_MS_MAX * NS_PER_MS)
-        argp_error(state, "--timeout: seconds from 0.001 to %u were expected, such as 5, 2s or 500ms; came: %s",
+        argp_error(state, "--timeout: expected seconds from 0.001 to %u, such as 5, 2s or 500ms; got: %s",
                    TIMEOUT_MS_MAX / 1000, text);
     common->timeout_ms = (uint32_t)(ns / NS_PER_MS);
 }
@@ -145,7 +145,7 @@ void cli_parse(const struct argp *argp, int argc, char **argv, void *input)
 const char *cli_clock(const struct argp_state *state, const char *text)
 {
     if (strcmp(text, "platform") != 0 && strcmp(text, "object") != 0)
-        argp_error(state, "--clock: platform or object was expected; came: %s", text);
+        argp_error(state, "--clock: expected platform or object; got: %s", text);
     by_object_clock = strcmp(text, "object") == 0;
     return text;
 }
@@ -154,14 +154,14 @@ const char *cli_at_clock(const struct argp_state *state, const char *text)
 {
     by_object_clock = strcmp(text, "object") == 0;
     if (!by_object_clock && strcmp(text, "platform") != 0 && strcmp(text, "source") != 0)
-        argp_error(state, "--clock: source, platform or object was expected; came: %s", text);
+        argp_error(state, "--clock: expected source, platform or object; got: %s", text);
     return text;
 }
 
 void cli_tell_open(const struct cli_common *common)
 {
-    cli_complain(common, "this may still change: versions with such object times may come until the pool's lateness "
-                         "has passed; ask for an earlier time, or give the pool a lateness");
+    cli_complain(common, "this may still change: versions with such event times can arrive until the pool's lateness "
+                         "has passed; read at an earlier time, or give the pool a lateness");
 }
 
 /* Stands in for the store's time until that is known. A machine without a battery starts in 1970. */
@@ -187,8 +187,8 @@ static struct timestamp convert_time(const struct argp_state *state, const char 
     else if (strcmp(text, "now") != 0)
         why = timestamp_parse(text, strlen(text), &time);
     if (why != NULL)
-        argp_error(state, "\"%s\": %s\n(a time was expected, or \"now\", or an age such as -5m, in ms, s, m, h or d)",
-                   text, why);
+        argp_error(state, "\"%s\": %s\n(expected a time, or \"now\", or an age such as -5m, in ms, s, m, h or d)", text,
+                   why);
     /* The gateway may take a small number for a version, or for a time in the pool's unit. */
     if (time.form == TIMESTAMP_BARE || time.ns >= TIMESTAMP_SMALL || time.ns == 0)
         snprintf(out, CLI_TIME_BYTES, "%llu", (unsigned long long)time.ns);
@@ -216,7 +216,7 @@ uint64_t cli_number(const struct argp_state *state, const char *name, const char
     errno = 0;
     unsigned long long value = strtoull(text, &end, 10);
     if (*text < '0' || *text > '9' || *end != '\0' || errno != 0 || value < low || value > high)
-        argp_error(state, "%s: a number from %llu to %llu was expected; came: %s", name, (unsigned long long)low,
+        argp_error(state, "%s: expected a number from %llu to %llu; got: %s", name, (unsigned long long)low,
                    (unsigned long long)high, text);
     return value;
 }

@@ -142,7 +142,7 @@ void http_add_idempotency(const struct cli_common *common, struct http_request *
     uint8_t random[REQUEST_ID_BYTES];
     if (given == NULL) {
         if (getrandom(random, sizeof(random), 0) != (ssize_t)sizeof(random)) {
-            cli_complain(common, "no random bytes could be had");
+            cli_complain(common, "cannot get random bytes");
             exit(CLI_ERROR);
         }
         for (size_t i = 0; i < sizeof(random); i++)

@@ -27,7 +27,7 @@ static error_t parse(int key, char *arg, struct argp_state *state)
         self->host = strcmp(arg, "host") == 0;
         self->cluster = strcmp(arg, "cluster") == 0;
         if (!self->host && !self->cluster)
-            argp_error(state, "--only: host or cluster was expected; came: %s", arg);
+            argp_error(state, "--only: expected host or cluster; got: %s", arg);
         return 0;
     case OPTION_STRICT:
         self->strict = true;
@@ -37,11 +37,11 @@ static error_t parse(int key, char *arg, struct argp_state *state)
         return 0;
     case 'd':
         if (*arg == '\0')
-            argp_error(state, "--data: a directory was expected; came: an empty value");
+            argp_error(state, "--data: expected a directory; got an empty value");
         self->data = arg;
         return 0;
     case ARGP_KEY_ARG:
-        argp_error(state, "no argument was expected; came: %s", arg);
+        argp_error(state, "unexpected argument: %s", arg);
         return 0;
     case ARGP_KEY_END:
         if (!self->host && (self->config != NULL || self->data != NULL))

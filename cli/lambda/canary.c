@@ -21,16 +21,16 @@ static error_t parse_canary(int key, char *arg, struct argp_state *state)
             return 0;
         }
         if (self->what != NULL)
-            argp_error(state, "one share was expected; came another: %s", arg);
+            argp_error(state, "expected one share; got another: %s", arg);
         self->what = arg;
         self->share = strtod(arg, &end);
         if (strcmp(arg, "promote") != 0 && strcmp(arg, "drop") != 0 &&
             (end == arg || *end != '\0' || !(self->share > 0 && self->share < 1)))
-            argp_error(state, "promote, drop, or a share of the keys between 0 and 1 was expected; came: %s", arg);
+            argp_error(state, "expected promote, drop, or a share of the keys between 0 and 1; got: %s", arg);
         return 0;
     case ARGP_KEY_END:
         if (self->name == NULL)
-            argp_error(state, "a NAME was expected");
+            argp_error(state, "expected a NAME");
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;

@@ -34,12 +34,12 @@ static error_t parse_one(int key, char *arg, struct argp_state *state)
         return 0;
     case ARGP_KEY_ARG:
         if (self->expected == NULL || self->argument != NULL)
-            argp_error(state, "no further argument was expected; came: %s", arg);
+            argp_error(state, "unexpected argument: %s", arg);
         self->argument = arg;
         return 0;
     case ARGP_KEY_END:
         if (self->expected != NULL && self->argument == NULL)
-            argp_error(state, "a %s was expected", self->expected);
+            argp_error(state, "expected a %s", self->expected);
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
@@ -306,7 +306,7 @@ static int show(const struct command *self, const json_t *now, const json_t *bef
     json_decref(document);
     free(text);
     if (status != SLUICE_OK) {
-        cli_complain(&self->common, "the server's answer is no graph as this release knows it: %s", error);
+        cli_complain(&self->common, "the response is not a graph that this release can read: %s", error);
         return CLI_ERROR;
     }
     struct showing showing = {.graph = graph, .now = now, .before = before, .seconds = seconds};

@@ -18,10 +18,10 @@ static bool read_private(const struct cli_common *common, const char *path, EVP_
         fclose(file);
     if (*out != NULL && EVP_PKEY_get_id(*out) == EVP_PKEY_ED25519)
         return true;
-    cli_complain(common,
-                 "%s: an Ed25519 private key in PEM was expected; make one with: openssl genpkey -algorithm "
-                 "ed25519 -out KEYFILE",
-                 path);
+    cli_complain(
+        common,
+        "%s: expected an Ed25519 private key in PEM; make one with: openssl genpkey -algorithm ed25519 -out KEYFILE",
+        path);
     EVP_PKEY_free(*out);
     ERR_clear_error();
     return false;
@@ -63,12 +63,12 @@ static error_t parse(int key, char *arg, struct argp_state *state)
     switch (key) {
     case ARGP_KEY_ARG:
         if (self->count == self->expected)
-            argp_error(state, "no further argument was expected; came: %s", arg);
+            argp_error(state, "unexpected argument: %s", arg);
         self->arguments[self->count++] = arg;
         return 0;
     case ARGP_KEY_END:
         if (self->count < self->expected)
-            argp_error(state, self->count == 0 ? "the NAME of a key was expected" : "a FILE with the key was expected");
+            argp_error(state, self->count == 0 ? "expected the NAME of a key" : "expected a FILE with the key");
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
@@ -150,7 +150,7 @@ static int key_add(int argc, char **argv)
     json_t *document = json_pack("{s:s}", "public_key", cli_text(&file));
     bytes_free(&file);
     if (document == NULL) {
-        cli_complain(&self.common, "%s: a public key in PEM was expected", self.arguments[1]);
+        cli_complain(&self.common, "%s: expected a public key in PEM", self.arguments[1]);
         return CLI_ERROR;
     }
     char *body = cli_must(json_dumps(document, JSON_COMPACT));

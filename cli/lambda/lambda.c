@@ -11,14 +11,14 @@ error_t cli_lambda_parse(int key, char *arg, struct argp_state *state)
     switch (key) {
     case ARGP_KEY_ARG:
         if (self->expected == NULL)
-            argp_error(state, "no argument was expected; came: %s", arg);
+            argp_error(state, "unexpected argument: %s", arg);
         if (self->argument != NULL)
-            argp_error(state, "one %s was expected; came another: %s", self->expected, arg);
+            argp_error(state, "expected one %s; got another: %s", self->expected, arg);
         self->argument = arg;
         return 0;
     case ARGP_KEY_END:
         if (self->expected != NULL && self->argument == NULL)
-            argp_error(state, "a %s was expected", self->expected);
+            argp_error(state, "expected a %s", self->expected);
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;

@@ -44,7 +44,7 @@ int cli_lambda_parked(int argc, char **argv)
     int code = http_get_json(&self.common, cli_text(&path), self.argument, &json);
     const json_t *events = json_object_get(json, "parked_events");
     if (code == CLI_OK && events == NULL) {
-        cli_complain(&self.common, "what is parked can't be read now: a shard does not answer; try again");
+        cli_complain(&self.common, "cannot read the parked events: a shard does not respond; try again");
         code = CLI_ERROR;
     }
     if (code == CLI_OK && !self.common.json)
@@ -64,7 +64,7 @@ static error_t parse_parked(int key, char *arg, struct argp_state *state)
     if (key != ARGP_KEY_ARG || self->argument == NULL)
         return cli_lambda_parse(key, arg, state);
     if (self->key != NULL)
-        argp_error(state, "one KEY was expected; came another: %s", arg);
+        argp_error(state, "expected one KEY; got another: %s", arg);
     self->key = arg;
     return 0;
 }

@@ -67,8 +67,7 @@ static json_t *read_config(const struct argp_state *state, const struct lambda *
     json_t *config = arg[0] == '@' ? bom_json_load((const char *)text.data, text.size, JSON_REJECT_DUPLICATES, &error)
                                    : bom_json_load(arg, strlen(arg), JSON_REJECT_DUPLICATES, &error);
     if (!json_is_object(config))
-        argp_error(state, "--config: a JSON object was expected: %s",
-                   config == NULL ? error.text : "this is another value");
+        argp_error(state, "--config: expected a JSON object: %s", config == NULL ? error.text : "got another type");
     bytes_free(&text);
     return config;
 }
@@ -78,7 +77,7 @@ static double read_share(const struct argp_state *state, const char *arg)
     char *end = NULL;
     double share = strtod(arg, &end);
     if (end == arg || *end != '\0' || !(share > 0 && share < 1))
-        argp_error(state, "--canary: a share of the keys between 0 and 1 was expected; came: %s", arg);
+        argp_error(state, "--canary: expected a share of the keys between 0 and 1; got: %s", arg);
     return share;
 }
 
@@ -105,7 +104,7 @@ static void check_source(const struct argp_state *state, const struct lambda *se
 {
     if ((self->object == NULL) == (self->argument == NULL))
         argp_error(state,
-                   self->object == NULL ? "a FILE was expected, or --object KEY" : "give FILE or --object, not both");
+                   self->object == NULL ? "expected a FILE, or --object KEY" : "give FILE or --object, not both");
     if (self->object == NULL && (self->version != 0 || self->sha256[0] != '\0'))
         argp_error(state, "--version and --sha256 need --object");
     if (self->environment != NULL &&
@@ -145,7 +144,7 @@ static void read_option(const struct argp_state *state, struct lambda *self, con
                         : json_string_nocheck(arg);
     json_t *object = cli_must(json_pack("{s:o}", option->name, value));
     if (!lambda_options_read(&self->options, object, error, sizeof(error)))
-        argp_error(state, "%s%s; came: %s", flag, error + strlen(option->name), arg);
+        argp_error(state, "%s%s; got: %s", flag, error + strlen(option->name), arg);
     if (self->given != NULL)
         json_object_update_missing(object, self->given);
     json_decref(self->given);
@@ -428,7 +427,7 @@ static error_t parse_configure(int key, char *arg, struct argp_state *state)
     if (key != ARGP_KEY_ARG || self->argument == NULL)
         return cli_lambda_parse(key, arg, state);
     if (self->config != NULL)
-        argp_error(state, "one configuration was expected; came another: %s", arg);
+        argp_error(state, "expected one configuration; got another: %s", arg);
     self->config = read_config(state, self, arg);
     return 0;
 }
@@ -448,7 +447,7 @@ int cli_lambda_config(int argc, char **argv)
     struct http_answer answer = {0};
     cli_parse(&argp, argc, argv, &self);
     if (self.config == NULL) {
-        cli_complain(&self.common, "a configuration was expected behind the name: a JSON object, or @FILE");
+        cli_complain(&self.common, "expected a configuration after the name: a JSON object, or @FILE");
         return CLI_USAGE;
     }
     char *text = cli_must(json_dumps(self.config, JSON_COMPACT));

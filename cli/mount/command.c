@@ -76,7 +76,7 @@ static error_t parse(int key, char *arg, struct argp_state *state)
         return 0;
     case ARGP_KEY_ARG:
         if (self->folder != NULL)
-            argp_error(state, "one folder was expected; choose the keys with --prefix");
+            argp_error(state, "expected one folder; choose the keys with --prefix");
         self->folder = arg;
         return 0;
     case ARGP_KEY_NO_ARGS:

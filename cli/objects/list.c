@@ -176,7 +176,7 @@ static error_t parse_ls(int key, char *arg, struct argp_state *state)
         return 0;
     case ARGP_KEY_ARG:
         if (self->prefix != NULL)
-            argp_error(state, "one PREFIX was expected; came another: %s", arg);
+            argp_error(state, "expected one PREFIX; got another: %s", arg);
         self->prefix = arg[0] == '/' ? arg + 1 : arg;
         return 0;
     default:
@@ -358,12 +358,12 @@ static error_t parse_history(int key, char *arg, struct argp_state *state)
         return 0;
     case ARGP_KEY_ARG:
         if (self->key != NULL)
-            argp_error(state, "one KEY was expected; came another: %s", arg);
+            argp_error(state, "expected one KEY; got another: %s", arg);
         self->key = arg;
         return 0;
     case ARGP_KEY_END:
         if (self->key == NULL)
-            argp_error(state, "a KEY was expected");
+            argp_error(state, "expected a KEY");
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
@@ -471,7 +471,7 @@ static error_t parse_snapshot(int key, char *arg, struct argp_state *state)
         return 0;
     case ARGP_KEY_END:
         if (!self->any)
-            argp_error(state, "a KEY or --prefix was expected");
+            argp_error(state, "expected a KEY or --prefix");
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;

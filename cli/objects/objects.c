@@ -17,9 +17,9 @@
 static error_t one_key(struct argp_state *state, const char **key, char *arg)
 {
     if (*key != NULL)
-        argp_error(state, "one KEY was expected; came another: %s", arg);
+        argp_error(state, "expected one KEY; got another: %s", arg);
     if (*arg == '\0')
-        argp_error(state, "a KEY is at least one character");
+        argp_error(state, "a KEY must be at least one character");
     *key = arg;
     return 0;
 }
@@ -106,19 +106,19 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_ACK:
         if (strcmp(arg, "persisted") != 0 && strcmp(arg, "delivered") != 0)
-            argp_error(state, "--ack: persisted or delivered was expected; came: %s", arg);
+            argp_error(state, "--ack: expected persisted or delivered; got: %s", arg);
         self->ack = arg;
         return 0;
     case ARGP_KEY_ARG:
         if (state->arg_num == 0)
             return one_key(state, &self->key, arg);
         if (state->arg_num > 1)
-            argp_error(state, "KEY and FILE were expected; came another: %s", arg);
+            argp_error(state, "expected KEY and FILE; got another: %s", arg);
         self->file = arg;
         return 0;
     case ARGP_KEY_END:
         if (self->key == NULL)
-            argp_error(state, "a KEY was expected");
+            argp_error(state, "expected a KEY");
         if (self->absent && self->if_match != NULL)
             argp_error(state, "--if-match and --if-none-match exclude each other");
         if (self->once && self->idempotency != NULL)
@@ -230,7 +230,7 @@ static error_t parse_rm(int key, char *arg, struct argp_state *state)
         return one_key(state, &self->key, arg);
     case ARGP_KEY_END:
         if (self->key == NULL && self->prefix == NULL)
-            argp_error(state, "a KEY was expected");
+            argp_error(state, "expected a KEY");
         if (self->prefix != NULL && (self->key != NULL || self->if_match != NULL || self->idempotency != NULL))
             argp_error(state, "--prefix takes no KEY, --if-match or --idempotency-key");
         if (self->dry_run && self->prefix == NULL)
@@ -336,26 +336,26 @@ static error_t parse_get(int key, char *arg, struct argp_state *state)
         return 0;
     case 's':
         if (strcmp(arg, "linearizable") != 0 && strcmp(arg, "stable") != 0)
-            argp_error(state, "--consistency: linearizable or stable was expected; came: %s", arg);
+            argp_error(state, "--consistency: expected linearizable or stable; got: %s", arg);
         self->consistency = arg;
         return 0;
     case 'r':
         if (strchr(arg, '-') == NULL || arg[strspn(arg, "0123456789-")] != '\0' ||
             strchr(arg, '-') != strrchr(arg, '-'))
-            argp_error(state, "--range: bytes like 0-99 were expected; came: %s", arg);
+            argp_error(state, "--range: expected bytes like 0-99; got: %s", arg);
         self->range = arg;
         return 0;
     case ARGP_KEY_ARG:
         return one_key(state, &self->key, arg);
     case ARGP_KEY_END:
         if (self->key == NULL)
-            argp_error(state, "a KEY was expected");
+            argp_error(state, "expected a KEY");
         if (self->version[0] != '\0' && self->timed)
             argp_error(state, "--version and --at exclude each other");
         if (self->since[0] != '\0' && self->range != NULL)
             argp_error(state, "--since and --range exclude each other");
         if (self->from != NULL && self->since[0] == '\0')
-            argp_error(state, "--from needs --since: which version OLD is");
+            argp_error(state, "--from needs --since, the version of OLD");
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;

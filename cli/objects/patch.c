@@ -59,12 +59,12 @@ static error_t parse(int key, char *arg, struct argp_state *state)
         return 0;
     case ARGP_KEY_ARG:
         if (state->arg_num > 1)
-            argp_error(state, "KEY and FILE were expected; came another: %s", arg);
+            argp_error(state, "expected KEY and FILE; got another: %s", arg);
         *(state->arg_num == 0 ? &self->key : &self->file) = arg;
         return 0;
     case ARGP_KEY_END:
         if (self->key == NULL || *self->key == '\0')
-            argp_error(state, "a KEY was expected");
+            argp_error(state, "expected a KEY");
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
@@ -92,7 +92,7 @@ static bool difference(const struct patch *self, struct bytes *value)
     size_t size = ZSTD_compress2(context, frame.data, frame.capacity, value->data, value->size);
     bool ok = !ZSTD_isError(size);
     if (!ok)
-        cli_complain(&self->common, "the difference could not be made: %s", ZSTD_getErrorName(size));
+        cli_complain(&self->common, "cannot compute the difference: %s", ZSTD_getErrorName(size));
     ZSTD_freeCCtx(context);
     bytes_free(&old);
     bytes_free(value);

@@ -80,7 +80,7 @@ static void set_speed(const struct argp_state *state, struct replay *self, const
     self->speed = strtod(text, &end);
     if (end == text || (*end != '\0' && strcmp(end, "x") != 0) || !isfinite(self->speed) || self->speed < 0.001 ||
         self->speed > 1000)
-        argp_error(state, "--speed is a number from 0.001 to 1000, or \"max\"; came: %s", text);
+        argp_error(state, "--speed must be a number from 0.001 to 1000, or \"max\"; got: %s", text);
 }
 
 static error_t parse_replay(int key, char *arg, struct argp_state *state)
@@ -102,7 +102,7 @@ static error_t parse_replay(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_TO:
         if (strstr(arg, "://") == NULL || strlen(arg) >= sizeof(self->target.url))
-            argp_error(state, "--to is a URL such as http://127.0.0.1:8080; came: %s", arg);
+            argp_error(state, "--to must be a URL such as http://127.0.0.1:8080; got: %s", arg);
         self->to = arg;
         return 0;
     case OPTION_PREFIX_TO:
@@ -120,7 +120,7 @@ static error_t parse_replay(int key, char *arg, struct argp_state *state)
         return 0;
     case ARGP_KEY_ARG:
         if (self->prefix != NULL)
-            argp_error(state, "one PREFIX was expected; came another: %s", arg);
+            argp_error(state, "expected one PREFIX; got another: %s", arg);
         self->prefix = arg[0] == '/' ? arg + 1 : arg;
         return 0;
     default:
@@ -242,7 +242,7 @@ static int put(struct replay *self, const json_t *event, bool deleted)
     cli_key_path(&path, "/v1/objects/", cli_text(&name));
     cli_must_status(bytes_reserve(&value, 1));
     if (data != NULL && !cli_base64_decode(data, &value)) {
-        cli_complain(&self->common, "%s: the value is no base64", key);
+        cli_complain(&self->common, "%s: the value is not base64", key);
         return CLI_ERROR;
     }
     char time_text[CLI_TIME_BYTES];
@@ -409,8 +409,8 @@ int cli_replay(int argc, char **argv)
     while (code == CLI_OK && more)
         code = replay_page(&self, &more);
     if ((code != CLI_OK || interrupted != 0) && self.cursor != NULL)
-        cli_complain(&self.common, "it ended after %llu events; --cursor %s goes on there",
-                     (unsigned long long)self.count, self.cursor);
+        cli_complain(&self.common, "stopped after %llu events; resume with --cursor %s", (unsigned long long)self.count,
+                     self.cursor);
     if (code == CLI_OK && self.lost > 0)
         code = CLI_ERROR;
     else if (code == CLI_OK && json_object_size(self.gap_pools) > 0 && self.from[0] != '\0')

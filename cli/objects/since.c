@@ -15,8 +15,8 @@ static bool same_length(const struct http_answer *answer, const struct bytes *ol
 
 static int wrong_file(const struct cli_common *common, const struct http_since *since)
 {
-    cli_complain(common, "%s is not version %s of %s, so what has changed since does not lead to the new value",
-                 since->from, since->version, since->key);
+    cli_complain(common, "%s is not version %s of %s, so the patch cannot be applied to it", since->from,
+                 since->version, since->key);
     return CLI_ERROR;
 }
 
@@ -50,7 +50,7 @@ static int decompress(const struct cli_common *common, const struct http_since *
     struct bytes value = {0};
     unsigned long long size = ZSTD_getFrameContentSize(patch->data, patch->size);
     if (size == ZSTD_CONTENTSIZE_ERROR || size == ZSTD_CONTENTSIZE_UNKNOWN) {
-        cli_complain(common, "%s: what came is no difference of two values", since->key);
+        cli_complain(common, "%s: the response is not a valid patch", since->key);
         return CLI_ERROR;
     }
     ZSTD_DCtx *context = ZSTD_createDCtx();
@@ -103,8 +103,8 @@ int http_since(const struct cli_common *common, const struct http_since *since, 
     if (type != NULL && strcmp(type, "application/zstd") == 0)
         return decompress(common, since, old, &answer->body);
     cli_complain(common,
-                 "%s: the patch that came is in the format of the pool's lambda (%s), which can't be applied here; "
-                 "without --from it is written as it is, and without --since the whole value",
+                 "%s: the patch is in the format of the pool's lambda (%s), which this command cannot apply; omit "
+                 "--from to get the patch, or --since to get the whole value",
                  since->key, type != NULL ? type : "no type");
     return CLI_ERROR;
 }

@@ -127,12 +127,12 @@ static error_t parse_watch(int key, char *arg, struct argp_state *state)
         return 0;
     case ARGP_KEY_ARG:
         if (self->pattern != NULL)
-            argp_error(state, "one PATTERN was expected; came another: %s (does a shell expand it? quote it)", arg);
+            argp_error(state, "expected one PATTERN; got another: %s (does a shell expand it? quote it)", arg);
         self->pattern = arg;
         return 0;
     case ARGP_KEY_END:
         if (self->pattern == NULL)
-            argp_error(state, "a PATTERN was expected");
+            argp_error(state, "expected a PATTERN");
         if (self->kind == NULL)
             self->kind = guess_kind(self->pattern);
         if (strcmp(self->kind, "regex") != 0 && self->pattern[0] == '/')
@@ -208,7 +208,7 @@ static bool on_event(void *arg, const struct http_event *event)
         return true;
     json_t *json = json_loadb(event->data, event->data_size, 0, &error);
     if (!json_is_object(json)) {
-        cli_complain(&self->common, "an event of type %s is no JSON object (%s)", event->type, error.text);
+        cli_complain(&self->common, "an event of type %s is not a JSON object (%s)", event->type, error.text);
         json_decref(json);
         return true;
     }

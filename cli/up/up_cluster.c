@@ -455,7 +455,7 @@ int up_cluster(struct up *up)
     sigaddset(&signals, SIGCHLD);
     self.signal_fd = signalfd(-1, &signals, SFD_CLOEXEC | SFD_NONBLOCK);
     if (self.signal_fd < 0) {
-        cli_complain(&up->common, "signals cannot be waited for: %s", strerror(errno));
+        cli_complain(&up->common, "cannot wait for signals: %s", strerror(errno));
         return CLI_ERROR;
     }
     forget_environment(up);

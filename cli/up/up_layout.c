@@ -86,12 +86,12 @@ bool up_can_listen(const struct up *self, const char *option, const char *addres
     }
     if (colon == NULL || *host == '\0' || strtoul(colon + 1, NULL, 10) == 0 ||
         getaddrinfo(host, colon + 1, &hints, &found) != 0) {
-        cli_complain(&self->common, "%s: ADDR:PORT was expected, like 127.0.0.1:8080; came: %s", option, address);
+        cli_complain(&self->common, "%s: expected ADDR:PORT, like 127.0.0.1:8080; got: %s", option, address);
     } else {
         good = try_listen(found->ai_addr, found->ai_addrlen) != 0;
         if (!good)
-            cli_complain(&self->common, "%s cannot be listened on: %s; choose another with %s", address,
-                         strerror(errno), option);
+            cli_complain(&self->common, "cannot listen on %s: %s; choose another with %s", address, strerror(errno),
+                         option);
     }
     if (found != NULL)
         freeaddrinfo(found);
@@ -211,7 +211,7 @@ static bool settle(struct up *self, const struct layout *layout)
         return true;
     }
     if (getrandom(random, sizeof(random), 0) != (ssize_t)sizeof(random)) {
-        cli_complain(&self->common, "no random bytes could be had");
+        cli_complain(&self->common, "cannot get random bytes");
         return false;
     }
     snprintf(self->cluster, sizeof(self->cluster), "sluice-up-%02x%02x%02x%02x%02x%02x%02x%02x", random[0], random[1],
@@ -227,7 +227,7 @@ static bool lock(struct up *self)
     self->lock_fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0640);
     bool good = self->lock_fd >= 0 && flock(self->lock_fd, LOCK_EX | LOCK_NB) == 0;
     if (!good && errno == EWOULDBLOCK)
-        cli_complain(&self->common, "another \"sluice up\" uses %s; end it, or name another directory with --data",
+        cli_complain(&self->common, "another \"sluice up\" uses %s; stop it, or name another directory with --data",
                      self->data);
     else if (!good)
         cli_complain(&self->common, "%s cannot be locked: %s", path, strerror(errno));
@@ -260,8 +260,8 @@ static bool read_layout(struct up *self, const char *path)
     int line = access(path, F_OK) == 0 ? ini_parse(path, from_file, &layout) : 0;
     bool good = line == 0;
     if (!good)
-        cli_complain(&self->common, "%s cannot be understood%s; move it away, or name another directory with --data",
-                     path, line < 0 ? "" : " (a line of it is damaged)");
+        cli_complain(&self->common, "%s cannot be parsed%s; move it away, or name another directory with --data", path,
+                     line < 0 ? "" : " (a line of it is corrupt)");
     return good && settle(self, &layout);
 }
 
@@ -278,7 +278,7 @@ int up_layout_open(struct up *self)
 {
     self->lock_fd = -1;
     if (*self->data == '\0' || !make_directory(self->data) || (self->path = realpath(self->data, NULL)) == NULL) {
-        cli_complain(&self->common, "the data directory \"%s\" cannot be made: %s", self->data, strerror(errno));
+        cli_complain(&self->common, "the data directory \"%s\" cannot be created: %s", self->data, strerror(errno));
         return CLI_ERROR;
     }
     if (!lock(self))

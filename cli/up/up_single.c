@@ -58,7 +58,7 @@ static int serve(const struct up *self, const struct node *node)
     sigaddset(&signals, SIGHUP);
     int fd = signalfd(-1, &signals, SFD_CLOEXEC | SFD_NONBLOCK);
     if (fd < 0) {
-        cli_complain(&self->common, "signals cannot be waited for");
+        cli_complain(&self->common, "cannot wait for signals");
         return CLI_ERROR;
     }
     struct pollfd watched[2] = {{.fd = fd, .events = POLLIN}, {.fd = node_failed_fd(node), .events = POLLIN}};
@@ -87,7 +87,7 @@ static int serve(const struct up *self, const struct node *node)
         } else if (disk_is_full(self)) {
             started = clock_monotonic_ns();
         } else if (clock_monotonic_ns() - started > READY_WAIT_MAX) {
-            cli_complain(&self->common, "the node is not ready after 30 seconds; its words are above");
+            cli_complain(&self->common, "the node is not ready after 30 seconds; see its log above");
             code = CLI_ERROR;
             break;
         }

@@ -348,7 +348,7 @@ static void told(struct gather *gather)
     const json_t *entry = NULL;
     char cluster[33];
     if (!hear_all(self)) {
-        job__fail(&self->job, SLUICE_MEMORY, "no memory for the answer");
+        job__fail(&self->job, SLUICE_MEMORY, "no memory for the response");
         return;
     }
     json_t *nodes = json_array(), *shards = json_array();

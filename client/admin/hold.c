@@ -37,7 +37,7 @@ static void send_change(struct hold_job *self, const char *name,
                         void (*done)(struct ask *ask, const struct reply *reply))
 {
     if (!change__send(&self->change, &self->job, json_pack("{s:s, s:s}", "change", name, "name", self->job.name), done))
-        job__fail(&self->job, SLUICE_MEMORY, "no memory; repeat the call to finish it");
+        job__fail(&self->job, SLUICE_MEMORY, "no memory; retry the call to finish it");
 }
 
 /* --- Put --- */
@@ -47,7 +47,7 @@ static void put_done(struct job *job)
     struct hold_job *self = (struct hold_job *)job;
     const struct map_hold *hold = map_hold_find(job->client->map, self->job.name);
     if (hold == NULL)
-        job__fail(job, SLUICE_CONFLICT, "the hold was removed by somebody else meanwhile");
+        job__fail(job, SLUICE_CONFLICT, "the hold was removed by another client meanwhile");
     else
         job__answer_document(job, hold_json(hold));
 }
@@ -68,7 +68,7 @@ static void given_up(struct ask *ask, const struct reply *reply)
         job__fail_reply(&self->job, reply);
     else
         job__fail(&self->job, SLUICE_GONE,
-                  "something of that time has gone already: retention or a purge has removed it; hold a later time");
+                  "retention or a purge has already removed versions of that time; hold a later time");
 }
 
 static void order_done(struct ask *ask, const struct reply *reply)
@@ -106,7 +106,7 @@ static void named(struct job *job)
     for (size_t i = 0; i < map->shard_count; i++)
         if (!orders__add(&self->orders, job, wire_retain_command(&retain, NULL, &self->time), map->shards[i].id,
                          order_done)) {
-            job__fail(job, SLUICE_MEMORY, "no memory; repeat the call to finish it");
+            job__fail(job, SLUICE_MEMORY, "no memory; retry the call to finish it");
             return;
         }
     orders__start(&self->orders);
@@ -154,7 +154,7 @@ static void put_go(struct job *job)
     uint32_t *shards = NULL;
     size_t count;
     if (self->time > now && self->time > job->client->seen_time)
-        job__refuse(job, SLUICE_INVALID, "a hold keeps a time that has been; that one is to come");
+        job__refuse(job, SLUICE_INVALID, "a hold's time must not be in the future");
     else if (self->time != 0)
         name_it(self);
     /* Now is what a snapshot would show: all that was acknowledged, and nothing that is to come. */

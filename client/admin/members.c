@@ -36,7 +36,7 @@ static void members_changed(struct ask *ask, const struct reply *reply)
     }
     self->answer = strndup((const char *)reply->body, reply->body_size);
     if (self->answer == NULL)
-        job__fail(&self->job, SLUICE_MEMORY, "the members were changed; there is no memory to say how");
+        job__fail(&self->job, SLUICE_MEMORY, "the members were changed, but there is no memory for the response");
     else
         job__when_changed(&self->job, members_shown);
 }
@@ -78,7 +78,7 @@ void sluice_node_change(struct sluice_client *client, const struct sluice_call *
         return;
     self->document = json == NULL ? json_object() : json_loads(json, JSON_REJECT_DUPLICATES, NULL);
     if (!json_is_object(self->document))
-        job__refuse(&self->job, SLUICE_INVALID, "a JSON object was expected");
+        job__refuse(&self->job, SLUICE_INVALID, "expected a JSON object");
     else if (json_object_set_new(self->document, "change", json_string(change)) != 0)
         job__refuse(&self->job, SLUICE_MEMORY, "no memory; nothing was changed");
     else
@@ -116,7 +116,7 @@ static bool transfer_names_what_is_there(struct transfer_job *self)
     const json_t *shard = json_object_get(document, "shard");
     bool good = json_is_object(document);
     if (!good)
-        job__fail(&self->job, SLUICE_INVALID, "a JSON object was expected");
+        job__fail(&self->job, SLUICE_INVALID, "expected a JSON object");
     if (good && json_integer_value(shard) != MAP_GROUP &&
         map_shard_find(map, (uint32_t)json_integer_value(shard)) == NULL) {
         job__fail(&self->job, SLUICE_NOT_FOUND, "there is no such shard");

@@ -40,7 +40,7 @@ static void pool_deinit(struct job *job)
 
 static void no_memory(struct pool_job *self)
 {
-    job__fail(&self->job, SLUICE_MEMORY, "no memory; repeat the call to finish it");
+    job__fail(&self->job, SLUICE_MEMORY, "no memory; retry the call to finish it");
 }
 
 /* --- Pools as users see them --- */
@@ -155,7 +155,7 @@ static void put_done(struct job *job)
     struct pool_job *self = (struct pool_job *)job;
     const struct map_pool *pool = pool_of(self);
     if (pool == NULL)
-        job__fail(job, SLUICE_CONFLICT, "the pool was deleted by somebody else meanwhile");
+        job__fail(job, SLUICE_CONFLICT, "the pool was deleted by another client meanwhile");
     else
         job__answer_document(job, pool_json(job->client->map, pool));
 }
@@ -224,7 +224,7 @@ static void begun_shows(struct job *job)
     const struct map_pool *pool = pool_of(self), *around = enclosing(self);
     set_mode(self, CLOSE_PREFIX_RECOUNT);
     if (pool == NULL) {
-        job__fail(job, SLUICE_CONFLICT, "the pool was deleted by somebody else meanwhile");
+        job__fail(job, SLUICE_CONFLICT, "the pool was deleted by another client meanwhile");
     } else if (pool->state == MAP_POOL_LIVE) {
         job__answer_document(job, pool_json(job->client->map, pool));
     } else if (around == NULL) {
@@ -253,7 +253,7 @@ static void put_go(struct job *job)
         job->client->map->level < MAP_LEVEL_DELTAS) {
         if (!change__await_nodes(job, put_go) && !change__renew(&self->change, job, put_go))
             job__fail(job, SLUICE_UNPROCESSABLE,
-                      "lambdas as delta codecs are offered once all nodes run a release that knows them");
+                      "lambdas as delta codecs need a higher cluster level; upgrade all nodes first");
         return;
     }
     if (json_object_get(self->policy, "selector") != NULL && job->client->map->level < MAP_LEVEL_LABELS) {
@@ -387,7 +387,7 @@ static bool take_prefix(struct pool_job *self, const char *prefix)
     size -= size > 0 && prefix[size - 1] == '/';
     const char *why = size == 0 ? NULL : text_key_error(prefix, size);
     if (why != NULL) {
-        job__refuse(&self->job, SLUICE_INVALID, "a pool's prefix is written like a key: %s", why);
+        job__refuse(&self->job, SLUICE_INVALID, "a pool's prefix must be written like a key: %s", why);
         return false;
     }
     self->prefix = text__dup(prefix, size);
@@ -405,8 +405,8 @@ static void start_with_policy(struct pool_job *self, const char *prefix, const c
         return;
     self->policy = json_loads(policy_json == NULL ? "{}" : policy_json, JSON_REJECT_DUPLICATES, &where);
     if (!json_is_object(self->policy)) {
-        job__refuse(&self->job, SLUICE_INVALID, "a pool's policy is a JSON object: line %d, column %d: %s", where.line,
-                    where.column, self->policy == NULL ? where.text : "another type came");
+        job__refuse(&self->job, SLUICE_INVALID, "a pool's policy must be a JSON object: line %d, column %d: %s",
+                    where.line, where.column, self->policy == NULL ? where.text : "got another type");
         return;
     }
     /* A change of the map takes the lateness only in nanoseconds. */

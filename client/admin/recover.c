@@ -33,7 +33,7 @@ static void go(struct job *job)
     uint16_t node = lowest_kept(self->owned);
     const struct peer *peer = link__peer(job->client, node);
     if (node == 0) {
-        job__fail(job, SLUICE_INVALID, "\"keep\" is a list of node numbers, and not empty");
+        job__fail(job, SLUICE_INVALID, "\"keep\" must be a list of node numbers, and not empty");
     } else if (peer == NULL || peer->link == NULL) {
         job__fail(job, SLUICE_CONFLICT, "a node to keep is not a member, or cannot be reached; nothing was changed");
     } else {

@@ -286,7 +286,7 @@ static const char *version_error(const struct sluice_version *version)
         return "a version from a backup has a number and both times";
     if ((version->deleted || version->data_size > 0) &&
         large_find(version->content_type, version->content_type_size) != NULL)
-        return "a version with the descriptor of a large object is no tombstone, and has no value of its own";
+        return "a version with the descriptor of a large object cannot be a tombstone or have a value of its own";
     return version->deleted && version->data_size > 0 ? "a tombstone has no value" : NULL;
 }
 
@@ -306,7 +306,7 @@ void restore__until(struct sluice_client *client, const struct sluice_call *call
 void sluice_restore(struct sluice_client *client, const struct sluice_call *call, const struct sluice_version *versions,
                     size_t count, sluice_done done, void *arg)
 {
-    const char *why = !call->admin ? "bringing versions back needs admin" : count == 0 ? "no version came" : NULL;
+    const char *why = !call->admin ? "restoring versions needs admin" : count == 0 ? "no version was given" : NULL;
     bool large = false;
     for (size_t i = 0; why == NULL && i < count; i++) {
         why = version_error(&versions[i]);

@@ -101,7 +101,7 @@ static void shows(struct job *job)
     struct canary_job *self = (struct canary_job *)job;
     const struct map_lambda *lambda = map_lambda_find(job->client->map, self->job.name);
     if (lambda == NULL) {
-        job__fail(job, SLUICE_NOT_FOUND, "the lambda was removed by somebody else meanwhile");
+        job__fail(job, SLUICE_NOT_FOUND, "the lambda was removed by another client meanwhile");
         return;
     }
     json_t *canary = lambda->canary == NULL ? json_null()

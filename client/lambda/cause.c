@@ -111,7 +111,7 @@ static bool take_author(struct cause_job *self, const struct reply *reply, struc
         return false;
     }
     if (!author_read(reply->body, reply->body_size, author, &view)) {
-        job__fail(&self->job, SLUICE_INTERNAL, "the node's answer cannot be read");
+        job__fail(&self->job, SLUICE_INTERNAL, "the node's response cannot be read");
         return false;
     }
     record__object(&view, false, NULL, object);

@@ -61,7 +61,7 @@ static json_t *stage_json(const struct gather *gather, const char *vertex, const
 static json_t *missing_json(const struct map *map, const char *graph, const struct graph_vertex *vertex,
                             const char *name)
 {
-    char words[512], upload[128] = "One of that name is there again";
+    char words[512], upload[128] = "A lambda of that name exists again";
     if (map_lambda_find(map, vertex->lambda) == NULL)
         snprintf(upload, sizeof(upload), "Upload one of that name (sluice lambda put FILE --name %.48s --for-graphs)",
                  vertex->lambda);
@@ -266,7 +266,7 @@ static void settling(struct gather *gather)
     const struct map *map = self->job.client->map;
     const struct map_graph *entry = map_graph_find(map, self->job.name);
     if (entry == NULL) {
-        job__fail(&self->job, SLUICE_CONFLICT, "the graph was removed by somebody else meanwhile");
+        job__fail(&self->job, SLUICE_CONFLICT, "the graph was removed by another client meanwhile");
         return;
     }
     json_t *answer = graph_json(gather, map, entry);
@@ -453,9 +453,9 @@ static void next_stage(struct graph_job *self)
                                 *stage = map_lambda_find(map, name);
         if (image == NULL || image->image != NULL) {
             snprintf(words, sizeof(words),
-                     image == NULL ? "vertices[%zu].lambda: there is no lambda \"%.48s\"; upload it first"
-                                   : "vertices[%zu].lambda: \"%.48s\" is a stage of a graph; name the lambda that it "
-                                     "was made of",
+                     image == NULL
+                         ? "vertices[%zu].lambda: there is no lambda \"%.48s\"; upload it first"
+                         : "vertices[%zu].lambda: \"%.48s\" is a stage of a graph; name the uploaded lambda instead",
                      self->at, vertex->lambda);
             job__fail(&self->job, SLUICE_UNPROCESSABLE, words);
             return;
@@ -477,7 +477,7 @@ static void next_stage(struct graph_job *self)
                 lambda__prepare(&self->job, &call, vertex->lambda, name, vertex->config, overrides, prepared, self);
             json_decref(overrides);
             if (self->preparing == NULL)
-                job__fail(&self->job, SLUICE_BUSY, "too much is in flight; nothing was changed, try again");
+                job__fail(&self->job, SLUICE_BUSY, "too many calls are in flight; nothing was changed, try again");
             return;
         }
         json_decref(overrides);

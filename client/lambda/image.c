@@ -21,7 +21,7 @@ static void got(struct ask *ask, const struct reply *reply)
         return;
     }
     failed.status = SLUICE_INTERNAL;
-    failed.detail = "the node's answer cannot be read";
+    failed.detail = "the node's response cannot be read";
     if (wire_record_next(reply->body, reply->body_size, &offset, &view) != 1 ||
         (view.record->flags & WIRE_RECORD_VALUE) == 0) {
         self->done(self, &failed, NULL, 0);

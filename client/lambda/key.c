@@ -64,11 +64,11 @@ void sluice_lambda_key_put(struct sluice_client *client, const struct sluice_cal
         job__later(&self->job, put_go);
     else if (strstr(public_key, "PRIVATE KEY") != NULL)
         job__refuse(&self->job, SLUICE_INVALID,
-                    "that is a private key, which stays with who signs: openssl pkey -in KEYFILE -pubout writes the "
-                    "public one");
+                    "that is a private key, which must stay with the signer: openssl pkey -in KEYFILE -pubout writes "
+                    "the public one");
     else
         job__refuse(&self->job, SLUICE_INVALID,
-                    "an Ed25519 public key was expected, as openssl pkey -in KEYFILE -pubout writes it");
+                    "expected an Ed25519 public key, as openssl pkey -in KEYFILE -pubout writes it");
 }
 
 /* --- Delete, get --- */

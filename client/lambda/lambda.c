@@ -281,7 +281,7 @@ static void named_shows(struct job *job)
 {
     struct lambda_job *self = (struct lambda_job *)job;
     if (upload_find(self) == NULL) {
-        job__fail(job, SLUICE_CONFLICT, "the lambda was removed by somebody else meanwhile");
+        job__fail(job, SLUICE_CONFLICT, "the lambda was removed by another client meanwhile");
         return;
     }
     /* The nodes take about as long to load it as the validation did. */
@@ -350,7 +350,7 @@ static void kept(void *arg, const struct sluice_answer *answer)
         return;
     }
     if (!change__send(&self->change, &self->job, document, named))
-        job__fail(&self->job, SLUICE_MEMORY, "no memory; the lambda before stays in service");
+        job__fail(&self->job, SLUICE_MEMORY, "no memory; the previous version stays in service");
 }
 
 static void put_file(struct lambda_job *self, const char *beside, struct sluice_value *file, size_t size,
@@ -376,7 +376,8 @@ static void put_file(struct lambda_job *self, const char *beside, struct sluice_
     };
     self->put = write__start(self->job.client, &request, done, self);
     if (self->put == NULL)
-        job__fail(&self->job, SLUICE_BUSY, "too much is in flight; the lambda before stays in service, try again");
+        job__fail(&self->job, SLUICE_BUSY,
+                  "too many calls are in flight; the previous version stays in service, try again");
 }
 
 static void keep(struct lambda_job *self)
@@ -412,9 +413,9 @@ static void keep_both(struct lambda_job *self)
 {
     const struct map_lambda *lambda = map_lambda_find(self->job.client->map, self->job.name);
     if (lambda == NULL)
-        job__fail(&self->job, SLUICE_CONFLICT, "the lambda was removed by somebody else meanwhile");
+        job__fail(&self->job, SLUICE_CONFLICT, "the lambda was removed by another client meanwhile");
     else if (!image__fetch(&self->image, &self->job, self->job.name, lambda->version, former_fetched))
-        job__fail(&self->job, SLUICE_MEMORY, "no memory; the lambda before stays in service");
+        job__fail(&self->job, SLUICE_MEMORY, "no memory; the previous version stays in service");
 }
 
 /* What it registers that not all nodes know yet, as a message; NULL: nothing. */
@@ -427,7 +428,7 @@ static const char *is_ahead(const struct lambda_job *self)
     {
         json_int_t kind = json_integer_value(json_object_get(watch, "kind"));
         if (kind == MAP_WATCH_DELTAS && level < MAP_LEVEL_DELTAS)
-            return "delta codecs are offered once all nodes run a release that knows them";
+            return "delta codecs need a higher cluster level; upgrade all nodes first";
         if (kind == MAP_WATCH_TIMED && level < MAP_LEVEL_IDENTITY)
             return "timers, windows and fan-in need cluster level 4; finish upgrading the nodes";
         if (kind == MAP_WATCH_TIMED && self->options.batch > 1)
@@ -482,17 +483,16 @@ static void checked(struct ask *ask, const struct reply *reply)
         snprintf(self->isolation, sizeof(self->isolation), apart ? "process" : "inprocess");
     warn_if_leaving_sandbox(self);
     if (self->watches == NULL)
-        job__fail(&self->job, SLUICE_INTERNAL, "the node's answer cannot be read");
+        job__fail(&self->job, SLUICE_INTERNAL, "the node's response cannot be read");
     else if (!lambda_job__watches_permitted(self) || !lambda_job__name_permitted(self) ||
              (is_ahead(self) && change__await_nodes(&self->job, upload_go)))
         return;
     else if (is_ahead(self))
         job__fail(&self->job, SLUICE_UNPROCESSABLE, is_ahead(self));
     else if (apart && strcmp(self->isolation, "inprocess") == 0)
-        job__fail(
-            &self->job, SLUICE_UNPROCESSABLE,
-            "the nodes run lambdas in processes of their own alone: say \"isolation\":\"process\" or nothing, or start "
-            "the nodes with allow-inprocess = yes");
+        job__fail(&self->job, SLUICE_UNPROCESSABLE,
+                  "the nodes run lambdas only in sandboxes: use \"isolation\":\"process\" or omit it, or start the "
+                  "nodes with allow-inprocess = yes");
     else if (self->share != 0)
         keep_both(self);
     else
@@ -641,6 +641,6 @@ void sluice_lambda_action(struct sluice_client *client, const struct sluice_call
     else if (strcmp(action, "rollback") == 0)
         lambda_job__roll_back(self);
     else
-        job__refuse(&self->job, SLUICE_INVALID,
-                    "\"%.32s\" is nothing that can be done to a lambda; enable, disable and rollback are", action);
+        job__refuse(&self->job, SLUICE_INVALID, "\"%.32s\" is not a lambda action; use enable, disable or rollback",
+                    action);
 }

@@ -83,7 +83,7 @@ static void adopt_go(struct job *job)
         return;
     }
     if (self->reconfig == NULL && lambda->before == NULL) {
-        job__fail(job, SLUICE_CONFLICT, "there is no version before this one to go back to");
+        job__fail(job, SLUICE_CONFLICT, "there is no previous version to roll back to");
         return;
     }
     uint64_t version;
@@ -116,8 +116,8 @@ void sluice_lambda_configure(struct sluice_client *client, const struct sluice_c
     config_json += bom_size(config_json, strlen(config_json));
     json_t *config = json_loads(config_json, JSON_REJECT_DUPLICATES, &where);
     if (!json_is_object(config))
-        job__refuse(&self->job, SLUICE_INVALID, "a configuration is a JSON object: line %d, column %d: %s", where.line,
-                    where.column, config == NULL ? where.text : "another type came");
+        job__refuse(&self->job, SLUICE_INVALID, "a configuration must be a JSON object: line %d, column %d: %s",
+                    where.line, where.column, config == NULL ? where.text : "got another type");
     else if (!adopt(self, name, config_json))
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");
     else

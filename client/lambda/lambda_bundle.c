@@ -26,7 +26,7 @@ bool lambda_bundle__complete(struct job *job, const void *file, size_t size, jso
     struct bundle bundle;
     const json_t *defaults = json_object_get(manifest, "bundle_defaults");
     if (defaults != NULL && !json_is_boolean(defaults)) {
-        job__refuse(job, SLUICE_INVALID, "the manifest's \"bundle_defaults\" is true or false");
+        job__refuse(job, SLUICE_INVALID, "the manifest's \"bundle_defaults\" must be true or false");
         return false;
     }
     bool wanted = !json_is_false(defaults);

@@ -15,7 +15,7 @@ static bool take_text(struct lambda_job *self, const json_t *manifest, const cha
     const json_t *value = json_object_get(manifest, name);
     const char *text = value == NULL ? otherwise : json_string_value(value);
     if (text == NULL || strlen(text) >= size) {
-        job__refuse(&self->job, SLUICE_INVALID, "the manifest's \"%s\" is a short text", name);
+        job__refuse(&self->job, SLUICE_INVALID, "the manifest's \"%s\" must be a short string", name);
         return false;
     }
     snprintf(out, size, "%s", text);
@@ -29,9 +29,10 @@ static bool take_signature(struct lambda_job *self, const json_t *manifest)
     if (value == NULL)
         return true;
     if (text == NULL || !signature_text_good(text)) {
-        job__refuse(&self->job, SLUICE_INVALID,
-                    "the manifest's \"signature\" is the base64 of an Ed25519 signature, %u characters in one line",
-                    SIGNATURE_TEXT_BYTES);
+        job__refuse(
+            &self->job, SLUICE_INVALID,
+            "the manifest's \"signature\" must be the base64 of an Ed25519 signature, %u characters in one line",
+            SIGNATURE_TEXT_BYTES);
         return false;
     }
     memcpy(self->signature, text, SIGNATURE_TEXT_BYTES);
@@ -53,7 +54,7 @@ static bool take_config(struct lambda_job *self, const json_t *manifest)
 {
     const json_t *config = json_object_get(manifest, "config");
     if (config != NULL && !json_is_object(config)) {
-        job__refuse(&self->job, SLUICE_INVALID, "the manifest's \"config\" is a JSON object");
+        job__refuse(&self->job, SLUICE_INVALID, "the manifest's \"config\" must be a JSON object");
         return false;
     }
     char *text = config == NULL ? text__dup("{}", 2) : json_dumps(config, JSON_COMPACT);
@@ -87,10 +88,10 @@ static bool take_canary(struct lambda_job *self, const json_t *manifest)
         return true;
     if (!canary__read_share(json_number_value(share), &self->share))
         job__refuse(&self->job, SLUICE_INVALID,
-                    "the manifest's \"canary\" is the share of the keys that the new version has, more than 0 and less "
-                    "than 1: 0.05 is one key in twenty");
+                    "the manifest's \"canary\" must be the share of the keys that the new version has, more than 0 and "
+                    "less than 1: 0.05 is one key in twenty");
     else if (self->idle)
-        job__refuse(&self->job, SLUICE_INVALID, "a canary is put to work at once; leave out \"enabled\"");
+        job__refuse(&self->job, SLUICE_INVALID, "a canary is always enabled; leave out \"enabled\"");
     else
         return true;
     return false;
@@ -179,8 +180,8 @@ bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_jso
                            : bom_json_load(manifest_json, strlen(manifest_json), JSON_REJECT_DUPLICATES, &where);
     bool good = json_is_object(manifest);
     if (!good)
-        job__refuse(&self->job, SLUICE_INVALID, "the manifest is a JSON object: line %d, column %d: %s", where.line,
-                    where.column, manifest == NULL ? where.text : "another type came");
+        job__refuse(&self->job, SLUICE_INVALID, "the manifest must be a JSON object: line %d, column %d: %s",
+                    where.line, where.column, manifest == NULL ? where.text : "got another type");
     if (good && self->file != NULL)
         good = lambda_bundle__complete(&self->job, sluice_value_data(self->file), self->file_size, manifest);
     json_object_foreach(manifest, name, value)
@@ -190,8 +191,9 @@ bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_jso
             i++;
         if (good && i == sizeof(known) / sizeof(known[0]) && lambda_option_find(name) == NULL) {
             job__refuse(&self->job, SLUICE_UNPROCESSABLE,
-                        "this release knows no \"%.32s\" in a manifest; known are name, config, placement, isolation, "
-                        "order, enabled, signature, canary, object, from, permissions, " LAMBDA_OPTION_NAMES "%s",
+                        "the manifest has the unknown field \"%.32s\"; the fields are name, config, placement, "
+                        "isolation, order, enabled, signature, canary, object, from, permissions, " LAMBDA_OPTION_NAMES
+                        "%s",
                         name,
                         self->file != NULL && bundle_is(sluice_value_data(self->file), self->file_size)
                             ? "; and in " BUNDLE_MANIFEST ", entry, exclude, environment and platform"
@@ -202,7 +204,7 @@ bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_jso
     const json_t *enabled = json_object_get(manifest, "enabled");
     self->idle = json_is_false(enabled);
     if (good && enabled != NULL && !json_is_boolean(enabled)) {
-        job__refuse(&self->job, SLUICE_INVALID, "the manifest's \"enabled\" is true or false");
+        job__refuse(&self->job, SLUICE_INVALID, "the manifest's \"enabled\" must be true or false");
         good = false;
     }
     good = good && take_canary(self, manifest) &&

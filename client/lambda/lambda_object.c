@@ -156,15 +156,15 @@ static const char *read_object(struct source *self)
     self->sha256 = json_string_value(hash);
     if (self->key == NULL ||
         json_object_size(self->object) > (size_t)1 + (version != NULL ? 1u : 0u) + (hash != NULL ? 1u : 0u))
-        return "the manifest's \"object\" is a key, or a JSON object with \"key\" and optionally \"version\" and "
+        return "the manifest's \"object\" must be a key, or a JSON object with \"key\" and optionally \"version\" and "
                "\"sha256\"";
     if (self->key[0] == '/')
         self->key++;
     if (version != NULL && !read_version(version, &self->version))
-        return "the \"version\" of the manifest's \"object\" is a whole number from 1";
+        return "the \"version\" of the manifest's \"object\" must be a whole number from 1";
     if (hash != NULL && (self->sha256 == NULL || strlen(self->sha256) != SHA256_DIGITS ||
                          strspn(self->sha256, "0123456789abcdefABCDEF") != SHA256_DIGITS))
-        return "the \"sha256\" of the manifest's \"object\" has 64 hexadecimal digits";
+        return "the \"sha256\" of the manifest's \"object\" must have 64 hexadecimal digits";
     return NULL;
 }
 

@@ -172,10 +172,9 @@ static void finish(struct parked_job *self)
     if (self->events > 0 || self->key == NULL)
         job__answer_document(&self->job, json_pack("{s:s, s:I}", "name", self->job.name, "events", self->events));
     else if (self->busy > 0)
-        job__fail(&self->job, SLUICE_CONFLICT, "it is being replayed; look at the lambda for what comes of it");
+        job__fail(&self->job, SLUICE_CONFLICT, "it is being replayed; see the lambda's status for the result");
     else if (self->unrepeatable > 0)
-        job__fail(&self->job, SLUICE_CONFLICT,
-                  "it came from a trigger pool, which stores nothing that could be handled again; skip it");
+        job__fail(&self->job, SLUICE_CONFLICT, "it came from a trigger pool, which stores nothing to replay; skip it");
     else
         job__fail(&self->job, SLUICE_NOT_FOUND, "no such event is parked");
 }
@@ -277,14 +276,14 @@ static void read_page(struct parked_job *self)
 {
     self->reading = parked__list(&self->job, self->job.name, left_ms(&self->job), self->cursor, page_read, self);
     if (self->reading == NULL)
-        job__fail(&self->job, SLUICE_BUSY, "too much is in flight; try again");
+        job__fail(&self->job, SLUICE_BUSY, "too many calls are in flight; try again");
 }
 
 static void go_on(struct parked_job *self)
 {
     while (self->in_flight < WRITES_MAX && self->next < self->note_count)
         if (!write_note(self, &self->notes[self->next++])) {
-            job__fail(&self->job, SLUICE_BUSY, "too much is in flight; repeat this for those that are left");
+            job__fail(&self->job, SLUICE_BUSY, "too many calls are in flight; retry for the remaining events");
             return;
         }
     if (self->in_flight > 0)

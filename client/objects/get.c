@@ -89,7 +89,7 @@ static void got(struct ask *ask, const struct reply *reply)
     }
     if (wire_record_next(bytes, reply->body_size, &offset, &view) != 1) {
         sluice_value_unref(body);
-        job__fail(&self->job, SLUICE_INTERNAL, "the node's answer cannot be read");
+        job__fail(&self->job, SLUICE_INTERNAL, "the node's response cannot be read");
         return;
     }
     if (reply->detached != NULL)
@@ -142,7 +142,7 @@ void sluice__get_known(struct sluice_client *client, const struct sluice_get *re
     enum sluice_status status = query__check_key(request->key, request->key_size, request->call.admin, &why);
     if (status == SLUICE_OK && request->version != 0 && request->at_ns != 0) {
         status = SLUICE_INVALID;
-        why = "an object is asked for by version or by time, not by both";
+        why = "read an object by version or by time, not by both";
     }
     if (status != SLUICE_OK) {
         job__refuse(&self->job, status, "%s", why);
@@ -245,7 +245,7 @@ static void history_answer(struct history_job *self, struct sluice_object *last)
         }
         cursor = token__write(TOKEN_HISTORY, &token, sizeof(token));
         if (cursor == NULL) {
-            job__fail(&self->job, SLUICE_MEMORY, "no memory for the answer");
+            job__fail(&self->job, SLUICE_MEMORY, "no memory for the response");
             return;
         }
     }
@@ -310,7 +310,7 @@ static void history_came(struct ask *ask, const struct reply *reply)
     enum sluice_status status = pages__take(pages, reply->body, reply->body_size, self->values);
     if (status != SLUICE_OK) {
         job__fail(&self->job, status,
-                  status == SLUICE_MEMORY ? "no memory for the answer" : "the node's answer cannot be read");
+                  status == SLUICE_MEMORY ? "no memory for the response" : "the node's response cannot be read");
         return;
     }
     bool more = history_go_on(self) && (reply->flags & WIRE_FLAG_MORE) != 0 && pages->object_count > before;
@@ -341,12 +341,12 @@ static const char *history_query(struct history_job *self, const struct sluice_h
     query->time_to = request->time_to_ns == 0 ? UINT64_MAX : request->time_to_ns;
     query->limit = self->limit;
     if (request->by_object_time && (request->version_from != 0 || request->version_to != 0))
-        return "by object time a history is bounded by times, not by versions";
+        return "a history by event time must be bounded by times, not by versions";
     if (request->cursor == NULL)
         return NULL;
     if (!token__read(TOKEN_HISTORY, request->cursor, &token, sizeof(token), &size) || size != sizeof(token) ||
         (token.descending != 0) != request->descending || (token.object_time != 0) != request->by_object_time)
-        return "the cursor is not one of this history; begin again without one";
+        return "the cursor does not belong to this history; begin again without one";
     self->resumes = true;
     self->epoch = token.epoch;
     if (request->by_object_time) {

@@ -119,7 +119,7 @@ static void answer(struct list_job *self, bool more)
     char *cursor = more ? next_page(self) : NULL;
     char *watch_cursor = watch__cursor_at(self->known, self->history);
     if ((more && cursor == NULL) || watch_cursor == NULL) {
-        job__fail(&self->job, SLUICE_MEMORY, "no memory for the answer");
+        job__fail(&self->job, SLUICE_MEMORY, "no memory for the response");
     } else {
         const struct sluice_answer answer = {
             .status = SLUICE_OK,
@@ -205,8 +205,8 @@ static void start_after(struct list_job *self, const char *text, size_t size)
 static const char *start_after_error(const char *text, size_t size)
 {
     if (size > WIRE_KEY_BYTES_MAX)
-        return "start_after is at most 1,024 bytes long, like a key";
-    return size > 0 && !text_utf8_valid(text, size) ? "start_after is valid UTF-8, like a key" : NULL;
+        return "start_after must be at most 1,024 bytes long, like a key";
+    return size > 0 && !text_utf8_valid(text, size) ? "start_after must be valid UTF-8, like a key" : NULL;
 }
 
 /* Takes the record of `shard` into the answer, and moves on. */
@@ -241,7 +241,7 @@ static void merge(struct scan *scan)
         struct scan_shard *first = scan__first(scan);
         size_t count = self->pages.object_count + self->prefix_count;
         if (scan->broken) {
-            job__fail(&self->job, SLUICE_INTERNAL, "a node's answer cannot be read");
+            job__fail(&self->job, SLUICE_INTERNAL, "a node's response cannot be read");
             return;
         }
         if (first == NULL || count >= self->limit || self->pages.bytes >= BYTES_MAX) {
@@ -251,7 +251,7 @@ static void merge(struct scan *scan)
         bool gives_up =
             (first->view.record->flags & WIRE_RECORD_HIDDEN) != 0 && clock_monotonic_ns() >= self->search_until_ns;
         if (!take(self, first)) {
-            job__fail(&self->job, SLUICE_MEMORY, "no memory for the answer");
+            job__fail(&self->job, SLUICE_MEMORY, "no memory for the response");
             return;
         }
         if (gives_up) {
@@ -396,7 +396,7 @@ static void list_begin(struct list_job *self, const struct sluice_list *request)
     self->scan.tombstones = request->deleted;
     self->limit = request->limit == 0 ? LIMIT_DEFAULT : request->limit > LIMIT_MAX ? LIMIT_MAX : request->limit;
     if (request->cursor != NULL && !read_cursor(self, request->cursor)) {
-        job__refuse(&self->job, SLUICE_INVALID, "the cursor is not one of this listing; begin again without one");
+        job__refuse(&self->job, SLUICE_INVALID, "the cursor does not belong to this listing; begin again without one");
         return;
     }
     if (request->cursor == NULL && request->start_after_size > 0)

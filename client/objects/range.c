@@ -229,14 +229,14 @@ static void page_came(struct ask *ask, const struct reply *reply)
     if (reply->body_size > 0) {
         run->page = sluice_value_create((uint32_t)reply->body_size);
         if (run->page == NULL || (has_gap && !gaps__merge(&self->gaps, &gap))) {
-            job__fail(&self->job, SLUICE_MEMORY, "no memory for the answer");
+            job__fail(&self->job, SLUICE_MEMORY, "no memory for the response");
             return;
         }
         memcpy(sluice_value_data(run->page), reply->body, reply->body_size);
         run->page_size = reply->body_size;
         run->offset = has_gap ? sizeof(struct wire_record) : 0;
         if (!read_record(run)) {
-            job__fail(&self->job, SLUICE_INTERNAL, "the node's answer cannot be read");
+            job__fail(&self->job, SLUICE_INTERNAL, "the node's response cannot be read");
             return;
         }
     }
@@ -303,11 +303,11 @@ static void merge(struct range_job *self)
                                   ((run->view.record->flags & WIRE_RECORD_UNORDERED) != 0 ? RANGE_UNORDERED : 0));
         if ((!pages__holds(&self->pages, run->page) && !pages__hold(&self->pages, run->page)) ||
             !pages__add(&self->pages, &object)) {
-            job__fail(&self->job, SLUICE_MEMORY, "no memory for the answer");
+            job__fail(&self->job, SLUICE_MEMORY, "no memory for the response");
             return;
         }
         if (!read_record(run)) {
-            job__fail(&self->job, SLUICE_INTERNAL, "the node's answer cannot be read");
+            job__fail(&self->job, SLUICE_INTERNAL, "the node's response cannot be read");
             return;
         }
         if (!run->has && run->more)
@@ -444,7 +444,7 @@ static void range_begin(struct range_job *self, const struct sluice_range *reque
     self->limit = request->limit == 0 ? LIMIT_DEFAULT : request->limit > LIMIT_MAX ? LIMIT_MAX : request->limit;
     self->step_ns = job__left_ns(&self->job);
     if (request->cursor != NULL && !read_cursor(self, request->cursor)) {
-        job__refuse(&self->job, SLUICE_INVALID, "the cursor is not one of a range; begin again without one");
+        job__refuse(&self->job, SLUICE_INVALID, "the cursor does not belong to a range; begin again without one");
         return;
     }
     job__when_mapped(&self->job, NULL, go);

@@ -203,7 +203,7 @@ static enum sluice_status check(const struct sluice_reservation *request, const 
     static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789";
     const size_t size = request->holder != NULL ? strlen(request->holder) : 0;
     if (size == 0 || size > SLUICE_RESERVATION_HOLDER_MAX || strspn(request->holder, allowed) != size)
-        *why = "holder is 1 to 64 ASCII letters and digits";
+        *why = "holder must be 1 to 64 ASCII letters and digits";
     else if (request->seconds > SLUICE_RESERVATION_SECONDS_MAX)
         *why = "a reservation lasts at most 300 seconds";
     else

@@ -68,14 +68,14 @@ static void page_came(struct ask *ask, const struct reply *reply)
     if (!lost && reply->body_size > 0) {
         shard->page = sluice_value_create((uint32_t)reply->body_size);
         if (shard->page == NULL) {
-            fail(self, SLUICE_MEMORY, "no memory for the answer");
+            fail(self, SLUICE_MEMORY, "no memory for the response");
             return;
         }
         memcpy(sluice_value_data(shard->page), reply->body, reply->body_size);
         shard->page_size = reply->body_size;
         shard->offset = 0;
         if (!read_record(shard)) {
-            fail(self, SLUICE_INTERNAL, "the node's answer cannot be read");
+            fail(self, SLUICE_INTERNAL, "the node's response cannot be read");
             return;
         }
         /* A page that says MORE holds at least one record, from which the next one goes on. */

@@ -98,7 +98,7 @@ static void answer(struct snapshot_job *self)
     if (objects == NULL || watch_cursor == NULL) {
         free(objects);
         free(watch_cursor);
-        job__fail(&self->job, SLUICE_MEMORY, "no memory for the answer");
+        job__fail(&self->job, SLUICE_MEMORY, "no memory for the response");
         return;
     }
     for (size_t i = 0; i < self->key_count; i++)
@@ -167,12 +167,12 @@ static void key_came(struct ask *ask, const struct reply *reply)
         bool held = page != NULL && pages__hold(&self->pages, page);
         sluice_value_unref(page);
         if (!held) {
-            job__fail(&self->job, SLUICE_MEMORY, "no memory for the answer");
+            job__fail(&self->job, SLUICE_MEMORY, "no memory for the response");
             return;
         }
         memcpy(sluice_value_data(page), reply->body, reply->body_size);
         if (wire_record_next(sluice_value_data(page), reply->body_size, &offset, &view) != 1) {
-            job__fail(&self->job, SLUICE_INTERNAL, "a node's answer cannot be read");
+            job__fail(&self->job, SLUICE_INTERNAL, "a node's response cannot be read");
             return;
         }
         record__object(&view, true, page, &key->object);
@@ -217,7 +217,7 @@ static void prefix_read(struct scan *scan)
     while (scan__is_ready(scan)) {
         struct scan_shard *first = scan__first(scan);
         if (scan->broken) {
-            job__fail(&self->job, SLUICE_INTERNAL, "a node's answer cannot be read");
+            job__fail(&self->job, SLUICE_INTERNAL, "a node's response cannot be read");
             return;
         }
         if (first == NULL) {
@@ -233,7 +233,7 @@ static void prefix_read(struct scan *scan)
             return;
         if ((!pages__holds(&self->pages, first->page) && !pages__hold(&self->pages, first->page)) ||
             !pages__add(&self->pages, &object)) {
-            job__fail(&self->job, SLUICE_MEMORY, "no memory for the answer");
+            job__fail(&self->job, SLUICE_MEMORY, "no memory for the response");
             return;
         }
         scan__next(first);

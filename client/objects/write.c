@@ -103,7 +103,7 @@ static void written(struct ask *ask, const struct reply *reply)
         answer.object_count = self->count;
         if (!written_objects(self, reply)) {
             job__fail(&self->job, SLUICE_INTERNAL,
-                      "the write was applied, but the node's answer cannot be read; read the object to see it");
+                      "the write was applied, but the node's response cannot be read; read the object to see it");
             return;
         }
         answer.durable = answer.durable && !is_volatile(self->job.client->map, self->objects[0].shard);
@@ -159,8 +159,8 @@ static void answer_shards(struct write_job *self)
     json_decref(document);
     char detail[CLIENT_DETAIL_BYTES];
     snprintf(detail, sizeof(detail),
-             "a batch needs all its keys in one shard; these lie in several. A pool whose \"affinity\" captures what "
-             "they share%s%s joins them",
+             "a batch needs all its keys in one shard, but these are in several. Use a pool whose \"affinity\" "
+             "captures their common part%s%s",
              affinity[0] == '\0' ? "" : ", such as ", affinity);
     job__answer_json(&self->job, SLUICE_CONFLICT, detail, text);
     free(text);
@@ -193,12 +193,10 @@ static bool follow_pools(struct write_job *self)
             continue;
         if (!map_pool_takes(pool, delta->codec)) {
             char detail[CLIENT_DETAIL_BYTES];
-            snprintf(
-                detail, sizeof(detail),
-                "the pool \"%.64s\" takes no patches of this kind (%s); its policy's \"deltas\" name those that it "
-                "takes",
-                pool->prefix[0] == '\0' ? "/" : pool->prefix,
-                delta->codec == WIRE_CODEC_LAMBDA ? "of a lambda" : wire_codec_name(delta->codec));
+            snprintf(detail, sizeof(detail),
+                     "the pool \"%.64s\" does not accept patches of this kind (%s); see \"deltas\" in its policy",
+                     pool->prefix[0] == '\0' ? "/" : pool->prefix,
+                     delta->codec == WIRE_CODEC_LAMBDA ? "of a lambda" : wire_codec_name(delta->codec));
             job__fail(&self->job, SLUICE_UNSUPPORTED_MEDIA, detail);
             return false;
         }
@@ -215,10 +213,10 @@ static bool pool_takes(struct write_job *self)
     bool triggers = pool != NULL && pool->kind == MAP_POOL_TRIGGER;
     if (self->into == SLUICE_INTO_STORED && triggers)
         job__fail(&self->job, SLUICE_TRIGGER_POOL,
-                  "the key lies in a trigger pool, which dispatches single events and stores nothing");
+                  "the key is in a trigger pool, which dispatches single events and stores nothing");
     else if (self->into == SLUICE_INTO_TRIGGER && pool != NULL && !triggers)
         job__fail(&self->job, SLUICE_METHOD_NOT_ALLOWED,
-                  "the key lies in a pool that stores objects: put it, or trigger in a pool of kind \"trigger\"");
+                  "the key is in a pool that stores objects: put it, or trigger in a pool of kind \"trigger\"");
     else
         return true;
     return false;
@@ -280,7 +278,7 @@ static struct write_job *write_create(struct sluice_client *client, const struct
     self->until_ns = until_ns;
     self->count = request->operation_count;
     if (self->count == 0 || self->count > WIRE_OPERATIONS_MAX) {
-        job__refuse(&self->job, SLUICE_INVALID, "a batch has 1 to %u operations; %zu came", WIRE_OPERATIONS_MAX,
+        job__refuse(&self->job, SLUICE_INVALID, "a batch must have 1 to %u operations; got %zu", WIRE_OPERATIONS_MAX,
                     self->count);
         return NULL;
     }

@@ -23,21 +23,21 @@ const char *write__operation_error(const struct sluice_operation *operation, boo
         return why;
     *status = SLUICE_INVALID;
     if (operation->kind < SLUICE_PUT || operation->kind > SLUICE_PATCH)
-        return "an operation is a put, a delete or a patch";
+        return "an operation must be a put, a delete or a patch";
     if (operation->kind == SLUICE_PATCH &&
         (operation->codec < SLUICE_CODEC_APPEND || operation->codec > SLUICE_CODEC_LAMBDA))
-        return "a patch is an append, a JSON merge patch, a zstd frame or in the format of the pool's lambda";
+        return "a patch must be an append, a JSON merge patch, a zstd frame or in the format of the pool's lambda";
     if (operation->kind == SLUICE_PATCH && operation->content_type_size > 0)
-        return "a patch leaves the object's content type as it is";
+        return "a patch cannot change the object's content type";
     if (operation->content_type_size > WIRE_CONTENT_TYPE_BYTES_MAX)
-        return "a content type is at most 255 bytes long";
+        return "a content type must be at most 255 bytes long";
     if (operation->has_object_time && operation->object_time_ns == 0)
-        return "an object time lies after 1970";
+        return "an event time must be after 1970";
     if (operation->kind == SLUICE_DELETE && operation->data_size > 0)
         return "a delete carries no value";
     if (operation->data_size > WIRE_VALUE_BYTES_MAX) {
         *status = SLUICE_TOO_LARGE;
-        return "a value is at most 64 MiB long in one write; a larger one needs an upload";
+        return "a value must be at most 64 MiB long in one write; a larger one needs an upload";
     }
     if (stored_type_may_have_labels(operation->content_type, operation->content_type_size) &&
         stored_type_read(operation->content_type, operation->content_type_size).labels != NULL)
@@ -143,7 +143,7 @@ bool write__build(struct write_job *self, const struct sluice_write *request, co
         total += size;
         held += uncopied ? size - wire_pad(operation->data_size) : size;
         if (total > WIRE_BODY_BYTES_MAX) {
-            job__refuse(&self->job, SLUICE_TOO_LARGE, "a batch is at most 65 MiB long, its keys included");
+            job__refuse(&self->job, SLUICE_TOO_LARGE, "a batch must be at most 65 MiB long, its keys included");
             return false;
         }
     }

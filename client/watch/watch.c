@@ -241,7 +241,7 @@ static bool history_holds(struct sluice_watch *self, char detail[HISTORY_DETAIL_
     return true;
 }
 
-static const char no_start[] = "neither a watch's cursor nor a time that has come; watch without one, from now on";
+static const char no_start[] = "the start is neither a watch cursor nor a past time; omit it to watch from now";
 
 /* A watch from a future time would hide what is written until then. This machine's clock may be behind, and an idle
  * client may have missed a step of the cluster time, so either one is enough. */

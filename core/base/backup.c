@@ -25,19 +25,19 @@ enum sluice_status backup_block_read(struct backup_reader *self, const void *dat
     static const uint32_t none[4];
     memmove(out, data, sizeof(*out));
     if (out->magic != BACKUP_MAGIC)
-        return refuse(self->open || self->next > 0 ? SLUICE_CORRUPT : SLUICE_INVALID,
-                      "no block of a backup begins here", why);
+        return refuse(self->open || self->next > 0 ? SLUICE_CORRUPT : SLUICE_INVALID, "no backup block begins here",
+                      why);
     if (out->crc != header_crc(out))
-        return refuse(SLUICE_CORRUPT, "the header of a block is damaged", why);
+        return refuse(SLUICE_CORRUPT, "the header of a block is corrupt", why);
     if (out->version < BACKUP_VERSION || out->version > BACKUP_VERSION_NOTES)
-        return refuse(SLUICE_VERSION, "the backup is of a later format; a later release of sluice reads it", why);
+        return refuse(SLUICE_VERSION, "the backup has a newer format; use a newer release of sluice", why);
     unsigned kind_max = out->version < BACKUP_VERSION_LAMBDAS  ? BACKUP_END
                         : out->version < BACKUP_VERSION_CHUNKS ? BACKUP_LAMBDAS
                         : out->version < BACKUP_VERSION_NOTES  ? BACKUP_CHUNK
                                                                : BACKUP_NOTE;
     if (out->kind < BACKUP_BEGIN || out->kind > kind_max || memcmp(out->reserved, none, sizeof(none)) != 0 ||
         out->body_size > BACKUP_BODY_BYTES_MAX)
-        return refuse(SLUICE_CORRUPT, "a block is of a kind or size that no backup has", why);
+        return refuse(SLUICE_CORRUPT, "a block has an invalid kind or size", why);
     if (!self->open)
         return out->kind == BACKUP_BEGIN && out->number == 0
                    ? SLUICE_OK
@@ -45,9 +45,9 @@ enum sluice_status backup_block_read(struct backup_reader *self, const void *dat
     if (out->kind == BACKUP_BEGIN)
         return refuse(SLUICE_CORRUPT, "another backup begins before this one has ended", why);
     if (memcmp(out->id, self->id, sizeof(self->id)) != 0)
-        return refuse(SLUICE_CORRUPT, "a block of another backup stands here", why);
+        return refuse(SLUICE_CORRUPT, "a block belongs to another backup", why);
     if (out->number != self->next)
-        return refuse(SLUICE_CORRUPT, "a block is missing, doubled or out of its order", why);
+        return refuse(SLUICE_CORRUPT, "a block is missing, duplicated or out of order", why);
     return SLUICE_OK;
 }
 
@@ -92,7 +92,7 @@ static const char *record_error(const struct backup_record *record, const char *
     if (why != NULL)
         return why;
     if ((record->flags & ~(BACKUP_DELETED | BACKUP_CUT | BACKUP_LATE | BACKUP_TRACED | BACKUP_LABELED)) != 0)
-        return "a record has a flag that is not known here";
+        return "a record has an unknown flag";
     if (record->version == 0 || record->time == 0 || record->object_time == 0)
         return "a record lacks its number or a time";
     return (record->flags & BACKUP_DELETED) != 0 && record->value_size > 0 ? "a tombstone has a value" : NULL;
@@ -113,21 +113,22 @@ static enum sluice_status check_records(const struct backup_block *block, const 
             return SLUICE_CORRUPT;
         offset += size;
     }
-    return offset == block->body_size ? SLUICE_OK : refuse(SLUICE_CORRUPT, "a block has more than its records", why);
+    return offset == block->body_size ? SLUICE_OK
+                                      : refuse(SLUICE_CORRUPT, "a block has extra bytes after its records", why);
 }
 
 enum sluice_status backup_body_read(struct backup_reader *self, const struct backup_block *block, const void *body,
                                     const char **why)
 {
     if (crc32c(body, block->body_size) != block->body_crc)
-        return refuse(SLUICE_CORRUPT, "the contents of a block are damaged", why);
+        return refuse(SLUICE_CORRUPT, "the contents of a block are corrupt", why);
     if (block->kind == BACKUP_RECORDS ||
         ((block->kind == BACKUP_LAMBDAS || block->kind == BACKUP_CHUNK) && block->count == 0)) {
         enum sluice_status status = check_records(block, body, why);
         if (status != SLUICE_OK)
             return status;
     } else if (block->count != 0) {
-        return refuse(SLUICE_CORRUPT, "a block without records says that it has some", why);
+        return refuse(SLUICE_CORRUPT, "a block that cannot have records has a record count", why);
     }
     if (block->kind == BACKUP_BEGIN)
         *self = (struct backup_reader){0};

@@ -43,22 +43,22 @@ bool text_utf8_valid(const char *data, size_t len)
 static const char *segment_error(const char *segment, size_t len)
 {
     if (len == 0)
-        return "a key has no empty segment: two slashes may not follow each other";
+        return "a key must not have an empty segment (two slashes in a row)";
     if (len <= 2 && segment[0] == '.' && segment[len - 1] == '.')
-        return "a key has no segment \".\" or \"..\"";
+        return "a key must not have a segment \".\" or \"..\"";
     return NULL;
 }
 
 const char *text_key_error(const char *key, size_t len)
 {
     if (len == 0)
-        return "a key is at least one byte long";
+        return "a key must be at least one byte long";
     if (len > KEY_BYTES_MAX)
-        return "a key is at most 1,024 bytes long";
+        return "a key must be at most 1,024 bytes long";
     if (key[0] == '/')
-        return "a key begins with at most one slash";
+        return "a key may begin with at most one slash";
     if (key[len - 1] == '/')
-        return "a key does not end with a slash";
+        return "a key must not end with a slash";
 
     size_t segment = 0;
     for (size_t at = 0, size; at < len; at += size) {
@@ -69,9 +69,9 @@ const char *text_key_error(const char *key, size_t len)
         if (point >= 0x80)
             size = utf8_decode(key + at, len - at, &point);
         if (size == 0)
-            return "a key is valid UTF-8";
+            return "a key must be valid UTF-8";
         if (point < 0x20 || (point >= 0x7f && point <= 0x9f))
-            return "a key has no control character";
+            return "a key must not have a control character";
         if (point == '/') {
             const char *error = segment_error(key + segment, at - segment);
             if (error != NULL)

@@ -219,7 +219,8 @@ static void offer_lead(void *arg, const struct host_group_status *status)
         return;
     struct participant__peer *peer = &self->peers[preferred];
     if (leading->disk == PARTICIPANT_DAMAGED) {
-        LOG_INFO("cluster", "group=%u node %u is to lead it, since this store is damaged", status->group, preferred);
+        LOG_INFO("cluster", "group=%u transferring leadership to node %u, because the local database is corrupt",
+                 status->group, preferred);
         host_group_transfer(self->host, status->group, preferred);
         return;
     }

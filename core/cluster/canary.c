@@ -12,7 +12,7 @@ static bool read_share(struct edit *edit, uint32_t *out)
         *out = (uint32_t)share;
         return true;
     }
-    change__refuse(edit, SLUICE_INVALID, "a canary's share is more than none of the keys, and less than all");
+    change__refuse(edit, SLUICE_INVALID, "a canary's share of the keys must be more than 0 and less than 1");
     return false;
 }
 
@@ -55,10 +55,9 @@ static enum sluice_status put(struct edit *edit, struct map_lambda *lambda)
         goto refused;
     if (strcmp(fresh.placement, lambda->placement) != 0)
         change__refuse(edit, SLUICE_CONFLICT,
-                       "a canary runs where the version in service does: its placement is \"%s\"", lambda->placement);
+                       "a canary must have the placement of the current version, which is \"%s\"", lambda->placement);
     else if (strcmp(map_lambda_order(&fresh), map_lambda_order(lambda)) != 0)
-        change__refuse(edit, SLUICE_CONFLICT,
-                       "a canary has its events in the order of the version in service, which is \"%s\"",
+        change__refuse(edit, SLUICE_CONFLICT, "a canary must have the order of the current version, which is \"%s\"",
                        map_lambda_order(lambda));
     if (edit->change->outcome != SLUICE_OK)
         goto refused;
@@ -113,7 +112,7 @@ static bool is_meant(struct edit *edit, const struct map_lambda *lambda)
                        lambda->name);
     else if (!change__number(json_object_get(edit->document, "version"), &version) ||
              lambda->canary->version != version)
-        change__refuse(edit, SLUICE_NOT_FOUND, "the canary of %s is version %llu by now; look at it, and decide again",
+        change__refuse(edit, SLUICE_NOT_FOUND, "the canary of %s has changed to version %llu; review it and try again",
                        lambda->name, (unsigned long long)lambda->canary->version);
     return edit->change->outcome == SLUICE_OK;
 }
@@ -135,7 +134,7 @@ enum sluice_status change__canary(struct edit *edit, const char *what)
     } else if (strcmp(what, "promote") == 0) {
         return is_meant(edit, lambda) ? promote(lambda) : SLUICE_OK;
     } else if (strcmp(what, "drop") != 0) {
-        change__refuse(edit, SLUICE_INVALID, "\"lambda_canary_%.64s\" is no change that this release knows", what);
+        change__refuse(edit, SLUICE_INVALID, "this release does not support the change \"lambda_canary_%.64s\"", what);
     } else if (is_meant(edit, lambda)) {
         change__canary_drop(lambda);
     }

@@ -68,7 +68,7 @@ static enum sluice_status dispatch(struct edit *edit)
 {
     const char *name = text_of(edit, "change");
     if (name == NULL) {
-        change__refuse(edit, SLUICE_INVALID, "a change of the map is a JSON object with a \"change\"");
+        change__refuse(edit, SLUICE_INVALID, "a change of the map must be a JSON object with a \"change\"");
         return SLUICE_OK;
     }
     if (strcmp(name, "bootstrap") == 0)
@@ -123,7 +123,7 @@ static enum sluice_status dispatch(struct edit *edit)
         return change__mirror_delete(edit);
     if (strncmp(name, "history_", 8) == 0)
         return change__history(edit, name);
-    change__refuse(edit, SLUICE_INVALID, "\"%.64s\" is no change that this release knows", name);
+    change__refuse(edit, SLUICE_INVALID, "this release does not support the change \"%.64s\"", name);
     return SLUICE_OK;
 }
 
@@ -172,7 +172,8 @@ enum sluice_status change_apply(struct change *self, const char *json, size_t si
     struct edit edit = {.change = self, .document = json_loadb(json, size, 0, &where)};
     self->outcome = SLUICE_OK;
     if (edit.document == NULL) {
-        change__refuse(&edit, SLUICE_INVALID, "a change of the map is JSON: %s at line %d", where.text, where.line);
+        change__refuse(&edit, SLUICE_INVALID, "a change of the map must be JSON: %s at line %d", where.text,
+                       where.line);
         return SLUICE_OK;
     }
     enum sluice_status status = copy_map(&edit);

@@ -162,7 +162,8 @@ static void on_greeting(struct participant *self, uint16_t from, const void *dat
     uint32_t level = map == NULL ? MAP_LEVEL_MIN : map->level;
     if (greeting.level_max < level || greeting.level_min > MAP_LEVEL)
         LOG_WARN_ONCE("cluster",
-                      "node %u understands levels %u to %u, the cluster works at level %u: it is not heard; upgrade it",
+                      "node %u supports levels %u to %u, but the cluster works at level %u; ignoring the node until "
+                      "you upgrade it",
                       from, greeting.level_min, greeting.level_max, level);
     if (greeting.level != 0 && !self->failed && !participant_understands(greeting.level, words, sizeof(words))) {
         LOG_ERROR("cluster", "node %u says that %s", from, words);
@@ -220,7 +221,7 @@ bool participant_message(struct participant *self, uint16_t from, const void *da
         header.kind < PEER_KIND_NODE)
         return false;
     if (peer_header_check(&header, body, size) != SLUICE_OK || header.head_size != size) {
-        LOG_WARN("cluster", "node %u sent a damaged message; it was dropped", from);
+        LOG_WARN("cluster", "node %u sent a corrupt message; it was dropped", from);
         return true;
     }
     if (header.kind == EXCHANGE_DIRECTORY)

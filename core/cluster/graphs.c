@@ -30,7 +30,8 @@ static bool stage_stays(struct edit *edit, const json_t *stage, const char *name
     if (sha256 != NULL)
         return same && strcmp(sha256, lambda->sha256) == 0;
     if (!same)
-        change__refuse(edit, SLUICE_CONFLICT, "%s was changed by somebody else meanwhile; apply the graph again", name);
+        change__refuse(edit, SLUICE_CONFLICT, "%s was changed by another client meanwhile; apply the graph again",
+                       name);
     return same;
 }
 

@@ -70,7 +70,7 @@ enum sluice_status change__history(struct edit *edit, const char *name)
     else if (recorded(edit) && strcmp(name, "history_restored") == 0)
         restored(edit);
     else
-        change__refuse(edit, SLUICE_INVALID, "\"%.64s\" is no change that this release knows", name);
+        change__refuse(edit, SLUICE_INVALID, "this release does not support the change \"%.64s\"", name);
     return SLUICE_OK;
 }
 

@@ -26,7 +26,7 @@ enum sluice_status change__lambda_signed(struct edit *edit, struct map_lambda *l
     struct signature_claim claim;
     int signer = -1;
     if (lambda->signature != NULL && !signature_text_good(lambda->signature)) {
-        change__refuse(edit, SLUICE_INVALID, "a signature is the base64 of 64 bytes");
+        change__refuse(edit, SLUICE_INVALID, "a signature must be the base64 of 64 bytes");
         return SLUICE_OK;
     }
     if (edit->next->key_count == 0)
@@ -65,8 +65,8 @@ static enum sluice_status sign_all(struct edit *edit)
         if (edit->change->outcome == SLUICE_OK)
             continue;
         change__refuse(edit, SLUICE_CONFLICT,
-                       "%s is not signed with this key: upload it again with its signature, or remove it, before the "
-                       "cluster takes signed lambdas alone",
+                       "%s is not signed with this key: upload it again with its signature, or remove it, before you "
+                       "add the first key",
                        lambda->image != NULL ? lambda->image : lambda->name);
         return SLUICE_OK;
     }
@@ -105,7 +105,7 @@ static enum sluice_status put_key(struct edit *edit, const char *name)
             continue;
         change__refuse(edit, SLUICE_CONFLICT,
                        named ? "there is another key called %s: add this one under another name, then remove that one"
-                             : "this key is there already, as %s",
+                             : "this key already exists, as %s",
                        map->keys[i].name);
         return SLUICE_OK;
     }
@@ -128,7 +128,7 @@ static void delete_key(struct edit *edit, const char *name)
     while ((lambda = next_version(map, lambda, &number)) != NULL) {
         if (map->key_count > 1 && lambda->signed_by != NULL && strcmp(lambda->signed_by, name) == 0) {
             change__refuse(edit, SLUICE_CONFLICT,
-                           "%s is signed with it: upload that signed with another key, or remove it, first",
+                           "%s is signed with this key; first upload it signed with another key, or remove it",
                            lambda->image != NULL ? lambda->image : lambda->name);
             return;
         }
@@ -147,14 +147,15 @@ enum sluice_status change__lambda_key(struct edit *edit, const char *what)
 {
     const char *name = json_string_value(json_object_get(edit->document, "name"));
     if (!name_good(name))
-        change__refuse(edit, SLUICE_INVALID,
-                       "a key's name has 1 to %u of the characters a-z A-Z 0-9 _ - . and does not begin with a dot",
-                       KEY_NAME_BYTES_MAX);
+        change__refuse(
+            edit, SLUICE_INVALID,
+            "a key's name must have 1 to %u of the characters a-z A-Z 0-9 _ - . and does not begin with a dot",
+            KEY_NAME_BYTES_MAX);
     else if (strcmp(what, "put") == 0)
         return put_key(edit, name);
     else if (strcmp(what, "delete") == 0)
         delete_key(edit, name);
     else
-        change__refuse(edit, SLUICE_INVALID, "\"lambda_key_%.64s\" is no change that this release knows", what);
+        change__refuse(edit, SLUICE_INVALID, "this release does not support the change \"lambda_key_%.64s\"", what);
     return SLUICE_OK;
 }

@@ -56,15 +56,16 @@ static void judge_place(struct edit *edit, const struct map_lambda *lambda)
     const char *placement = lambda->placement, *isolation = lambda->isolation;
     if (strcmp(placement, "leader") != 0 && strcmp(placement, "spread") != 0 && !runs_everywhere(lambda))
         change__refuse(edit, SLUICE_UNPROCESSABLE,
-                       "placement \"%s\" is not offered by this release; \"leader\", \"all\" and \"spread\" are",
+                       "this release does not support the placement \"%s\"; use \"leader\", \"all\" or \"spread\"",
                        placement);
     else if (strcmp(placement, "leader") != 0 && edit->next->level < MAP_LEVEL_PLACEMENT)
         change__refuse(edit, SLUICE_UNPROCESSABLE,
-                       "placement \"%s\" is offered once all nodes run a release that knows it; \"leader\" is now",
+                       "placement \"%s\" needs a higher cluster level; upgrade all nodes, or use \"leader\"",
                        placement);
     else if (strcmp(isolation, "inprocess") != 0 && strcmp(isolation, "process") != 0)
         change__refuse(edit, SLUICE_UNPROCESSABLE,
-                       "isolation \"%s\" is not offered by this release; \"inprocess\" and \"process\" are", isolation);
+                       "this release does not support the isolation \"%s\"; use \"inprocess\" or \"process\"",
+                       isolation);
 }
 
 /* Older releases pass it over, so this one does too while they may be there. */
@@ -194,13 +195,13 @@ enum sluice_status change__lambda_put(struct edit *edit)
     } else if (status == SLUICE_OK && edit->change->outcome == SLUICE_OK) {
         if ((fresh.image == NULL) != (lambda->image == NULL)) {
             change__refuse(edit, SLUICE_CONFLICT,
-                           lambda->image == NULL ? "%s is a lambda of its own already; call the vertex otherwise"
+                           lambda->image == NULL ? "a lambda named %s already exists; rename the vertex"
                                                  : "%s is a stage of a graph; change it there",
                            name);
         } else if (map_upload_admit(map, name, false, words, sizeof(words)) != SLUICE_OK) {
             change__refuse(edit, SLUICE_CONFLICT, "%s", words);
         } else if (change__number(json_object_get(edit->document, "after"), &after) && lambda->version != after) {
-            change__refuse(edit, SLUICE_CONFLICT, "%s was uploaded anew meanwhile; do it again", name);
+            change__refuse(edit, SLUICE_CONFLICT, "%s was uploaded again meanwhile; try again", name);
         } else if (fresh.version <= lambda->version) {
             change__refuse(edit, SLUICE_CONFLICT, "version %llu of %s was uploaded meanwhile",
                            (unsigned long long)lambda->version, name);
@@ -258,18 +259,19 @@ enum sluice_status change__lambda_delete(struct edit *edit)
     struct map_lambda *user = stage_made_of(map, name);
     bool force = json_is_true(json_object_get(edit->document, "force"));
     if (lambda->image != NULL)
-        change__refuse(edit, SLUICE_CONFLICT, "%s is a stage of a graph; take it out there", name);
+        change__refuse(edit, SLUICE_CONFLICT, "%s is a stage of a graph; remove it from the graph", name);
     else if (user != NULL && map->level >= PERMISSIONS_LEVEL && json_object_get(edit->document, "by") != NULL)
         change__refuse(edit, SLUICE_CONFLICT,
-                       "a graph runs %s; take it out there first: only an admin of all keys can force this", name);
+                       "a graph runs %s; remove it from the graph first: only an admin of all keys can force this",
+                       name);
     else if (user != NULL && !force)
-        change__refuse(edit, SLUICE_CONFLICT,
-                       "a graph runs %s, as %s; take it out there first, or force it, which stops it there", name,
-                       user->name);
+        change__refuse(
+            edit, SLUICE_CONFLICT,
+            "a graph runs %s, as %s; remove it from the graph first, or force the removal, which stops that stage",
+            name, user->name);
     else if (user != NULL && map->level < MAP_LEVEL_FORCE)
-        change__refuse(edit, SLUICE_CONFLICT,
-                       "a graph runs %s, as %s; this can be forced once all nodes run a release that knows how", name,
-                       user->name);
+        change__refuse(edit, SLUICE_CONFLICT, "a graph runs %s, as %s; to force the removal, upgrade all nodes first",
+                       name, user->name);
     if (edit->change->outcome != SLUICE_OK)
         return SLUICE_OK;
     for (; user != NULL; user = stage_made_of(map, name))
@@ -303,10 +305,9 @@ enum sluice_status change__lambda_enable(struct edit *edit)
     struct map_lambda *lambda = lambda_named(edit);
     bool enabled = json_is_true(json_object_get(edit->document, "enabled"));
     if (lambda != NULL && enabled && lambda->watch_count == 0)
-        change__refuse(
-            edit, SLUICE_CONFLICT,
-            "%s is kept for graphs, and was never initialised; give it a configuration, which puts it to work",
-            lambda->name);
+        change__refuse(edit, SLUICE_CONFLICT,
+                       "%s was uploaded only for graphs and was never initialized; give it a configuration to start it",
+                       lambda->name);
     else if (lambda != NULL && !enabled && edit->next->level >= MAP_LEVEL_CRASHED && text_of(edit, "crashed") != NULL)
         return lambda_crashed(edit, lambda);
     else if (lambda != NULL)

@@ -52,7 +52,8 @@ static bool level_understood(struct edit *edit, uint64_t node, uint16_t *low, ui
     if (most >= edit->next->level && least <= edit->next->level)
         return true;
     change__refuse(edit, SLUICE_VERSION,
-                   "this cluster works at level %u, node %llu understands %u to %u: start it with a release that does",
+                   "this cluster works at level %u, but node %llu supports %u to %u; start it with a release that "
+                   "supports the cluster's level",
                    edit->next->level, (unsigned long long)node, *low, *high);
     return false;
 }
@@ -204,12 +205,12 @@ enum sluice_status membership__register(struct edit *edit)
     struct map_node *node = node_of(map, id);
     if (node == NULL || node->state == MAP_NODE_GONE) {
         change__refuse(edit, SLUICE_NOT_FOUND,
-                       node == NULL ? "node %llu is no member of this cluster" : "node %llu was removed",
+                       node == NULL ? "node %llu is not a member of this cluster" : "node %llu was removed",
                        (unsigned long long)id);
         return SLUICE_OK;
     }
     if (incarnation < node->incarnation) {
-        change__refuse(edit, SLUICE_CONFLICT, "node %llu has started again since", (unsigned long long)id);
+        change__refuse(edit, SLUICE_CONFLICT, "node %llu has restarted meanwhile", (unsigned long long)id);
         return SLUICE_OK;
     }
     if (!level_understood(edit, id, &low, &high) || !take_role(edit, node))
@@ -255,7 +256,7 @@ enum sluice_status membership__admit(struct edit *edit)
     bool current =
         placement == NULL || (change__number(placement, &since) && replica != NULL && since == replica->since);
     if (replica == NULL || member->incarnation != incarnation || !current)
-        change__refuse(edit, SLUICE_CONFLICT, "the shard, the node or its process is no longer what it was");
+        change__refuse(edit, SLUICE_CONFLICT, "the shard's placement has changed or the node has restarted meanwhile");
     else if (replica->incarnation == incarnation)
         unchanged(edit); /* said before */
     else
@@ -276,7 +277,7 @@ static bool level_reached(struct edit *edit)
                            "nodes cannot be added or removed yet: node %u %s; start all nodes with this release first",
                            map->nodes[i].id,
                            map->nodes[i].incarnation == 0 ? "has not registered yet"
-                                                          : "runs a release whose members are fixed");
+                                                          : "runs a release without membership changes");
             break;
         }
     return false;
@@ -349,8 +350,8 @@ enum sluice_status membership__add(struct edit *edit)
         return SLUICE_OK;
     if (node->state == MAP_NODE_UP) {
         change__refuse(edit, SLUICE_CONFLICT,
-                       "node %u is a member already: start it with the data directory that it has; if that is lost, "
-                       "let a new node take its place: sluice cluster replace %u",
+                       "node %u is a member already: start it with its own data directory; if that is lost, replace "
+                       "the node: sluice cluster replace %u",
                        id, id);
         return SLUICE_OK;
     }
@@ -378,7 +379,7 @@ static bool enough_left(struct edit *edit, uint64_t left)
         uint32_t wanted = map->pools[i].replicas;
         if (after < wanted && after < before && map->pools[i].selector[0] == '\0') {
             change__refuse(edit, SLUICE_CONFLICT,
-                           "%u nodes would be left, and the pool %s wants %u replicas: add a node first, or replace "
+                           "%u nodes would be left, and the pool %s needs %u replicas: add a node first, or replace "
                            "this one, or accept fewer with force",
                            after, map->pools[i].prefix[0] == '\0' ? "/" : map->pools[i].prefix, wanted);
             return false;
@@ -397,7 +398,7 @@ static struct map_node *named(struct edit *edit, const char *field)
     struct map_node *node = node_of(edit->next, id);
     if (node == NULL || node->state == MAP_NODE_GONE) {
         change__refuse(edit, SLUICE_NOT_FOUND,
-                       node == NULL ? "there is no node %llu; sluice cluster shows those that are there"
+                       node == NULL ? "there is no node %llu; sluice cluster lists the nodes"
                                     : "node %llu has been removed already",
                        (unsigned long long)id);
         return NULL;
@@ -479,8 +480,7 @@ enum sluice_status membership__replace(struct edit *edit)
         return status;
     if (new->id == old_id) {
         change__refuse(edit, SLUICE_CONFLICT,
-                       "a node cannot take its own place: give the new one another number, or none for the next free "
-                       "one");
+                       "a node cannot replace itself; give the new node another ID, or omit it for the next free one");
         return SLUICE_OK;
     }
     if (new->state == MAP_NODE_DRAINING) {

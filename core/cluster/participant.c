@@ -46,8 +46,8 @@ bool participant_understands(uint32_t level, char *error, size_t error_size)
     if (level >= MAP_LEVEL_MIN && level <= MAP_LEVEL)
         return true;
     snprintf(error, error_size,
-             "the cluster works at level %u, and this release understands levels %u to %u: start this node with the "
-             "release that the others run; its data are as they were",
+             "the cluster works at level %u, and this release supports levels %u to %u: start this node with the "
+             "release that the others run; its data is unchanged",
              level, MAP_LEVEL_MIN, MAP_LEVEL);
     return false;
 }

@@ -93,7 +93,7 @@ static bool policy_affinity(struct edit *edit, const json_t *object, struct poli
     if (out->affinity == NULL ||
         pattern_compile(4, out->affinity, strlen(out->affinity), &pattern, error, sizeof(error)) != SLUICE_OK) {
         change__refuse(edit, SLUICE_INVALID, "\"affinity\" must be a regular expression: %s",
-                       out->affinity == NULL ? "a text was expected" : error);
+                       out->affinity == NULL ? "expected a string" : error);
         return false;
     }
     pattern_destroy(pattern);
@@ -107,7 +107,7 @@ static bool policy_deltas(struct edit *edit, const json_t *object, struct policy
     size_t i;
     if ((deltas != NULL && !json_is_object(deltas)) || (codecs != NULL && !json_is_array(codecs))) {
         change__refuse(edit, SLUICE_INVALID,
-                       "\"deltas\" is an object such as {\"codecs\": [\"merge\", \"append\"], \"chain\": 64}");
+                       "\"deltas\" must be an object such as {\"codecs\": [\"merge\", \"append\"], \"chain\": 64}");
         return false;
     }
     out->delta_codecs = codecs != NULL;
@@ -124,10 +124,9 @@ static bool policy_deltas(struct edit *edit, const json_t *object, struct policy
     /* Older releases pass it over, so this one does too while they may be there. It need not be uploaded yet. */
     if (lambda != NULL && edit->next->level >= MAP_LEVEL_DELTAS) {
         out->delta_lambda = json_string_value(lambda);
-        const char *why = out->delta_lambda == NULL ? "a lambda's name was expected, and another type came"
-                                                    : map_lambda_name_error(out->delta_lambda);
+        const char *why = out->delta_lambda == NULL ? "expected a string" : map_lambda_name_error(out->delta_lambda);
         if (why != NULL) {
-            change__refuse(edit, SLUICE_INVALID, "\"lambda\" of \"deltas\" is the name of a lambda: %s", why);
+            change__refuse(edit, SLUICE_INVALID, "\"lambda\" of \"deltas\" must be the name of a lambda: %s", why);
             return false;
         }
     }
@@ -183,7 +182,7 @@ static bool policy_read(struct edit *edit, const json_t *object, struct policy *
     json_t *value;
     *out = (struct policy){.kind = MAP_POOL_PERSISTENT, .shards = CLUSTER_ROOT_SHARDS, .replicas = CLUSTER_REPLICAS};
     if (object != NULL && !json_is_object(object)) {
-        change__refuse(edit, SLUICE_INVALID, "a pool's policy is a JSON object");
+        change__refuse(edit, SLUICE_INVALID, "a pool's policy must be a JSON object");
         return false;
     }
     json_object_foreach((json_t *)(uintptr_t)object, name, value)
@@ -346,7 +345,7 @@ enum sluice_status change__pool_begin(struct edit *edit)
         return pool_again(edit, pool, &policy);
     if (strncmp(prefix, "_sluice", 7) == 0 && !is_internal_pool(map, prefix, &policy) &&
         (prefix[7] == '/' || prefix[7] == '\0')) {
-        change__refuse(edit, SLUICE_FORBIDDEN, "keys below _sluice/ are the store's own");
+        change__refuse(edit, SLUICE_FORBIDDEN, "keys below _sluice/ are reserved for the store");
         return SLUICE_OK;
     }
     if (map->shard_count + policy.shards > CLUSTER_SHARDS_MAX) {
@@ -505,7 +504,7 @@ enum sluice_status change__pool_remove(struct edit *edit, bool abort_only)
         return SLUICE_OK;
     }
     if (abort_only && pool->state == MAP_POOL_LIVE) {
-        change__refuse(edit, SLUICE_CONFLICT, "the pool is live by now");
+        change__refuse(edit, SLUICE_CONFLICT, "the pool has become live meanwhile");
         return SLUICE_OK;
     }
     enum sluice_status status = bench_is_pool(pool->prefix) ? SLUICE_OK : change__history_pool_removed(edit, pool);

@@ -204,8 +204,8 @@ static void give_placements(struct edit *edit, const struct topology *topology, 
     }
     if (!good)
         change__refuse(edit, SLUICE_CONFLICT,
-                       "too many replicas of one shard are on their way already; wait until they have moved "
-                       "(sluice cluster shows them) and repeat this");
+                       "too many replicas of one shard are already moving; wait until they have moved (see sluice "
+                       "cluster) and try again");
 }
 
 enum sluice_status replicas__replan_without(struct edit *edit, uint16_t old, uint16_t new)

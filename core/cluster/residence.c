@@ -121,7 +121,7 @@ void residence__erase_left(struct participant *self, const struct map *map, uint
     if (host_erasing(self->host))
         return;
     if (self->erasing != 0)
-        LOG_INFO("cluster", "group=%u was left while this node was down; what is held of it is erased",
+        LOG_INFO("cluster", "group=%u erased the local replica, which was removed while this node was down",
                  self->erasing - 1);
     self->erasing = 0;
     self->erase_at_ns = UINT64_MAX; /* until there is another map */
@@ -136,7 +136,7 @@ void residence__erase_left(struct participant *self, const struct map *map, uint
         if (status == SLUICE_STORAGE_FULL)
             self->erase_from = group; /* the word that it has gone finds no room */
         else if (status != SLUICE_OK)
-            participant__fail(self, status, "what was left of a shard could not be erased");
+            participant__fail(self, status, "cannot erase a removed replica");
         self->erase_at_ns = now + (status == SLUICE_OK ? ERASE_EVERY_NS : NS_PER_S);
         return;
     }
@@ -189,7 +189,7 @@ static void admit(struct participant *self, const struct map_shard *shard)
     enum sluice_status status =
         self->env.lost(self->env.arg, shard->id) ? self->env.mend(self->env.arg, shard->id, shard->epoch) : SLUICE_OK;
     if (status != SLUICE_OK)
-        participant__fail(self, status, "what the log had lost could not be made good");
+        participant__fail(self, status, "cannot record that a replica has been rebuilt");
 }
 
 /* Those whose cursors stand in the shards' logs. A lambda that is only kept for graphs never runs, and no chunk of a
@@ -278,8 +278,8 @@ static void follow_map_group(struct participant *self, const struct map *map)
     bool leaves = doubted && told;
     self->doubt_at_ns = doubted && !told ? 0 : UINT64_MAX;
     if (leaves) {
-        LOG_INFO("cluster", "this node does not keep the cluster map any more%s",
-                 own == NULL ? "" : " as it did before");
+        LOG_INFO("cluster", "this node drops its replica of the cluster map%s",
+                 own == NULL ? "" : ", which is outdated");
         host_group_remove(self->host, MAP_GROUP, true);
     }
     bool joins = own != NULL && !host_group_has(self->host, MAP_GROUP, NULL);
@@ -287,7 +287,7 @@ static void follow_map_group(struct participant *self, const struct map *map)
         enum sluice_status status = residence__open_map(self, map->group.founders, true);
         if (status != SLUICE_OK)
             participant__fail(self, status, "the cluster map could not be opened");
-        LOG_INFO("cluster", "this node keeps the cluster map from now on");
+        LOG_INFO("cluster", "this node now holds a replica of the cluster map");
     }
     if (own != NULL && !self->failed)
         want(self, map, &map->group);
@@ -370,7 +370,7 @@ void participant_follow(struct participant *self)
     if (leftovers == NULL || quota_follow(self->host, map) != SLUICE_OK ||
         mirrored_follow(self->host, map) != SLUICE_OK) {
         free(leftovers);
-        participant__fail(self, SLUICE_MEMORY, "no memory to follow the cluster map");
+        participant__fail(self, SLUICE_MEMORY, "no memory to apply the cluster map");
         return;
     }
     leftovers->map = map;

@@ -43,19 +43,17 @@ static bool read_expiry_limit(struct edit *edit, const char *name, const json_t 
         if (read_duration(value, &out->ttl_ns) &&
             (out->ttl_ns == 0 || (json_is_string(value) && out->ttl_ns >= TTL_NS_MIN)))
             return true;
-        change__refuse(
-            edit, SLUICE_INVALID,
-            "\"ttl\" is a whole number with the unit ms, s, m, h or d, such as \"90s\", and at least 100 ms; "
-            "a string without a unit is nanoseconds, and the only JSON number is 0, for no limit");
+        change__refuse(edit, SLUICE_INVALID,
+                       "\"ttl\" must be a whole number with the unit ms, s, m, h or d, such as \"90s\", and at least "
+                       "100 ms; a string without a unit is nanoseconds, and the only JSON number is 0, for no limit");
         return false;
     }
     if (read_size(value, &out->max_bytes) && (out->max_bytes == 0 || out->max_bytes >= MAX_BYTES_MIN))
         return true;
-    change__refuse(
-        edit, SLUICE_INVALID,
-        "\"max_bytes\" is a size such as \"500MB\" or \"20GiB\", and at least %u bytes; without a unit it is "
-        "bytes, and 0 is no limit",
-        MAX_BYTES_MIN);
+    change__refuse(edit, SLUICE_INVALID,
+                   "\"max_bytes\" must be a size such as \"500MB\" or \"20GiB\", and at least %u bytes; without a unit "
+                   "it is bytes, and 0 is no limit",
+                   MAX_BYTES_MIN);
     return false;
 }
 
@@ -85,8 +83,8 @@ bool change__retention(struct edit *edit, const json_t *policy, struct change_re
     if (!good)
         change__refuse(
             edit, SLUICE_INVALID,
-            "\"retention\" is an object with any of \"count\" (versions of each object), \"age\" (nanoseconds, "
-            "or a text such as \"36h\" or \"30d\"), \"bytes\", \"ttl\" and \"max_bytes\"; 0 is no limit");
+            "\"retention\" must be an object with any of \"count\" (versions of each object), \"age\" (nanoseconds, or "
+            "a text such as \"36h\" or \"30d\"), \"bytes\", \"ttl\" and \"max_bytes\"; 0 is no limit");
     return good;
 }
 
@@ -103,7 +101,7 @@ static enum sluice_status hold_put(struct edit *edit, const char *name)
     uint64_t time = 0;
     struct map_hold *hold = map_hold_find(map, name);
     if (!change__number(json_object_get(edit->document, "time"), &time) || time == 0) {
-        change__refuse(edit, SLUICE_INVALID, "a hold needs the time that it keeps");
+        change__refuse(edit, SLUICE_INVALID, "a hold needs a timestamp");
         return SLUICE_OK;
     }
     if (hold != NULL && hold->time != time) {
@@ -135,9 +133,10 @@ enum sluice_status change__hold(struct edit *edit, const char *what)
     struct map *map = edit->next;
     const char *name = json_string_value(json_object_get(edit->document, "name"));
     if (!name_good(name)) {
-        change__refuse(edit, SLUICE_INVALID,
-                       "a hold's name has 1 to %u of the characters a-z A-Z 0-9 _ - . : and does not begin with a dot",
-                       HOLD_NAME_BYTES_MAX);
+        change__refuse(
+            edit, SLUICE_INVALID,
+            "a hold's name must have 1 to %u of the characters a-z A-Z 0-9 _ - . : and does not begin with a dot",
+            HOLD_NAME_BYTES_MAX);
         return SLUICE_OK;
     }
     if (strcmp(what, "put") == 0)
@@ -153,7 +152,7 @@ enum sluice_status change__hold(struct edit *edit, const char *what)
         memmove(hold, hold + 1, (map->hold_count - at - 1) * sizeof(*hold));
         map->hold_count--;
     } else {
-        change__refuse(edit, SLUICE_INVALID, "\"hold_%.64s\" is no change that this release knows", what);
+        change__refuse(edit, SLUICE_INVALID, "this release does not support the change \"hold_%.64s\"", what);
     }
     return SLUICE_OK;
 }

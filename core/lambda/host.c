@@ -268,7 +268,8 @@ enum sluice_status lambda_host_apply_map(struct lambda_host *self, const struct 
     for (size_t i = 0; i < map->lambda_count && status == SLUICE_OK; i++) {
         const struct map_lambda *each = &map->lambdas[i];
         if (map_lambda_name_error(each->name) != NULL) {
-            LOG_WARN("lambda", "the map names a lambda \"%s\", which is no name; it is not loaded", each->name);
+            LOG_WARN("lambda", "the cluster map has the invalid lambda name \"%s\"; that lambda is not loaded",
+                     each->name);
             continue;
         }
         struct lambda__slot *slot = lambda__slot_find(self, each->name);
@@ -365,7 +366,7 @@ bool lambda__limits_resolve(const struct lambda_host *host, const struct lambda_
 static enum sluice_status directory_prepare(const char *path, char *error, size_t error_size)
 {
     if (mkdir(path, 0700) != 0 && errno != EEXIST) {
-        snprintf(error, error_size, "%s can't be made: %s", path, strerror(errno));
+        snprintf(error, error_size, "cannot create %s: %s", path, strerror(errno));
         return SLUICE_IO;
     }
     if (access(path, R_OK | W_OK | X_OK) != 0) {
@@ -538,6 +539,6 @@ void lambda_host_destroy(struct lambda_host *self)
     }
     /* Their memory and the code that they run must stay. */
     if (stuck > 0)
-        LOG_WARN("lambda", "%u run%s of lambdas did not return; left behind with %s", stuck, stuck == 1 ? "" : "s",
+        LOG_WARN("lambda", "%u lambda run%s did not return; abandoning %s", stuck, stuck == 1 ? "" : "s",
                  stuck == 1 ? "its thread" : "their threads");
 }

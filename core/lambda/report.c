@@ -285,10 +285,11 @@ static json_t *slot_json(struct lambda__slot *slot)
     if (lambda != NULL)
         snprintf(error, sizeof(error), "%s", lambda->error);
     if (behind != NULL)
-        snprintf(error, sizeof(error),
-                 "too slow for what is written: of revisions %llu to %llu of shard %u it gets what retention has left. "
-                 "Make its runs shorter, give the nodes more lambda-workers, or the pool a longer retention",
-                 (unsigned long long)behind->behind_from, (unsigned long long)behind->behind_upto, behind->shard);
+        snprintf(
+            error, sizeof(error),
+            "too slow for the write rate: of revisions %llu to %llu of shard %u, it gets only those that retention "
+            "still keeps. Make its runs shorter, raise --lambda-workers, or lengthen the pool's retention",
+            (unsigned long long)behind->behind_from, (unsigned long long)behind->behind_upto, behind->shard);
     uint64_t stalled = stalled_of(slot, error);
     const struct lambda *stranded = stranded_of(slot);
     if (stranded != NULL)

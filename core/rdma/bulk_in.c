@@ -201,7 +201,7 @@ const char *bulk__on_offer(struct fabric_link *link, const uint8_t *data, uint32
     if (inlined + offer.payload_size > link->reader.message_max)
         return "a message is larger than message_bytes_max";
     if (offer.id != bulk->in_id + 1 || bulk->in_count == BULK__OFFERS_MAX || (offer.address != 0 && offer.proof == 0))
-        return "an offer came out of its order, or more than may be open";
+        return "an offer is out of order, or too many are open";
     struct fabric__bulk_in *in = malloc(sizeof(*in) + inlined);
     if (!in) {
         fabric__fail(link, FABRIC_DOWN_CLOSED, "no memory for a message of %u bytes", offer.payload_size);
@@ -408,7 +408,7 @@ void fabric__bulk_look(struct fabric_link *link)
     if (!any)
         return;
     if (clock_monotonic_ns() >= link->bulk.moved_ns + STALL_NS)
-        fabric__fail(link, FABRIC_DOWN_CLOSED, "the peer began a message in bulk and does not go on with it");
+        fabric__fail(link, FABRIC_DOWN_CLOSED, "the peer stopped sending in the middle of a large message");
     else
         fabric__set_timer(link, link->bulk.moved_ns + STALL_NS);
 }

@@ -331,11 +331,11 @@ const char *bulk__on_grant(struct fabric_link *link, const uint8_t *data, uint32
 {
     struct bulk__grant grant;
     if (size != sizeof(grant))
-        return "a grant has another size";
+        return "a grant has the wrong size";
     memcpy(&grant, data, sizeof(grant));
     struct fabric__bulk_out *out = find_out(link, grant.id);
     if (!out || out->granted)
-        return "a grant came for what was not offered";
+        return "a grant matches no offer";
     out->granted = true;
     return NULL;
 }
@@ -344,12 +344,12 @@ const char *bulk__on_taken(struct fabric_link *link, const uint8_t *data, uint32
 {
     struct bulk__taken word;
     if (size != sizeof(word))
-        return "a word about what was taken has another size";
+        return "an acknowledgment has the wrong size";
     memcpy(&word, data, sizeof(word));
     struct fabric__bulk_out *out = find_out(link, word.id);
     if (!out || word.have <= out->taken || word.have > (out->granted ? out->sent : out->payload_size) ||
         (!out->granted && word.have != out->payload_size))
-        return "what was never sent is said to be taken";
+        return "an acknowledgment covers data that was never sent";
     if (out->granted)
         link->bulk.flight -= word.have - out->taken;
     out->taken = (uint32_t)word.have;

@@ -173,7 +173,7 @@ enum sluice_status fabric_listen(struct fabric *self, const char *address, char 
     status = fabric__epoll_add(self, listener->fd, EPOLLIN | EPOLLET, &listener->source);
     if (status != SLUICE_OK) {
         (void)snprintf(error, error_size,
-                       "the kernel refuses to watch a further socket: raise fs.epoll.max_user_watches");
+                       "the kernel refuses to watch another socket: raise fs.epoll.max_user_watches");
         goto fail_after_listen;
     }
     struct fabric__listener **last = &self->listeners;
@@ -216,7 +216,7 @@ static void accept_waiting(struct fabric *self)
                 continue;
             fabric__complain(self, "%s: can't accept now, trying again: %s", listener->address,
                              self->greeting < GREETING_MAX ? sluice_status_text(status)
-                                                           : "too many handshakes are under way");
+                                                           : "the limit of 1024 concurrent handshakes is reached");
             listener->retry = true;
             fabric__timer_at(self, clock_monotonic_ns() + ACCEPT_RETRY_NS);
         }
@@ -344,8 +344,8 @@ void fabric__fail(struct fabric_link *link, enum fabric_down reason, const char 
         log_refusal(link);
     else if (reason == FABRIC_DOWN_PROTOCOL &&
              (link->reported_up || repeat_is_new(clock_monotonic_ns(), "%s %s", link->name, link->text)))
-        fabric__complain(link->fabric, "closing the link with %s, which sent what no correct peer sends: %s",
-                         link->name, link->text);
+        fabric__complain(link->fabric, "closing the link with %s, which violated the protocol: %s", link->name,
+                         link->text);
     fabric__set_state(link, LINK__ENDING);
     fabric__drop_pending(link);
     fabric__list_remove(&link->dirty);

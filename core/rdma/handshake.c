@@ -66,7 +66,7 @@ static bool cluster_check(const struct fabric_identity *own, const struct fabric
     hex_write(own->cluster, sizeof(own->cluster), expected);
     hex_write(hello->cluster, sizeof(hello->cluster), came);
     (void)snprintf(text, FABRIC__TEXT_BYTES,
-                   "expected cluster %s, came %s: a wrong address, or a process left over from another cluster",
+                   "expected cluster %s, got %s: a wrong address, or a process left over from another cluster",
                    expected, came);
     return false;
 }
@@ -77,22 +77,22 @@ bool fabric__hello_check(const struct fabric *self, const struct fabric__hello *
         hello->size != sizeof(*hello)) {
         char came[48];
         fabric__describe((const uint8_t *)hello, 8, came, sizeof(came));
-        (void)snprintf(text, FABRIC__TEXT_BYTES, "expected a Sluice handshake, came something that begins with \"%s\"",
+        (void)snprintf(text, FABRIC__TEXT_BYTES, "expected a Sluice handshake, got something that begins with \"%s\"",
                        came);
         return false;
     }
     if (hello->version < FABRIC__VERSION_MIN || hello->version_min > FABRIC__VERSION) {
         (void)snprintf(text, FABRIC__TEXT_BYTES,
-                       "expected fabric protocol %u to %u, came %u to %u: upgrade the older side", FABRIC__VERSION_MIN,
+                       "expected fabric protocol %u to %u, got %u to %u: upgrade the older side", FABRIC__VERSION_MIN,
                        FABRIC__VERSION, hello->version_min, hello->version);
         return false;
     }
     if (hello->role != FABRIC_ROLE_NODE && hello->role != FABRIC_ROLE_CLIENT) {
-        (void)snprintf(text, FABRIC__TEXT_BYTES, "expected a node (1) or a client (2), came role %u", hello->role);
+        (void)snprintf(text, FABRIC__TEXT_BYTES, "expected a node (1) or a client (2), got role %u", hello->role);
         return false;
     }
     if (!ring__size_valid(hello->ring_bytes)) {
-        (void)snprintf(text, FABRIC__TEXT_BYTES, "expected a ring of a power of two from %u to %u bytes, came %u",
+        (void)snprintf(text, FABRIC__TEXT_BYTES, "expected a ring of a power of two from %u to %u bytes, got %u",
                        RING__BYTES_MIN, RING__BYTES_MAX, hello->ring_bytes);
         return false;
     }
@@ -135,7 +135,7 @@ bool fabric__own_ring(struct fabric_link *link, uint32_t peer_role)
 void fabric__refuse(struct fabric_link *link, const char *text)
 {
     if (link->provider->send_verdict(link, text) != SLUICE_OK)
-        fabric__fail(link, FABRIC_DOWN_CLOSED, "%s (and it could not be told)", text);
+        fabric__fail(link, FABRIC_DOWN_CLOSED, "%s (the peer could not be notified)", text);
     else
         fabric__fail(link, FABRIC_DOWN_REFUSED, "%s", text);
 }
@@ -158,7 +158,7 @@ void fabric__greet(struct fabric_link *link)
 {
     /* Who connects from a node connects to a node; a client's links get the smaller ring. */
     if (!fabric__own_ring(link, FABRIC_ROLE_NODE) || !link->provider->ready(link)) {
-        fabric__fail(link, FABRIC_DOWN_CLOSED, "no memory or descriptors for a further link");
+        fabric__fail(link, FABRIC_DOWN_CLOSED, "no memory or descriptors for another link");
         return;
     }
     fabric__set_state(link, LINK__HELLO);
@@ -169,7 +169,7 @@ void fabric__on_hello(struct fabric_link *link, const struct fabric__hello *hell
 {
     char text[FABRIC__TEXT_BYTES];
     if (link->state != LINK__HELLO) {
-        fabric__refuse(link, "a second hello came");
+        fabric__refuse(link, "received a second hello");
         return;
     }
     if (!fabric__hello_check(link->fabric, hello, text)) {
@@ -178,13 +178,12 @@ void fabric__on_hello(struct fabric_link *link, const struct fabric__hello *hell
     }
     take(link, hello);
     if (link->provider->adopt(link, hello) != SLUICE_OK) {
-        fabric__refuse(link,
-                       "what came with the handshake is not what the hello says, or there is no memory to map it");
+        fabric__refuse(link, "the memory offered in the handshake does not match its hello, or cannot be mapped");
         return;
     }
     if (link->accepted) {
         if (!fabric__own_ring(link, hello->role) || !link->provider->ready(link)) {
-            fabric__refuse(link, "no memory or descriptors for a further link");
+            fabric__refuse(link, "no memory or descriptors for another link");
             return;
         }
         send_hello(link);
@@ -198,7 +197,7 @@ void fabric__on_hello(struct fabric_link *link, const struct fabric__hello *hell
 void fabric__on_verdict(struct fabric_link *link, const struct fabric__verdict *verdict)
 {
     if (verdict->magic != FABRIC__MAGIC_VERDICT || verdict->crc != crc32c(verdict->text, sizeof(verdict->text))) {
-        fabric__fail(link, FABRIC_DOWN_PROTOCOL, "the handshake's verdict is damaged");
+        fabric__fail(link, FABRIC_DOWN_PROTOCOL, "the handshake's verdict is corrupt");
         return;
     }
     if (verdict->status != SLUICE_OK) {

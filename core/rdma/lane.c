@@ -59,7 +59,7 @@ enum sluice_status fabric_link_seal(struct fabric_link *link, fabric_handler han
             break;
         case RING__BULK: /* a lane's reader takes none */
         case RING__BAD:
-            fabric__complain(link->fabric, "%s sent what no correct peer sends: %s", link->name, why);
+            fabric__complain(link->fabric, "%s violated the protocol: %s", link->name, why);
             status = SLUICE_CORRUPT;
             more = false;
             break;

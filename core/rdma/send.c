@@ -71,7 +71,7 @@ bool fabric__refresh_credit(struct fabric_link *link)
     uint64_t credit = atomic_load_explicit(&link->ring.control->credit, memory_order_acquire);
     if (ring__credit(&link->writer, credit))
         return true;
-    fabric__fail(link, FABRIC_DOWN_PROTOCOL, "it returned credit for what was never sent");
+    fabric__fail(link, FABRIC_DOWN_PROTOCOL, "it returned credit for data that was never sent");
     return false;
 }
 

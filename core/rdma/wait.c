@@ -66,7 +66,7 @@ static void *echo(void *arg)
     for (int i = 0; i < WAKE_ROUNDS; i++) {
         if (read(ping->fds[0], &one, sizeof(one)) != sizeof(one) ||
             write(ping->fds[1], &one, sizeof(one)) != sizeof(one))
-            PANIC("an eventfd of our own: %s", strerror(errno));
+            PANIC("an eventfd failed: %s", strerror(errno));
     }
     return NULL;
 }
@@ -84,7 +84,7 @@ static void *call(void *arg)
         uint64_t one = 1, start = clock_monotonic_ns();
         if (write(ping->fds[0], &one, sizeof(one)) != sizeof(one) ||
             read(ping->fds[1], &one, sizeof(one)) != sizeof(one))
-            PANIC("an eventfd of our own: %s", strerror(errno));
+            PANIC("an eventfd failed: %s", strerror(errno));
         ping->took[i] = (clock_monotonic_ns() - start) / 2;
     }
     (void)pthread_join(thread, NULL);

@@ -201,11 +201,10 @@ static enum sluice_status note_whole_from(struct replica *self)
 
 enum sluice_status group__note_lost(struct replica *self)
 {
-    LOG_ERROR(
-        "shard",
-        "group=%u this replica has lost a part of its log; it has no vote until it holds everything again and was "
-        "taken into the members anew",
-        self->group);
+    LOG_ERROR("shard",
+              "group=%u this replica has lost part of its log; it does not vote until it has caught up and rejoined "
+              "the shard's members",
+              self->group);
     return note_whole_from(self);
 }
 
@@ -531,7 +530,7 @@ static void erase(struct replica *replica)
     if (status == SLUICE_OK)
         status = versions_erase(replica->versions);
     if (status != SLUICE_OK)
-        self->env.fatal(self->env.arg, status, "a group could not be erased");
+        self->env.fatal(self->env.arg, status, "cannot erase a replica");
 }
 
 /* What erasing it later, or another replica of it, has to know. */
@@ -539,7 +538,7 @@ static void keep_left(const struct replica *replica)
 {
     struct host__recovered *recovered = recovered_of(replica->host, replica->group, true);
     if (recovered == NULL) {
-        replica->host->env.fatal(replica->host->env.arg, SLUICE_MEMORY, "a group could not be left");
+        replica->host->env.fatal(replica->host->env.arg, SLUICE_MEMORY, "cannot remove a replica");
         return;
     }
     recovered->left = true;
@@ -563,7 +562,7 @@ static void take_away(struct host *self, uint32_t group, void (*last)(struct rep
                 serve__lost(replica, &replica->pending[i]);
         for (uint32_t i = 0; i < replica->queued_count; i++)
             serve__not_leader(replica, replica->queued[i].who.link, replica->queued[i].who.request_id);
-        watch__end_all(replica, SLUICE_STALE_MAP, "this node holds the shard no more");
+        watch__end_all(replica, SLUICE_STALE_MAP, "this node no longer holds the shard");
         if (replica->leading)
             self->env.role(self->env.arg, group, replica->epoch, false);
         if (self->env.left != NULL)
@@ -632,7 +631,7 @@ void group__erase_noted(struct host *self)
     recovered_of(self, self->erasing.group, false)->left = false;
     enum sluice_status status = store == NULL ? SLUICE_OK : store_erase_later(store, self->erasing.group);
     if (status != SLUICE_OK)
-        self->env.fatal(self->env.arg, status, "a group could not be erased");
+        self->env.fatal(self->env.arg, status, "cannot erase a replica");
 }
 
 bool host_next_left(const struct host *self, uint32_t from, uint32_t *group, bool *closed)

@@ -167,7 +167,7 @@ static void client_message(struct host *self, void *link, enum sluice_status sta
                            const struct wire_header *header, const uint8_t *body)
 {
     if (status != SLUICE_OK) {
-        LOG_WARN("shard", "a client sent %zu bytes that are no request: %s", size, why);
+        LOG_WARN("shard", "a client sent an invalid request of %zu bytes: %s", size, why);
         const struct wire_header request = {0};
         host_reply(self, link, &request, SLUICE_INVALID, 0, why, strlen(why));
         return;
@@ -363,7 +363,7 @@ static void note_stable(struct replica *self)
     const struct wal_record record = {.type = WAL_STABLE, .group = self->group, .epoch = self->epoch, .ballot = stable};
     enum sluice_status status = self->host->env.persist(self->host->env.arg, &record);
     if (status != SLUICE_OK)
-        self->host->env.fatal(self->host->env.arg, status, "a stable index could not be handed to the disk");
+        self->host->env.fatal(self->host->env.arg, status, "cannot write the commit index to the WAL");
     self->stable_noted = stable;
 }
 

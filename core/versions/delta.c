@@ -15,12 +15,11 @@ static const char *zstd_error(struct slice patch, uint64_t *size)
     if (patch.size >= sizeof(magic))
         memcpy(&magic, patch.data, sizeof(magic));
     if (magic != ZSTD_MAGICNUMBER)
-        return "the patch is no zstd frame, as `zstd --patch-from=OLD NEW` writes it";
+        return "the patch is not a zstd frame, as `zstd --patch-from=OLD NEW` writes it";
     /* Frame_Header_Descriptor (RFC 8878, 3.1.1.1.1): without the checksum a patch of another value would go through,
      * and make a value that nobody meant. */
     if (patch.size > sizeof(magic) && (((const uint8_t *)patch.data)[sizeof(magic)] & 4) == 0)
-        return "the zstd frame has no checksum, so that nobody could tell whether it fits the value; compress with "
-               "--check";
+        return "the zstd frame has no checksum, so the patched value cannot be verified; compress with --check";
     unsigned long long whole = ZSTD_getFrameContentSize(patch.data, patch.size);
     if (whole == ZSTD_CONTENTSIZE_ERROR || ZSTD_findFrameCompressedSize(patch.data, patch.size) != patch.size)
         return "the patch is not one whole zstd frame, as `zstd --patch-from=OLD NEW` writes it";
@@ -111,7 +110,7 @@ enum sluice_status delta_check(enum wire_codec codec, struct slice patch, char *
     if (codec == WIRE_CODEC_MERGE)
         status = delta__json_check(patch, &why, &at);
     if (status == SLUICE_INVALID)
-        snprintf(error, error_size, "the patch is no JSON text: at byte %zu %s", at + 1, why);
+        snprintf(error, error_size, "the patch is not valid JSON: at byte %zu, %s", at + 1, why);
     else if (status != SLUICE_OK)
         snprintf(error, error_size, "%s", why);
     return status;

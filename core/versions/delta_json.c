@@ -63,10 +63,10 @@ static bool read_escape(struct document *self)
     int c = peek(self);
     self->at++;
     if (c != 'u')
-        return c > 0 && strchr("\"\\/bfnrt", c) != NULL ? true : refuse(self, "a \\ is followed by nothing known");
+        return c > 0 && strchr("\"\\/bfnrt", c) != NULL ? true : refuse(self, "a \\ starts an unknown escape sequence");
     for (int i = 0; i < 4; i++, self->at++)
         if (hex_digit(peek(self)) < 0)
-            return refuse(self, "\\u is followed by four hexadecimal digits");
+            return refuse(self, "\\u must be followed by four hexadecimal digits");
     return true;
 }
 
@@ -122,7 +122,7 @@ static bool read_word(struct document *self, const char *word)
 {
     size_t size = strlen(word);
     if (self->size - self->at < size || memcmp(self->text + self->at, word, size) != 0)
-        return refuse(self, "a value was expected");
+        return refuse(self, "expected a value");
     self->at += size;
     return true;
 }
@@ -155,13 +155,13 @@ static bool read_member(struct document *self)
     uint32_t number;
     size_t name = self->at + 1;
     if (peek(self) != '"')
-        return refuse(self, "a member's name was expected");
+        return refuse(self, "expected a member's name");
     if (!read_string(self) || !note(self, &number))
         return false;
     size_t name_end = self->at - 1;
     skip_space(self);
     if (peek(self) != ':')
-        return refuse(self, "a colon was expected behind a member's name");
+        return refuse(self, "expected a colon after a member's name");
     self->at++;
     skip_space(self);
     size_t value = self->at;
@@ -206,12 +206,12 @@ static bool read_value(struct document *self)
     case '{':
     case '[':
         if (++self->depth > DELTA_JSON_DEPTH_MAX)
-            return refuse(self, "objects and arrays lie deeper in one another than the 200 levels that are read");
+            return refuse(self, "objects and arrays are nested deeper than the limit of 200 levels");
         if (peek(self) == '{') {
-            ok = read_items(self, read_member, '}', "a comma or } was expected");
+            ok = read_items(self, read_member, '}', "expected a comma or }");
         } else {
             self->arrays++;
-            ok = read_items(self, read_value, ']', "a comma or ] was expected");
+            ok = read_items(self, read_value, ']', "expected a comma or ]");
             self->arrays--;
         }
         self->depth--;
@@ -226,7 +226,7 @@ static bool read_value(struct document *self)
         return read_word(self, "null");
     default:
         return peek(self) == '-' || (peek(self) >= '0' && peek(self) <= '9') ? read_number(self)
-                                                                             : refuse(self, "a value was expected");
+                                                                             : refuse(self, "expected a value");
     }
 }
 
@@ -236,11 +236,11 @@ static enum sluice_status read_text(struct slice text, bool noted, struct docume
     *out = (struct document){.text = text.data, .size = text.size, .noted = noted};
     if (text.size > DELTA_JSON_BYTES_MAX) {
         out->status = SLUICE_TOO_LARGE;
-        out->why = "a JSON merge patch, and what it applies to, has at most 4 MiB; use another kind of patch";
+        out->why = "a JSON merge patch and its target are each limited to 4 MiB; use another kind of patch";
         return out->status;
     }
     if (!text_utf8_valid(text.data, text.size)) {
-        (void)refuse(out, "begins a text that is not all UTF-8");
+        (void)refuse(out, "a text that is not valid UTF-8 begins");
         return out->status;
     }
     if (!note(out, &whole))

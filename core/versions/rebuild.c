@@ -304,7 +304,7 @@ enum sluice_status versions__rebuild(struct versions *self, const struct version
     if (status == SLUICE_OK && building.own && crc32c(building.value->data, building.size) != delta.crc)
         status = SLUICE_CORRUPT;
     if (status == SLUICE_CORRUPT && self->damaged == 0)
-        LOG_ERROR("versions", "group=%u revision %llu: the value can't be rebuilt of its %u deltas", self->group,
+        LOG_ERROR("versions", "group=%u revision %llu: the value cannot be rebuilt from its %u deltas", self->group,
                   (unsigned long long)raw->revision, delta.chain);
     if (status != SLUICE_OK) {
         buf_unref(building.value);

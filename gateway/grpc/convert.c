@@ -35,7 +35,7 @@ static const char *name_of(const char *text, size_t *size)
 static const char *time_of(int64_t nanoseconds, uint64_t *out)
 {
     *out = (uint64_t)nanoseconds;
-    return nanoseconds < 0 ? "times are nanoseconds since 1970 and not negative" : NULL;
+    return nanoseconds < 0 ? "times must be nanoseconds since 1970 and not negative" : NULL;
 }
 
 static const char *ack_of(Sluice__V1__Ack ack, bool *delivered)
@@ -43,7 +43,7 @@ static const char *ack_of(Sluice__V1__Ack ack, bool *delivered)
     *delivered = ack == SLUICE__V1__ACK__ACK_DELIVERED;
     return ack == SLUICE__V1__ACK__ACK_DEFAULT || ack == SLUICE__V1__ACK__ACK_PERSISTED || *delivered
                ? NULL
-               : "ack is ACK_DEFAULT, ACK_PERSISTED or ACK_DELIVERED";
+               : "ack must be ACK_DEFAULT, ACK_PERSISTED or ACK_DELIVERED";
 }
 
 static const char *options_of(const char *idempotency_key, Sluice__V1__Ack ack, struct sluice_write *out)
@@ -79,7 +79,7 @@ static const char *patch_of(const Sluice__V1__PatchRequest *in, struct sluice_op
     out->key = name_of(in->key, &out->key_size);
     const char *error = time_of(in->object_time_ns, &out->object_time_ns);
     if (error == NULL && (in->codec < SLUICE__V1__CODEC__APPEND || in->codec > SLUICE__V1__CODEC__LAMBDA))
-        error = "codec is APPEND, JSON_MERGE_PATCH, ZSTD or LAMBDA";
+        error = "codec must be APPEND, JSON_MERGE_PATCH, ZSTD or LAMBDA";
     return error;
 }
 
@@ -141,7 +141,7 @@ static const char *operation_of(const Sluice__V1__Operation *in, struct sluice_o
         out->data_size = in->patch->data.len;
         return error;
     }
-    return "an operation is a put, a patch or a delete";
+    return "an operation must be a put, a patch or a delete";
 }
 
 const char *convert_batch(const Sluice__V1__BatchRequest *in, struct sluice_operation *operations,
@@ -162,7 +162,7 @@ static const char *clock_of(Sluice__V1__Clock clock, bool *by_object_time)
     *by_object_time = clock == SLUICE__V1__CLOCK__OBJECT;
     return *by_object_time || clock == SLUICE__V1__CLOCK__PLATFORM || clock == SLUICE__V1__CLOCK__SOURCE
                ? NULL
-               : "clock is PLATFORM or OBJECT, or SOURCE for mirrored keys";
+               : "clock must be PLATFORM or OBJECT, or SOURCE for mirrored keys";
 }
 
 const char *convert_get(const Sluice__V1__GetRequest *in, struct sluice_get *out)
@@ -179,7 +179,7 @@ const char *convert_get(const Sluice__V1__GetRequest *in, struct sluice_get *out
     if (error == NULL)
         error = time_of(in->after_ns, &out->call.after_ns);
     if (error == NULL && in->consistency != SLUICE__V1__CONSISTENCY__LINEARIZABLE && !out->stable)
-        error = "consistency is LINEARIZABLE or STABLE";
+        error = "consistency must be LINEARIZABLE or STABLE";
     return error != NULL ? error : clock_of(in->clock, &out->by_object_time);
 }
 
@@ -206,7 +206,7 @@ const char *convert_history(const Sluice__V1__HistoryRequest *in, struct sluice_
     if (error == NULL)
         error = time_of(in->time_to_ns, &out->time_to_ns);
     if (in->clock == SLUICE__V1__CLOCK__SOURCE)
-        return "the clock of a history is PLATFORM or OBJECT";
+        return "the clock of a history must be PLATFORM or OBJECT";
     return error != NULL ? error : clock_of(in->clock, &out->by_object_time);
 }
 

@@ -92,7 +92,7 @@ static void backup_ready(struct rpc *rpc)
 static void backup_gone(struct rpc *rpc)
 {
     archive_writer_destroy(take_writer(rpc));
-    rpc_fail(rpc, SLUICE_UNAVAILABLE, "the call was given up");
+    rpc_fail(rpc, SLUICE_UNAVAILABLE, "the call was cancelled");
 }
 
 static const char *given(const char *text)
@@ -109,7 +109,7 @@ static void backup_start(struct rpc *rpc)
                                     .cursor = given(request->cursor),
                                     .lambdas = request->lambdas};
     if (request->at_ns < 0) {
-        rpc_fail(rpc, SLUICE_INVALID, "times are nanoseconds since 1970 and not negative");
+        rpc_fail(rpc, SLUICE_INVALID, "times must be nanoseconds since 1970 and not negative");
         return;
     }
     if (!rpc_time(rpc, "at_ns", false, NULL, 0, &wanted.at_ns) ||
@@ -204,7 +204,7 @@ static void restored(void *arg, const struct sluice_answer *answer)
     self->sent = NULL;
     self->waiting = false;
     if (self->gone) {
-        rpc_fail(rpc, SLUICE_UNAVAILABLE, "the call was given up");
+        rpc_fail(rpc, SLUICE_UNAVAILABLE, "the call was cancelled");
     } else if (answer->status != SLUICE_OK) {
         failure.detail = archive_failure(answer, words);
         rpc_fail_answer(rpc, &failure);
@@ -236,7 +236,7 @@ static int take_block(struct rpc *rpc)
         status = backup_body_read(&self->reader, &self->block, body, &why);
     if (status == SLUICE_OK && self->block.kind == BACKUP_BEGIN && !read_begin(self, body, self->block.body_size)) {
         status = SLUICE_INVALID;
-        why = "the backup's beginning does not say of which time it is";
+        why = "the backup's first block has no timestamp";
     }
     if (status == SLUICE_OK && self->block.kind == BACKUP_NOTE && !read_note(self, body, self->block.body_size)) {
         status = SLUICE_INVALID;
@@ -290,7 +290,7 @@ static void restore_end(struct rpc *rpc)
     struct rpc_message message = {0};
     Sluice__V1__RestoreResponse response = SLUICE__V1__RESTORE_RESPONSE__INIT;
     if (self == NULL || self->reader.open || self->parts.size > 0) {
-        rpc_fail(rpc, SLUICE_INVALID, "the backup has no end: it was broken off; what came of it is restored");
+        rpc_fail(rpc, SLUICE_INVALID, "the backup is truncated; the part that arrived was restored");
         return;
     }
     response.versions = self->versions;
@@ -324,7 +324,7 @@ static void restore_gone(struct rpc *rpc)
     if (self != NULL && self->waiting)
         self->gone = true; /* the store has its bytes */
     else
-        rpc_fail(rpc, SLUICE_UNAVAILABLE, "the call was given up");
+        rpc_fail(rpc, SLUICE_UNAVAILABLE, "the call was cancelled");
 }
 
 const struct rpc_method rpc_backup_methods[] = {

@@ -355,12 +355,12 @@ static void hand_over(struct call *self)
     self->handed = !closed && !late;
     pthread_mutex_unlock(&self->lock);
     if (closed) {
-        rpc_fail(&self->rpc, SLUICE_UNAVAILABLE, "the client has given the call up");
+        rpc_fail(&self->rpc, SLUICE_UNAVAILABLE, "the client cancelled the call");
         return;
     }
     if (late) {
         rpc_fail(&self->rpc, SLUICE_DEADLINE,
-                 "the deadline had passed before the request was here; nothing was applied");
+                 "the deadline had passed before the request arrived; nothing was applied");
         return;
     }
     rpc__attend(&self->rpc, RPC_ATTEND_START);
@@ -381,7 +381,7 @@ static bool decode(struct call *self)
         status = SLUICE_MEMORY;
     } else if (self->incoming->data.raw.compression != GRPC_COMPRESS_NONE) {
         status = SLUICE_METHOD_NOT_ALLOWED;
-        why = "compressed messages are not taken here";
+        why = "compressed messages are not supported";
     } else {
         status = rpc__decode(&self->rpc, pieces, buffer->count, &why);
     }
@@ -411,7 +411,7 @@ static void receive_next(struct call *self)
     bool open = receive_start(self);
     pthread_mutex_unlock(&self->lock);
     if (!open)
-        rpc_fail(&self->rpc, SLUICE_UNAVAILABLE, "the client has given the call up");
+        rpc_fail(&self->rpc, SLUICE_UNAVAILABLE, "the client cancelled the call");
 }
 
 void rpc_next(struct rpc *rpc, size_t kept)
@@ -458,7 +458,7 @@ static void received_done(struct tag *tag, bool ok)
     atomic_store_explicit(&self->server->active_ns, clock_monotonic_ns(), memory_order_relaxed);
     /* What a failed call leaves must not be taken for the end of its stream. */
     if (!ok || (self->incoming == NULL && grpc_call_failed_before_recv_message(self->call)))
-        rpc_fail(&self->rpc, SLUICE_UNAVAILABLE, "the client has given the call up");
+        rpc_fail(&self->rpc, SLUICE_UNAVAILABLE, "the client cancelled the call");
     else if (self->incoming != NULL)
         stream_message(self);
     else if (self->rpc.method->start != NULL)
@@ -523,7 +523,8 @@ static void call_begin(struct call *self, const struct slot *slot)
                  (const char *)GRPC_SLICE_START_PTR(slot->details.method));
         rpc_fail(&self->rpc, SLUICE_METHOD_NOT_ALLOWED, detail);
     } else if (atomic_load(&self->server->calls) > CALLS_MAX) {
-        rpc_fail(&self->rpc, SLUICE_BUSY, "too many calls are under way; nothing was applied");
+        rpc_fail(&self->rpc, SLUICE_BUSY,
+                 "the gateway has reached its limit of 16384 gRPC calls in flight; nothing was applied");
     } else if ((status = rpc__admit(&self->rpc, &why)) != SLUICE_OK) {
         rpc_fail(&self->rpc, status, why);
     } else if (method->takes_stream) {

@@ -91,7 +91,7 @@ static enum sluice_status upload_received(struct rpc *rpc, const char **why)
     if (rpc->state == NULL) {
         status = upload_first(rpc, why);
     } else if (request->name[0] != '\0' || request->manifest_json[0] != '\0') {
-        *why = "name and manifest belong to the first message of an upload alone";
+        *why = "name and manifest are allowed only in the first message of an upload";
         status = SLUICE_INVALID;
     }
     if (status != SLUICE_OK || rpc->value == NULL)
@@ -99,7 +99,7 @@ static enum sluice_status upload_received(struct rpc *rpc, const char **why)
 
     struct upload *self = rpc->state;
     if (rpc->value_size > rpc->shared->value_bytes_max - self->size) {
-        *why = "the parts of the file are larger than a value may be";
+        *why = "the file exceeds the limit of 64 MiB, or the gateway's lower --value-limit";
         return SLUICE_TOO_LARGE;
     }
     struct part *part = malloc(sizeof(*part));

@@ -53,7 +53,7 @@ static void history_page(void *arg, const struct sluice_answer *answer)
     struct history *self = rpc->state;
     self->asking = false;
     if (self->gone) {
-        rpc_fail(rpc, SLUICE_UNAVAILABLE, "the call was given up");
+        rpc_fail(rpc, SLUICE_UNAVAILABLE, "the call was cancelled");
         return;
     }
     if (answer->status != SLUICE_OK) {
@@ -161,7 +161,7 @@ static void history_start(struct rpc *rpc)
         error = rpc_label_filter_read(message->label, message->n_label, &from.filter, &from.request.label_filter,
                                       &from.request.label_filter_size);
     if (error == NULL && message->step_ns > INT64_MAX)
-        error = "step_ns is a number from 1 to 9223372036854775807";
+        error = "step_ns must be a number from 1 to 9223372036854775807";
     /* A step that starts in 1970 cannot be told from one without a start. */
     if (error == NULL)
         error = sample_init(&from.sample, &from.request,
@@ -197,7 +197,7 @@ static void history_gone(struct rpc *rpc)
     struct history *self = rpc->state;
     self->gone = true;
     if (!self->asking)
-        rpc_fail(rpc, SLUICE_UNAVAILABLE, "the call was given up");
+        rpc_fail(rpc, SLUICE_UNAVAILABLE, "the call was cancelled");
 }
 
 const struct rpc_method rpc_history_methods[] = {

@@ -33,7 +33,7 @@ enum sluice_status rpc__listen(const struct service *service, const char *addres
     bool loopback;
     if (!address_of(address, out, &loopback)) {
         snprintf(error, error_size,
-                 "\"%s\" is no address for gRPC: expected HOST:PORT, HOST an IP address or localhost", address);
+                 "\"%s\" is not an address for gRPC: expected HOST:PORT, HOST an IP address or localhost", address);
         return SLUICE_INVALID;
     }
     if (loopback || service->options->insecure ||

@@ -67,8 +67,8 @@ static void attend_one(struct rpc *self, unsigned attention)
     if (!self->has_started) {
         if ((attention & RPC_ATTEND_GONE) || must_end(self)) {
             rpc_fail(self, SLUICE_UNAVAILABLE,
-                     method->by_turns ? "the call was given up; what had come before may have been applied"
-                                      : "the call was given up before it began; nothing was applied");
+                     method->by_turns ? "the call was cancelled; its earlier messages may have been applied"
+                                      : "the call was cancelled before it began; nothing was applied");
             return;
         }
         ASSERT(attention & RPC_ATTEND_START);

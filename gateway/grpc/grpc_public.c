@@ -108,7 +108,7 @@ static void health_watch_gone(struct rpc *self)
     *link = self->link;
     if (shared->health_watchers == NULL)
         service_timer_clear(shared->service, &shared->health_timer);
-    rpc_fail(self, SLUICE_UNAVAILABLE, "this gateway ends its streams");
+    rpc_fail(self, SLUICE_UNAVAILABLE, "this gateway is closing its streams");
 }
 
 /* --- Reflection --------------------------------------------------------------------------------------------------*/
@@ -119,7 +119,7 @@ static enum sluice_status reflection_received(struct rpc *self, const char **why
     enum sluice_status status =
         reflection_answer((const Grpc__Reflection__V1alpha__ServerReflectionRequest *)self->request, &message.head);
     if (status != SLUICE_OK) {
-        *why = "no memory for the answer";
+        *why = "no memory for the response";
         rpc_message_free(&message);
         return status;
     }

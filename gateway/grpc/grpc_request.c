@@ -26,7 +26,7 @@ void rpc__metadata(struct rpc *self, struct slice name, struct slice value)
         const char *why = timestamp_parse(value.data, value.size, &time);
         self->call.store.after_ns = time.ns;
         if (why != NULL)
-            (void)service_refuse(&self->call, SLUICE_INVALID, "the metadata `sluice-after` is a time: %s", why);
+            (void)service_refuse(&self->call, SLUICE_INVALID, "the metadata `sluice-after` must be a time: %s", why);
         if (why != NULL || !times_commit(&self->call, "sluice-after", time, &self->call.store.after_ns))
             self->metadata_error = self->call.why;
     } else if (equals(name, "traceparent")) {
@@ -85,7 +85,7 @@ enum sluice_status rpc__decode(struct rpc *self, const struct slice *pieces, siz
     /* What a stream is made of piles up until its end, unless each message is answered by itself. */
     rpc__keep(self, method->start == NULL ? 0 : self->held_bytes);
     if (!budget_take(self->shared->memory, size)) {
-        *why = "requests that are under way hold too much memory; nothing was applied";
+        *why = "requests in flight have reached the gateway's --memory limit; nothing was applied";
         return SLUICE_BUSY;
     }
     self->held_bytes += size;

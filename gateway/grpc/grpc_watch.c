@@ -117,7 +117,8 @@ static void watch_ready(struct rpc *rpc)
 static void watch_gone(struct rpc *rpc)
 {
     watch_stop(rpc->state);
-    rpc_fail(rpc, SLUICE_UNAVAILABLE, "this gateway ends its streams: resume from the last cursor, here or at another");
+    rpc_fail(rpc, SLUICE_UNAVAILABLE,
+             "this gateway is closing its streams: resume from the last cursor, at any gateway");
 }
 
 /* NULL: the call is finished. */

@@ -8,8 +8,8 @@
 #define DEPTH_MAX  16
 
 static const char too_many_fields[] = "the message has too many fields or elements; the limit is 20,000";
-static const char malformed[] = "the message is no well-formed protocol buffer";
-static const char no_memory[] = "no memory could be had for the message";
+static const char malformed[] = "the message is not a well-formed protocol buffer";
+static const char no_memory[] = "no memory for the message";
 
 /* --- Pieces: one message over several runs of memory -------------------------------------------------------------*/
 
@@ -107,7 +107,7 @@ static enum sluice_status rest_append(struct protowire_parts *self, const uint8_
                                       const char **why)
 {
     if (size > rest_max - self->rest.size) {
-        *why = "what the message holds besides its value is too large";
+        *why = "the message is too large, not counting its value";
         return SLUICE_TOO_LARGE;
     }
     enum sluice_status status = bytes_append(&self->rest, raw, size);
@@ -123,7 +123,7 @@ static enum sluice_status rest_take(struct protowire_parts *self, struct pieces 
     if (size == 0)
         return SLUICE_OK;
     if (size > rest_max - self->rest.size) {
-        *why = "what the message holds besides its value is too large";
+        *why = "the message is too large, not counting its value";
         return SLUICE_TOO_LARGE;
     }
     enum sluice_status status = bytes_reserve(&self->rest, size);
@@ -151,7 +151,7 @@ static enum sluice_status value_take(struct protowire_parts *self, struct pieces
     }
     self->value = sluice_value_create((uint32_t)size);
     if (self->value == NULL) {
-        *why = "no memory could be had for the value";
+        *why = "no memory for the value";
         return SLUICE_MEMORY;
     }
     take(pieces, sluice_value_data(self->value), size);
@@ -231,9 +231,9 @@ static const char *message_error(const ProtobufCMessageDescriptor *descriptor, s
             continue;
         if (known->type == PROTOBUF_C_TYPE_STRING) {
             if (!text_utf8_valid(field.bytes.data, field.bytes.size))
-                return "a text of the message is not UTF-8";
+                return "a string in the message is not UTF-8";
             if (field.bytes.size > 0 && memchr(field.bytes.data, 0, field.bytes.size) != NULL)
-                return "a text of the message holds a zero byte";
+                return "a string in the message holds a zero byte";
         } else if (known->type == PROTOBUF_C_TYPE_MESSAGE) {
             if (depth == DEPTH_MAX)
                 return "the message is nested too deeply";

@@ -197,7 +197,7 @@ static void on_admitted(void *arg, const struct sluice_answer *answer)
 static const uint8_t *read_block(struct request *request, struct backup_block *block)
 {
     const uint8_t *data = (const uint8_t *)collect__data(&request->body);
-    const char *why = "a block of a backup is longer than this";
+    const char *why = "it is shorter than a block header";
     struct backup_reader reader = {.open = true};
     enum sluice_status status = SLUICE_INVALID;
     if (request->body.size >= sizeof(*block)) {
@@ -210,13 +210,13 @@ static const uint8_t *read_block(struct request *request, struct backup_block *b
     if (status == SLUICE_OK && ((block->kind != BACKUP_RECORDS && block->kind != BACKUP_CHUNK) ||
                                 block->body_size != request->body.size - sizeof(*block))) {
         status = SLUICE_INVALID;
-        why = "one block of versions is taken at a time, whole";
+        why = "send exactly one complete block of versions per request";
     }
     if (status == SLUICE_OK)
         status = backup_body_read(&reader, block, data + sizeof(*block), &why);
     if (status == SLUICE_OK)
         return data + sizeof(*block);
-    reply__problem(request, SLUICE_INVALID, "the body is no sound block of a backup: %s", why);
+    reply__problem(request, SLUICE_INVALID, "the body is not a valid backup block: %s", why);
     return NULL;
 }
 

@@ -66,13 +66,12 @@ static enum MHD_Result on_part(void *arg, enum MHD_ValueKind kind, const char *k
     struct collect *into = is_file ? &self->file : &self->manifest;
     uint64_t limit = is_file ? self->request->call.service->options->value_bytes_max : MANIFEST_BYTES_MAX;
     if (!is_file && !is_manifest) {
-        reply__problem(self->request, SLUICE_INVALID, "the form has the parts file and manifest, and no other");
+        reply__problem(self->request, SLUICE_INVALID, "the form may have only the parts file and manifest");
         return MHD_NO;
     }
     if (encoding != NULL && strcmp(encoding, "binary") != 0 && strcmp(encoding, "8bit") != 0 &&
         strcmp(encoding, "7bit") != 0) {
-        reply__problem(self->request, SLUICE_UNSUPPORTED_MEDIA,
-                       "a part is sent as it is, without a Content-Transfer-Encoding");
+        reply__problem(self->request, SLUICE_UNSUPPORTED_MEDIA, "a part must not have a Content-Transfer-Encoding");
         return MHD_NO;
     }
     if (offset == 0 && *seen) {

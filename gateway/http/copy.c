@@ -39,7 +39,7 @@ static const char *copy_error(const struct request *request)
         request__parameter(request, "upload", NULL) != NULL)
         return BODY_ERROR;
     if (!read_version(request, &(struct sluice_copy){0}))
-        return "copy_version is the source's version, as its ETag says it: 7, or 2.7 where it has an epoch";
+        return "copy_version must be the source's version, as in its ETag: 7, or 2.7 where it has an epoch";
     if (!replaces_type(headers) && !media_is_identity(headers->content_encoding))
         return "a copy replaces Content-Encoding only together with Content-Type";
     return NULL;

@@ -92,7 +92,7 @@ static void on_chunk(void *arg, const struct sluice_answer *answer)
         self->offset += object->data_size;
     }
     if (request->replied && self->failed)
-        LOG_WARN("gateway", "a download of %s breaks off at byte %llu: %s", request->key, (unsigned long long)offset,
+        LOG_WARN("gateway", "a download of %s failed at byte %llu: %s", request->key, (unsigned long long)offset,
                  answer->detail);
     if (request->replied)
         server__pause_body(request, false);
@@ -109,7 +109,7 @@ void download__start(struct request *request, const struct sluice_object *object
     struct download *self =
         request__charge(request, 2 * SLUICE_CHUNK_BYTES + BLOCK_BYTES) ? malloc(sizeof(*self)) : NULL;
     if (self == NULL) {
-        reply__problem(request, SLUICE_BUSY, "too many answers are under way at once; try again");
+        reply__problem(request, SLUICE_BUSY, "requests in flight have reached the gateway's --memory limit; try again");
         return;
     }
     *self = (struct download){.request = request,

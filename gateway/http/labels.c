@@ -54,7 +54,7 @@ bool labels__read_filter(struct request *request)
         size_t size;
         why = parse_percent(value.data, value.size, requirement, &size)
                   ? sluice_label_filter_add(request->labels, requirement, size)
-                  : "a percent sign is followed by two hex digits, not 00";
+                  : "a percent sign must be followed by two hex digits, not 00";
     }
     if (why != NULL)
         reply__problem(request, SLUICE_INVALID, "label: %s", why);

@@ -172,15 +172,15 @@ static enum sluice_status resolve(struct listener *self, struct addrinfo **out, 
     char name[64];
     if (colon == NULL || !parse_host(text, strlen(text), &host, &host_size, &port) || host_size >= sizeof(name)) {
         (void)snprintf(error, error_size,
-                       "the address to listen on is HOST:PORT, for example 127.0.0.1:8080, not \"%s\"", text);
+                       "the address to listen on must be HOST:PORT, for example 127.0.0.1:8080, not \"%s\"", text);
         return SLUICE_INVALID;
     }
     (void)snprintf(name, sizeof(name), "%.*s", (int)host_size, host);
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
                                    .ai_flags = AI_NUMERICHOST | AI_NUMERICSERV | AI_PASSIVE};
     if (getaddrinfo(strcmp(name, "localhost") == 0 ? "127.0.0.1" : name, colon + 1, &hints, out) != 0) {
-        (void)snprintf(error, error_size, "\"%s\" is no address to listen on: HOST is an IP address or localhost",
-                       text);
+        (void)snprintf(error, error_size,
+                       "\"%s\" is not an address to listen on: HOST must be an IP address or localhost", text);
         return SLUICE_INVALID;
     }
     self->loopback = parse_host_is_loopback(name, host_size);

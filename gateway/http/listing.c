@@ -138,7 +138,7 @@ static bool read_bound(struct request *request, const char *name, uint64_t *vers
     struct timestamp time = {0};
     const char *why = timestamp_parse(text, size, &time);
     if (why != NULL) {
-        reply__problem(request, SLUICE_INVALID, "%s is a version (1, 2, 3 …) or a time: %s", name, why);
+        reply__problem(request, SLUICE_INVALID, "%s must be a version (1, 2, 3 …) or a time: %s", name, why);
         return false;
     }
     return request__passed(request, times_convert(&request->call, name, time, request->object_clock, request->key,

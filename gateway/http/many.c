@@ -80,7 +80,7 @@ static void on_snapshot(void *arg, const struct sluice_answer *answer)
     for (size_t i = 0; i < answer->object_count; i++)
         bytes += answer->objects[i].data_size / 3 * 4 + 512;
     if (!request__charge(request, bytes)) {
-        reply__problem(request, SLUICE_BUSY, "too many answers are under way at once; try again");
+        reply__problem(request, SLUICE_BUSY, "requests in flight have reached the gateway's --memory limit; try again");
         return;
     }
     struct emit json = {0};
@@ -189,7 +189,7 @@ static bool read_condition(struct request *request, size_t i, const json_t *json
     if (none != NULL) {
         out->if_absent = text != NULL && strcmp(text, "*") == 0;
         if (!out->if_absent) {
-            reply__problem(request, SLUICE_INVALID, "operations[%zu]: if_none_match is \"*\"", i);
+            reply__problem(request, SLUICE_INVALID, "operations[%zu]: if_none_match must be \"*\"", i);
             return false;
         }
     }
@@ -210,7 +210,7 @@ static bool read_condition(struct request *request, size_t i, const json_t *json
         out->if_match = true;
     } else {
         reply__problem(request, SLUICE_INVALID,
-                       "operations[%zu]: if_match is a version (3), an entity tag (\"\\\"3\\\"\") or \"*\"", i);
+                       "operations[%zu]: if_match must be a version (3), an entity tag (\"\\\"3\\\"\") or \"*\"", i);
         return false;
     }
     return true;
@@ -230,8 +230,7 @@ static bool read_data(struct request *request, size_t i, const json_t *json, str
         operation->codec = json_is_string(type) ? parse_patch_type(json_string_value(type)) : 0;
         if (operation->codec == 0) {
             reply__problem(request, SLUICE_INVALID,
-                           "operations[%zu]: a patch's content_type says how it is written: one of " PARSE_PATCH_TYPES,
-                           i);
+                           "operations[%zu]: a patch's content_type must be one of " PARSE_PATCH_TYPES, i);
             return false;
         }
         type = NULL;
@@ -239,7 +238,7 @@ static bool read_data(struct request *request, size_t i, const json_t *json, str
     operation->content_type = type != NULL ? json_string_value(type) : "application/octet-stream";
     operation->content_type_size = operation->content_type != NULL ? strlen(operation->content_type) : 0;
     if (!parse_content_type_valid(operation->content_type, operation->content_type_size)) {
-        reply__problem(request, SLUICE_INVALID, "operations[%zu]: content_type is a media type", i);
+        reply__problem(request, SLUICE_INVALID, "operations[%zu]: content_type must be a media type", i);
         return false;
     }
     if (operation->kind == SLUICE_PATCH)
@@ -260,7 +259,7 @@ static bool read_data(struct request *request, size_t i, const json_t *json, str
     if (text == NULL ||
         !(split.size > 0 ? batch_body_decode(split, sluice_value_data(value), &operation->data_size)
                          : base64_decode(BASE64_PADDED, text, size, sluice_value_data(value), &operation->data_size))) {
-        reply__problem(request, SLUICE_INVALID, "operations[%zu]: data is base64 with its padding", i);
+        reply__problem(request, SLUICE_INVALID, "operations[%zu]: data must be base64 with its padding", i);
         return false;
     }
     operation->data = NULL;
@@ -325,14 +324,14 @@ static bool read_operation(struct request *request, size_t i, const json_t *json
         "labels", NULL};
     struct sluice_operation *operation = &out->operations[i];
     if (!json_is_object(json)) {
-        reply__problem(request, SLUICE_INVALID, "operations[%zu] is no object", i);
+        reply__problem(request, SLUICE_INVALID, "operations[%zu] is not an object", i);
         return false;
     }
     if (!check_members(request, json, known))
         return false;
     const char *op = json_string_value(json_object_get(json, "op"));
     if (op == NULL || (strcmp(op, "put") != 0 && strcmp(op, "patch") != 0 && strcmp(op, "delete") != 0)) {
-        reply__problem(request, SLUICE_INVALID, "operations[%zu]: op is \"put\", \"patch\" or \"delete\"", i);
+        reply__problem(request, SLUICE_INVALID, "operations[%zu]: op must be \"put\", \"patch\" or \"delete\"", i);
         return false;
     }
     operation->kind = op[0] == 'd' ? SLUICE_DELETE : op[1] == 'u' ? SLUICE_PUT : SLUICE_PATCH;
@@ -354,7 +353,8 @@ static bool read_batch(struct request *request, const json_t *json, struct batch
         return false;
     size_t count = json_is_array(list) ? json_array_size(list) : 0;
     if (count < 1 || count > LIMIT_BATCH_OPERATIONS) {
-        reply__problem(request, SLUICE_INVALID, "operations is a list of 1 to %u operations", LIMIT_BATCH_OPERATIONS);
+        reply__problem(request, SLUICE_INVALID, "operations must be a list of 1 to %u operations",
+                       LIMIT_BATCH_OPERATIONS);
         return false;
     }
     for (out->count = 0; out->count < count;) {
@@ -370,7 +370,7 @@ static bool check_batch_headers(struct request *request)
     const struct headers *headers = &request->headers;
     if (headers->if_match != NULL || headers->if_none_match != NULL) {
         reply__problem(request, SLUICE_INVALID,
-                       "a batch's conditions stand with its operations: if_match, if_none_match");
+                       "a batch's conditions belong in its operations: if_match, if_none_match");
         return false;
     }
     return true;
@@ -384,7 +384,7 @@ static json_t *parse_batch(struct request *request, struct batch *out)
         return NULL;
     if (!json_scan_fits(body, JSON_SCAN_VALUES_MAX)) {
         reply__problem(request, SLUICE_INVALID,
-                       "operations is a list of 1 to %u operations, and the body has at most %u JSON values",
+                       "operations must be a list of 1 to %u operations, and the body has at most %u JSON values",
                        LIMIT_BATCH_OPERATIONS, JSON_SCAN_VALUES_MAX);
         return NULL;
     }

@@ -11,7 +11,7 @@ static void on_response(void *arg, const struct sluice_answer *answer)
     }
     const struct sluice_object *body = &answer->objects[0];
     if (!request__charge(request, body->data_size)) {
-        reply__problem(request, SLUICE_BUSY, "too many responses are under way at once; try again");
+        reply__problem(request, SLUICE_BUSY, "requests in flight have reached the gateway's --memory limit; try again");
         return;
     }
     struct MHD_Response *response =

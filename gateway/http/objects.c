@@ -18,7 +18,7 @@ static bool check_etags(struct request *request, const char *name, const char *t
     struct parse_etags etags;
     if (text == NULL || parse_etags(text, &etags))
         return true;
-    reply__problem(request, SLUICE_INVALID, "%s is * or a list of entity tags, for example \"3\", \"4\"", name);
+    reply__problem(request, SLUICE_INVALID, "%s must be * or a list of entity tags, for example \"3\", \"4\"", name);
     return false;
 }
 
@@ -80,7 +80,7 @@ static bool check_write(struct request *request)
     if (!read_event_time(request))
         return false;
     if (headers->idempotency_key != NULL && make_plan(request, &version, &epoch) == PLAN_RESOLVE) {
-        reply__problem(request, SLUICE_INVALID, "with an Idempotency-Key, a condition is one entity tag or *");
+        reply__problem(request, SLUICE_INVALID, "with an Idempotency-Key, a condition must be one entity tag or *");
         return false;
     }
     return true;
@@ -101,7 +101,8 @@ bool object__check_put(struct request *request)
     if (type != NULL && type[0] == '\0')
         type = request->headers.content_type = NULL;
     if (type != NULL && !parse_content_type_valid(type, strlen(type))) {
-        reply__problem(request, SLUICE_INVALID, "Content-Type is a media type, printable ASCII of at most 255 bytes");
+        reply__problem(request, SLUICE_INVALID,
+                       "Content-Type must be a media type, printable ASCII of at most 255 bytes");
         return false;
     }
     char storage[MEDIA_BYTES_MAX + 1];
@@ -123,8 +124,7 @@ bool object__check_patch(struct request *request)
     const char *type = request->headers.content_type;
     if (type != NULL && parse_patch_type(type) != 0)
         return check_write(request);
-    reply__problem(request, SLUICE_UNSUPPORTED_MEDIA,
-                   "the Content-Type of a patch says how it is written: one of " PARSE_PATCH_TYPES);
+    reply__problem(request, SLUICE_UNSUPPORTED_MEDIA, "the Content-Type of a patch must be one of " PARSE_PATCH_TYPES);
     if (request->held != NULL)
         reply__header(request->held, "Accept-Patch", PARSE_PATCH_TYPES);
     return false;
@@ -136,7 +136,7 @@ bool object__check_delete(struct request *request)
     if (!check_write(request))
         return false;
     if (request->headers.if_none_match != NULL && parse_etags(request->headers.if_none_match, &etags) && etags.any) {
-        reply__problem(request, SLUICE_INVALID, "If-None-Match: * on DELETE would ask to delete what is not there");
+        reply__problem(request, SLUICE_INVALID, "If-None-Match: * cannot be used with DELETE");
         return false;
     }
     return true;
@@ -263,7 +263,7 @@ static void on_present(void *arg, const struct sluice_answer *answer)
     bool there = answer->status == SLUICE_OK && answer->object_count == 1;
     if (answer->status == SLUICE_TRIGGER_POOL) {
         reply__problem(request, SLUICE_INVALID,
-                       "a trigger pool stores nothing that a condition could be compared with; leave it out");
+                       "a trigger pool stores nothing, so a write cannot have a condition; leave it out");
         return;
     }
     if (!there && answer->status != SLUICE_NOT_FOUND && answer->status != SLUICE_DELETED) {
@@ -283,7 +283,7 @@ static void on_present(void *arg, const struct sluice_answer *answer)
         struct sluice_answer failed = *answer;
         failed.status = SLUICE_CONDITION_FAILED;
         failed.detail =
-            there ? "the object's version does not fit If-Match or If-None-Match" : "there is no such object";
+            there ? "the object's version does not satisfy If-Match or If-None-Match" : "there is no such object";
         reply__answer_problem(request, &failed);
         return;
     }
@@ -362,7 +362,7 @@ static bool check_get_header_fields(struct request *request)
         !check_etags(request, "If-None-Match", headers->if_none_match))
         return false;
     if (headers->accept_datetime != NULL && !parse_http_date(headers->accept_datetime, &seconds)) {
-        reply__problem(request, SLUICE_INVALID, "Accept-Datetime is a date like Mon, 23 Nov 2026 02:40:00 GMT");
+        reply__problem(request, SLUICE_INVALID, "Accept-Datetime must be a date like Mon, 23 Nov 2026 02:40:00 GMT");
         return false;
     }
     if (headers->range != NULL && request->method == METHOD_GET && !parse_range(headers->range, &range)) {
@@ -382,7 +382,7 @@ bool object__check_get(struct request *request)
     const char *tag = request__parameter(request, "since", &size);
     if (tag != NULL && !parse_tag(tag, size, &epoch, &since)) {
         reply__problem(request, SLUICE_INVALID,
-                       "since is the version that you have, as its ETag says it: 7, or 2.7 where it has an epoch");
+                       "since must be the version that you have, as in its ETag: 7, or 2.7 where it has an epoch");
         return false;
     }
     /* A version is the same by any clock, and Accept-Datetime speaks of the store's. */
@@ -510,7 +510,7 @@ static void reply_value(struct request *request, const struct sluice_object *obj
 {
     struct MHD_Response *response;
     if (!request__charge(request, object->data_size)) {
-        reply__problem(request, SLUICE_BUSY, "too many answers are under way at once; try again");
+        reply__problem(request, SLUICE_BUSY, "requests in flight have reached the gateway's --memory limit; try again");
         return;
     }
     request->call.service->metrics.sent_bytes += object->data_size;
@@ -679,7 +679,7 @@ static void on_facts(void *arg, const struct sluice_answer *answer)
     if (status == 412) {
         struct sluice_answer failed = *answer;
         failed.status = SLUICE_CONDITION_FAILED;
-        failed.detail = "the version that is there does not fit the conditions";
+        failed.detail = "the object's version does not satisfy the conditions";
         reply__answer_problem(request, &failed);
         return;
     }

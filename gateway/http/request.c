@@ -174,8 +174,8 @@ static bool read_headers(struct request *request)
     MHD_get_connection_values_n(request->connection, MHD_HEADER_KIND, on_header, &pass);
     const struct headers *headers = &request->headers;
     if (pass.bytes > HTTP_HEADER_BYTES_MAX) {
-        reply__problem_as(request, SLUICE_INVALID, 431, "the headers are %zu bytes long; at most %u are taken",
-                          pass.bytes, HTTP_HEADER_BYTES_MAX);
+        reply__problem_as(request, SLUICE_INVALID, 431, "the headers are %zu bytes long; the limit is %u", pass.bytes,
+                          HTTP_HEADER_BYTES_MAX);
         return false;
     }
     if (pass.twice != NULL) {
@@ -193,7 +193,7 @@ static bool read_headers(struct request *request)
     uint64_t size;
     if (headers->content_length != NULL &&
         !parse_u64(headers->content_length, strlen(headers->content_length), &size)) {
-        reply__problem(request, SLUICE_INVALID, "Content-Length is a decimal number");
+        reply__problem(request, SLUICE_INVALID, "Content-Length must be a decimal number");
         return false;
     }
     if (headers->transfer_encoding != NULL && request->http_1_0) {
@@ -203,8 +203,9 @@ static bool read_headers(struct request *request)
     /* Where two readers could disagree on where a body ends, a second request could hide in it (RFC 9112, 11.2). */
     if (headers->transfer_encoding != NULL &&
         (headers->content_length != NULL || strcasecmp(headers->transfer_encoding, "chunked") != 0)) {
-        reply__problem(request, SLUICE_INVALID,
-                       "a body has either a Content-Length or \"Transfer-Encoding: chunked\", and no other encoding");
+        reply__problem(
+            request, SLUICE_INVALID,
+            "a body must have either a Content-Length or \"Transfer-Encoding: chunked\", and no other encoding");
         return false;
     }
     return true;
@@ -216,7 +217,7 @@ static bool read_timing(struct request *request)
     const char *timeout = headers->processing_timeout != NULL ? headers->processing_timeout : headers->timeout;
     if (timeout != NULL && !parse_timeout(timeout, &request->call.store.timeout_ms)) {
         reply__problem(request, SLUICE_INVALID,
-                       "%s is a duration from 1ms to 60s, for example 250ms or 2s, not \"%.40s\"",
+                       "%s must be a duration from 1ms to 60s, for example 250ms or 2s, not \"%.40s\"",
                        timeout == headers->timeout ? "Sluice-Timeout" : "Sluice-Processing-Timeout", timeout);
         return false;
     }
@@ -244,7 +245,7 @@ static bool read_tail(struct request *request, const char *tail, size_t size)
     size_t length;
     if (!parse_percent(tail, size, decoded, &length)) {
         reply__problem(request, SLUICE_INVALID,
-                       "the path is badly encoded: a percent sign is followed by two hex digits, and they are not 00");
+                       "the path is badly encoded: a percent sign must be followed by two hex digits other than 00");
         return false;
     }
     decoded[length] = '\0';
@@ -282,7 +283,7 @@ static bool read_query(struct request *request, char *storage)
 static void reply_method(struct request *request)
 {
     /* The name of the method is the client's bytes, so it is not quoted. */
-    reply__problem(request, SLUICE_METHOD_NOT_ALLOWED, "this method is not offered here; see the header Allow");
+    reply__problem(request, SLUICE_METHOD_NOT_ALLOWED, "this method is not allowed here; see the header Allow");
     char allow[64] = "";
     for (size_t i = 0; i < request->route->endpoint_count; i++) {
         const struct endpoint *endpoint = &request->route->endpoints[i];
@@ -477,12 +478,12 @@ bool request__open(struct request *request)
     if (request->unframed)
         return false;
     if (request->storage_size > HTTP_TARGET_BYTES_MAX) {
-        reply__problem_as(request, SLUICE_INVALID, 414, "the request's target is %zu bytes long; at most %u are taken",
+        reply__problem_as(request, SLUICE_INVALID, 414, "the request's target is %zu bytes long; the limit is %u",
                           request->storage_size, HTTP_TARGET_BYTES_MAX);
         return false;
     }
     if (!parse_target(request->storage, request->storage_size, &request->target)) {
-        reply__problem(request, SLUICE_INVALID, "the request's target is a path that begins with a slash");
+        reply__problem(request, SLUICE_INVALID, "the request's target must be a path that begins with a slash");
         return false;
     }
     const char *foreign = origin__error(request->server, request);
@@ -534,7 +535,8 @@ bool request__takes_json(struct request *request, const char *what)
     if (type == NULL || type[0] == '\0' || parse_media_type_is(type, "application/json") ||
         (request->method == METHOD_PATCH && parse_media_type_is(type, "application/merge-patch+json")))
         return true;
-    reply__problem(request, SLUICE_UNSUPPORTED_MEDIA, "%s is a JSON document: Content-Type: application/json", what);
+    reply__problem(request, SLUICE_UNSUPPORTED_MEDIA, "%s must be a JSON document: Content-Type: application/json",
+                   what);
     return false;
 }
 

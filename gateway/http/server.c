@@ -238,7 +238,7 @@ void server__pause_body(struct request *request, bool pause)
     }
 }
 
-#define BUSY_TEXT       "too many bodies are under way at once; try again"
+#define BUSY_TEXT       "requests in flight have reached the gateway's --memory limit; try again"
 #define TOO_LARGE_BYTES 96u
 
 static const char *too_large(const struct request *request, char text[TOO_LARGE_BYTES])
@@ -427,8 +427,7 @@ static bool in_time(struct request *request)
     if (waited_ms >= request->call.store.timeout_ms) {
         reply__problem(
             request, SLUICE_DEADLINE,
-            "Sluice-Timeout, %u ms, had passed before the whole request was here, after %llu ms; nothing was "
-            "applied",
+            "Sluice-Timeout, %u ms, had passed before the whole request arrived, after %llu ms; nothing was applied",
             request->call.store.timeout_ms, (unsigned long long)waited_ms);
         return false;
     }

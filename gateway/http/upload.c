@@ -143,7 +143,7 @@ static void queue(struct upload *self, const char *data, size_t size)
         if (self->last == NULL || self->last->size == SLUICE_CHUNK_BYTES) {
             struct part *part = part_create(server->service);
             if (part == NULL) {
-                fail(self, SLUICE_BUSY, "too many bodies are under way at once; try again");
+                fail(self, SLUICE_BUSY, "requests in flight have reached the gateway's --memory limit; try again");
                 return;
             }
             part->next = NULL;

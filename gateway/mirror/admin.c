@@ -41,11 +41,11 @@ static bool read_definition(struct local_store *store, const char *name, json_t 
     if (map_lambda_name_error(name) != NULL)
         return local__fail(
             store, SLUICE_INVALID,
-            "a mirror's name has 1 to 48 of the characters a-z A-Z 0-9 _ - . and does not begin with a dot");
+            "a mirror's name must have 1 to 48 of the characters a-z A-Z 0-9 _ - . and does not begin with a dot");
     if ((to == NULL) == (from == NULL))
         return local__fail(store, SLUICE_INVALID, "a mirror has either \"to\" or \"from\": the other gateway's URL");
     if (resume != NULL && !json_is_boolean(resume))
-        return local__fail(store, SLUICE_INVALID, "resume is true or false");
+        return local__fail(store, SLUICE_INVALID, "resume must be true or false");
     if (!settings__prefix(store, definition, "prefix", prefix) ||
         !settings__prefix(store, definition, json_object_get(definition, "into") != NULL ? "into" : "prefix", into))
         return false;

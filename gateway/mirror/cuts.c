@@ -356,7 +356,7 @@ bool cuts__read(struct local_store *store, struct mirror_task *task)
                        .at_ns = member_number(task->arguments, "at")};
     const char *cursor = member_text(task->arguments, "cursor"), *dot = strchr(cursor, '.');
     if (cursor[0] != '\0' && (dot == NULL || !parse_u64(cursor, (size_t)(dot - cursor), &self.at_ns)))
-        return local__fail(store, SLUICE_INVALID, "the cursor is not one of a listing by source time");
+        return local__fail(store, SLUICE_INVALID, "the cursor does not belong to a listing by source time");
     bool good = open_sites(&self);
     size_t key_count = json_array_size(self.keys);
     for (size_t i = 0; good && i < key_count; i += LOCAL_BATCH)

@@ -56,12 +56,13 @@ bool remote__check(struct local_store *store, json_t *remote)
                            "expected the other gateway's URL, such as https://centre.example:8080, without credentials "
                            "or a query");
     if (json_object_get(remote, "token") != NULL && !is_printable(member_text(remote, "token"), TOKEN_BYTES_MAX))
-        return local__fail(store, SLUICE_INVALID, "token is 1 to 4,096 ASCII characters without spaces");
+        return local__fail(store, SLUICE_INVALID, "token must be 1 to 4,096 ASCII characters without spaces");
     if (json_object_get(remote, "ca") == NULL)
         return true;
     if (strstr(ca, "-----BEGIN CERTIFICATE-----") == NULL || strstr(ca, "PRIVATE KEY") != NULL ||
         strlen(ca) > CA_BYTES_MAX)
-        return local__fail(store, SLUICE_INVALID, "ca is at most 16 KiB of certificates in PEM, without a private key");
+        return local__fail(store, SLUICE_INVALID,
+                           "ca must be at most 16 KiB of certificates in PEM, without a private key");
     return strncasecmp(url, "https", 5) == 0 || local__fail(store, SLUICE_INVALID, "ca needs a URL with https://");
 }
 

@@ -20,7 +20,7 @@ static bool read_duration(struct local_store *store, const char *name, const jso
 {
     return (json_is_string(value) && parse_duration(json_string_value(value), bounds.high, out) &&
             *out >= bounds.low) ||
-           local__fail(store, SLUICE_INVALID, "%s is a whole number with the unit ms, s, m, h or d, from %s", name,
+           local__fail(store, SLUICE_INVALID, "%s must be a whole number with the unit ms, s, m, h or d, from %s", name,
                        bounds.text);
 }
 
@@ -90,20 +90,20 @@ static bool read_option(struct local_store *store, const char *name, const json_
         out->filter.content_type = text;
         out->filter.content_type_size = strlen(text);
         return sluice_filter_error(&out->filter) == NULL ||
-               local__fail(store, SLUICE_INVALID, "content_type is a media type such as image/jpeg or image/*");
+               local__fail(store, SLUICE_INVALID, "content_type must be a media type such as image/jpeg or image/*");
     }
     if (strcmp(name, "events") == 0) {
         out->filter.no_deletes = true;
-        return strcmp(text, "put") == 0 || local__fail(store, SLUICE_INVALID, "events is put; omit it for all");
+        return strcmp(text, "put") == 0 || local__fail(store, SLUICE_INVALID, "events must be put; omit it for all");
     }
     if (strcmp(name, "one_in") == 0) {
         out->one_in = (uint64_t)json_integer_value(value);
         return (out->one_in >= 1 && out->one_in <= 1000000) ||
-               local__fail(store, SLUICE_INVALID, "one_in is a whole number from 1 to 1000000");
+               local__fail(store, SLUICE_INVALID, "one_in must be a whole number from 1 to 1000000");
     }
     if (strcmp(name, "history") == 0) {
         out->no_history = json_is_false(value);
-        return json_is_boolean(value) || local__fail(store, SLUICE_INVALID, "history is true or false");
+        return json_is_boolean(value) || local__fail(store, SLUICE_INVALID, "history must be true or false");
     }
     return local__fail(store, SLUICE_INVALID, "a mirror has no option \"%.60s\"", name);
 }
@@ -150,10 +150,11 @@ bool settings__prefix(struct local_store *store, const json_t *object, const cha
     size_t size = strlen(text);
     size -= size > 0 && text[size - 1] == '/';
     if (size == 0 || size > MIRROR_PREFIX_BYTES_MAX)
-        return local__fail(store, SLUICE_INVALID, "%s is a folder such as farm/, of at most %u bytes, and not the root",
-                           name, MIRROR_PREFIX_BYTES_MAX);
+        return local__fail(store, SLUICE_INVALID,
+                           "%s must be a folder such as farm/, of at most %u bytes, and not the root", name,
+                           MIRROR_PREFIX_BYTES_MAX);
     if (strchr(text, '*') != NULL)
-        return local__fail(store, SLUICE_INVALID, "%s is a folder, without *; select keys with --glob", name);
+        return local__fail(store, SLUICE_INVALID, "%s must be a folder, without *; select keys with --glob", name);
     (void)snprintf(out, PREFIX_BYTES, "%.*s/", (int)size, text);
     const char *why =
         wire_key_internal(out, size + 1) ? "keys below _sluice/ cannot be mirrored" : text_key_error(text, size);

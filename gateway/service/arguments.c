@@ -14,7 +14,7 @@
 static bool expected(struct service_call *self, const struct parameter *parameter, const char *what)
 {
     const char *hint = parameter->hint;
-    return service_refuse(self, SLUICE_INVALID, "%s is %s%s%s", parameter->name, what, hint != NULL ? ": " : "",
+    return service_refuse(self, SLUICE_INVALID, "%s must be %s%s%s", parameter->name, what, hint != NULL ? ": " : "",
                           hint != NULL ? hint : "");
 }
 
@@ -36,10 +36,10 @@ static bool check_list(struct service_call *self, const struct parameter *parame
 {
     bool texts = parameter->type == PARAMETER_TEXTS;
     if (!json_is_array(list))
-        return expected(self, parameter, texts ? "a list of texts" : "a list of numbers");
+        return expected(self, parameter, texts ? "a list of strings" : "a list of numbers");
     for (size_t i = 0; i < json_array_size(list); i++) {
         if (texts && !json_is_string(json_array_get(list, i)))
-            return service_refuse(self, SLUICE_INVALID, "%s[%zu]: it is no text", parameter->name, i);
+            return service_refuse(self, SLUICE_INVALID, "%s[%zu] must be a string", parameter->name, i);
         if (!texts && !in_range(parameter, json_array_get(list, i)))
             return out_of_range(self, parameter, "a list of numbers");
     }
@@ -52,9 +52,9 @@ static bool check_choice(struct service_call *self, const struct parameter *para
         if (strcmp(text, parameter->choices[i]) == 0)
             return true;
     if (parameter->choices[2] != NULL)
-        return service_refuse(self, SLUICE_INVALID, "%s is %s, %s or %s", parameter->name, parameter->choices[0],
+        return service_refuse(self, SLUICE_INVALID, "%s must be %s, %s or %s", parameter->name, parameter->choices[0],
                               parameter->choices[1], parameter->choices[2]);
-    return service_refuse(self, SLUICE_INVALID, "%s is %s or %s", parameter->name, parameter->choices[0],
+    return service_refuse(self, SLUICE_INVALID, "%s must be %s or %s", parameter->name, parameter->choices[0],
                           parameter->choices[1]);
 }
 
@@ -66,9 +66,10 @@ static bool check_path(struct service_call *self, const struct parameter *parame
     bool slash = size > 0 && text[0] == '/';
     const char *error = text_key_error(text + slash, size - slash);
     if (parameter->type == PARAMETER_PREFIX && size - slash > KEY_BYTES_MAX)
-        return service_refuse(self, SLUICE_INVALID, "a prefix is at most 1,024 bytes long, like a key");
+        return service_refuse(self, SLUICE_INVALID, "a prefix must be at most 1,024 bytes long, like a key");
     if (parameter->type == PARAMETER_POOL && error != NULL && !(slash && size == 1))
-        return service_refuse(self, SLUICE_INVALID, "the prefix of a pool or quota is spelled like a key: %s", error);
+        return service_refuse(self, SLUICE_INVALID, "the prefix of a pool or quota must be spelled like a key: %s",
+                              error);
     if (parameter->type == PARAMETER_KEY && error != NULL)
         return service_refuse(self, SLUICE_INVALID, "the key is malformed: %s", error);
     return !slash || json_string_setn_nocheck(value, text + 1, size - 1) == 0 || service_no_memory(self);
@@ -209,7 +210,7 @@ json_t *service_object(struct service_call *self, const char *what, const char *
     json_t *json = bom_json_load(text, size, JSON_REJECT_DUPLICATES, &where);
     if (json_is_object(json))
         return json;
-    (void)service_refuse(self, SLUICE_INVALID, "%s is no JSON object: line %d, column %d: %s", what, where.line,
+    (void)service_refuse(self, SLUICE_INVALID, "%s is not a JSON object: line %d, column %d: %s", what, where.line,
                          where.column, json == NULL ? where.text : "another type");
     json_decref(json);
     return NULL;

@@ -24,7 +24,7 @@ static const char *check_versions(const struct sample *self, const struct sluice
     for (const char *text = self->versions;; text++) {
         text = read_range(text, self->versions_end, &first, &last);
         if (text == NULL)
-            return "versions is a list of version numbers and ascending ranges, such as 1,5,10-20";
+            return "versions must be a list of version numbers and ascending ranges, such as 1,5,10-20";
         if (text == self->versions_end)
             return NULL;
     }

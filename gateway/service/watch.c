@@ -38,7 +38,7 @@ struct watch_hub {
 static const char *form_error(const struct sluice_watch_options *options)
 {
     if (options->cursor != NULL && (options->cursor[0] == '\0' || strlen(options->cursor) > WATCH_CURSOR_BYTES_MAX))
-        return "from is a time or the cursor of an event, 1 to 512 bytes long";
+        return "from must be a time or the cursor of an event, 1 to 512 bytes long";
     const char *why = options->kind == KIND_KEY ? text_key_error(options->pattern, options->pattern_size) : NULL;
     return why != NULL ? why : sluice_filter_error(&options->filter);
 }

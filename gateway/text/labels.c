@@ -27,7 +27,8 @@ static const char *add_pair(const char *pair, size_t size, struct sluice_labels 
     if (label.value_size > sizeof(value))
         return "a version's labels have at most 1,024 bytes";
     if (!parse_percent(label.value, label.value_size, value, &label.value_size))
-        return "a percent sign in a value is followed by two hex digits other than 00; write the sign itself as %25";
+        return "a percent sign in a value must be followed by two hex digits other than 00; write the sign itself as "
+               "%25";
     label.value = value;
     return sluice_labels_add(out, &label);
 }
@@ -46,12 +47,12 @@ const char *labels_from_header(const char *text, struct sluice_labels *out)
 
 const char *labels_from_json(const struct json_t *json, struct sluice_labels *out)
 {
-    const char *name, *why = json_is_object(json) ? NULL : "labels are an object of names and values";
+    const char *name, *why = json_is_object(json) ? NULL : "labels must be an object of names and values";
     json_t *value;
     json_object_foreach((json_t *)json, name, value)
     {
         const struct sluice_label label = {name, strlen(name), json_string_value(value), json_string_length(value)};
-        why = json_is_string(value) ? sluice_labels_add(out, &label) : "a label's value is a string";
+        why = json_is_string(value) ? sluice_labels_add(out, &label) : "a label's value must be a string";
         if (why != NULL)
             break;
     }

@@ -69,7 +69,7 @@ const char *media_add_encoding(struct sluice_operation *operation, const char *e
     if (media_is_identity(encoding))
         return NULL;
     if (!is_encoding(encoding, strlen(encoding)))
-        return "a content encoding is a list of codings, for example gzip";
+        return "a content encoding must be a list of codings, for example gzip";
     struct media given = split(operation->content_type, operation->content_type_size);
     if (given.encoding_size > 0)
         return "the content type already has the parameter sluice-encoding; give the encoding once";

@@ -92,9 +92,10 @@ static enum sluice_status take_parameter(const char *text, size_t size, const ch
     }
     size_t value_size = 0;
     if (equals != NULL && !parse_percent(equals + 1, size - name_size - 1, *storage, &value_size)) {
-        snprintf(error, error_size,
-                 "the query parameter \"%s\" is badly encoded: a percent sign is followed by two hex digits, not 00",
-                 name);
+        snprintf(
+            error, error_size,
+            "the query parameter \"%s\" is badly encoded: a percent sign must be followed by two hex digits, not 00",
+            name);
         return SLUICE_INVALID;
     }
     out->parameters[out->count++] = (struct parse_parameter){name, *storage, value_size};

@@ -170,7 +170,7 @@ static bool crashed(void *arg, const char *lambda, uint64_t version, const char 
     struct crashing crashing = {.lambda = lambda, .version = version, .words = words};
     bool told = inner_run(self->inner, start_crashed, &crashing) && crashing.status == SLUICE_OK;
     LOG_WARN("node", "%s version %llu crashed this node and is %s: %s", lambda, (unsigned long long)version,
-             told ? "out of service everywhere" : "not loaded here, but others could not be told yet", words);
+             told ? "disabled on all nodes" : "not loaded here, but the other nodes have not been notified yet", words);
     return told;
 }
 

@@ -39,7 +39,7 @@ static const char *listen_within(struct node *self)
     snprintf(made, sizeof(made), "shm:sluice-%016llx-%u", (unsigned long long)random_os(), self->options.id);
     if (fabric_listen(self->fabric, made, error, sizeof(error)) == SLUICE_OK)
         return fabric_listen_address(self->fabric, count);
-    LOG_WARN("node", "what lambdas read and write goes through a socket: %s", error);
+    LOG_WARN("node", "the lambdas' traffic goes through a socket, because shared memory is unavailable: %s", error);
     return fabric_listen_address(self->fabric, 0);
 }
 
@@ -348,7 +348,8 @@ fail_after_ref:
     versions_unref(feed);
 fail:
     free(feed);
-    LOG_WARN("node", "lambda %s is not fed from shard %u: %s", lambda_name(lambda), group, sluice_status_text(status));
+    LOG_WARN("node", "lambda %s cannot subscribe to shard %u: %s", lambda_name(lambda), group,
+             sluice_status_text(status));
 }
 
 static const struct node__led *led_find(const struct node__lambdas *self, uint32_t group, uint64_t epoch)
@@ -471,7 +472,7 @@ void lambdas__role(void *arg, uint32_t group, uint64_t epoch, bool leading)
             size_t capacity = self->led_capacity == 0 ? 16 : self->led_capacity * 2;
             struct node__led *grown = realloc(self->led, capacity * sizeof(*grown));
             if (grown == NULL) {
-                node__fail(node, SLUICE_MEMORY, "no memory to note a shard that is led here");
+                node__fail(node, SLUICE_MEMORY, "no memory to track a shard that this node leads");
                 return;
             }
             self->led = grown;
@@ -594,7 +595,8 @@ static void start_check(struct node *node, struct fabric_link *link, const struc
     }
     /* The map says whose signature is needed, and the client may have changed that a moment ago. */
     if (node__map(node)->epoch < header->map_epoch) {
-        static const char behind[] = "this node's cluster map is older than the client's; ask another, or again";
+        static const char behind[] =
+            "this node's cluster map is older than the client's; try again, or use another node";
         host_reply(node->host, link, header, SLUICE_STALE_MAP, 0, behind, sizeof(behind) - 1);
         return;
     }

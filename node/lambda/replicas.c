@@ -20,7 +20,7 @@ static void note(void *arg, const struct host_group_status *status)
         return;
     struct node__replica *grown = reallocarray(self->replicas, self->replica_count + 1, sizeof(*grown));
     if (grown == NULL) {
-        node__fail(self->node, SLUICE_MEMORY, "no memory to note a replica");
+        node__fail(self->node, SLUICE_MEMORY, "no memory to track a replica");
         return;
     }
     self->replicas = grown;

@@ -267,7 +267,7 @@ void spread__serve(struct node__lambdas *self, struct fabric_link *link, const s
     if (header->body_size >= sizeof(run))
         memcpy(&run, body, sizeof(run));
     if (header->body_size < sizeof(run) || !sizes_good(&run, header->body_size)) {
-        static const char text[] = "this is no event that a lambda could run on";
+        static const char text[] = "the event of this remote invocation is malformed";
         host_reply(self->node->host, link, header, SLUICE_INVALID, 0, text, sizeof(text) - 1);
         return;
     }

@@ -135,7 +135,7 @@ int main(int argc, char **argv)
     /* As a fresh process under the same number, so that nothing of before is left and no supervisor is needed. */
     log_capture_end();
     execv("/proc/self/exe", argv);
-    snprintf(error, sizeof(error), "cannot begin anew: %s", strerror(errno));
+    snprintf(error, sizeof(error), "cannot restart: %s", strerror(errno));
     log_failure("sluiced", error);
     return 1;
 }

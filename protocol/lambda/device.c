@@ -26,11 +26,11 @@ static const char *add_one(struct device_list *self, const char *text, size_t si
     struct device device = {0};
     size_t name = name_length(text);
     if (name == 0 || text[name] != '=')
-        return "cuda:INDEX=SIZE or opencl:INDEX=SIZE, with an index from 0 to 99,";
+        return "cuda:INDEX=SIZE or opencl:INDEX=SIZE, with an index from 0 to 99";
     memcpy(device.name, text, name);
     if (!size_parse(text + name + 1, size - name - 1, &device.budget_bytes) || device.budget_bytes == 0 ||
         device.budget_bytes > BUDGET_MAX)
-        return "a budget such as 8G, from 1 byte to 16TiB,";
+        return "a budget such as 8G, from 1 byte to 16TiB";
     for (size_t i = 0; i < self->count; i++)
         if (strcmp(self->items[i].name, device.name) == 0)
             return "one entry for each device";

@@ -80,15 +80,14 @@ static enum sluice_status read_prefix(const struct reading *reading, const char 
     if (text != NULL && text[0] == '/')
         text++; /* as in keys */
     if (text == NULL || text[0] == '\0')
-        return refuse(reading, "%s.prefix is a text that the keys there begin with, such as \"farm/\"", place);
+        return refuse(reading, "%s.prefix must be a key prefix, such as \"farm/\"", place);
     if (strlen(text) > WIRE_KEY_BYTES_MAX)
-        return refuse(reading, "%s.prefix is longer than any key: these have at most %u bytes", place,
-                      WIRE_KEY_BYTES_MAX);
+        return refuse(reading, "%s.prefix is longer than the limit of %u bytes for a key", place, WIRE_KEY_BYTES_MAX);
     for (const char *at = text; *at != '\0'; at++)
         if ((unsigned char)*at < 0x20 || *at == 0x7f)
             return refuse(reading, "%s.prefix has a control character, which no key has", place);
     if (strncmp(text, "_sluice/", 8) == 0 || strcmp(text, "_sluice") == 0)
-        return refuse(reading, "%s.prefix: keys below _sluice/ are the store's own", place);
+        return refuse(reading, "%s.prefix: keys below _sluice/ are reserved for the store", place);
     vertex->prefix = text;
     return SLUICE_OK;
 }
@@ -98,9 +97,10 @@ static enum sluice_status read_lambda(const struct reading *reading, const char 
 {
     const json_t *lambda = json_object_get(item, "lambda"), *config = json_object_get(item, "config");
     if (lambda != NULL && (!json_is_string(lambda) || json_string_length(lambda) == 0))
-        return refuse(reading, "%s.lambda is the name of an uploaded lambda; leave it out where nothing runs", place);
+        return refuse(reading, "%s.lambda must be the name of an uploaded lambda; leave it out where nothing runs",
+                      place);
     if (config != NULL && !json_is_object(config))
-        return refuse(reading, "%s.config is a JSON object, given to the lambda's initialize", place);
+        return refuse(reading, "%s.config must be a JSON object, given to the lambda's initialize", place);
     if (config != NULL && lambda == NULL)
         return refuse(reading, "%s.config is for a lambda, and the vertex names none", place);
     const char *name;
@@ -127,7 +127,7 @@ static enum sluice_status read_vertex(const struct reading *reading, const json_
     char place[32];
     snprintf(place, sizeof(place), "vertices[%zu]", index);
     if (!json_is_object(item))
-        return refuse(reading, "%s is a JSON object such as {\"name\": \"small\", \"prefix\": \"farm/\"}", place);
+        return refuse(reading, "%s must be a JSON object such as {\"name\": \"small\", \"prefix\": \"farm/\"}", place);
     enum sluice_status status =
         members_known(reading, place, item, known, true,
                       "name, prefix, lambda, config, description, order, from, " LAMBDA_OPTION_NAMES);
@@ -135,7 +135,8 @@ static enum sluice_status read_vertex(const struct reading *reading, const json_
         return status;
     vertex->name = json_string_value(json_object_get(item, "name"));
     if (!name_good(vertex->name))
-        return refuse(reading, "%s.name has 1 to %u of the characters a-z A-Z 0-9 _ -", place, GRAPH_NAME_BYTES_MAX);
+        return refuse(reading, "%s.name must have 1 to %u of the characters a-z A-Z 0-9 _ -", place,
+                      GRAPH_NAME_BYTES_MAX);
     for (size_t i = 0; i < index; i++)
         if (strcmp(graph->vertices[i].name, vertex->name) == 0)
             return refuse(reading, "%s.name: vertices[%zu] is called \"%s\" already", place, i, vertex->name);
@@ -149,8 +150,7 @@ static enum sluice_status read_vertices(const struct reading *reading, const jso
     struct graph *graph = reading->graph;
     enum sluice_status status = SLUICE_OK;
     if (!json_is_array(array) || json_array_size(array) == 0 || json_array_size(array) > GRAPH_VERTICES_MAX)
-        return refuse(reading, "vertices is an array of 1 to %u places where something runs or is written",
-                      GRAPH_VERTICES_MAX);
+        return refuse(reading, "vertices must be an array of 1 to %u objects", GRAPH_VERTICES_MAX);
     for (size_t i = 0; status == SLUICE_OK && i < json_array_size(array); i++) {
         graph->vertex_count = i + 1;
         status = read_vertex(reading, json_array_get(array, i), i);
@@ -166,7 +166,7 @@ static enum sluice_status read_end(const struct reading *reading, const char *pl
     const struct graph *graph = reading->graph;
     const char *name = json_string_value(json_object_get(item, which));
     if (name == NULL)
-        return refuse(reading, "%s.%s is the name of a vertex", place, which);
+        return refuse(reading, "%s.%s must be the name of a vertex", place, which);
     for (*out = 0; *out < graph->vertex_count; (*out)++)
         if (strcmp(graph->vertices[*out].name, name) == 0)
             return SLUICE_OK;
@@ -182,7 +182,7 @@ static enum sluice_status read_edge(const struct reading *reading, const json_t 
     char place[32];
     snprintf(place, sizeof(place), "edges[%zu]", index);
     if (!json_is_object(item))
-        return refuse(reading, "%s is a JSON object such as {\"from\": \"small\", \"to\": \"shown\"}", place);
+        return refuse(reading, "%s must be a JSON object such as {\"from\": \"small\", \"to\": \"shown\"}", place);
     enum sluice_status status = members_known(reading, place, item, known, false, "from, to, loop, description");
     if (status == SLUICE_OK)
         status = read_end(reading, place, item, "from", &edge->from);
@@ -191,10 +191,10 @@ static enum sluice_status read_edge(const struct reading *reading, const json_t 
     if (status != SLUICE_OK)
         return status;
     if (loop != NULL && !json_is_boolean(loop))
-        return refuse(reading, "%s.loop is true or false", place);
+        return refuse(reading, "%s.loop must be true or false", place);
     edge->loop = json_is_true(loop);
     if (graph->vertices[edge->from].lambda == NULL)
-        return refuse(reading, "%s.from: nothing runs at \"%s\", so nothing leads on from there", place,
+        return refuse(reading, "%s.from: \"%s\" has no lambda, so no edge can start there", place,
                       graph->vertices[edge->from].name);
     for (size_t i = 0; i < index; i++)
         if (graph->edges[i].from == edge->from && graph->edges[i].to == edge->to)
@@ -210,7 +210,7 @@ static enum sluice_status read_edges(const struct reading *reading, const json_t
     if (array == NULL)
         return SLUICE_OK;
     if (!json_is_array(array) || json_array_size(array) > GRAPH_EDGES_MAX)
-        return refuse(reading, "edges is an array of at most %u connections between vertices", GRAPH_EDGES_MAX);
+        return refuse(reading, "edges must be an array of at most %u connections between vertices", GRAPH_EDGES_MAX);
     for (size_t i = 0; status == SLUICE_OK && i < json_array_size(array); i++) {
         reading->graph->edge_count = i + 1;
         status = read_edge(reading, json_array_get(array, i), i);
@@ -264,8 +264,8 @@ static enum sluice_status check_circles(const struct reading *reading)
             used += (size_t)snprintf(way + used, sizeof(way) - used, "%s -> ", graph->vertices[at].name);
     }
     return refuse(reading,
-                  "edges[%zu] closes a circle, %s%s, in which events would run for ever; if the lambdas end that, mark "
-                  "the edge with \"loop\": true",
+                  "edges[%zu] closes a cycle, %s%s, in which events would run forever; if the lambdas end the cycle, "
+                  "mark the edge with \"loop\": true",
                   (size_t)(edge - graph->edges), way, used < sizeof(way) ? graph->vertices[at].name : "...");
 }
 
@@ -303,12 +303,13 @@ static enum sluice_status read_document(const struct reading *reading, const cha
     static const char *const known[] = {"vertices", "edges", "description", "cut", NULL};
     char error[LAMBDA_OPTION_ERROR_BYTES];
     if (!name_good(name))
-        return refuse(reading, "a graph's name has 1 to %u of the characters a-z A-Z 0-9 _ -", GRAPH_NAME_BYTES_MAX);
+        return refuse(reading, "a graph's name must have 1 to %u of the characters a-z A-Z 0-9 _ -",
+                      GRAPH_NAME_BYTES_MAX);
     if (!json_is_object(document))
-        return refuse(reading, "a graph is a JSON object with \"vertices\" and \"edges\"");
+        return refuse(reading, "a graph must be a JSON object with \"vertices\" and \"edges\"");
     const json_t *own = json_object_get(document, "name");
     if (own != NULL && (!json_is_string(own) || strcmp(json_string_value(own), name) != 0))
-        return refuse(reading, "name: the document is of another graph than \"%s\"", name);
+        return refuse(reading, "name: the document names a graph other than \"%s\"", name);
     json_object_del(document, "name");
     graph_strip(document);
     enum sluice_status status =
@@ -341,8 +342,8 @@ enum sluice_status graph_parse(const char *name, const char *json, size_t size, 
     else if (json_error_code(&where) == json_error_out_of_memory)
         status = no_memory(&reading);
     else
-        status =
-            refuse(&reading, "line %d, column %d: a graph is a JSON object: %s", where.line, where.column, where.text);
+        status = refuse(&reading, "line %d, column %d: a graph must be a JSON object: %s", where.line, where.column,
+                        where.text);
     if (status == SLUICE_OK) {
         *out = reading.graph;
         return SLUICE_OK;

@@ -110,11 +110,10 @@ enum sluice_status signature_signer(const struct signature_claim *self, const ch
 
 const char *signature_refusal(const struct signature_claim *self)
 {
-    return self->signature[0] == '\0'
-               ? "this cluster takes signed lambdas alone, and this one is not signed: sluice lambda put FILE --sign "
-                 "KEYFILE, or \"signature\" in the manifest"
-               : "the signature is by none of this cluster's keys, or for another file or another name: sign this very "
-                 "file, under the name that it is uploaded as";
+    return self->signature[0] == '\0' ? "this cluster accepts only signed lambdas, and this one is not signed: sluice "
+                                        "lambda put FILE --sign KEYFILE, or \"signature\" in the manifest"
+                                      : "the signature matches none of this cluster's keys, or is for another file or "
+                                        "name: sign this file under the name that you upload it as";
 }
 
 enum sluice_status signature_admit(const struct signature_claim *self, const char *sha256, const char **why)

@@ -8,18 +8,15 @@ static enum sluice_status words_of_canary(const struct map *map, const struct ma
                                           char *words, size_t size)
 {
     if (map->level < MAP_LEVEL_CANARY)
-        snprintf(words, size,
-                 "not all nodes know canaries yet: the cluster works at level %u, and they need level %u; upgrade the "
-                 "nodes that are of an older release",
+        snprintf(words, size, "the cluster works at level %u, but canaries need level %u; upgrade all nodes first",
                  map->level, MAP_LEVEL_CANARY);
     else if (lambda == NULL)
-        snprintf(words, size,
-                 "no version of %s is in service that would have the other keys; upload it without \"canary\" first",
+        snprintf(words, size, "%s has no current version to handle the other keys; upload it without \"canary\" first",
                  name);
     else if (lambda->image != NULL)
         snprintf(words, size, "%s is a stage of a graph; change it there", name);
     else if (lambda->watch_count == 0)
-        snprintf(words, size, "%s is kept for graphs, and has no keys that it could share", name);
+        snprintf(words, size, "%s was uploaded only for graphs, so it cannot have a canary", name);
     else
         return SLUICE_OK;
     return SLUICE_CONFLICT;
@@ -33,7 +30,7 @@ enum sluice_status map_upload_admit(const struct map *self, const char *name, bo
     if (lambda == NULL || lambda->canary == NULL)
         return SLUICE_OK;
     snprintf(words, size,
-             "version %llu of %s is on trial as its canary: promote or drop it first, or upload the next canary",
+             "version %llu of %s is running as its canary: promote or drop it first, or upload the next canary",
              (unsigned long long)lambda->canary->version, name);
     return SLUICE_CONFLICT;
 }

@@ -17,7 +17,7 @@ const char *map_lambda_name_error(const char *name)
     return size > 0 && size <= MAP_LAMBDA_NAME_BYTES_MAX && name[0] != '.' &&
                    strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.") == size
                ? NULL
-               : "a lambda's name has 1 to 48 of the characters a-z A-Z 0-9 _ - . and does not begin with a dot";
+               : "a lambda's name must have 1 to 48 of the characters a-z A-Z 0-9 _ - . and does not begin with a dot";
 }
 
 bool map_watch_is_fan_in(int kind, const char *pattern)
@@ -137,7 +137,7 @@ static enum sluice_status read_canary(const struct map__reading *reading, const 
     lambda->canary->share = (uint32_t)share;
     status = read_lambda(reading, item, lambda->canary);
     if (status == SLUICE_OK && strcmp(lambda->canary->name, lambda->name) != 0)
-        status = map__refuse(reading, "cluster map: the canary of lambda %.64s is called otherwise", lambda->name);
+        status = map__refuse(reading, "cluster map: the canary of lambda %.64s has a different name", lambda->name);
     return status;
 }
 
@@ -147,7 +147,7 @@ static enum sluice_status read_lambda(const struct map__reading *reading, const 
     const json_t *enabled = json_object_get(item, "enabled");
     enum sluice_status status = map__text_of(reading, item, "a lambda", "name", MAP__NAME_BYTES_MAX, &lambda->name);
     if (status == SLUICE_OK && (lambda->name[0] == '\0' || !map__prefix_good(lambda->name)))
-        status = map__refuse(reading, "cluster map: a lambda has a name that is none");
+        status = map__refuse(reading, "cluster map: a lambda has an invalid name");
     if (status == SLUICE_OK && !json_is_boolean(enabled))
         status = map__refuse(reading, "cluster map: lambda %.64s needs \"enabled\", true or false", lambda->name);
     lambda->enabled = json_is_true(enabled);
@@ -205,7 +205,7 @@ enum sluice_status map__read_lambdas(const struct map__reading *reading, const j
     for (size_t i = 0; status == SLUICE_OK && i < json_array_size(array); i++) {
         status = read_lambda(reading, json_array_get(array, i), &map->lambdas[i]);
         if (status == SLUICE_OK && map_lambda_find(map, map->lambdas[i].name) != NULL)
-            status = map__refuse(reading, "cluster map: lambda %.64s is there twice", map->lambdas[i].name);
+            status = map__refuse(reading, "cluster map: lambda %.64s appears twice", map->lambdas[i].name);
         map->lambda_count = i + 1;
     }
     return status;
@@ -225,7 +225,7 @@ enum sluice_status map__read_graphs(const struct map__reading *reading, const js
         struct map_graph *graph = &map->graphs[i];
         status = map__text_of(reading, item, "a graph", "name", MAP__NAME_BYTES_MAX, &graph->name);
         if (status == SLUICE_OK && map_graph_find(map, graph->name) != NULL)
-            status = map__refuse(reading, "cluster map: graph %.64s is there twice", graph->name);
+            status = map__refuse(reading, "cluster map: graph %.64s appears twice", graph->name);
         map->graph_count = i + 1;
         if (status == SLUICE_OK)
             status = map__text_of(reading, item, "a graph", "document", GRAPH_BYTES_MAX, &graph->document);
@@ -247,7 +247,7 @@ enum sluice_status map__read_keys(const struct map__reading *reading, const json
         const char *text = json_string_value(json_object_get(item, "public_key"));
         status = map__text_of(reading, item, "a key", "name", MAP__NAME_BYTES_MAX, &key->name);
         if (status == SLUICE_OK && map_key_find(map, key->name) != NULL)
-            status = map__refuse(reading, "cluster map: key %.64s is there twice", key->name);
+            status = map__refuse(reading, "cluster map: key %.64s appears twice", key->name);
         map->key_count = i + 1;
         if (status == SLUICE_OK && (text == NULL || !signature_key_parse(text, key->bytes)))
             status = map__refuse(reading, "cluster map: key %.64s needs \"public_key\", an Ed25519 key", key->name);

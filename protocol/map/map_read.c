@@ -123,7 +123,7 @@ static enum sluice_status read_cluster(const struct map__reading *reading, const
 {
     const char *text = json_string_value(json_object_get(document, "cluster"));
     if (text == NULL || strlen(text) != 32 || !hex_read(text, reading->map->cluster, 16))
-        return map__refuse(reading, "cluster map: \"cluster\" is 32 hexadecimal digits");
+        return map__refuse(reading, "cluster map: \"cluster\" must be 32 hexadecimal digits");
     return SLUICE_OK;
 }
 
@@ -155,7 +155,7 @@ static enum sluice_status read_node_state(const struct map__reading *reading, co
 static enum sluice_status read_node_labels(const struct map__reading *reading, const json_t *item,
                                            struct map_node *node)
 {
-    char error[LABEL_ERROR_BYTES] = "a text was expected";
+    char error[LABEL_ERROR_BYTES] = "expected a string";
     const json_t *role = json_object_get(item, "role"), *labels = json_object_get(item, "labels");
     node->compute = role != NULL;
     if (role != NULL && (!json_is_string(role) || strcmp(json_string_value(role), map_role_name(true)) != 0))
@@ -186,7 +186,7 @@ static enum sluice_status read_node(const struct map__reading *reading, const js
     for (size_t i = 0; i < json_array_size(addresses); i++) {
         const json_t *text = json_array_get(addresses, i);
         if (!json_is_string(text) || json_string_length(text) == 0 || json_string_length(text) > ADDRESS_BYTES_MAX)
-            return map__refuse(reading, "cluster map: node %u has an address that is no text of 1 to %u bytes",
+            return map__refuse(reading, "cluster map: node %u has an address that is not a string of 1 to %u bytes",
                                node->id, ADDRESS_BYTES_MAX);
         node->addresses[i] = strdup(json_string_value(text));
         if (node->addresses[i] == NULL)
@@ -207,7 +207,7 @@ static enum sluice_status read_nodes(const struct map__reading *reading, const j
         status = read_node(reading, json_array_get(array, i), &map->nodes[i]);
         for (size_t k = 0; status == SLUICE_OK && k < i; k++)
             if (map->nodes[k].id == map->nodes[i].id)
-                status = map__refuse(reading, "cluster map: node %u is there twice", map->nodes[i].id);
+                status = map__refuse(reading, "cluster map: node %u appears twice", map->nodes[i].id);
     }
     return status;
 }
@@ -245,7 +245,7 @@ static enum sluice_status read_pool_shards(const struct map__reading *reading, c
     for (size_t i = 0; i < json_array_size(array); i++) {
         uint64_t id = 0;
         if (!map__read_number(json_array_get(array, i), &id) || id == 0 || id > UINT32_MAX)
-            return map__refuse(reading, "cluster map: pool \"%.64s\" names a shard that is no number", pool->prefix);
+            return map__refuse(reading, "cluster map: pool \"%.64s\" names a shard that is not a number", pool->prefix);
         pool->shards[pool->shard_count++] = (uint32_t)id;
     }
     return SLUICE_OK;
@@ -327,7 +327,7 @@ static enum sluice_status read_pools(const struct map__reading *reading, const j
         map->pool_count = i + 1;
         status = map__text_of(reading, item, "a pool", "prefix", WIRE_KEY_BYTES_MAX, &pool->prefix);
         if (status == SLUICE_OK && !map__prefix_good(pool->prefix))
-            status = map__refuse(reading, "cluster map: \"%.64s\" is no prefix for a pool", pool->prefix);
+            status = map__refuse(reading, "cluster map: \"%.64s\" is not a prefix for a pool", pool->prefix);
         if (status == SLUICE_OK)
             status = read_policy(reading, item, pool);
         if (status == SLUICE_OK)
@@ -340,7 +340,7 @@ static enum sluice_status read_pools(const struct map__reading *reading, const j
     qsort(map->pools, map->pool_count, sizeof(*map->pools), compare_pools);
     for (size_t i = 1; i < map->pool_count; i++)
         if (compare_pools(&map->pools[i - 1], &map->pools[i]) == 0)
-            return map__refuse(reading, "cluster map: pool \"%.64s\" is there twice", map->pools[i].prefix);
+            return map__refuse(reading, "cluster map: pool \"%.64s\" appears twice", map->pools[i].prefix);
     return SLUICE_OK;
 }
 
@@ -376,7 +376,7 @@ static enum sluice_status read_founders(const struct map__reading *reading, cons
     {
         uint64_t node = 0;
         if (!map__read_number(value, &node) || node == 0 || node > 63)
-            return map__refuse(reading, "cluster map: shard %u names a founder that is no node", shard->id);
+            return map__refuse(reading, "cluster map: shard %u names an invalid initial member", shard->id);
         shard->founders |= UINT64_C(1) << node;
     }
     return SLUICE_OK;
@@ -445,7 +445,7 @@ static enum sluice_status read_shards(const struct map__reading *reading, const 
     qsort(map->shards, map->shard_count, sizeof(*map->shards), map__compare_shards);
     for (size_t i = 1; i < map->shard_count; i++)
         if (map->shards[i - 1].id == map->shards[i].id)
-            return map__refuse(reading, "cluster map: shard %u is there twice", map->shards[i].id);
+            return map__refuse(reading, "cluster map: shard %u appears twice", map->shards[i].id);
     return SLUICE_OK;
 }
 
@@ -492,7 +492,7 @@ static enum sluice_status read_holds(const struct map__reading *reading, const j
         struct map_hold *hold = &map->holds[i];
         status = map__text_of(reading, item, "a hold", "name", MAP__NAME_BYTES_MAX, &hold->name);
         if (status == SLUICE_OK && map_hold_find(map, hold->name) != NULL)
-            status = map__refuse(reading, "cluster map: hold %.64s is there twice", hold->name);
+            status = map__refuse(reading, "cluster map: hold %.64s appears twice", hold->name);
         map->hold_count = i + 1;
         if (status == SLUICE_OK)
             status = map__number_of(reading, item, "a hold", "time", 1, UINT64_MAX, &hold->time);
@@ -525,7 +525,7 @@ static enum sluice_status read_document(const struct map__reading *reading, cons
 {
     uint64_t format = 0, next_shard = 0;
     if (!json_is_object(document) || !map__read_number(json_object_get(document, "format"), &format) || format == 0)
-        return map__refuse(reading, "a cluster map is a JSON object with a \"format\"");
+        return map__refuse(reading, "a cluster map must be a JSON object with a \"format\"");
     if (format != MAP_FORMAT) {
         snprintf(reading->error, ERROR_BYTES,
                  "the cluster map has format %llu, this program reads format %d; use a newer release",
@@ -579,7 +579,7 @@ enum sluice_status map_parse(const char *json, size_t size, struct map **out, ch
     if (document == NULL && json_error_code(&where) == json_error_out_of_memory)
         return map__no_memory(&reading);
     if (document == NULL)
-        return map__refuse(&reading, "a cluster map is JSON: %s at line %d, column %d", where.text, where.line,
+        return map__refuse(&reading, "a cluster map must be JSON: %s at line %d, column %d", where.text, where.line,
                            where.column);
     enum sluice_status status = SLUICE_OK;
     reading.map = calloc(1, sizeof(*reading.map));

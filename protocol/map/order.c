@@ -41,7 +41,7 @@ enum sluice_status map_order_admit(const struct map *self, const char *order, ch
                  "there is no order \"%.32s\" of events; the orders are \"latest\", \"key\", \"shard\" and \"free\"",
                  order);
     else if (self->level < MAP_LEVEL_ORDER)
-        snprintf(words, size, "the order \"%s\" is offered once all nodes run a release that knows it; \"key\" is now",
+        snprintf(words, size, "the order \"%s\" needs a higher cluster level; upgrade all nodes, or use \"key\"",
                  order);
     else
         return SLUICE_OK;

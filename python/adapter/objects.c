@@ -313,8 +313,9 @@ bool python_usable(const struct context *self)
 {
     if (self->raw != NULL && self->thread == PyThread_get_thread_ident())
         return true;
-    PyErr_SetString(PyExc_RuntimeError, self->raw == NULL ? "the run of this context is over"
-                                                          : "a context is for the thread that was given it");
+    PyErr_SetString(PyExc_RuntimeError, self->raw == NULL
+                                            ? "the run of this context is over"
+                                            : "a context can be used only by the thread that received it");
     return false;
 }
 
@@ -328,7 +329,7 @@ PyObject *python_refuse(int result, const char *call, const char *key)
     } refusals[] = {
         {SLUICE_LAMBDA_INVALID, &PyExc_ValueError,
          "a bad key, time, content type or label, a value over 64 MiB, or too much for one run"},
-        {SLUICE_LAMBDA_UNAVAILABLE, &PyExc_ConnectionError, "the store can't answer now"},
+        {SLUICE_LAMBDA_UNAVAILABLE, &PyExc_ConnectionError, "the store is unavailable"},
         {SLUICE_LAMBDA_DEADLINE, &PyExc_TimeoutError, "the deadline has passed"},
         {SLUICE_LAMBDA_MEMORY, &PyExc_MemoryError, "more than a run may hold in memory"},
         {SLUICE_LAMBDA_GONE, &PyExc_LookupError, "no longer kept"},
@@ -444,7 +445,7 @@ static PyObject *context_list(PyObject *object, PyObject *arguments, PyObject *n
     if (!PyArg_ParseTupleAndKeywords(arguments, names, "s|$K", keywords, &prefix, &at) || !python_usable(self))
         return NULL;
     if (at != 0 && (self->host->size <= offsetof(struct sluice_host, list_at) || self->host->list_at == NULL))
-        return PyErr_Format(PyExc_NotImplementedError, "this store lists as of the event's time alone");
+        return PyErr_Format(PyExc_NotImplementedError, "this store can list only as of the event's time");
     Py_BEGIN_ALLOW_THREADS result = at == 0 ? self->host->list(self->raw, prefix, gather, &gathered)
                                             : self->host->list_at(self->raw, prefix, at, gather, &gathered);
     Py_END_ALLOW_THREADS return to_list(self, &gathered, result, "list", prefix);
@@ -481,7 +482,7 @@ static PyObject *context_snapshot(PyObject *object, PyObject *arguments, PyObjec
     if (!PyArg_ParseTupleAndKeywords(arguments, names, "O|$K", keywords, &given, &at) || !python_usable(self))
         return NULL;
     if (at != 0 && (self->host->size <= offsetof(struct sluice_host, snapshot_at) || self->host->snapshot_at == NULL))
-        return PyErr_Format(PyExc_NotImplementedError, "this store takes snapshots as of the event's time alone");
+        return PyErr_Format(PyExc_NotImplementedError, "this store can take snapshots only as of the event's time");
     PyObject *items = PySequence_Tuple(given);
     if (items == NULL)
         return NULL;

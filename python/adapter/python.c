@@ -60,9 +60,9 @@ static PyObject *prelude_watch(PyObject *module, PyObject *arguments)
     if (!PyArg_ParseTuple(arguments, "isOp", &kind, &pattern, &function, &batch))
         return NULL;
     if (beginning == NULL)
-        return PyErr_Format(PyExc_RuntimeError, "watches are registered while the lambda is loaded, not later");
+        return PyErr_Format(PyExc_RuntimeError, "watches can be registered only while the lambda loads");
     if (!PyCallable_Check(function))
-        return PyErr_Format(PyExc_TypeError, "a function was expected, %R came", function);
+        return PyErr_Format(PyExc_TypeError, "expected a function, got %R", function);
     const struct sluice_host *host = beginning->host;
     if (batch && (host->size <= offsetof(struct sluice_host, watch_batch) || host->watch_batch == NULL))
         return PyErr_Format(PyExc_NotImplementedError, "this store is older than batches: upgrade it");
@@ -85,7 +85,7 @@ static PyObject *prelude_timed(PyObject *module, PyObject *arguments)
     if (!PyArg_ParseTuple(arguments, "O!O", &PyTuple_Type, &what, &function))
         return NULL;
     if (beginning == NULL)
-        return PyErr_Format(PyExc_RuntimeError, "handlers are registered while the lambda is loaded, not later");
+        return PyErr_Format(PyExc_RuntimeError, "handlers can be registered only while the lambda loads");
     struct watch *watch = PyMem_Calloc(1, sizeof(*watch));
     if (watch == NULL)
         return PyErr_NoMemory();
@@ -107,9 +107,9 @@ static PyObject *prelude_deltas(PyObject *module, PyObject *arguments)
     if (!PyArg_ParseTuple(arguments, "OO", &applies, &differs))
         return NULL;
     if (beginning == NULL)
-        return PyErr_Format(PyExc_RuntimeError, "a delta codec is registered while the lambda is loaded, not later");
+        return PyErr_Format(PyExc_RuntimeError, "a delta codec can be registered only while the lambda loads");
     if (!PyCallable_Check(applies) || (differs != Py_None && !PyCallable_Check(differs)))
-        return PyErr_Format(PyExc_TypeError, "functions were expected, %R and %R came", applies, differs);
+        return PyErr_Format(PyExc_TypeError, "expected functions, got %R and %R", applies, differs);
     const struct sluice_host *host = beginning->host;
     if (host->size <= offsetof(struct sluice_host, give) || host->deltas == NULL)
         return PyErr_Format(PyExc_NotImplementedError, "this store is older than delta codecs: upgrade it");
@@ -330,7 +330,7 @@ static bool interpreter_start(const struct sluice_host *host)
     bool good = prelude != NULL && streams_remember() && python_deadlines_start();
     if (!good) {
         PyErr_Print();
-        host->error(host, "this node can't run Python: its own part, sluice_lambda, does not load");
+        host->error(host, "this node can't run Python: the module sluice_lambda does not load");
     }
     pthread_setspecific(thread_states, &started);
     (void)PyEval_SaveThread();
@@ -535,7 +535,7 @@ static PyObject *begin(const struct sluice_host *host)
 int sluice_lambda_initialize(const struct sluice_host *host, const char *config_json, void **out)
 {
     if (host->size <= offsetof(struct sluice_host, source) || host->source == NULL) {
-        host->error(host, "this runs lambdas in Python, and is none itself: upload the text of yours");
+        host->error(host, "this is the Python adapter, not a lambda: upload your Python source instead");
         return 1;
     }
     if (!interpreter_ready(host))

@@ -54,7 +54,7 @@ const struct option_row *option_find(const struct option_row *table, const char 
 
 bool option_refuse(const char *expected, const char *text, char error[OPTION_ERROR_BYTES])
 {
-    snprintf(error, OPTION_ERROR_BYTES, "%.300s was expected; came: %.400s", expected, text);
+    snprintf(error, OPTION_ERROR_BYTES, "expected %.300s; got: %.400s", expected, text);
     return false;
 }
 
@@ -80,9 +80,9 @@ static bool parse_size(const char *text, uint64_t low, uint64_t high, uint64_t *
     size_format(low, from);
     size_format(high, to);
     if (high == UINT64_MAX)
-        snprintf(expected, sizeof(expected), SIZE_EXPECTED ", at least %s,", from);
+        snprintf(expected, sizeof(expected), SIZE_EXPECTED ", at least %s", from);
     else
-        snprintf(expected, sizeof(expected), SIZE_EXPECTED ", from %s to %s,", from, to);
+        snprintf(expected, sizeof(expected), SIZE_EXPECTED ", from %s to %s", from, to);
     return option_refuse(expected, text, error);
 }
 

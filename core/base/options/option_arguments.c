@@ -76,7 +76,7 @@ static error_t parse(int key, char *text, struct argp_state *state)
         self->syntax_only = text != NULL;
         return 0;
     case ARGP_KEY_ARG:
-        argp_error(state, "no argument was expected; came: %s", text);
+        argp_error(state, "unexpected argument: %s", text);
         return 0;
     default:
         break;

@@ -210,7 +210,7 @@ bool option_read_ini(const struct option_reader *reader, const char *path, const
         return true;
     bool syntax = line != 0 && line != self.failed_line;
     snprintf(error, OPTION_ERROR_BYTES, "%.200s, line %d: %.780s", path, syntax ? line : self.failed_line,
-             syntax ? "NAME = VALUE was expected" : self.why);
+             syntax ? "expected NAME = VALUE" : self.why);
     return false;
 }
 

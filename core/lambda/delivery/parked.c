@@ -108,7 +108,7 @@ static bool add_note(const struct lambda__event *event, const char *error, struc
     const struct lambda_feed *feed = event->item.feed;
     char words[LAMBDA__ERROR_BYTES], key[NOTE_KEY_BYTES];
     if (event->lambda->placement == LAMBDA_ALL) {
-        lambda__print(feed->slot, "%s is passed over on this node", lambda__event_label(event).text);
+        lambda__print(feed->slot, "%s is skipped on this node", lambda__event_label(event).text);
         return true;
     }
     snprintf(words, sizeof(words), "%s", error);
@@ -209,7 +209,7 @@ static bool fetch(struct sluice_context *context, const char *key, uint64_t vers
         return false;
     if (there || result == SLUICE_LAMBDA_NOT_FOUND || result == SLUICE_LAMBDA_GONE)
         snprintf(context->error, sizeof(context->error),
-                 "version %llu of %s is not kept any more, so it can't be handled again; skip it",
+                 "version %llu of %s is no longer retained, so it cannot be replayed; skip it",
                  (unsigned long long)version, key);
     else
         snprintf(context->error, sizeof(context->error), "version %llu of %s can't be read now; try again later",

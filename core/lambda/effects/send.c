@@ -135,7 +135,7 @@ static void answered(struct lambda__event *event, enum sluice_status status, uin
     event->pause_ns = 0;
     event->outbox.first = effect->next;
     if (effect->purpose == LAMBDA__CLAIM && status == SLUICE_OK) {
-        lambda__print(slot, "%s was parked by the leader before, and stays so", lambda__event_label(event).text);
+        lambda__print(slot, "%s was parked by the previous leader, and stays parked", lambda__event_label(event).text);
         event->parked = true;
         event->outbox.first = NULL;
     } else if (effect->purpose != LAMBDA__EFFECT) {
@@ -207,7 +207,7 @@ static enum lambda__outcome commit(struct lambda_host *host, struct lambda__even
     else if (commit.first_sent)
         answered(event, commit.first_status, made, sent);
     if (event->outbox.lost > 0)
-        lambda__print(feed->slot, "%u effects of %s are lost: the value that they hand on has expired or is corrupt",
+        lambda__print(feed->slot, "%u effects of %s are lost: the value that they forward has expired or is corrupt",
                       event->outbox.lost, lambda__event_label(event).text);
     sent->statistics.refused += event->outbox.lost;
     return OUTCOME_DONE;

@@ -190,7 +190,7 @@ static void *check(void *arg)
         (void)unlink(config);
     }
     /* One NUL more: it is handed on as a string. */
-    const char *said = "no memory to try it";
+    const char *said = "no memory to validate it";
     if (bytes_append(&text, "", 1) == SLUICE_OK)
         said = (const char *)text.data;
     pthread_mutex_lock(&host->lock);

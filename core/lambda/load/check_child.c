@@ -80,7 +80,8 @@ static json_t *failure(char error[LAMBDA__ERROR_BYTES])
 {
     jail_explain(error, LAMBDA__ERROR_BYTES);
     json_t *out = json_object(), *text = json_string(error);
-    json_object_set_new(out, "error", text != NULL ? text : json_string("it failed with words that are not UTF-8"));
+    json_object_set_new(out, "error",
+                        text != NULL ? text : json_string("it failed with an error message that is not UTF-8"));
     return out;
 }
 

@@ -48,7 +48,7 @@ static enum sluice_status give(const char *folder, const char *name, const void 
     snprintf(path, sizeof(path), "%s/%s", folder, name);
     enum sluice_status status = lambda__file_write(path, data, size, error, LAMBDA__ERROR_BYTES);
     if (status == SLUICE_OK && chmod(path, 0644) != 0) {
-        snprintf(error, LAMBDA__ERROR_BYTES, "the compiler's files can't be made: %s", strerror(errno));
+        snprintf(error, LAMBDA__ERROR_BYTES, "cannot create the compiler's files: %s", strerror(errno));
         status = SLUICE_IO;
     }
     return status;
@@ -61,7 +61,7 @@ static enum sluice_status folder_make(const char folder[FOLDER_BYTES], const voi
     snprintf(api, sizeof(api), "%s/api", folder);
     /* The folder around it is closed to others; the compiler is a user of its own who writes here. */
     if (mkdir(folder, 0700) != 0 || chmod(folder, 0777) != 0 || mkdir(api, 0700) != 0 || chmod(api, 0755) != 0) {
-        snprintf(error, LAMBDA__ERROR_BYTES, "the compiler's folder can't be made: %s", strerror(errno));
+        snprintf(error, LAMBDA__ERROR_BYTES, "cannot create the compiler's folder: %s", strerror(errno));
         return SLUICE_IO;
     }
     enum sluice_status status =
@@ -108,7 +108,7 @@ static enum sluice_status judge(const struct lambda_host *host, const struct lam
     if (ended->in_time && !killed && WEXITSTATUS(ended->status) == 0)
         return SLUICE_OK;
     if (!ended->in_time) {
-        int size = snprintf(error, LAMBDA__ERROR_BYTES, "the compiler took longer than %.3g s or said too much\n",
+        int size = snprintf(error, LAMBDA__ERROR_BYTES, "the compiler took longer than %.3g s or printed too much\n",
                             (double)host->options.check_ns / (double)NS_PER_S);
         quote(&ended->said, error + size, LAMBDA__ERROR_BYTES - (size_t)size);
         return SLUICE_DEADLINE;
@@ -116,10 +116,10 @@ static enum sluice_status judge(const struct lambda_host *host, const struct lam
     if (ended->said.size > 0)
         quote(&ended->said, error, LAMBDA__ERROR_BYTES);
     else if (killed)
-        snprintf(error, LAMBDA__ERROR_BYTES, "the compiler was ended by SIG%s",
+        snprintf(error, LAMBDA__ERROR_BYTES, "the compiler was killed by SIG%s",
                  lambda__signal_name(WTERMSIG(ended->status)));
     else
-        snprintf(error, LAMBDA__ERROR_BYTES, "the compiler ended with exit code %d and said nothing",
+        snprintf(error, LAMBDA__ERROR_BYTES, "the compiler exited with code %d and no message",
                  WEXITSTATUS(ended->status));
     return SLUICE_UNPROCESSABLE;
 }
@@ -142,7 +142,7 @@ static enum sluice_status compile(const struct lambda_host *host, const char fol
     snprintf(made, sizeof(made), "%s/" COMPILE_OBJECT, folder);
     char *object = lambda__file_read(made, &size);
     if (object == NULL) {
-        snprintf(error, LAMBDA__ERROR_BYTES, "what the compiler made can't be read: %s", strerror(errno));
+        snprintf(error, LAMBDA__ERROR_BYTES, "cannot read the compiler's output: %s", strerror(errno));
         return SLUICE_IO;
     }
     status = lambda__file_write(path, object, size, error, LAMBDA__ERROR_BYTES);
@@ -161,8 +161,8 @@ enum sluice_status lambda__file_make(const struct lambda_host *host, const char 
         return lambda__file_write(path, data, size, error, LAMBDA__ERROR_BYTES);
     if (host->options.compiler == NULL) {
         snprintf(error, LAMBDA__ERROR_BYTES,
-                 "this node compiles no sources: upload the shared object (cc -shared -fPIC), or start the nodes with "
-                 "allow-compiler = yes");
+                 "this node does not compile source code: upload the shared object (cc -shared -fPIC), or start the "
+                 "nodes with allow-compiler = yes");
         return SLUICE_UNPROCESSABLE;
     }
     if (access(host->options.compiler, X_OK) != 0) {

@@ -44,8 +44,8 @@ int child__compile(char **argv)
         return 1;
     }
     if (!jail_enter_compiler()) {
-        dprintf(STDERR_FILENO, "this node compiles no sources, since its kernel can't keep a compiler from the node's "
-                               "files (that takes Landlock and seccomp): upload the shared object\n");
+        dprintf(STDERR_FILENO, "this node does not compile source code, because its kernel cannot sandbox the compiler "
+                               "(that needs Landlock and seccomp): upload the shared object\n");
         return 1;
     }
     (void)execve(argv[2], arguments, environment);

@@ -64,7 +64,7 @@ static const char *other_kind(const uint8_t *data, size_t size)
     for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++)
         if (size >= kinds[i].size && memcmp(data, kinds[i].magic, kinds[i].size) == 0)
             return kinds[i].kind;
-    return looks_like_text(data, size) ? "a text file" : "no ELF file";
+    return looks_like_text(data, size) ? "a text file" : "not an ELF file";
 }
 
 /* The loader maps what the program headers name, and dies of what is missing behind the end. */
@@ -128,7 +128,7 @@ const char *lambda__file_error(const void *data, size_t size, char words[LAMBDA_
     }
     if (cut_off(bytes, size, &header)) {
         snprintf(words, LAMBDA__ERROR_BYTES,
-                 "this ELF file names parts that lie behind its end at %zu bytes; was it cut off?", size);
+                 "this ELF file refers to data beyond its end at %zu bytes; was it cut off?", size);
         return words;
     }
     return NULL;

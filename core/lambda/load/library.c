@@ -51,7 +51,7 @@ static int watch_add(const struct sluice_host *host, int kind, const char *text,
     }
     if (!text_utf8_valid(text, size)) {
         pattern_destroy(watch.pattern);
-        words_print(self, "watch %zu: a prefix is UTF-8", self->watch_count + 1);
+        words_print(self, "watch %zu: a prefix must be UTF-8", self->watch_count + 1);
         return SLUICE_LAMBDA_INVALID;
     }
     watch.text = strdup(text);
@@ -127,7 +127,7 @@ static void loader_words(const struct lambda__library *self, const char *path, c
 {
     const char *words = dlerror();
     if (words == NULL)
-        words = "the loader refuses it and does not say why";
+        words = "the dynamic loader failed without an error message";
     size_t size = strlen(path);
     if (strncmp(words, path, size) == 0 && strncmp(words + size, ": ", 2) == 0)
         words += size + 2;
@@ -227,7 +227,8 @@ enum sluice_status lambda__library_initialize(struct lambda__library *self, cons
         if (self->words[0] != '\0')
             snprintf(error, error_size, "initialize refused: %s", self->words);
         else
-            snprintf(error, error_size, "initialize returned %d and said nothing (host->error gives it words)", result);
+            snprintf(error, error_size, "initialize returned %d without an error message (set one with host->error)",
+                     result);
         return SLUICE_UNPROCESSABLE;
     }
     self->initialized = true;
@@ -246,11 +247,10 @@ bool lambda__watches_equal(const struct lambda__library *self, const struct lamb
     for (size_t i = 0; i < wanted_count && equal; i++)
         equal = self->watches[i].kind == wanted[i].kind && strcmp(self->watches[i].text, wanted[i].text) == 0;
     if (!equal)
-        snprintf(
-            error, error_size,
-            "initialize registered other watches here (%zu, the first is \"%.100s\") than when it was uploaded (%zu, "
-            "\"%.100s\"): they may depend on its config alone",
-            self->watch_count, self->watches[0].text, wanted_count, wanted_count == 0 ? "" : wanted[0].text);
+        snprintf(error, error_size,
+                 "initialize registered other watches here (%zu, the first is \"%.100s\") than when it was uploaded "
+                 "(%zu, \"%.100s\"): they must depend only on its config",
+                 self->watch_count, self->watches[0].text, wanted_count, wanted_count == 0 ? "" : wanted[0].text);
     return equal;
 }
 

@@ -134,7 +134,7 @@ fail_after_open:
     (void)unlink(path);
     return SLUICE_IO;
 fail:
-    snprintf(error, error_size, "%s can't be made: %s", path, strerror(errno));
+    snprintf(error, error_size, "cannot create %s: %s", path, strerror(errno));
     return SLUICE_IO;
 }
 
@@ -230,7 +230,7 @@ static enum sluice_status load(struct lambda_host *host, struct lambda *self, ch
         return SLUICE_FORBIDDEN;
     }
     if (!self->isolated && lambda__crash_untold(host, self)) {
-        snprintf(error, error_size, "it has ended this node's process, and waits until the cluster map says so");
+        snprintf(error, error_size, "it crashed this node, and is not loaded until the cluster map records the crash");
         return SLUICE_AGAIN;
     }
     if (self->path == NULL && asprintf(&self->path, "%s/%s.%llu.so", host->directory, lambda_name(self),
@@ -523,8 +523,7 @@ bool lambda__loader_stop(struct lambda_host *self)
         wait_until(self, self->job_since_ns + patience_ns);
     bool left = self->loader_left;
     if (!left)
-        LOG_WARN("lambda", "%s did not return from its initialize or shutdown; left behind with its thread",
-                 self->job_name);
+        LOG_WARN("lambda", "%s did not return from its initialize or shutdown; abandoning its thread", self->job_name);
     pthread_mutex_unlock(&self->loader_lock);
     if (left)
         pthread_join(self->loader, NULL);

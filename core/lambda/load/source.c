@@ -146,7 +146,7 @@ enum sluice_status lambda__source_open(const char *path, struct lambda__source *
     if (adapter_find("python", out->adapter))
         return SLUICE_OK;
     snprintf(error, error_size,
-             "this node can't run Python: its adapter, lambdas/python.so, lies neither beside the program nor in "
+             "this node can't run Python: its adapter, lambdas/python.so, is neither beside the program nor in "
              "../lib/sluice");
     lambda__source_close(out);
     return SLUICE_UNPROCESSABLE;

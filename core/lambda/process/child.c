@@ -17,8 +17,8 @@ int lambda_child_main(int argc, char **argv)
     if (!check && !compile && (argc < 2 || strcmp(argv[1], CHILD_RUN) != 0))
         return -1;
     if (argc < (check || compile ? 4 : 3) || fcntl(CHILD_FD, F_GETFD) < 0) {
-        fprintf(stderr, "%s is what a node calls itself with to %s\n", argv[1],
-                check     ? "try an upload"
+        fprintf(stderr, "%s is an internal option that a node uses to %s\n", argv[1],
+                check     ? "validate an upload"
                 : compile ? "compile one"
                           : "run a lambda in a process of its own");
         return 2;

@@ -62,7 +62,8 @@ static void hear(struct lambda__process *self, struct lambda__slot *slot)
         else if (++self->lines <= LINES_MAX)
             lambda__print(slot, "%s", text);
         else if (self->lines == LINES_MAX + 1)
-            lambda__print(slot, "it has written %u lines for one event; the others are left out", LINES_MAX);
+            lambda__print(slot, "it has reached the limit of %u log lines for one event; further lines are dropped",
+                          LINES_MAX);
     }
     self->heard = noted; /* skips a malformed rest */
     atomic_store(&self->channel->heard, noted);
@@ -410,7 +411,7 @@ struct lambda__process *lambda__process_take(struct lambda *lambda, const atomic
         }
         if (dead(process)) {
             bury(process, words);
-            lambda__print(lambda->slot, "a process of it was %s while it had nothing to do", words);
+            lambda__print(lambda->slot, "one of its processes was %s while idle", words);
         } else if (sandbox_outdated(process->sandbox, process->failed)) {
             lambda__print(lambda->slot, "restarting a sandbox, because the host has replaced a file that it may read");
             part(process);

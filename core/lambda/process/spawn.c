@@ -18,7 +18,7 @@
 
 const char *lambda__step_name(char step)
 {
-    return step == CHILD_STEP_JAIL         ? "locking itself in (the kernel must allow seccomp)"
+    return step == CHILD_STEP_JAIL         ? "entering the sandbox (the kernel must allow seccomp)"
            : step == CHILD_STEP_LOAD       ? "loading it (its constructors)"
            : step == CHILD_STEP_INITIALIZE ? "initialize"
            : step == CHILD_STEP_SHUTDOWN   ? "shutdown"
@@ -108,7 +108,7 @@ enum sluice_status lambda__spawn_wait(const struct lambda_host *host,
     pid_t pid;
     memset(out, 0, sizeof(*out));
     if (pipe2(pipes, O_CLOEXEC) != 0) {
-        snprintf(error, LAMBDA__ERROR_BYTES, "no pipe can be had: %s", strerror(errno));
+        snprintf(error, LAMBDA__ERROR_BYTES, "cannot create a pipe: %s", strerror(errno));
         return SLUICE_UNAVAILABLE;
     }
     enum sluice_status status = lambda__spawn(host, arguments, sandbox, pipes[1], &pid, error);

@@ -249,7 +249,9 @@ void lambda__crash_watch(struct lambda_host *host)
     lambda__marks_open(host);
     sem_init(&crash.happened, 0, 0);
     if (!start_threads()) {
-        LOG_WARN("lambda", "there is no thread to look after crashes: one of a lambda ends this node for good");
+        LOG_WARN(
+            "lambda",
+            "cannot start the crash handler's thread: if a lambda crashes this node, the node will not restart itself");
         return;
     }
     arguments_read();

@@ -61,7 +61,8 @@ void lambda__marks_open(struct lambda_host *host)
     if (fd >= 0)
         close(fd);
     if (memory == MAP_FAILED) {
-        LOG_WARN("lambda", "%s can't be used: a lambda that ends this process again and again is not found out", path);
+        LOG_WARN("lambda", "cannot use %s: this node cannot detect a lambda that repeatedly terminates its process",
+                 path);
         return;
     }
     host->marks = memory;

@@ -396,8 +396,7 @@ static bool run_end(struct lambda_host *host, struct lambda__run *run)
     }
     if (!run->abandoned)
         return true;
-    lambda__print(lambda->slot, "the run on %s that was given up has returned after all",
-                  lambda__event_label(run->event).text);
+    lambda__print(lambda->slot, "the abandoned run on %s has returned", lambda__event_label(run->event).text);
     host->threads_stuck--;
     run->feed->abandoned--;
     lambda__keeper_wake(host); /* the feed may be waiting for this alone */

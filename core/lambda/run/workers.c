@@ -156,7 +156,7 @@ void lambda__workers_grow(struct lambda_host *self)
     if (!wanted || self->stopping)
         return;
     if (spawn(self) != SLUICE_OK)
-        LOG_WARN("lambda", "no further thread can be had; %u are running", self->threads);
+        LOG_WARN("lambda", "cannot start another worker thread; %u are running", self->threads);
 }
 
 enum sluice_status lambda__workers_start(struct lambda_host *self)

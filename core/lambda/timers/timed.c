@@ -36,7 +36,7 @@ const char *lambda__timed_parse(const char *text, struct lambda__timed *out)
         size_t size = strspn(text, NAME_LETTERS);
         out->kind = LAMBDA__TIMER;
         return size == 0 || size > LAMBDA__TIMER_NAME_BYTES || text[size] != '\0'
-                   ? "a timer's name has 1 to 64 of the characters a-z A-Z 0-9 _ . -"
+                   ? "a timer's name must have 1 to 64 of the characters a-z A-Z 0-9 _ . -"
                    : NULL;
     }
     if (strlen(text) >= LAMBDA__TIMED_BYTES)
@@ -56,9 +56,9 @@ const char *lambda__timed_parse(const char *text, struct lambda__timed *out)
     if (!span_good(out->span) || (out->kind == LAMBDA__WINDOW && !span_good(second)))
         return "a period, a window's size and step, and a timeout are from 10 ms to 366 days";
     if (out->kind == LAMBDA__WINDOW && (second > out->span || second * LAMBDA__OVERLAP_MAX < out->span))
-        return "a window's step is at most its size, and at least a hundredth of it";
+        return "a window's step must be at most its size, and at least a hundredth of it";
     if (out->kind == LAMBDA__FAN_IN && (second < 2 || second > LAMBDA__INPUTS_MAX))
-        return "a fan-in has 2 to 16 inputs";
+        return "a fan-in must have 2 to 16 inputs";
     out->step = out->kind == LAMBDA__WINDOW ? second : 0;
     out->inputs = out->kind == LAMBDA__FAN_IN ? (uint32_t)second : 0;
     return NULL;

@@ -83,7 +83,7 @@ static uint32_t parse_size(struct argp_state *state, const char *text)
     unsigned shift = *end == 'K' ? 10 : *end == 'M' ? 20 : 0;
     if (*text < '0' || *text > '9' || errno != 0 || end[shift > 0] != '\0' || value == 0 ||
         value > (PERF_SIZE_MAX >> shift))
-        argp_error(state, "--sizes: sizes from 1 to 64M were expected, for example 64,1K,1M; came: %s", text);
+        argp_error(state, "--sizes: expected sizes from 1 to 64M, for example 64,1K,1M; got: %s", text);
     return (uint32_t)value << shift;
 }
 
@@ -95,7 +95,7 @@ static void parse_sizes(struct argp_state *state, struct perf_options *perf, con
     perf->size_count = 0;
     while ((piece = strsep(&rest, ",")) != NULL) {
         if (perf->size_count == PERF_SIZES_MAX)
-            argp_error(state, "--sizes: at most %u sizes were expected; came: %s", PERF_SIZES_MAX, text);
+            argp_error(state, "--sizes: expected at most %u sizes; got: %s", PERF_SIZES_MAX, text);
         perf->sizes[perf->size_count++] = parse_size(state, piece);
     }
     free(copy);
@@ -108,7 +108,7 @@ static double parse_time(struct argp_state *state, const char *name, const char 
     uint64_t ns = 0;
     const double value = duration_parse(text, unit_ns, &ns) ? (double)ns / (double)unit_ns : -1;
     if (value < least || value > most)
-        argp_error(state, "--%s: a number from %g to %g was expected; came: %s", name, least, most, text);
+        argp_error(state, "--%s: expected a number from %g to %g; got: %s", name, least, most, text);
     return value;
 }
 
@@ -118,18 +118,18 @@ static unsigned parse_word(struct argp_state *state, const char *name, const cha
     for (unsigned i = 0; i < 3; i++)
         if (strcmp(text, words[i]) == 0)
             return i;
-    argp_error(state, "--%s: %s, %s or %s was expected; came: %s", name, words[0], words[1], words[2], text);
+    argp_error(state, "--%s: expected %s, %s or %s; got: %s", name, words[0], words[1], words[2], text);
     return 0;
 }
 
 static void check(struct argp_state *state, const struct settings *settings)
 {
     if (settings->serve && settings->self)
-        argp_error(state, "--serve or --self was expected; came both");
+        argp_error(state, "give --serve or --self, not both");
     if (!settings->perf.address && !settings->self)
-        argp_error(state, "an address was expected, for example tcp:10.0.0.1:7900, or --self");
+        argp_error(state, "expected an address such as tcp:10.0.0.1:7900, or --self");
     if (settings->tls_ca && settings->perf.address && address_is_verbs(settings->perf.address))
-        argp_error(state, "links over verbs are in the clear: leave --tls-… out, or measure a tcp: address");
+        argp_error(state, "links over verbs are not encrypted: leave --tls-… out, or measure a tcp: address");
 }
 
 static error_t parse(int key, char *text, struct argp_state *state)
@@ -182,7 +182,7 @@ static error_t parse(int key, char *text, struct argp_state *state)
         break;
     case ARGP_KEY_ARG:
         if (perf->address)
-            argp_error(state, "one address was expected; came a second one: %s", text);
+            argp_error(state, "expected one address; got a second one: %s", text);
         perf->address = text;
         break;
     case ARGP_KEY_END:
@@ -269,7 +269,7 @@ static int both(struct perf_options *perf)
     (void)close(ends[1]);
     ssize_t got = read(ends[0], address, sizeof(address) - 1);
     (void)close(ends[0]);
-    int code = got <= 0            ? complain("the serving side ended before it listened")
+    int code = got <= 0            ? complain("the server exited before it listened")
                : address[0] == '!' ? complain(address + 1)
                                    : measure(perf, address);
     (void)kill(child, SIGTERM);

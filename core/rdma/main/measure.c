@@ -78,7 +78,7 @@ static void on_message(struct measurement *self, const uint8_t *data, uint32_t s
         break;
     default:
         self->down = true;
-        (void)fail(self, "the other side sends what this release does not know: run the same release on both");
+        (void)fail(self, "the other side sent an unknown message: run the same release on both");
     }
 }
 
@@ -92,11 +92,11 @@ static void on_event(void *arg, const struct fabric_event *event)
         self->link = NULL;
         bool stranger = strstr(event->text, "expected cluster") != NULL;
         bool nobody = strstr(event->text, "refused") != NULL || strstr(event->text, "nobody listens") != NULL;
-        (void)fail(
-            self, "%s%s", event->text,
-            stranger ? ". What listens there is no fabric-perf: start \"fabric-perf --serve\" at an address of its own"
-            : nobody ? " Start \"fabric-perf --serve ADDRESS\" there first."
-                     : "");
+        (void)fail(self, "%s%s", event->text,
+                   stranger
+                       ? ". The server there is not fabric-perf: start \"fabric-perf --serve\" at an address of its own"
+                   : nobody ? " Start \"fabric-perf --serve ADDRESS\" there first."
+                            : "");
     } else if (event->type == FABRIC_MESSAGE) {
         on_message(self, event->data, event->size, event->payload ? event->payload->size : 0);
     }
@@ -256,7 +256,7 @@ bool perf_measure(const struct perf_options *options, const char *address, const
         return fail(&self, "the fabric cannot be opened: %s", sluice_status_text(status));
     bool good = fabric_connect(self.fabric, address, NULL, &self.link) == SLUICE_OK;
     if (!good)
-        (void)fail(&self, "an address like " ADDRESS_FORMS " was expected; came: %s", address);
+        (void)fail(&self, "expected an address like " ADDRESS_FORMS "; got: %s", address);
     while (good && !self.up)
         good = turn(&self);
     const uint32_t *given = options->size_count ? options->sizes : NULL;

@@ -115,15 +115,16 @@ static void on_event(void *arg, const struct fabric_event *event)
         session->link = event->link;
         *at = session;
         if (!server->silent)
-            LOG_INFO("fabric-perf", "a client has come%s",
-                     server->sessions->next ? "; several at once get in each other's way" : "");
+            LOG_INFO("fabric-perf", "a client connected%s",
+                     server->sessions->next ? "; concurrent clients distort each other's results" : "");
     } else if (event->type == FABRIC_LINK_DOWN && *at) {
         if (!server->silent)
-            LOG_INFO("fabric-perf", "a client has gone: %s", event->text);
+            LOG_INFO("fabric-perf", "a client disconnected: %s", event->text);
         end(server, at);
     } else if (event->type == FABRIC_MESSAGE &&
                !on_message(*at, event->data, event->size, event->payload ? event->payload->size : 0)) {
-        LOG_WARN("fabric-perf", "closing the link of a client that sends what this release does not know");
+        LOG_WARN("fabric-perf",
+                 "closing the link of a client that sent an unknown message; run the same release on both sides");
         fabric_link_close(event->link);
         end(server, at);
     }

@@ -143,7 +143,7 @@ static bool know_peer(struct fabric_link *link)
     struct ucred peer;
     socklen_t size = sizeof(peer);
     if (getsockopt(link->fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) != 0) {
-        fabric__fail(link, FABRIC_DOWN_CLOSED, "the kernel does not say who is there: %s", strerror(errno));
+        fabric__fail(link, FABRIC_DOWN_CLOSED, "cannot get the peer's credentials: %s", strerror(errno));
         return false;
     }
     if (link->accepted)
@@ -154,7 +154,7 @@ static bool know_peer(struct fabric_link *link)
     if (peer.uid != own && peer.uid != 0 && (link->accepted || own != 0)) {
         char text[FABRIC__TEXT_BYTES];
         (void)snprintf(text, sizeof(text),
-                       "expected a process of user %u or root, came user %u: use a tcp: address instead", (unsigned)own,
+                       "expected a process of user %u or root, got user %u: use a tcp: address instead", (unsigned)own,
                        (unsigned)peer.uid);
         fabric__refuse(link, text);
         return false;
@@ -179,7 +179,7 @@ static bool know_peer(struct fabric_link *link)
         close_fd(&shm->pidfd);
     shm->may_read = shm->may_read && shm->pidfd >= 0;
     if (shm->pidfd < 0)
-        LOG_INFO("fabric", "%s: the kernel gives no hold on its process, so its death can be guessed, not proved",
+        LOG_INFO("fabric", "%s: the kernel provides no pidfd for its process, so its exit cannot be confirmed",
                  link->name);
     return true;
 }
@@ -227,7 +227,7 @@ static void try_connect(struct fabric_link *link)
     }
     fabric__set_timer(link, link->deadline);
     if (fabric__epoll_add(link->fabric, link->fd, EPOLLIN | EPOLLRDHUP | EPOLLET, &link->source) != SLUICE_OK) {
-        fabric__fail(link, FABRIC_DOWN_REFUSED, "the kernel refuses to watch a further socket");
+        fabric__fail(link, FABRIC_DOWN_REFUSED, "the kernel refuses to watch another socket");
         return;
     }
     if (know_peer(link))
@@ -353,7 +353,7 @@ static void on_control(struct fabric_link *link, const struct control *control, 
         fabric__fail(link, FABRIC_DOWN_CLOSED, "the peer closed the link");
         return;
     default:
-        fabric__fail(link, FABRIC_DOWN_PROTOCOL, "a control message of an unknown kind %u came", control->kind);
+        fabric__fail(link, FABRIC_DOWN_PROTOCOL, "received a control message of the unknown kind %u", control->kind);
     }
 }
 
@@ -408,7 +408,7 @@ static void on_packet(struct fabric_link *link, const uint8_t *data, size_t size
         char text[64];
         fabric__describe(data, size < 12 ? size : 12, text, sizeof(text));
         fabric__fail(link, FABRIC_DOWN_PROTOCOL,
-                     "expected a Sluice handshake or control message, came %zu bytes that begin with \"%s\"", size,
+                     "expected a Sluice handshake or control message, got %zu bytes that begin with \"%s\"", size,
                      text);
     }
 }
@@ -463,7 +463,7 @@ static void read_packets(struct fabric_link *link)
 static void on_timer(struct fabric_link *link)
 {
     if (link->state == LINK__LINGER)
-        fabric__fail(link, FABRIC_DOWN_CLOSED, "the peer closed its socket without a word");
+        fabric__fail(link, FABRIC_DOWN_CLOSED, "the peer closed its socket unexpectedly");
     else if (link->state == LINK__OPENING && clock_monotonic_ns() < link->deadline)
         try_connect(link);
     else if (link->state < LINK__ANSWERED)
@@ -489,7 +489,7 @@ static void shm_service(struct fabric_link *link)
     }
     if ((flags | link->flags) & LINK__DEAD) {
         link->flags &= ~(unsigned)LINK__DEAD;
-        fabric__fail(link, FABRIC_DOWN_DEAD, "the peer's process has ended");
+        fabric__fail(link, FABRIC_DOWN_DEAD, "the peer's process has exited");
     }
     if (flags & LINK__TIMER)
         on_timer(link);

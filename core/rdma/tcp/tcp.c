@@ -116,7 +116,7 @@ static enum sluice_status tcp_listen(struct fabric__listener *listener, const ch
     freeaddrinfo(found);
     if (listener->fd < 0) {
         (void)snprintf(error, error_size, "can't listen on tcp:%s: %s%s", rest, strerror(errno),
-                       errno == EADDRINUSE ? "; stop whoever listens there or choose another port" : "");
+                       errno == EADDRINUSE ? "; stop the process that listens there or choose another port" : "");
         return SLUICE_IO;
     }
     listener->bound_size = sizeof(listener->bound);
@@ -298,12 +298,12 @@ static void not_a_handshake(struct fabric_link *link)
     static const uint8_t tls[] = {0x16, 0x03};
     if (link->tcp.hello_have >= sizeof(tls) && memcmp(link->tcp.hello, tls, sizeof(tls)) == 0) {
         fabric__fail(link, FABRIC_DOWN_PROTOCOL,
-                     "expected a connection in the clear, came TLS: give this side a CA, a certificate and a key too");
+                     "expected a plaintext connection, got TLS: give this side a CA, a certificate and a key too");
         return;
     }
     char text[64];
     fabric__describe(link->tcp.hello, link->tcp.hello_have < 12 ? link->tcp.hello_have : 12, text, sizeof(text));
-    fabric__fail(link, FABRIC_DOWN_PROTOCOL, "expected a Sluice handshake, came something that begins with \"%s\"",
+    fabric__fail(link, FABRIC_DOWN_PROTOCOL, "expected a Sluice handshake, got something that begins with \"%s\"",
                  text);
 }
 
@@ -336,8 +336,8 @@ static bool handshake_read(struct fabric_link *link)
         struct fabric__hello hello;
         memcpy(&hello, tcp->hello, sizeof(hello));
         if (tcp->session && hello.role == FABRIC_ROLE_NODE && !fabric__session_may_serve(tcp->session))
-            fabric__refuse(link, "a node's TLS certificate was expected (extended key usage: serverAuth), came one for "
-                                 "clients alone");
+            fabric__refuse(link,
+                           "expected a node's TLS certificate (extended key usage: serverAuth), got a client-only one");
         else
             fabric__on_hello(link, &hello);
     } else {

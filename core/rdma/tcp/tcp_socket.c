@@ -49,7 +49,7 @@ const char *tcp__socket_error(const struct fabric_link *link)
 /* Somebody of ours without certificates can be told; others are only logged. */
 static void no_tls(struct fabric_link *link, const uint8_t *data, size_t size)
 {
-    static const char why[] = "TLS was expected, came a connection in the clear: give it a CA, a certificate and a key";
+    static const char why[] = "expected TLS, got a plaintext connection: give it a CA, a certificate and a key";
     const uint64_t hello = FABRIC__MAGIC_HELLO;
     char text[64];
     struct fabric__hello unread;
@@ -60,7 +60,7 @@ static void no_tls(struct fabric_link *link, const uint8_t *data, size_t size)
         return;
     }
     fabric__describe(data, size, text, sizeof(text));
-    fabric__fail(link, FABRIC_DOWN_PROTOCOL, "TLS was expected, came something that begins with \"%s\"", text);
+    fabric__fail(link, FABRIC_DOWN_PROTOCOL, "expected TLS, got something that begins with \"%s\"", text);
 }
 
 /* Looks at the first bytes of who connected without taking them. False: nothing to begin with yet, or it has ended. */

@@ -147,7 +147,7 @@ static void append_frame(struct fabric_link *link, const struct tcp__frame *fram
                       ? reserve(link, sizeof(*frame))
                       : NULL;
     if (!at) {
-        fabric__fail(link, FABRIC_DOWN_CLOSED, "the peer does not read, or there is no memory for what it should read");
+        fabric__fail(link, FABRIC_DOWN_CLOSED, "the peer is not reading, or there is no memory for the send buffer");
         return;
     }
     memcpy(at, frame, sizeof(*frame));
@@ -466,7 +466,7 @@ static bool begin_ring(struct fabric_link *link, const struct tcp__frame *frame)
     uint64_t tail = atomic_load_explicit(&control->tail, memory_order_relaxed);
     if (frame->offset != tail || frame->length == 0 || (frame->length & 7) ||
         frame->length > reader->size - (tail - reader->head))
-        return protocol(link, "a run of frames does not fit where it should go");
+        return protocol(link, "a sequence of frames does not fit its destination");
     atomic_store_explicit(&control->credit, frame->key, memory_order_relaxed);
     /* An empty ring begins anew at its first byte: a quiet link touches little of its memory. */
     if (tail == reader->head)
@@ -503,7 +503,7 @@ static bool on_answer(struct fabric_link *link, const struct tcp__frame *frame)
     struct fabric__tcp *tcp = &link->tcp;
     if (tcp->writes_answered == tcp->writes_sent || frame->cookie != tcp->writes_answered + 1 ||
         frame->offset > UINT32_MAX || !sluice_status_known((uint32_t)frame->offset))
-        return protocol(link, "an answer came to a write that was not sent");
+        return protocol(link, "received a response to a write that was not sent");
     tcp->writes_answered++;
     struct fabric__completions *queue = &tcp->unanswered;
     uint64_t cookie = queue->items[tcp->unanswered_first++].cookie;
@@ -528,9 +528,9 @@ static bool begin(struct fabric_link *link, const struct tcp__frame *frame)
     tcp->into = NULL;
     tcp->grant = NULL;
     if (frame->unused[0] | frame->unused[1] | frame->unused[2])
-        return protocol(link, "a frame's header is damaged");
+        return protocol(link, "a frame's header is corrupt");
     if (frame->kind != TCP__RING && frame->kind != TCP__WRITE && frame->kind != TCP__BULK && frame->length != 0)
-        return protocol(link, "a frame that holds no bytes says it does");
+        return protocol(link, "a frame without a payload has a nonzero size");
     switch (frame->kind) {
     case TCP__RING:
         return begin_ring(link, frame);
@@ -544,7 +544,7 @@ static bool begin(struct fabric_link *link, const struct tcp__frame *frame)
     case TCP__ANSWER:
         return on_answer(link, frame);
     default:
-        return protocol(link, "a frame of an unknown kind came");
+        return protocol(link, "received a frame of an unknown kind");
     }
 }
 

@@ -125,21 +125,19 @@ static enum sluice_status load(SSL_CTX *context, const char *ca, const char *cer
                                size_t error_size)
 {
     if (SSL_CTX_load_verify_file(context, ca) != 1) {
-        (void)snprintf(error, error_size, "the TLS CA %s: PEM certificates were expected; came: %s", ca,
-                       first_reason());
+        (void)snprintf(error, error_size, "the TLS CA %s: expected PEM certificates: %s", ca, first_reason());
         return SLUICE_INVALID;
     }
     if (SSL_CTX_use_certificate_chain_file(context, certificate) != 1) {
-        (void)snprintf(error, error_size,
-                       "the TLS certificate %s: a PEM certificate and its chain were expected; came: %s", certificate,
-                       first_reason());
+        (void)snprintf(error, error_size, "the TLS certificate %s: expected a PEM certificate and its chain: %s",
+                       certificate, first_reason());
         return SLUICE_INVALID;
     }
     /* OpenSSL keeps a key of another algorithm beside the certificate, without comparing the two. */
     if (SSL_CTX_use_PrivateKey_file(context, key, SSL_FILETYPE_PEM) != 1 || SSL_CTX_check_private_key(context) != 1) {
         (void)snprintf(error, error_size,
-                       "the TLS key %s: the PEM key of the certificate %s, without a password, was expected; came: %s",
-                       key, certificate, first_reason());
+                       "the TLS key %s: expected the PEM key of the certificate %s, without a password: %s", key,
+                       certificate, first_reason());
         return SLUICE_INVALID;
     }
     look_at_own(context, certificate);
@@ -206,7 +204,7 @@ enum sluice_status fabric_tls_create(const char *ca, const char *certificate, co
         return SLUICE_OK;
     if (!ca || !certificate || !key) {
         (void)snprintf(error, error_size,
-                       "for TLS a CA, a certificate and its key were expected; came without %s: give all three or none",
+                       "TLS needs a CA, a certificate and its key, but %s is missing: give all three or none",
                        !ca            ? "the CA"
                        : !certificate ? "the certificate"
                                       : "the key");
@@ -300,12 +298,12 @@ static void explain(struct fabric__session *self)
     if (ERR_SYSTEM_ERROR(code))
         (void)snprintf(self->error, sizeof(self->error), "%s", strerror(reason));
     else if (reason == SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE)
-        (void)snprintf(self->error, sizeof(self->error), "a TLS certificate was expected, none came");
+        (void)snprintf(self->error, sizeof(self->error), "expected a TLS certificate, got none");
     else if (reason == SSL_R_CERTIFICATE_VERIFY_FAILED)
         (void)snprintf(self->error, sizeof(self->error), "the peer's TLS certificate is not accepted: %s",
                        X509_verify_cert_error_string(verified));
     else if (reason == SSL_R_UNSUPPORTED_PROTOCOL || reason == SSL_R_TLSV1_ALERT_PROTOCOL_VERSION)
-        (void)snprintf(self->error, sizeof(self->error), "TLS 1.3 was expected, came an older one");
+        (void)snprintf(self->error, sizeof(self->error), "expected TLS 1.3, got an older version");
     else if (said(code, "alert") && (said(code, "certificate") || said(code, "unknown ca")))
         (void)snprintf(self->error, sizeof(self->error), "the peer does not accept our TLS certificate: %s",
                        first_reason());

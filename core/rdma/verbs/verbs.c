@@ -89,7 +89,7 @@ static void take_hello(struct fabric_link *link, const struct verbs__hello *came
 {
     struct verbs__queue *queue = link->verbs.queue;
     if (came->crc != crc32c(came, offsetof(struct verbs__hello, crc))) {
-        fabric__refuse(link, "the hello is damaged");
+        fabric__refuse(link, "the hello is corrupt");
         return;
     }
     queue->peer_ring = came->ring_address;
@@ -116,7 +116,7 @@ static void take_message(struct fabric_link *link, const uint8_t *data, uint32_t
     } else {
         char text[64];
         fabric__describe(data, size < 12 ? size : 12, text, sizeof(text));
-        fabric__fail(link, FABRIC_DOWN_PROTOCOL, "expected a Sluice handshake, came %u bytes that begin with \"%s\"",
+        fabric__fail(link, FABRIC_DOWN_PROTOCOL, "expected a Sluice handshake, got %u bytes that begin with \"%s\"",
                      size, text);
     }
 }
@@ -133,7 +133,7 @@ void verbs__take_inbox(struct fabric_link *link)
         take_message(link, data, size);
     }
     if (queue && link->state >= LINK__ANSWERED && link->state < LINK__ENDING && queue->inbox_taken < queue->inbox_count)
-        fabric__fail(link, FABRIC_DOWN_PROTOCOL, "a message of the handshake came after its end");
+        fabric__fail(link, FABRIC_DOWN_PROTOCOL, "received a handshake message after the handshake");
 }
 
 /* --- service --- */
@@ -148,26 +148,26 @@ static void fail_link(struct fabric_link *link, const struct verbs__queue *queue
         text = "the peer does not answer: its host, a port or the network between is down";
         break;
     case IBV_WC_RNR_RETRY_EXC_ERR:
-        text = "the peer takes nothing in";
+        text = "the peer is not receiving";
         break;
     case IBV_WC_REM_ACCESS_ERR:
     case IBV_WC_REM_INV_REQ_ERR:
-        text = "the peer has taken back the right to write there, or has closed the link";
+        text = "the peer has revoked write access, or has closed the link";
         break;
     case IBV_WC_LOC_ACCESS_ERR:
-        text = "the peer wrote where it may not, or may not any more";
+        text = "the peer wrote to memory without write access";
         break;
     case IBV_WC_REM_OP_ERR:
         text = "the peer's RDMA device reported a failure";
         break;
     case IBV_WC_WR_FLUSH_ERR:
-        text = "the queue pair had come into its error state";
+        text = "the queue pair is in its error state";
         break;
     case IBV_WC_BAD_RESP_ERR:
-        text = "it said that it took more wake-ups than it was sent";
+        text = "it acknowledged more wake-ups than it was sent";
         break;
     case IBV_WC_LOC_LEN_ERR:
-        text = "it sent a message that is none of the handshake's";
+        text = "it sent an invalid handshake message";
         break;
     default:
         text = ibv_wc_status_str(queue->error);

@@ -26,12 +26,11 @@ static void set_nonblocking(int fd)
 {
     int flags = fcntl(fd, F_GETFL);
     if (flags < 0 || fcntl(fd, F_SETFL, flags | O_NONBLOCK) != 0)
-        PANIC("a descriptor of our own: %s", strerror(errno));
+        PANIC("cannot make a descriptor non-blocking: %s", strerror(errno));
 }
 
-static const char in_the_clear[] =
-    "verbs carries everything in the clear, with TLS too: if all who can reach that network are trusted, say so "
-    "(--trust-verbs-network), else use a tcp: address";
+static const char in_the_clear[] = "verbs links are not encrypted, even with TLS: set --trust-verbs-network if you "
+                                   "trust everyone on that network, or use a tcp: address";
 
 /* --- listening --- */
 
@@ -60,13 +59,13 @@ static const char *listen_advice(int error)
 {
     switch (error) {
     case EADDRINUSE:
-        return "; stop whoever listens there or choose another port";
+        return "; stop the process that listens there or choose another port";
     case ENODEV:
     case EADDRNOTAVAIL:
-        return ": it is no address of an RDMA device of this host, see `rdma link` and `ip addr`";
+        return ": it is not an address of an RDMA device of this host, see `rdma link` and `ip addr`";
     case EACCES:
     case EPERM:
-        return "; see the rights on /dev/infiniband";
+        return "; check the permissions of /dev/infiniband";
     default:
         return "";
     }
@@ -201,7 +200,7 @@ static void listen_later(struct fabric__listener *listener)
 
 static void taken_away(struct fabric__listener *listener)
 {
-    fabric__complain(listener->fabric, "the RDMA device behind %s was taken away: waiting for it to come back",
+    fabric__complain(listener->fabric, "the RDMA device behind %s was removed: waiting for it to come back",
                      listener->address);
     verbs__unlisten(listener);
     listen_later(listener);
@@ -299,7 +298,7 @@ static void connect_next(struct fabric_link *link, const char *why)
             verbs->resolving = true;
             return;
         }
-        why = errno == ENODEV ? "no RDMA device of this host leads there" : strerror(errno);
+        why = errno == ENODEV ? "no RDMA device of this host has a route to it" : strerror(errno);
         drop_attempt(link);
     }
     fabric__fail(link, FABRIC_DOWN_REFUSED, "can't connect to %s: %s", link->name, why);
@@ -419,7 +418,7 @@ static void on_event(struct fabric_link *link, enum rdma_cm_event_type type, int
         return;
     case RDMA_CM_EVENT_ADDR_ERROR:
         if (connecting)
-            connect_next(link, "no RDMA device of this host leads there, or its port is down");
+            connect_next(link, "no RDMA device of this host has a route to it, or its port is down");
         return;
     case RDMA_CM_EVENT_ROUTE_ERROR:
     case RDMA_CM_EVENT_CONNECT_ERROR:
@@ -441,7 +440,7 @@ static void on_event(struct fabric_link *link, enum rdma_cm_event_type type, int
         on_down(link);
         return;
     case RDMA_CM_EVENT_DEVICE_REMOVAL:
-        fabric__fail(link, FABRIC_DOWN_CLOSED, "the RDMA device was taken away");
+        fabric__fail(link, FABRIC_DOWN_CLOSED, "the RDMA device was removed");
         return;
     default: /* established, times that are up, addresses that moved: nothing to be done */
         return;

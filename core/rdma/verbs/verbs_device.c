@@ -51,7 +51,7 @@ void verbs__memory_text(size_t bytes, char *out, size_t out_size)
 {
     uint64_t limit = memory_limit();
     if (limit == UINT64_MAX)
-        (void)snprintf(out, out_size, "the RDMA device takes no further %zu KiB of memory: %s", bytes >> 10,
+        (void)snprintf(out, out_size, "the RDMA device cannot register another %zu KiB of memory: %s", bytes >> 10,
                        strerror(errno));
     else
         (void)snprintf(out, out_size,
@@ -73,7 +73,7 @@ void verbs__destroyed(int error, const char *what)
 {
     /* EIO: the kernel has taken the device away, and with it all of its objects. */
     if (error && error != EIO)
-        PANIC("%s of an RDMA device can't be taken back: %s", what, strerror(error));
+        PANIC("%s of an RDMA device cannot be released: %s", what, strerror(error));
 }
 
 void verbs__unregister(struct ibv_mr **mr)
@@ -139,7 +139,7 @@ static bool find_device(char *error, size_t error_size)
     if (!devices || count == 0)
         (void)snprintf(error, error_size,
                        "there is no RDMA device here (%s): see `rdma link`, load its driver and ib_uverbs, rdma_ucm; "
-                       "in a container hand in /dev/infiniband; or use a tcp: address",
+                       "in a container pass in /dev/infiniband; or use a tcp: address",
                        devices ? "none is registered" : strerror(errno));
     bool found = false;
     char why[FABRIC__TEXT_BYTES];
@@ -171,7 +171,7 @@ enum sluice_status verbs__open(struct fabric *self, char *error, size_t error_si
     }
     verbs->fabric = self;
     if (self->options.tls)
-        LOG_WARN("fabric", "TLS covers tcp addresses alone: links over verbs are in the clear");
+        LOG_WARN("fabric", "TLS covers only tcp addresses: links over verbs are not encrypted");
     fabric__list_init(&verbs->queues);
     fabric__list_init(&verbs->closing);
     self->verbs = verbs;
@@ -182,7 +182,7 @@ static void set_nonblocking(int fd)
 {
     int flags = fcntl(fd, F_GETFL);
     if (flags < 0 || fcntl(fd, F_SETFL, flags | O_NONBLOCK) != 0)
-        PANIC("a descriptor of our own: %s", strerror(errno));
+        PANIC("cannot make a descriptor non-blocking: %s", strerror(errno));
 }
 
 static void device_close(struct verbs__device *device)
@@ -450,18 +450,18 @@ void fabric__verbs_event(void *owner)
     while (ibv_get_async_event(device->context, &event) == 0) {
         switch (event.event_type) {
         case IBV_EVENT_PORT_ERR:
-            fabric__complain(verbs->fabric, "port %d of RDMA device %s is down: its links will end one by one",
+            fabric__complain(verbs->fabric, "port %d of RDMA device %s is down: its links will close one by one",
                              event.element.port_num, name);
             break;
         case IBV_EVENT_PORT_ACTIVE:
             LOG_INFO("fabric", "port %d of RDMA device %s is up", event.element.port_num, name);
             break;
         case IBV_EVENT_DEVICE_FATAL:
-            fabric__complain(verbs->fabric, "RDMA device %s has failed: its links end", name);
+            fabric__complain(verbs->fabric, "RDMA device %s has failed: closing its links", name);
             fail_device(device);
             break;
         case IBV_EVENT_CQ_ERR:
-            fabric__complain(verbs->fabric, "a completion queue of RDMA device %s has failed: its links end", name);
+            fabric__complain(verbs->fabric, "a completion queue of RDMA device %s has failed: closing its links", name);
             fail_cq(verbs, event.element.cq->cq_context);
             break;
         case IBV_EVENT_QP_FATAL:

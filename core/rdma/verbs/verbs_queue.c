@@ -149,7 +149,8 @@ struct verbs__queue *verbs__queue_create(struct fabric_link *link, struct rdma_c
     struct verbs *verbs = link->fabric->verbs;
     struct verbs__device *device = verbs__device(verbs, id->verbs);
     if (!device) {
-        (void)snprintf(error, error_size, "the RDMA device can't be opened: %s; see the rights on /dev/infiniband",
+        (void)snprintf(error, error_size,
+                       "the RDMA device can't be opened: %s; check the permissions of /dev/infiniband",
                        strerror(errno));
         return NULL;
     }
@@ -169,8 +170,8 @@ struct verbs__queue *verbs__queue_create(struct fabric_link *link, struct rdma_c
     self->cq = verbs__cq_take(device);
     if (!self->cq || !create_pair(self)) {
         (void)snprintf(error, error_size,
-                       "the RDMA device gives no further queue pair with inline writes of %u bytes: %s", INLINE_MIN,
-                       strerror(errno));
+                       "the RDMA device cannot create another queue pair with inline writes of %u bytes: %s",
+                       INLINE_MIN, strerror(errno));
         goto fail;
     }
     if (!create_page(self)) {
@@ -185,7 +186,7 @@ struct verbs__queue *verbs__queue_create(struct fabric_link *link, struct rdma_c
     self->receives_due = VERBS__RECEIVES - VERBS__MESSAGES;
     verbs__post_receives(self);
     if (self->failed) {
-        (void)snprintf(error, error_size, "the RDMA device takes no receives: %s", strerror(errno));
+        (void)snprintf(error, error_size, "cannot post receives to the RDMA device: %s", strerror(errno));
         goto fail;
     }
     self->link = link;

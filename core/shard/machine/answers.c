@@ -265,7 +265,7 @@ bool answers__replay(const struct machine *self, const struct wire_command *comm
             outcome->replayed = wire_run_of(command) != NULL;
             outcome->status = outcome->replayed ? SLUICE_OK : SLUICE_OUTCOME_UNKNOWN;
             outcome->detail =
-                "this request was answered before, and its sender has confirmed that; it was not applied again";
+                "the client has already acknowledged the response to this request; it was not applied again";
             return true;
         }
     }

@@ -55,9 +55,9 @@ static bool condition_holds(const struct wire_operation *operation, const struct
     if ((operation->flags & WIRE_IF_VERSION) && (!live || latest->version != operation->if_version))
         why = "If-Match names a version that is not the latest one; read the object again";
     else if ((operation->flags & WIRE_IF_PRESENT) && !live)
-        why = "If-Match: * asks for an object that is there; it is not";
+        why = "If-Match: * requires that the object exists, but it does not";
     else if ((operation->flags & WIRE_IF_ABSENT) && live)
-        why = "If-None-Match: * asks that nothing is there; an object is";
+        why = "If-None-Match: * requires that the object does not exist, but it does";
     else if (operation->kind != WIRE_PUT && !live && (latest->version == 0 || !(operation->flags & WIRE_PURGE))) {
         status = latest->version != 0 ? SLUICE_DELETED : SLUICE_NOT_FOUND;
         why = latest->version != 0 ? "the object is deleted already" : "there is no such object";
@@ -128,7 +128,7 @@ static enum sluice_status write_prepare(struct machine *self, const struct entry
         const struct wire_operation *operation = view.operation;
         if (self->closed_count > 0 && machine_prefix_closed(self, view.key, operation->key_size)) {
             outcome->status = SLUICE_STALE_MAP;
-            outcome->detail = "the key belongs to another pool by now; fetch the cluster map";
+            outcome->detail = "the key now belongs to another pool; fetch the cluster map";
             return SLUICE_OK;
         }
         struct version latest;
@@ -250,7 +250,7 @@ static enum sluice_status apply_cursor(struct machine *self, const struct wire_c
         return SLUICE_OK;
     if (view.operation->key_size > MACHINE_LAMBDA_BYTES_MAX) {
         outcome->status = SLUICE_INVALID;
-        outcome->detail = "the name of a lambda is at most 48 bytes long";
+        outcome->detail = "the name of a lambda must be at most 48 bytes long";
         return SLUICE_OK;
     }
     enum sluice_status status =
@@ -290,7 +290,11 @@ static enum sluice_status apply_write(struct machine *self, const struct entry *
     }
     if (answers__full(self, command)) {
         outcome->status = SLUICE_BUSY;
-        outcome->detail = "the shard remembers as many answers as it may; nothing was applied, try again later";
+        outcome->detail =
+            answers__keyed(command) && self->dedup.time == 0 && self->keyed_count >= MACHINE_IDEMPOTENCY_MAX
+                ? "the shard has reached its limit of 131072 idempotency keys; nothing was applied, try again later"
+                : "the shard has reached its limit of 262144 unacknowledged responses or 65536 clients; nothing was "
+                  "applied, try again later";
         return SLUICE_OK;
     }
     if (of_run) {

@@ -31,7 +31,7 @@ static const char *refusal(const struct wire_delta *delta, const struct version 
                      "patch"
                    : "the value would be larger than 64 MiB with this patch; begin a new object";
     return delta->codec == WIRE_CODEC_MERGE
-               ? "the object's value is no JSON text, so that no JSON merge patch fits it; put it whole"
+               ? "the object's value is not JSON, so a JSON merge patch cannot be applied; put the whole value"
                : "the patch was not made from the value that the object has now; read it, and make the patch again";
 }
 
@@ -42,7 +42,7 @@ bool machine__patch_holds(const struct wire_operation_view *view, const struct v
     outcome->operation = number;
     if (delta.state == WIRE_DELTA_ASKED || delta.base != latest->version) {
         outcome->status = SLUICE_AGAIN;
-        outcome->detail = "another write came between; the patch is settled anew";
+        outcome->detail = "another write changed the object; the patch is resolved again against the latest version";
         return false;
     }
     if (delta.state == WIRE_DELTA_REFUSED) {

@@ -151,15 +151,15 @@ static const char *refusal(const struct machine *self, const struct entry *entry
     const bool ordered = wire_restored_in_order(head);
     const bool follows = latest->version + 1 == version->version || follows_gap(latest, version, head);
     if (version->time >= entry->time)
-        return "the backup is of a time that this cluster's clocks have not reached; set them";
+        return "the backup's time is ahead of this cluster's clocks; correct the clocks";
     const struct floor *floor = floors_find(self->versions, (struct slice){version->key, version->key_size});
     if (latest->version >= version->version || (floor != NULL && floor->mark.number >= version->version))
         return "the key holds another version of that number; restore into an empty cluster";
     if (latest->version != 0 && (latest->flags & VERSION_RESTORED) == 0)
         return "the key was written since it was restored; restore into an empty cluster";
     if (latest->version != 0 && (!ordered || !follows || latest->time >= version->time))
-        return "versions between what is here and the backup are missing; restore the backups of a chain in their "
-               "order";
+        return "versions between the store's latest and the backup are missing; restore the backups of a chain in "
+               "their order";
     if (ordered && (version->time < self->restored.time || (head->cut == 0 && version->time <= self->restored.cut)))
         return "this cluster holds a later backup already; restore the earlier one first, into an empty cluster";
     return NULL;
@@ -256,7 +256,7 @@ enum sluice_status restore__apply(struct machine *self, const struct entry *entr
         const bool ordered = wire_restored_in_order(taking.head);
         if (machine_prefix_closed(self, view.key, view.operation->key_size)) {
             outcome->status = SLUICE_STALE_MAP;
-            outcome->detail = "the key belongs to another pool by now; fetch the cluster map";
+            outcome->detail = "the key now belongs to another pool; fetch the cluster map";
             return SLUICE_OK;
         }
         enum sluice_status status = take(self, entry, &version, &taking, facts, &live_change);
@@ -270,8 +270,7 @@ enum sluice_status restore__apply(struct machine *self, const struct entry *entr
         if (taking.why != NULL || (!taking.there && ordered && version.time < restored.time)) {
             outcome->status = SLUICE_CONFLICT;
             outcome->operation = number;
-            outcome->detail =
-                taking.why != NULL ? taking.why : "versions of a restore come in the order of their times";
+            outcome->detail = taking.why != NULL ? taking.why : "restored versions must be in timestamp order";
             return SLUICE_OK;
         }
         if (taking.there)

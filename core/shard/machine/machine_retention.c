@@ -274,8 +274,8 @@ enum sluice_status machine__apply_retain(struct machine *self, const struct entr
         outcome->status = hold_add(self, holds[0], retain.map_epoch);
         if (outcome->status != SLUICE_OK) {
             outcome->detail = outcome->status == SLUICE_GONE
-                                  ? "something of that time has gone already: retention or a purge has removed it"
-                                  : "the shard holds as many times as it may (64); give one up";
+                                  ? "retention or a purge has already removed versions of that time"
+                                  : "the shard has reached its limit of 64 held timestamps; remove a hold";
             return SLUICE_OK;
         }
     } else {

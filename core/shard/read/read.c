@@ -95,7 +95,8 @@ static struct host__waiting *wait_for_it(struct replica *self, void *link, const
     if (self->waiting_count >= self->host->options.requests_max || !host__load_room(self, size)) {
         self->host->figures.refused_busy++;
         serve__text(self->host, link, header, SLUICE_BUSY,
-                    "as many reads wait for this shard as it takes; try again in a moment");
+                    "the shard's queue of waiting reads is full (at most 16384, fewer if memory is short); try again "
+                    "in a moment");
         return NULL;
     }
     struct host__waiting *waiting = calloc(1, size);
@@ -158,7 +159,7 @@ static void leave_it(struct replica *self, void *link, const struct wire_header 
     bool leads = self->paxos.role == PAXOS_LEADER;
     if (!found && host->figures.unreadable++ == 0)
         LOG_ERROR("shard",
-                  "group=%u what finds the entries can't be read: this store is damaged; others answer instead",
+                  "group=%u cannot read the index: the local database is corrupt; redirecting reads to other replicas",
                   self->group);
     if (leads && self->leave_ns == 0)
         self->leave_ns = now + LEAVE_NS;
@@ -227,7 +228,7 @@ static bool refuse_foreign(struct replica *self, void *link, const struct wire_h
     struct host *host = self->host;
     if (host->env.owns(host->env.arg, self->group, wire_query_key(query), query->key_size))
         return false;
-    serve__text(host, link, header, SLUICE_STALE_MAP, "the key belongs to another shard by the cluster map in force");
+    serve__text(host, link, header, SLUICE_STALE_MAP, "the key belongs to another shard in the current cluster map");
     return true;
 }
 

@@ -16,7 +16,7 @@ static void keep(struct host *self, uint16_t node, const void *data, size_t size
     struct peer_header header;
     struct host__frame *frame = malloc(sizeof(*frame) + size);
     if (frame == NULL) {
-        self->env.fatal(self->env.arg, SLUICE_MEMORY, "no memory for what another node counts on");
+        self->env.fatal(self->env.arg, SLUICE_MEMORY, "no memory for a message from the direct path");
         return;
     }
     memcpy(&header, data, sizeof(header));

@@ -428,8 +428,8 @@ void install__message(struct replica *self, uint16_t from, const void *data, siz
         return;
     }
     if (status != SLUICE_OK)
-        LOG_WARN("shard", "group=%u a part of node %u's snapshot, revisions %llu to %llu, can't be taken: %s",
-                 self->group, from, (unsigned long long)snapshot.first, (unsigned long long)snapshot.upto,
+        LOG_WARN("shard", "group=%u cannot install part of node %u's snapshot, revisions %llu to %llu: %s", self->group,
+                 from, (unsigned long long)snapshot.first, (unsigned long long)snapshot.upto,
                  sluice_status_text(status));
     /* Without the acknowledgement the sender pauses, and the reactor need not wait for the store. */
     if (status == SLUICE_OK && snapshot.type == PEER_SNAPSHOT_ENTRIES && versions_ingest_crowded(self->versions)) {

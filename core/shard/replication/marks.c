@@ -44,7 +44,7 @@ void host_mark_raise(struct host *self, enum host_mark_kind kind, uint16_t node,
                                       .ballot = mark.count};
     enum sluice_status status = self->env.persist(self->env.arg, &record);
     if (status != SLUICE_OK) {
-        self->env.fatal(self->env.arg, status, "a progress mark could not be written to the log");
+        self->env.fatal(self->env.arg, status, "cannot write a progress mark to the WAL");
         return;
     }
     self->marks.latest[kind][node] = mark;

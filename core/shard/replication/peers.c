@@ -12,7 +12,7 @@ static void persist_ceiling(struct host *self, const struct pairs_effect *effect
     const struct wal_record record = {.type = WAL_CEILING, .group = effect->node, .ballot = effect->ceiling};
     enum sluice_status status = self->env.persist(self->env.arg, &record);
     if (status != SLUICE_OK)
-        self->env.fatal(self->env.arg, status, "a ceiling could not be handed to the disk");
+        self->env.fatal(self->env.arg, status, "cannot write a timestamp ceiling to the WAL");
     self->ceiling_sequence = effect->sequence;
     self->ceilings_dirty = true;
 }
@@ -131,8 +131,8 @@ static void agree_on_version(struct host *self, uint16_t from, const struct peer
     uint8_t agreed = peer_version_agreed(min, max);
     if (agreed == 0 && self->peer_version[from] != PEER_SPEECHLESS)
         LOG_ERROR("shard",
-                  "node %u speaks the peer protocol's versions %u to %u, this node %u to %u: they can't work together; "
-                  "upgrade the older one, a release at a time",
+                  "node %u supports peer protocol versions %u to %u, and this node %u to %u; upgrade the older node, "
+                  "one release at a time",
                   from, min, max, PEER_VERSION_MIN, PEER_VERSION);
     self->peer_version[from] = agreed == 0 ? PEER_SPEECHLESS : agreed;
     look_at_relays(self, from);
@@ -149,8 +149,8 @@ static void receive_paxos(struct host *self, uint16_t from, const struct peer_he
         peer_paxos_read(body, size, payload, header->group, from, &self->message, self->received, &count);
     if (direct && status == SLUICE_OK && self->message.type != PAXOS_ACCEPT) {
         /* Nothing else comes that way: what might end the path can't come by it. */
-        LOG_WARN("shard", "group=%u node %u sent a message of type %u by a direct path", header->group, from,
-                 self->message.type);
+        LOG_WARN("shard", "group=%u node %u sent a message of type %u, which the direct path does not allow",
+                 header->group, from, self->message.type);
     } else if (status == SLUICE_OK) {
         struct paxos_event event = {.type = PAXOS_EVENT_MESSAGE, .message = &self->message, .direct = direct};
         self->figures.peer_messages++;
@@ -158,7 +158,7 @@ static void receive_paxos(struct host *self, uint16_t from, const struct peer_he
             replica__step(replica, &event, self->received, NULL);
     } else if (direct && replica->paxos.granted == from) {
         /* Its sender counts on it. A process that can't take it in has lost what it accepted, so it ends. */
-        self->env.fatal(self->env.arg, status, "entries that were placed by the direct path can't be taken in");
+        self->env.fatal(self->env.arg, status, "cannot accept entries from the direct path");
     } else {
         LOG_WARN("shard", "group=%u node %u sent a message that was dropped: %s", header->group, from,
                  sluice_status_text(status));
@@ -185,7 +185,7 @@ static void receive_pairs(struct host *self, uint16_t from, const struct peer_he
     if (status == SLUICE_OK)
         status = pairs_receive(&self->pairs, from, &message, host__now(self), host_time(self), &self->pairs_effects);
     if (status != SLUICE_OK) {
-        LOG_WARN("shard", "node %u sent a beat that was dropped: %s", from, sluice_status_text(status));
+        LOG_WARN("shard", "node %u sent a heartbeat that was dropped: %s", from, sluice_status_text(status));
         return;
     }
     clock__hear(self, from, &message, clock_size > 0 ? &clock : NULL);
@@ -209,7 +209,7 @@ static void receive_for_group(struct host *self, uint16_t from, const struct pee
     else if (peer_snapshot_ack_read(body, size, &ack) == SLUICE_OK)
         snapshot__acknowledged(replica, from, &ack);
     else
-        LOG_WARN("shard", "group=%u node %u sent a malformed word about a snapshot", header->group, from);
+        LOG_WARN("shard", "group=%u node %u sent a malformed snapshot message", header->group, from);
 }
 
 /* A frame that was placed by a direct path can't be told from rubbish. If a group has granted the path, its sender may
@@ -218,7 +218,7 @@ static void damaged(const struct host *self, uint16_t from)
 {
     for (const struct replica *replica = self->replicas; replica != NULL; replica = replica->next)
         if (replica->paxos.granted == from) {
-            self->env.fatal(self->env.arg, SLUICE_CORRUPT, "a message that was placed by the direct path is damaged");
+            self->env.fatal(self->env.arg, SLUICE_CORRUPT, "a message from the direct path is corrupt");
             return;
         }
 }
@@ -236,11 +236,10 @@ static void receive(struct host *self, uint16_t from, const void *data, size_t s
     memcpy(&header, data, sizeof(header));
     if (header.magic != PEER_MAGIC || header.version < PEER_VERSION_MIN || header.version > PEER_VERSION) {
         /* Damage on the way looks the same, so nothing but a beat changes what is known of the peer. */
-        LOG_WARN_ONCE(
-            "shard",
-            "node %u sent a message of the peer protocol's version %u, this node speaks %u to %u; if it goes on, "
-            "upgrade the older one, a release at a time",
-            from, header.version, PEER_VERSION_MIN, PEER_VERSION);
+        LOG_WARN_ONCE("shard",
+                      "node %u sent a message of peer protocol version %u, but this node supports %u to %u; if this "
+                      "continues, upgrade the older node, one release at a time",
+                      from, header.version, PEER_VERSION_MIN, PEER_VERSION);
         if (direct)
             damaged(self, from);
         return;
@@ -252,14 +251,14 @@ static void receive(struct host *self, uint16_t from, const void *data, size_t s
         payload = NULL;
     }
     if (peer_header_check(&header, bytes, size) != SLUICE_OK) {
-        LOG_WARN("shard", "a message from node %u was damaged on its way and is dropped", from);
+        LOG_WARN("shard", "dropped a message from node %u that was corrupted in transit", from);
         if (direct)
             damaged(self, from);
         return;
     }
     hlc_merge(&self->clock, header.time);
     if (direct && header.kind != PEER_PAXOS)
-        LOG_WARN("shard", "node %u sent a message of kind %u by a direct path", from, header.kind);
+        LOG_WARN("shard", "node %u sent a message of kind %u, which the direct path does not allow", from, header.kind);
     else if (header.kind == PEER_PAXOS)
         receive_paxos(self, from, &header, bytes, size, payload, direct);
     else if (header.kind == PEER_RELAY)

@@ -82,7 +82,7 @@ void relay__message(struct host *self, uint16_t from, uint32_t group, const uint
     size_t rest;
     if (peer_relay_read(data, size, &relay, &rest) != SLUICE_OK || (payload != NULL && rest != 0) ||
         relay.from == self->options.pairs.node) {
-        LOG_WARN("shard", "node %u sent a malformed message to be passed on", from);
+        LOG_WARN("shard", "node %u sent a malformed relay message", from);
         return;
     }
     /* Who is not heard here itself is not heard by way of others either. */

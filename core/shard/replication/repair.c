@@ -179,7 +179,7 @@ static struct host__repair *find_or_begin(struct replica *self, uint64_t revisio
         declare_lost(self, repair, now);
         return repair;
     }
-    LOG_WARN("shard", "group=%u revision %llu is damaged here; another replica is asked for it", self->group,
+    LOG_WARN("shard", "group=%u revision %llu is corrupt on this node; requesting it from another replica", self->group,
              (unsigned long long)revision);
     ask(self, repair, now);
     return repair;
@@ -304,8 +304,8 @@ void repair__pump(struct replica *self, uint64_t now)
         } else if (is_hopeless(self, repair, now)) {
             declare_lost(self, repair, now);
         } else if (now - repair->since_ns > GIVE_UP_NS) {
-            LOG_ERROR("shard", "group=%u nobody could give revision %llu, which is damaged here", self->group,
-                      (unsigned long long)repair->revision);
+            LOG_ERROR("shard", "group=%u no replica sent revision %llu in time; it stays corrupt on this node",
+                      self->group, (unsigned long long)repair->revision);
             drop(self, repair);
         } else if (now - repair->asked_ns >= ASK_AGAIN_NS) {
             ask(self, repair, now);
@@ -438,8 +438,8 @@ static void take(struct replica *self, uint16_t from, const struct peer_repair *
         buf_unref(entry.body);
     }
     if (status != SLUICE_OK) {
-        LOG_WARN("shard", "group=%u what node %u gave for the damaged revision %llu can't be taken: %s", self->group,
-                 from, (unsigned long long)given->revision, sluice_status_text(status));
+        LOG_WARN("shard", "group=%u cannot use node %u's copy of the corrupt revision %llu: %s", self->group, from,
+                 (unsigned long long)given->revision, sluice_status_text(status));
         if (status == SLUICE_CONFLICT)
             repair->lacking |= paxos_mask(from);
         return;
@@ -453,7 +453,7 @@ void repair__message(struct replica *self, uint16_t from, uint8_t kind, const vo
 {
     struct peer_repair head;
     if (size < sizeof(head) || (kind == PEER_REPAIR_ASK && size != sizeof(head))) {
-        LOG_WARN("shard", "group=%u node %u sent a malformed word about a repair", self->group, from);
+        LOG_WARN("shard", "group=%u node %u sent a malformed repair message", self->group, from);
         return;
     }
     memcpy(&head, data, sizeof(head));

@@ -60,7 +60,7 @@ static void persist_entry(struct replica *self, uint64_t index, uint64_t sequenc
                                       .entry = *slot(self, index)};
     enum sluice_status status = self->host->env.persist(self->host->env.arg, &record);
     if (status != SLUICE_OK)
-        self->host->env.fatal(self->host->env.arg, status, "an entry could not be handed to the disk");
+        self->host->env.fatal(self->host->env.arg, status, "cannot write an entry to the WAL");
     self->persist_sequence = sequence;
     self->dirty = true;
     host__busy(self);
@@ -72,7 +72,7 @@ static void persist_promise(struct replica *self, uint64_t ballot, uint64_t sequ
         .type = WAL_PROMISE, .group = self->group, .epoch = self->epoch, .ballot = ballot};
     enum sluice_status status = self->host->env.persist(self->host->env.arg, &record);
     if (status != SLUICE_OK)
-        self->host->env.fatal(self->host->env.arg, status, "a promise could not be handed to the disk");
+        self->host->env.fatal(self->host->env.arg, status, "cannot write a ballot promise to the WAL");
     self->persist_sequence = sequence;
     self->dirty = true;
     host__busy(self);
@@ -257,7 +257,7 @@ static void effect_stable(struct replica *self, uint64_t stable)
         enum sluice_status status = replica__apply(self, entry, &outcome, &reply);
         if (status != SLUICE_OK) {
             free(reply);
-            host->env.fatal(host->env.arg, status, "a stable entry could not be applied");
+            host->env.fatal(host->env.arg, status, "cannot apply a committed entry");
             return;
         }
         host->figures.applied++;
@@ -315,7 +315,7 @@ static void effect_following(struct replica *self)
     self->ahead_said = false;
     if (self->leading) {
         self->leading = false;
-        watch__end_all(self, SLUICE_NOT_LEADER, "another replica leads this shard by now");
+        watch__end_all(self, SLUICE_NOT_LEADER, "another replica leads this shard now");
         self->host->env.role(self->host->env.arg, self->group, self->epoch, false);
     }
 }
@@ -367,7 +367,7 @@ static uint32_t carry_out(struct replica *self, const struct paxos_effects *effe
         break;
     case PAXOS_EFFECT_LOST:
         if (group__note_lost(self) != SLUICE_OK)
-            self->host->env.fatal(self->host->env.arg, SLUICE_IO, "a loss could not be handed to the disk");
+            self->host->env.fatal(self->host->env.arg, SLUICE_IO, "cannot record the loss of log entries in the WAL");
         break;
     case PAXOS_EFFECT_CAUGHT_UP:
         effect_caught_up(self);
@@ -582,7 +582,7 @@ void replica__submitted(struct replica *self, uint64_t ticket)
         uint32_t capacity = self->ticket_capacity == 0 ? 64 : self->ticket_capacity * 2;
         struct host__ticket *grown = calloc(capacity, sizeof(*grown));
         if (grown == NULL) {
-            self->host->env.fatal(self->host->env.arg, SLUICE_MEMORY, "no memory to follow the disk");
+            self->host->env.fatal(self->host->env.arg, SLUICE_MEMORY, "no memory to track WAL writes");
             return;
         }
         for (uint32_t i = 0; i < self->ticket_count; i++)

@@ -86,7 +86,7 @@ static void end_transfer(struct replica *self, struct host__sending *sending, bo
 {
     struct paxos_event event = {.type = PAXOS_EVENT_SNAPSHOT_ENDED, .node = sending->node};
     LOG_INFO("shard", "group=%u the snapshot for node %u %s", self->group, sending->node,
-             done ? "is installed there" : "did not get through");
+             done ? "is installed there" : "was not installed");
     self->host->figures.snapshots_sent += done;
     sending_free(self, sending);
     if (self->paxos.role == PAXOS_LEADER)
@@ -164,7 +164,8 @@ void snapshot__begin(struct replica *self, uint16_t node)
     sending->next = self->sendings;
     self->sendings = sending;
     host__busy(self);
-    LOG_INFO("shard", "group=%u node %u lacks more than it can be fed; it is sent a snapshot", self->group, node);
+    LOG_INFO("shard", "group=%u node %u is too far behind to catch up from the log; sending it a snapshot", self->group,
+             node);
     if (self->leading)
         ask(self, sending, now);
     else

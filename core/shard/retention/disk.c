@@ -174,7 +174,7 @@ const char *disk__refusal(const struct replica *self, const struct wire_command 
         return NULL;
     if (own_pressure(self->host) >= limit || !fits(self->host, command->size))
         return explain(self->host,
-                       "the leader's disk is nearly full, so that it takes no writes; free space or drop history");
+                       "the leader's disk is nearly full, so it refuses writes; free space or drop history");
     if (quorum_below(self, limit))
         return NULL;
     return explain(self->host,

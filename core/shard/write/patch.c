@@ -328,13 +328,13 @@ static void fail(struct replica *self, struct lane *lane, enum sluice_status sta
 {
     struct host__patch *patch = lane->first;
     const struct wire_header request = {.request_id = patch->who.request_id, .shard = self->group};
-    const char *text = patch->words != NULL ? patch->words
-                       : status == SLUICE_CORRUPT
-                           ? "the value that the patch builds on is damaged, and no replica could "
-                             "give it; nothing was applied"
-                       : status == SLUICE_TOO_LARGE ? "the values that the batch's patches make are too large for one "
-                                                      "batch; send fewer at a time"
-                                                    : "the patch could not be settled; nothing was applied, try again";
+    const char *text =
+        patch->words != NULL ? patch->words
+        : status == SLUICE_CORRUPT
+            ? "the patch's base value is corrupt, and no replica supplied a good copy; nothing was applied"
+        : status == SLUICE_TOO_LARGE
+            ? "the patched values are too large for one batch; send fewer patches at a time"
+            : "the patch could not be resolved against the latest version; nothing was applied, try again";
     if (patch->who.link != NULL)
         serve__text(self->host, patch->who.link, &request, status, text);
     self->host->next_tick_ns = 0; /* others may have waited for it */

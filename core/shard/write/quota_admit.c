@@ -171,7 +171,7 @@ static void check_limit(struct verdict *verdict, struct quota__account *account,
     if (used + in_flight + adds <= limit || verdict->status == SLUICE_STORAGE_FULL)
         return;
     if (used + adds <= limit) {
-        must_wait(verdict, account, "has no room beside the writes in flight");
+        must_wait(verdict, account, "would be exceeded together with the writes in flight");
         return;
     }
     verdict->status = SLUICE_STORAGE_FULL;

@@ -86,7 +86,7 @@ void serve__elsewhere(struct replica *self, void *link, uint64_t request_id)
     enum sluice_status status = SLUICE_NOT_LEADER;
     if (voters != 0 && alive < quorum_size((uint32_t)__builtin_popcountll(voters))) {
         status = SLUICE_UNAVAILABLE;
-        text = "this shard has lost its quorum: fewer than half of its replicas can be reached; nothing was applied";
+        text = "this shard has lost its quorum: no majority of its replicas is reachable; nothing was applied";
     }
     struct wire_header header = serve__header(host, request_id, self->group, status, 0, strlen(text));
     header.node = self->paxos.leader == host->options.pairs.node ? 0 : self->paxos.leader;
@@ -102,8 +102,8 @@ void serve__not_leader(struct replica *self, void *link, uint64_t request_id)
 
 void serve__lost(struct replica *self, const struct host__pending *who)
 {
-    static const char text[] =
-        "the leader changed while the write was under way; it may have been applied: repeat it with the same key";
+    static const char text[] = "the leader changed while the write was under way; it may have been applied: retry with "
+                               "the same idempotency key";
     if (who->link == NULL)
         return;
     const struct wire_header header =
@@ -287,7 +287,7 @@ void serve__written(struct replica *self, const struct host__pending *who, const
         built = bytes_append(&body, outcome->detail, strlen(outcome->detail));
     }
     if (built == SLUICE_GONE) {
-        static const char text[] = "the write was applied when it came first; what it made is no longer kept";
+        static const char text[] = "an earlier attempt of this write was applied, but its version is no longer kept";
         status = SLUICE_GONE;
         body.size = 0;
         built = bytes_append(&body, text, sizeof(text) - 1);
@@ -308,7 +308,7 @@ static const char *write_error(struct host *self, const struct wire_header *head
     struct wire_operation_view view;
     size_t offset = 0;
     if (command->kind == WIRE_COMMAND_LATENESS)
-        return "a shard's leader alone says what the lateness is; change the pool";
+        return "only a shard's leader sets the lateness; change the pool's policy";
     if (command->kind == WIRE_COMMAND_CLOCK)
         return "only a shard's leader reports clock steps";
     if (command->kind == WIRE_COMMAND_FORGET)
@@ -324,7 +324,7 @@ static const char *write_error(struct host *self, const struct wire_header *head
     if (command->kind == WIRE_COMMAND_CURSOR || command->kind == WIRE_COMMAND_OPEN_PREFIX ||
         command->kind == WIRE_COMMAND_COMMIT || command->kind == WIRE_COMMAND_FENCE ||
         command->kind == WIRE_COMMAND_CLOSE_PREFIX || command->kind == WIRE_COMMAND_RETAIN)
-        return command->operation_count == 1 ? NULL : "one operation was expected";
+        return command->operation_count == 1 ? NULL : "expected one operation";
     const char *why = NULL;
     if (command->kind == WIRE_COMMAND_RESTORE && wire_restore_read(command, &why) != SLUICE_OK)
         return why;
@@ -333,9 +333,9 @@ static const char *write_error(struct host *self, const struct wire_header *head
         if (why != NULL)
             return why;
         if (wire_key_internal(view.key, view.operation->key_size) && (header->flags & WIRE_FLAG_ADMIN) == 0)
-            return "keys below _sluice/ are the store's own";
+            return "keys below _sluice/ are reserved for the store";
         if ((view.operation->flags & WIRE_OBJECT_TIME) && view.operation->object_time == 0)
-            return "an object time lies after 1970";
+            return "an event time must be after 1970";
         if (stored_type_may_have_labels(view.content_type, view.operation->content_type_size) &&
             (why = stored_type_error(view.content_type, view.operation->content_type_size)) != NULL)
             return why;
@@ -394,7 +394,8 @@ static void serve_patch(struct replica *self, struct buf *copy, const struct wir
         return;
     }
     if (status == SLUICE_BUSY)
-        snprintf(error, sizeof(error), "as many patches wait as the shard takes; nothing was applied, try again");
+        snprintf(error, sizeof(error),
+                 "the shard has reached its limit of 512 waiting patches; nothing was applied, try again");
     buf_unref(copy);
     serve__text(self->host, who->link, header, status, error);
 }
@@ -427,18 +428,19 @@ static const char *refusal(struct replica *self, const struct wire_header *heade
         return "the volatile pools' memory is used up on a node of this shard; delete objects or a pool, or raise "
                "--volatile-bytes";
     if (*status != SLUICE_OK)
-        return "the volatile pool's history is making room for new versions; nothing was applied, try again";
+        return "the volatile pool is dropping history to free memory; nothing was applied, try again";
     (void)host__turn_wall(host); /* brings the clock up to date where no round has */
     *status = SLUICE_DEADLINE;   /* its entry's time would lie beyond: that it is not proposed costs nobody anything */
     if (command->deadline != 0 && host->clock.last > command->deadline && !machine_answered(self->machine, command))
-        return "the write came after its deadline; it was not applied";
+        return "the write arrived after its deadline; it was not applied";
     *status = SLUICE_BUSY;
     if (machine_crowded(self->machine, command))
-        return "the shard remembers as many answers to this writer as it may; nothing was applied, try again later";
+        return "the shard's deduplication table is nearly full, and this client has reached its limit of 4096 "
+               "unacknowledged responses; nothing was applied, try again later";
     if (machine_outbox_waits(self->machine, command)) /* or every replica would log it only to refuse it */
         return "too many committed effects of lambdas have yet to be sent";
     if (!replica__takes_writes(self) || !host__write_room(self, header->body_size))
-        return "as many writes are in flight as the shard takes; nothing was applied, try again";
+        return "the shard's write queue is full; nothing was applied, try again";
     return NULL;
 }
 
@@ -470,7 +472,7 @@ static void serve_write(struct replica *self, void *link, const struct wire_head
         return;
     }
     if (body_crc(host, body, header->body_size) != header->body_crc) {
-        serve__text(host, link, header, SLUICE_CORRUPT, "the write's checksum does not fit its bytes; send it again");
+        serve__text(host, link, header, SLUICE_CORRUPT, "the write's checksum does not match its bytes; send it again");
         return;
     }
     why = write_error(host, header, command);
@@ -484,7 +486,7 @@ static void serve_write(struct replica *self, void *link, const struct wire_head
     }
     if (!all_owned(self, command)) {
         serve__text(host, link, header, SLUICE_STALE_MAP,
-                    "the key belongs to another shard by the cluster map in force");
+                    "the key belongs to another shard in the current cluster map");
         return;
     }
     if (self->triggers && machine_makes_versions(command)) {
@@ -556,7 +558,7 @@ static void serve_map_change(struct replica *self, void *link, const struct wire
         replica__queue(self, copy, crc32c(body, header->body_size), ENTRY_MAP, &who) != SLUICE_OK) {
         buf_unref(copy);
         serve__text(self->host, link, header, SLUICE_BUSY,
-                    "the map group takes no more changes now; nothing was applied, try again");
+                    "the queue of cluster map changes is full; nothing was applied, try again");
     }
 }
 
@@ -571,7 +573,7 @@ static bool take_time(struct host *self, void *link, const struct wire_header *h
     }
     if (header->after > header->time || !clock__in_doubt(self)) {
         serve__text(self, link, header, SLUICE_INVALID,
-                    "Sluice-After lies in the future, more than 500 ms ahead of the store's time; pass only a "
+                    "Sluice-After is in the future, more than 500 ms ahead of the store's time; pass only a "
                     "Sluice-Time that this store returned");
         return false;
     }
@@ -649,8 +651,9 @@ void serve__message(struct host *self, void *link, const struct wire_header *hea
         if (status != SLUICE_OK)
             serve__text(self, link, header, status, why);
         else if (query->flags & WIRE_QUERY_OBJECT_CLOCK)
-            serve__text(self, link, header, SLUICE_INVALID,
-                        "a watch follows versions as they come, and has no object clock; each event tells both times");
+            serve__text(
+                self, link, header, SLUICE_INVALID,
+                "a watch cannot use the object clock; each event has both its commit timestamp and its event time");
         else if (replica->paxos.role != PAXOS_LEADER ||
                  (replica->epoch > 1 && machine_began(replica->machine) == 0)) /* it cannot tell yet what was lost */
             serve__elsewhere(replica, link, header->request_id);

@@ -16,10 +16,11 @@ static const char *refusal(const struct wire_command *command, enum sluice_statu
                "or restore";
     *status = SLUICE_INVALID;
     if ((view.operation->flags & (WIRE_IF_VERSION | WIRE_IF_ABSENT | WIRE_IF_PRESENT)) != 0)
-        return "a trigger pool stores nothing that a condition could be compared with; leave it out";
+        return "a trigger pool stores nothing, so a write cannot have a condition; leave it out";
     *status = SLUICE_TOO_LARGE;
     if (view.operation->value_size > WIRE_EVENT_BYTES_MAX)
-        return "an event of a trigger pool is at most 1 MiB long; put a larger value elsewhere and name its key here";
+        return "an event of a trigger pool must be at most 1 MiB long; put a larger value elsewhere and name its key "
+               "here";
     *status = SLUICE_OK;
     return NULL;
 }
@@ -55,14 +56,14 @@ void trigger__serve(struct replica *self, void *link, const struct wire_header *
     }
     if (!surely_leads(self)) {
         serve__text(host, link, header, SLUICE_AGAIN,
-                    "it is not certain yet that this node leads the shard; nothing was dispatched, try again");
+                    "this node has not confirmed its leadership of the shard yet; nothing was dispatched, try again");
         return;
     }
     /* Above all that was said to be closed, here or by an earlier leader. */
     hlc_merge(&host->clock, paxos_time_floor(&self->paxos));
     const struct entry entry = {.time = hlc_now(&host->clock, host__turn_wall(host))};
     if (command->deadline != 0 && entry.time > command->deadline) {
-        serve__text(host, link, header, SLUICE_DEADLINE, "the event came after its deadline; it was not dispatched");
+        serve__text(host, link, header, SLUICE_DEADLINE, "the event arrived after its deadline; it was not dispatched");
         return;
     }
     const struct wire_operation_view view = wire_operation_first(command);

@@ -66,5 +66,5 @@ enum sluice_status cold_clock_close(struct cold_clock *self)
     rocksdb_iter_destroy(self->iterator);
     const struct cold *cold = self->cold;
     free(self);
-    return failure == NULL ? SLUICE_OK : cold__error(cold, "walking the object clock", failure);
+    return failure == NULL ? SLUICE_OK : cold__error(cold, "scanning the event time index", failure);
 }

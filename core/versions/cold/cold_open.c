@@ -168,7 +168,7 @@ static enum sluice_status check_stamp(struct cold *self, char *error, size_t err
     size_t size = 0;
     char *found = rocksdb_get(self->db, self->point, "V", 1, &size, &failure);
     if (failure != NULL) {
-        snprintf(error, error_size, "the store cannot be read: %s", failure);
+        snprintf(error, error_size, "the local database cannot be read: %s", failure);
         return cold__error(self, "reading the format", failure);
     }
     if (found == NULL)
@@ -178,14 +178,15 @@ static enum sluice_status check_stamp(struct cold *self, char *error, size_t err
         memcpy(&stamp, found, sizeof(stamp));
     rocksdb_free(found);
     if (stamp.magic != COLD_STAMP_MAGIC || stamp.format == 0) {
-        snprintf(error, error_size, "the store does not say which format it has");
+        snprintf(error, error_size, "the local database has no format record");
         return SLUICE_CORRUPT;
     }
     self->format = stamp.format;
     if (stamp.format <= COLD_FORMAT)
         return SLUICE_OK;
-    snprintf(error, error_size, "the store has format %u, this release reads %u; use the release that wrote it",
-             stamp.format, COLD_FORMAT);
+    snprintf(error, error_size,
+             "the local database has format %u, this release reads %u; use the release that wrote it", stamp.format,
+             COLD_FORMAT);
     return SLUICE_VERSION;
 }
 
@@ -215,7 +216,7 @@ static enum sluice_status check_directory(const char *path, char *error, size_t 
     }
     DIR *directory = opendir(path);
     if (directory == NULL) {
-        snprintf(error, error_size, "cannot read the directory %s: %s; name another one for the store", path,
+        snprintf(error, error_size, "cannot read the directory %s: %s; name another one for the database", path,
                  strerror(errno));
         return SLUICE_IO;
     }
@@ -223,10 +224,10 @@ static enum sluice_status check_directory(const char *path, char *error, size_t 
     closedir(directory);
     if (!orphans)
         return SLUICE_OK;
-    snprintf(
-        error, error_size,
-        "the store in %s has lost its file CURRENT; restore the directory, or move it away to fetch all from the peers",
-        path);
+    snprintf(error, error_size,
+             "the database in %s has lost its file CURRENT; restore the directory, or move it away to rebuild it from "
+             "replicas",
+             path);
     return SLUICE_CORRUPT;
 }
 
@@ -245,7 +246,7 @@ enum sluice_status cold_open(struct cold *self, const struct store_options *opti
     if (self->records == NULL || self->filter == NULL) {
         records_destroy(self->records);
         key_filter_destroy(self->filter);
-        snprintf(error, error_size, "no memory for the store");
+        snprintf(error, error_size, "no memory for the storage engine");
         return SLUICE_MEMORY;
     }
     if (options->memory)
@@ -263,7 +264,7 @@ enum sluice_status cold_open(struct cold *self, const struct store_options *opti
     self->db = rocksdb_open(self->options, options->path, &failure);
     enum sluice_status status;
     if (failure != NULL) {
-        snprintf(error, error_size, "the store in %s cannot be opened: %s", options->path, failure);
+        snprintf(error, error_size, "the database in %s cannot be opened: %s", options->path, failure);
         status = cold__error(self, "opening", failure);
         self->db = NULL;
         cold_close(self);

@@ -16,7 +16,7 @@ static enum sluice_status piece_read(const struct cold *self, uint32_t group, ui
     size_t key_size = cold__piece_key(key, group, revision, piece), found_size;
     rocksdb_pinnableslice_t *found = rocksdb_get_pinned(self->db, self->point, (const char *)key, key_size, &failure);
     if (failure != NULL)
-        return cold__error(self, "reading a piece", failure);
+        return cold__error(self, "reading a chunk", failure);
     if (found == NULL)
         return SLUICE_NOT_FOUND;
     struct slice bytes;
@@ -27,7 +27,7 @@ static enum sluice_status piece_read(const struct cold *self, uint32_t group, ui
     rocksdb_pinnableslice_destroy(found);
     if (whole)
         return SLUICE_OK;
-    LOG_ERROR("store", "group=%u piece %u of revision %llu is damaged", group, piece, (unsigned long long)revision);
+    LOG_ERROR("store", "group=%u chunk %u of revision %llu is corrupt", group, piece, (unsigned long long)revision);
     return SLUICE_CORRUPT;
 }
 

@@ -21,7 +21,7 @@ static enum sluice_status get(const struct cold *self, const void *key, size_t k
 
 static enum sluice_status damaged(uint32_t group, const char *what, uint64_t number)
 {
-    LOG_ERROR("store", "group=%u %s %llu is damaged", group, what, (unsigned long long)number);
+    LOG_ERROR("store", "group=%u %s %llu is corrupt", group, what, (unsigned long long)number);
     return SLUICE_CORRUPT;
 }
 
@@ -58,7 +58,7 @@ enum sluice_status cold_progress(const struct cold *self, char kind, uint32_t gr
         memcpy(&progress, value, sizeof(progress));
     rocksdb_pinnableslice_destroy(found);
     if (size != sizeof(progress) || progress.crc != cold__progress_crc(&progress, kind, group))
-        return damaged(group, "the record of its progress", 0);
+        return damaged(group, "the progress record", 0);
     *revision = progress.revision;
     return progress.epoch == epoch ? SLUICE_OK : SLUICE_NOT_FOUND;
 }
@@ -146,7 +146,7 @@ enum sluice_status cold_entry(const struct cold *self, uint32_t group, uint64_t 
 static enum sluice_status entry_expected(enum sluice_status status, uint32_t group, uint64_t revision)
 {
     if (status == SLUICE_NOT_FOUND)
-        return damaged(group, "the store has lost an entry: revision", revision);
+        return damaged(group, "an entry is missing from the database: revision", revision);
     return status == SLUICE_CORRUPT ? damaged(group, "revision", revision) : status;
 }
 
@@ -194,7 +194,7 @@ enum sluice_status cold__whole_version(const struct cold *self, uint32_t group, 
         !version_time_fits(record->flags, record->time, entry.time) ||
         memcmp(entry.body->data + record->key_offset, key.data, key.size) != 0) {
         buf_unref(entry.body);
-        return damaged(group, "the index does not fit the entry of revision", record->revision);
+        return damaged(group, "the index does not match its entry: revision", record->revision);
     }
     out->owner = entry.body;
     out->key = (const char *)entry.body->data + record->key_offset;

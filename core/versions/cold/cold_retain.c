@@ -54,6 +54,6 @@ enum sluice_status cold__aside_at(const struct cold *self, uint32_t group, struc
     rocksdb_iter_get_error(iterator, &failure);
     rocksdb_iter_destroy(iterator);
     if (failure != NULL)
-        return cold__error(self, "reading what is held", failure);
+        return cold__error(self, "reading the retained versions", failure);
     return status != SLUICE_OK ? status : *number == 0 ? SLUICE_NOT_FOUND : SLUICE_OK;
 }

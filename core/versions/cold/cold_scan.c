@@ -13,7 +13,7 @@ static enum sluice_status iterator_status(const struct cold *self, rocksdb_itera
 {
     char *failure = NULL;
     rocksdb_iter_get_error(iterator, &failure);
-    return failure == NULL ? SLUICE_OK : cold__error(self, "walking the index", failure);
+    return failure == NULL ? SLUICE_OK : cold__error(self, "scanning the index", failure);
 }
 
 bool cold__stands_at(const rocksdb_iterator_t *iterator, uint32_t group, struct slice *key, uint64_t *number)

@@ -48,7 +48,7 @@ static enum sluice_status open_cold(struct store *self, const struct store_optio
     enum sluice_status status = SLUICE_CORRUPT;
     self->compactions_paused = !options->memory && !store__tables_fit(self);
     if (condemned)
-        snprintf(error, error_size, "the store in %s was found damaged while it was used; move it away", options->path);
+        snprintf(error, error_size, "the database in %s was found corrupt while in use; move it away", options->path);
     else
         status = cold_open(&self->cold, options, self->compactions_paused, error, error_size);
     if (status == SLUICE_CORRUPT && may_set_aside) {
@@ -81,7 +81,7 @@ enum sluice_status store_open(const struct store_options *options, struct store 
 {
     enum sluice_status status = SLUICE_MEMORY;
     if (error_size > 0)
-        snprintf(error, error_size, "no memory for the store");
+        snprintf(error, error_size, "no memory for the storage engine");
     struct store *self = memory__allocate_zeroed(1, sizeof(*self));
     if (self == NULL)
         return status;

@@ -84,14 +84,14 @@ bool store_has_room_aside(const char *path, char *why, size_t why_size)
     uint64_t bytes, total, room = store_free_bytes(path, &total);
     snprintf(parent, sizeof(parent), "%.*s", slash == NULL ? 1 : (int)(slash + 1 - path), slash == NULL ? "." : path);
     if (!join(begin, slash == NULL ? path : slash + 1, ASIDE) || count_files(parent, begin, &bytes) > 0) {
-        snprintf(why, why_size,
-                 "it is not the first one here: see whether the disk can be trusted, then remove %s" ASIDE "*", path);
+        snprintf(why, why_size, "an earlier database is still quarantined: check the disk, then remove %s" ASIDE "*",
+                 path);
         return false;
     }
     (void)count_files(path, "", &bytes);
     if (total == 0 || room > bytes + total / ROOM_PART)
         return true;
-    snprintf(why, why_size, "there is no room for another store of %llu MiB beside it",
+    snprintf(why, why_size, "the disk has no space for a second database of %llu MiB",
              (unsigned long long)(bytes >> 20));
     return false;
 }
@@ -118,13 +118,10 @@ enum sluice_status store__set_aside(const char *path, char *error, size_t error_
     bool done = join(fresh, path, ".new") && join(aside, path, name) && (mkdir(fresh, 0700) == 0 || errno == EEXIST) &&
                 make_mark(fresh, "/" MARK_ASIDE) && rename(path, aside) == 0 && rename(fresh, path) == 0;
     if (!done) {
-        snprintf(error, error_size, "the damaged store in %s cannot be set aside: %s", path, strerror(errno));
+        snprintf(error, error_size, "cannot quarantine the corrupt database in %s: %s", path, strerror(errno));
         return SLUICE_IO;
     }
-    LOG_ERROR("store",
-              "the store was damaged and is set aside as %s; an empty one takes its place, to be filled by "
-              "the peers",
-              aside);
+    LOG_ERROR("store", "the corrupt database is quarantined as %s; rebuilding it from replicas", aside);
     return SLUICE_OK;
 }
 
@@ -139,14 +136,14 @@ void store_rest(struct store *self)
     char *failure = NULL;
     rocksdb_set_options(self->cold.db, 1, key, value, &failure);
     if (failure != NULL)
-        (void)cold__error(&self->cold, "ceasing to merge tables", failure);
+        (void)cold__error(&self->cold, "stopping compactions", failure);
 }
 
 void store_condemn(struct store *self, enum store_verdict verdict)
 {
     const char *name = verdict == STORE_UNUSABLE ? "/" MARK_UNUSABLE : "/" MARK_CONDEMNED;
     if (self->cold.env == NULL && verdict != STORE_SOUND && !make_mark(self->path, name))
-        LOG_ERROR("store", "that %s is damaged cannot be noted: %s", self->path, strerror(errno));
+        LOG_ERROR("store", "cannot mark %s as corrupt: %s", self->path, strerror(errno));
 }
 
 enum sluice_status store_settle(struct store *self)

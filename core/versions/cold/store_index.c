@@ -27,7 +27,7 @@ void store__fail(struct store *self, enum sluice_status status)
     int none = SLUICE_OK;
     pthread_mutex_lock(&self->mutex);
     if (atomic_compare_exchange_strong(&self->error, &none, (int)status))
-        LOG_ERROR("store", "nothing more is written: %s", sluice_status_text(status));
+        LOG_ERROR("store", "the storage engine has stopped writing: %s", sluice_status_text(status));
     pthread_cond_broadcast(&self->progress);
     pthread_mutex_unlock(&self->mutex);
     store__ring_news(self);
@@ -335,11 +335,10 @@ static bool await_room(struct store *self)
         if (full && stop)
             return false;
         if (full != atomic_exchange(&self->full, full))
-            LOG_WARN(
-                "store",
-                full ? "%s has %llu MiB left and %llu are needed: what was written stays in the log until there is room"
-                     : "%s has room again: %llu MiB, and %llu are needed",
-                self->path, (unsigned long long)(free_bytes >> 20), (unsigned long long)(needed >> 20));
+            LOG_WARN("store",
+                     full ? "%s has %llu MiB left and %llu are needed: writes stay in the WAL until there is free space"
+                          : "%s has free space again: %llu MiB, and %llu are needed",
+                     self->path, (unsigned long long)(free_bytes >> 20), (unsigned long long)(needed >> 20));
         if (!full)
             return true;
         const struct timespec again = {.tv_nsec = ROOM_AGAIN_NS};

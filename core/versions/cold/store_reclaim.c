@@ -210,7 +210,7 @@ static void work(struct store *self, struct job *job)
                   (unsigned long long)(job->backoff_ns / NS_PER_S), self->path);
     if (result == ATTEMPT_NO_ROOM && job->last != ATTEMPT_NO_ROOM)
         LOG_WARN("store",
-                 "deleted data stays on the disk until there is room to compact it: %llu MiB are free, and %llu MiB "
+                 "deleted data stays on the disk until there is space to compact it: %llu MiB are free, and %llu MiB "
                  "would be enough",
                  (unsigned long long)(store__room(self, &total) >> 20),
                  (unsigned long long)(atomic_load(&self->reserve_bytes) >> 20));

@@ -219,7 +219,7 @@ bool store__load_piece(struct store_load *self)
     if (failure != NULL && strstr(failure, "Result incomplete") == failure)
         more = pass_deleted(self);
     else if (failure != NULL) /* it is met again by who needs it, and dealt with then */
-        LOG_WARN("store", "no more of the index is read into memory: %s", failure);
+        LOG_WARN("store", "stopped loading the index into memory: %s", failure);
     else if (!more)
         more = next_round(self);
     rocksdb_free(failure);

@@ -137,8 +137,8 @@ static void drop_entry(struct sweep *self, const struct dropped *version, uint32
             memcpy(&count, found, sizeof(count));
         rocksdb_free(found);
         if (size != sizeof(count) || count.crc != cold__count_crc(count.left, key, key_size)) {
-            LOG_ERROR("store", "group=%u how many versions revision %llu has is damaged: it stays", self->group,
-                      (unsigned long long)revision);
+            LOG_ERROR("store", "group=%u the version count of revision %llu is corrupt; retention keeps that entry",
+                      self->group, (unsigned long long)revision);
             return;
         }
         if (count.left > versions) {

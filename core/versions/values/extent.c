@@ -69,6 +69,6 @@ enum sluice_status values_extent_find(const struct cold *cold, uint32_t group, u
     rocksdb_pinnableslice_destroy(found);
     if (valid)
         return SLUICE_OK;
-    LOG_ERROR("store", "group=%u the extent of revision %llu is damaged", group, (unsigned long long)revision);
+    LOG_ERROR("store", "group=%u the extent of revision %llu is corrupt", group, (unsigned long long)revision);
     return SLUICE_CORRUPT;
 }

@@ -29,7 +29,7 @@ static enum sluice_status read_piece(int fd, const char *path, uint64_t offset, 
     }
     if (done == size && crc32c(out, size) == crc)
         return SLUICE_OK;
-    LOG_ERROR("store", "%s is damaged in the %zu bytes at %llu", path, size, (unsigned long long)offset);
+    LOG_ERROR("store", "%s is corrupt in the %zu bytes at %llu", path, size, (unsigned long long)offset);
     return SLUICE_CORRUPT;
 }
 

@@ -98,7 +98,7 @@ static enum sluice_status prepare_first(struct wal *self, char *error, size_t er
     self->checkpoint_due = wal__mark_dying(self) || self->cut;
     pthread_mutex_unlock(&self->mutex);
     if (status != SLUICE_OK)
-        snprintf(error, error_size, "the log's first segment of %llu bytes cannot be made: %s",
+        snprintf(error, error_size, "cannot create the first WAL segment of %llu bytes: %s",
                  (unsigned long long)self->device.segment_bytes, sluice_status_text(status));
     return status;
 }
@@ -112,7 +112,7 @@ static enum sluice_status settle_damage(struct wal *self, char *error, size_t er
     if (status == SLUICE_OK && atomic_load(&self->holds))
         status = SLUICE_STORAGE_FULL;
     if (status != SLUICE_OK)
-        snprintf(error, error_size, "that the log was damaged cannot be written to it: %s", sluice_status_text(status));
+        snprintf(error, error_size, "cannot record the corruption in the WAL: %s", sluice_status_text(status));
     self->cut = false;
     return status;
 }

@@ -61,7 +61,7 @@ static int open_segment(struct directory *self, uint64_t number)
     if (self->direct) {
         fd = openat(self->fd, name, O_RDWR | O_DIRECT | O_DSYNC | O_CLOEXEC);
         if (fd < 0 && errno == EINVAL) {
-            LOG_WARN("wal", "this file system knows no O_DIRECT; writes go through the page cache");
+            LOG_WARN("wal", "this file system does not support O_DIRECT; writes go through the page cache");
             self->direct = false;
         }
     }
@@ -314,7 +314,7 @@ enum sluice_status wal_device_open_directory(const char *path, uint64_t segment_
     if (segment_bytes == 0)
         segment_bytes = WAL_SEGMENT_BYTES;
     if (segment_bytes < WAL_SEGMENT_BYTES_MIN || segment_bytes % WAL_BLOCK_BYTES != 0) {
-        snprintf(error, error_size, "a segment has at least %u bytes, in steps of %u; came: %" PRIu64,
+        snprintf(error, error_size, "a segment must have at least %u bytes, in steps of %u; got: %" PRIu64 "",
                  WAL_SEGMENT_BYTES_MIN, WAL_BLOCK_BYTES, segment_bytes);
         return SLUICE_INVALID;
     }

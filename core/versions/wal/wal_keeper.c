@@ -11,7 +11,7 @@ static void add_ready(struct wal *self, uint64_t number)
     self->ready[self->ready_count++] = number;
     self->keeper_wanted = false;
     if (atomic_exchange(&self->full, false))
-        LOG_WARN("wal", "the disk has room for another segment again");
+        LOG_WARN("wal", "the disk has space for another WAL segment again");
     pthread_cond_broadcast(&self->ready_changed);
 }
 
@@ -52,7 +52,7 @@ void wal__keep(struct wal *self)
                 self->keeper_wanted = false;
                 self->keeper_error = status;
                 if (status == SLUICE_STORAGE_FULL && !atomic_exchange(&self->full, true))
-                    LOG_WARN("wal", "the disk has no room for another segment of %llu bytes",
+                    LOG_WARN("wal", "the disk has no space for another WAL segment of %llu bytes",
                              (unsigned long long)self->device.segment_bytes);
                 pthread_cond_broadcast(&self->ready_changed);
             }

@@ -42,7 +42,7 @@ struct recovery {
 static enum sluice_status damaged(struct recovery *self, uint64_t number, uint64_t offset, uint64_t missing,
                                   const char *what)
 {
-    LOG_ERROR("wal", "segment %" PRIu64 " is damaged at offset %" PRIu64 ": %s", number, offset, what);
+    LOG_ERROR("wal", "segment %" PRIu64 " is corrupt at offset %" PRIu64 ": %s", number, offset, what);
     if (self->wal->damaged != NULL) {
         const struct wal_damage damage = {.segment = number, .offset = offset, .what = what};
         self->wal->damaged(self->replay->arg, &damage);
@@ -51,8 +51,8 @@ static enum sluice_status damaged(struct recovery *self, uint64_t number, uint64
         return SLUICE_OK;
     }
     return FAIL(self, SLUICE_CORRUPT,
-                "the log is damaged in segment %016" PRIx64 " at offset %" PRIu64
-                ": %s; this replica cannot vouch for what it acknowledged: move its data away and let it join anew",
+                "the WAL is corrupt in segment %016" PRIx64 " at offset %" PRIu64
+                ": %s; acknowledged writes may be missing: move the data directory away and let the node rejoin",
                 number, offset, what);
 }
 
@@ -261,10 +261,10 @@ static enum sluice_status check_listed(struct recovery *self)
             status = damaged(self, listed.number, 0, listed.first_sequence, "the segment is missing");
         else if (segment->first_sequence != listed.first_sequence)
             status = damaged(self, segment->number, 0, listed.first_sequence,
-                             segment->unread ? "it cannot be read" : "its first batch is no longer whole");
+                             segment->unread ? "it cannot be read" : "its first batch is corrupt");
         else if (segment->last_sequence < listed.last_sequence)
             status = damaged(self, segment->number, segment->end, segment->last_sequence + 1,
-                             segment->unread ? "it cannot be read" : "a batch that was durable is no longer whole");
+                             segment->unread ? "it cannot be read" : "a durable batch is corrupt");
         if (status != SLUICE_OK)
             return status;
         if (segment != NULL)
@@ -320,7 +320,7 @@ static enum sluice_status choose(struct recovery *self)
             names_itself || (segment->live && segment->first_sequence <= from && segment->last_sequence >= from);
     }
     if (!names_itself)
-        return FAIL(self, SLUICE_CORRUPT, "the log's checkpoint does not count its own segment");
+        return FAIL(self, SLUICE_CORRUPT, "the log's checkpoint does not include its own segment");
     if (self->count > 0)
         qsort(self->segments, self->count, sizeof(struct wal__segment *), by_sequence);
     return check_sequence(self);
@@ -345,9 +345,9 @@ static enum sluice_status check_end(struct recovery *self)
         const char *what = NULL;
         bool ends = i + 1 >= self->live_count; /* in the others what follows is known already */
         if (ends && (segment == tail ? segment->later_sequence > last + 1 : segment->later_sequence > last))
-            what = "a batch is not whole, and a later one follows";
+            what = "a batch is incomplete, and a later one follows";
         else if (segment->stray_sequence > last + 1 && segment->stray_log == self->wal->log)
-            what = "a batch stands there that belongs elsewhere";
+            what = "a batch is at the wrong position";
         else if (ends && segment->unread)
             what = "it cannot be read";
         enum sluice_status status =
@@ -496,7 +496,7 @@ static enum sluice_status replay_batch(struct recovery *self, struct wal__segmen
     }
     if (status == SLUICE_CORRUPT)
         return FAIL(self, SLUICE_CORRUPT,
-                    "segment %016" PRIx64 " holds a record at offset %" PRIu64 " that is not what its batch says",
+                    "segment %016" PRIx64 " holds a record at offset %" PRIu64 " that does not match its batch",
                     segment->number, header->offset);
     return status;
 }

@@ -51,7 +51,7 @@ void wal__fail(struct wal *self, enum sluice_status status, const char *what)
 {
     int none = SLUICE_OK;
     if (atomic_compare_exchange_strong(&self->error, &none, (int)status))
-        LOG_ERROR("wal", "%s: %s; the log takes nothing more", what, sluice_status_text(status));
+        LOG_ERROR("wal", "%s: %s; the WAL accepts no more writes", what, sluice_status_text(status));
     ring(self);
 }
 
@@ -200,8 +200,8 @@ static bool finish_batch(struct wal *self, uint32_t flags)
     enum sluice_status status = write_out(self, gathered, self->held_body, flags);
     bool full = status == SLUICE_STORAGE_FULL;
     if (atomic_exchange(&self->holds, full) != full)
-        LOG_WARN("wal", full ? "the disk has no room for what is to be written; it waits until there is"
-                             : "the disk has room again; what waited is written");
+        LOG_WARN("wal", full ? "the disk is full; WAL writes wait until there is free space"
+                             : "the disk has free space again; WAL writes continue");
     if (full) {
         self->held_flags = flags;
         return false;

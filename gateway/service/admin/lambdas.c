@@ -25,7 +25,7 @@ static bool choose_name(struct service_call *call, const json_t *manifest, char 
     const json_t *member = json_object_get(manifest, "name");
     const char *name = service_text(call, "name"), *stated = json_string_value(member), *advice = "";
     if (name == NULL && stated == NULL && member != NULL)
-        return service_refuse(call, SLUICE_INVALID, "the manifest's name is a string");
+        return service_refuse(call, SLUICE_INVALID, "the manifest's name must be a string");
     if (call->value_size == 0 && json_object_get(manifest, "object") == NULL)
         return service_refuse(call, SLUICE_INVALID,
                               "the part file is missing or empty, and the manifest names no \"object\" instead");
@@ -105,7 +105,7 @@ static void change_parked(struct service_call *call, bool skip)
                                                 .version = service_number(call, "version"),
                                                 .skip = skip};
     if (parked.version != 0 && key == NULL) {
-        (void)service_refuse(call, SLUICE_INVALID, "a version is one of a key: give key too");
+        (void)service_refuse(call, SLUICE_INVALID, "version needs a key");
         service_fail(call, HANDLER_DONE(call));
         return;
     }

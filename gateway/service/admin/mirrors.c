@@ -75,7 +75,7 @@ static void submit(struct service_call *call, const struct handover *wanted)
     }
     free(self);
     json_decref(wanted->task.arguments);
-    (void)service_refuse(call, SLUICE_BUSY, "the gateway has no room for another request about mirrors; try again");
+    (void)service_refuse(call, SLUICE_BUSY, "the gateway has no capacity for another request about mirrors; try again");
     service_fail(call, wanted->done, wanted->arg);
 }
 

@@ -15,7 +15,7 @@ static bool addresses_good(struct service_call *call)
         if (strlen(text) > ADDRESS_BYTES_MAX || !address_known(text))
             return service_refuse(
                 call, SLUICE_INVALID,
-                "\"addresses\" is a list of texts like tcp:HOST:PORT, where the other nodes reach this one");
+                "\"addresses\" must be a list of strings like tcp:HOST:PORT, where the other nodes reach this one");
     }
     return true;
 }
@@ -69,7 +69,7 @@ void nodes__transfer(struct service_call *call)
 {
     if (call->arguments == NULL) {
         (void)service_refuse(call, SLUICE_INVALID,
-                             "say whose lead is to be moved: \"shard\", or \"from\" a node, or \"to\" one");
+                             "choose the leadership to transfer with \"shard\", \"from\" or \"to\"");
         service_fail(call, HANDLER_DONE(call));
         return;
     }

@@ -155,15 +155,15 @@ enum sluice_status auth_replace_from_json(struct auth *self, const char *text, s
     if (json == NULL) {
         /* Jansson quotes the text near the error, which may be a token. */
         const char *quote = strstr(where.text, " near '");
-        snprintf(error, error_size, "the tokens are no JSON document: line %d, column %d: %.*s", where.line,
-                 where.column, (int)(quote != NULL ? (size_t)(quote - where.text) : strlen(where.text)), where.text);
+        snprintf(error, error_size, "the tokens are not valid JSON: line %d, column %d: %.*s", where.line, where.column,
+                 (int)(quote != NULL ? (size_t)(quote - where.text) : strlen(where.text)), where.text);
         return SLUICE_INVALID;
     }
     const json_t *tokens = json_object_get(json, "tokens");
     enum sluice_status status = SLUICE_INVALID;
     /* With an empty list, losing the stored tokens would lock everybody out. */
     if (json_array_size(tokens) == 0 || json_object_size(json) != 1)
-        snprintf(error, error_size, "the tokens are an object {\"tokens\":[…]} with at least one entry");
+        snprintf(error, error_size, "the tokens must be an object {\"tokens\":[…]} with at least one entry");
     else
         status = replace(self, tokens, error, error_size);
     json_decref(json);

@@ -129,11 +129,10 @@ static bool read_duration(struct service_call *call, const char *text, uint64_t 
 {
     if (parse_duration(text, NS_PER_S * 86400 * LIFETIME_DAYS_MAX, out))
         return true;
-    return service_refuse(
-        call, SLUICE_INVALID,
-        "expires_in is a whole number with the unit ms, s, m, h or d, such as 90d, and at most %ud; a "
-        "point in time is RFC 3339 in expires_at",
-        LIFETIME_DAYS_MAX);
+    return service_refuse(call, SLUICE_INVALID,
+                          "expires_in must be a whole number with the unit ms, s, m, h or d, such as 90d, and at most "
+                          "%ud; a point in time is RFC 3339 in expires_at",
+                          LIFETIME_DAYS_MAX);
 }
 
 /* Leaves `out` as it is if the call names no expiry. */
@@ -165,8 +164,9 @@ static bool check_subject(struct service_call *call)
     bool good = size > 0 && size <= SUBJECT_BYTES_MAX && text_utf8_valid(text, size);
     for (size_t i = 0; good && i < size; i++)
         good = (unsigned char)text[i] >= 0x20 && text[i] != 0x7f;
-    return good || service_refuse(call, SLUICE_INVALID, "subject is 1 to %u bytes of UTF-8 without control characters",
-                                  SUBJECT_BYTES_MAX);
+    return good ||
+           service_refuse(call, SLUICE_INVALID, "subject must be 1 to %u bytes of UTF-8 without control characters",
+                          SUBJECT_BYTES_MAX);
 }
 
 static bool check_grants(struct service_call *call)
@@ -216,7 +216,7 @@ static bool check_lifetime(struct service_call *call, uint64_t now, uint64_t exp
     if (depth >= TOKEN_DEPTH_MAX)
         return service_refuse(
             call, SLUICE_CONFLICT,
-            "at most %u tokens can be created one with the other; use a token from earlier in the chain",
+            "a chain of tokens that create each other is limited to %u; use a token from earlier in the chain",
             TOKEN_DEPTH_MAX);
     return true;
 }
@@ -330,7 +330,7 @@ static struct job *begin_with_token(struct service_call *call)
     if (!auth__is_token_id(id, strlen(id))) {
         /* It may be a whole token, which must not reach the audit log. */
         (void)json_object_del(call->arguments, "id");
-        (void)service_refuse(call, SLUICE_INVALID, "a token's ID is %u hex digits: the ID in sluice_ID_SECRET",
+        (void)service_refuse(call, SLUICE_INVALID, "a token's ID must be %u hex digits: the ID in sluice_ID_SECRET",
                              TOKEN_ID_LENGTH);
     } else if (has_tokens(call)) {
         memcpy(job->key + strlen(TOKEN_KEY_PREFIX), id, TOKEN_ID_LENGTH + 1);

@@ -103,11 +103,11 @@ const char *archive__read_wanted(const struct archive_wanted *wanted, struct pla
     *cursor = "";
     since[0] = '\0';
     if (wanted->since != NULL && !read_since(wanted->since, since, plan))
-        return "since is the \"next\" that the last backup's manifest has";
+        return "since must be the \"next\" that the last backup's manifest has";
     if (wanted->since != NULL && wanted->history)
-        return "since and history exclude each other: what came since holds all versions";
+        return "since and history exclude each other: an incremental backup has all versions";
     if (wanted->since != NULL && plan->at != 0 && plan->at <= plan->after)
-        return "the time to back up is not later than that of the backup before";
+        return "the time to back up is not later than that of the previous backup";
     if (wanted->cursor != NULL && !read_mark(wanted->cursor, plan, cursor))
         return "the cursor is not a mark of a backup; begin again without one";
     return NULL;

@@ -19,7 +19,7 @@ enum sluice_status archive_versions(const struct backup_block *block, const void
     while (count < records && backup_record_next(body, block->body_size, &offset, &view)) {
         bool of_cut = (view.record.flags & BACKUP_CUT) != 0;
         if (of_cut && cut_ns < view.record.time) {
-            *why = "the block is of a cut: cut=TIME has to say of which time";
+            *why = "the block belongs to a consistent cut: give its time with cut=TIME";
             free(versions);
             return SLUICE_INVALID;
         }

@@ -148,11 +148,11 @@ def test_a_patch_makes_a_version_and_what_has_changed_comes_as_one():
     each.put("patch/cow", b'{"id":7,"ill":true}', content_type="application/json")
     patch("patch/cow", b'{"ill":null}', pb.JSON_MERGE_PATCH)
     assert each.get("patch/cow").data == b'{"id":7}'
-    with fails(CODE.INVALID_ARGUMENT, "codec is"):
+    with fails(CODE.INVALID_ARGUMENT, "codec must be"):
         patch("patch/cow", b"x", pb.CODEC_NONE)
     with fails(CODE.FAILED_PRECONDITION):
         patch("patch/log", b"x", pb.APPEND, if_version=1)
-    with fails(CODE.INVALID_ARGUMENT, "takes no patches of this kind"):
+    with fails(CODE.INVALID_ARGUMENT, "does not accept patches of this kind"):
         patch("patch/log", b"x", pb.LAMBDA)
 
 
@@ -279,7 +279,7 @@ def test_a_backup_comes_back_into_an_empty_store():
         assert done.versions >= 20, done
         for n in range(10, 30):
             assert other.get(f"backup/{n % 20}").data == str(n).encode() * 100_000
-        with fails((CODE.INVALID_ARGUMENT, "invalid_argument"), "broken off"):
+        with fails((CODE.INVALID_ARGUMENT, "invalid_argument"), "is truncated"):
             other.store.Restore(iter(parts[:-1]), timeout=60)
         other.put("backup/3", b"another")
         later = list(each.store.Backup(pb.BackupRequest(history=True), timeout=60))

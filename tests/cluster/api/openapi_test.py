@@ -196,7 +196,7 @@ def patches(port):
     call(port, "PATCH", "/v1/objects/farm/none", 404, b"{}", (merge,))
     call(port, "PUT", "/v1/objects/farm/text", 201, b"no JSON", ("Content-Type: text/plain",))
     status, headers, body = call(port, "PATCH", "/v1/objects/farm/text", 422, b"{}", (merge,))
-    if b"no JSON text" not in body:
+    if b"value is not JSON" not in body:
         problems.append(f"a patch that does not fit is refused without words: {body}")
     with_old = pathlib.Path(os.environ.get("TMPDIR", "/tmp")) / f"sluice-patch-{os.getpid()}"
     old, new = with_old.with_suffix(".old"), with_old.with_suffix(".new")

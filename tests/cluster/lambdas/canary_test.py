@@ -166,11 +166,11 @@ def test_while_it_is_on_trial_nothing_else_comes_and_it_outlives_a_restart():
     with Cluster(nodes=1) as cluster:
         wait_level(cluster)
         first = upload_lambda(cluster, "greet", GREET, config={"word": "v1"}, canary=0.5)
-        assert first.status == 409 and "no version of greet is in service" in first.json["detail"], first.body
+        assert first.status == 409 and "greet has no current version" in first.json["detail"], first.body
         assert upload_lambda(cluster, "greet", GREET, config={"word": "v1"}).status == 201
         version = try_canary(cluster, "v2", 0.05)
         for refused in (upload_lambda(cluster, "greet", GREET, config={"word": "v3"}), lambda_call(cluster, "POST", "rollback"), lambda_call(cluster, "PUT", "config", {"word": "v3"})):
-            assert refused.status == 409 and f"version {version} of greet is on trial" in refused.json["detail"], refused.body
+            assert refused.status == 409 and f"version {version} of greet is running as its canary" in refused.json["detail"], refused.body
         graph = {"vertices": [{"name": "in", "prefix": "hello/", "lambda": "greet", "config": {"word": "v0"}}]}
         placed = cluster.http().call("PUT", "/v1/graphs/farm", json.dumps(graph).encode(), Content_Type="application/json")
         assert placed.status == 200, placed.body  # its stages are made of the version in service, and have no canary

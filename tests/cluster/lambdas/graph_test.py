@@ -79,7 +79,7 @@ def test_a_lambda_that_is_removed_by_force_leaves_a_hole_that_an_upload_and_the_
         client.put("in/you", b"world")
         cluster.wait_for(lambda: client.get("hello/you").body == b"21world", LOOP_S, "the other stages do not go on")
         keep(cluster, "hello")
-        assert "is there again" in stages(cluster)["greet"]["error"]
+        assert "exists again" in stages(cluster)["greet"]["error"]
         assert apply(cluster, graph)["state"] in ("active", "loading"), "the answer can be put again"
         wait_active(cluster)
         client.put("in/you", b"again")
@@ -215,7 +215,7 @@ def test_what_is_refused_changes_nothing():
         for document, code, words in [(astray, 422, 'vertices[2].prefix is "hullo/", but hello watches "hello/"'),
                                       (stray, 422, 'vertices[1], "second": initialize refused: config: "from" and "to"'),
                                       (unknown, 422, 'vertices[2].lambda: there is no lambda "hullo"'),
-                                      (pipeline("7", name="other"), 400, "another graph"),
+                                      (pipeline("7", name="other"), 400, "a graph other than"),
                                       ({**pipeline("7"), "edges": [{"from": "first", "to": "third"}]}, 400, 'edges[0].to: there is no vertex "third"')]:
             detail = apply(cluster, document, expected=code)["detail"]
             assert words in detail, f"{detail} does not say {words}"

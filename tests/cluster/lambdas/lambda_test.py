@@ -121,7 +121,7 @@ def test_the_version_before_comes_back_with_its_configuration():
                              LOOP_S, f"it does not say {word}")
         assert upload_lambda(cluster, "greet", GREET, config={"word": "Moo"}).status == 201
         none = client.call("POST", "/v1/lambdas/greet/rollback")
-        assert none.status == 409 and "no version before" in none.json["detail"], none.body
+        assert none.status == 409 and "no previous version" in none.json["detail"], none.body
         assert upload_lambda(cluster, "greet", GREET.replace(b"!", b"?"), config={"word": "Baa"}).status == 201
         cluster.wait_for(lambda: put(client, "hello/sheep", b"you", uuid.uuid4().hex) and client.get("greetings/sheep").body == b"Baa, you?\n",
                          LOOP_S, "it is not upgraded")
@@ -203,7 +203,7 @@ def test_while_there_is_a_key_nothing_runs_that_it_did_not_sign():
         assert private.returncode == 1 and "private key" in private.stderr, private
         works(sluice, "lambda", "key", "add", "release", "release.pub")
 
-        for more, words in (({}, "not signed"), ({"signature": "A" * 86 + "=="}, "by none of this cluster's keys")):
+        for more, words in (({}, "not signed"), ({"signature": "A" * 86 + "=="}, "matches none of this cluster's keys")):
             refused = upload_lambda(cluster, "greet", GREET, **more)
             assert refused.status == 422 and words in refused.json["detail"], refused.body
         stolen = run(sluice, "lambda", "put", greet, "--sign", "release.pub")
@@ -451,7 +451,7 @@ def test_where_nodes_run_no_lambdas_in_their_process_they_run_in_their_own():
     with Cluster(nodes=1, sluiced_options=("--allow-inprocess", "no")) as cluster:
         client = cluster.http()
         refused = upload_lambda(cluster, "hello", module("hello"), isolation="inprocess")
-        assert refused.status == 422 and "processes of their own alone" in refused.json["detail"], refused.body
+        assert refused.status == 422 and "only in sandboxes" in refused.json["detail"], refused.body
         refused = upload_lambda(cluster, "hostile", hostile(), config={"socket": 1})
         assert refused.status == 422 and "socket gives EPERM" in refused.json["detail"], refused.body
         install(cluster)

@@ -138,4 +138,4 @@ def test_events_are_spread_over_the_replicas_while_each_is_halted_for_a_while():
 def test_a_placement_that_is_none_is_refused():
     with Cluster(nodes=1) as cluster:
         refused = upload_lambda(cluster, "look", LOOK, placement="moon")
-        assert refused.status == 422 and '"leader", "all" and "spread"' in refused.json["detail"], refused.body
+        assert refused.status == 422 and '"leader", "all" or "spread"' in refused.json["detail"], refused.body

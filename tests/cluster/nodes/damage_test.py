@@ -59,7 +59,7 @@ def test_the_data_directory_of_another_node_is_refused_with_words():
         assert result.returncode == 1 and "belongs to node 2" in result.stderr, result.stderr
         (cluster.directory / "node3" / "node.json").write_text("{ nonsense")
         result = run_node(cluster.directory / "node3", "--id", "3")
-        assert result.returncode == 1 and "damaged" in result.stderr, result.stderr
+        assert result.returncode == 1 and "corrupt" in result.stderr, result.stderr
 
 
 def test_a_data_directory_in_use_is_refused_with_words():
@@ -69,7 +69,7 @@ def test_a_data_directory_in_use_is_refused_with_words():
 
 
 def test_wrong_options_are_refused_with_words():
-    for options, words in [(["--id", "0"], "1 to 63"), (["--id", "x"], "came: x"), (["--id", "1", "--peer", "nonsense"], "ID=ADDRESS"),
+    for options, words in [(["--id", "0"], "1 to 63"), (["--id", "x"], "got: x"), (["--id", "1", "--peer", "nonsense"], "ID=ADDRESS"),
                            (["--id", "1", "--listen", "carrier-pigeon:1"], "shm:"), (["--id", "1", "--config", "/nonexistent"], "cannot be read")]:
         with tempfile.TemporaryDirectory() as directory:
             result = run_node(f"{directory}/n", *options)
@@ -139,7 +139,7 @@ def lose_the_log(directory):
 
 @pytest.mark.deep
 def test_a_replica_whose_disk_lied_starts_without_a_vote_says_so_and_nothing_is_missing():
-    for harm, words in [(harm_a_batch, "the log is damaged"), (lose_the_store, "set aside"), (lose_the_log, "the log is damaged")]:
+    for harm, words in [(harm_a_batch, "the WAL is corrupt"), (lose_the_store, "is quarantined as"), (lose_the_log, "the WAL is corrupt")]:
         with Cluster() as cluster:
             http = cluster.http(60)
             values = {f"farm/{n}": os.urandom(600) for n in range(150)}
@@ -230,7 +230,7 @@ def test_while_others_are_damaged_too_no_store_is_given_up():
         time.sleep(8)
         assert all(node.running() for node in cluster.nodes.values())
         assert not any(set_aside(cluster, node) for node in cluster.nodes), "a store was set aside that others may need"
-        assert all(disk_of(cluster, node)["state"] == "damaged" for node in cluster.nodes)
+        assert all(disk_of(cluster, node)["state"] == "corrupt" for node in cluster.nodes)
 
 
 @pytest.mark.deep
@@ -239,8 +239,8 @@ def test_a_disk_that_damages_its_store_again_is_left_to_a_person():
         (cluster.directory / "node3" / "store.damaged-before").mkdir()
         http, values = start_with_harmed(cluster, [3])
         read_all(http, values)
-        cluster.wait_for(lambda: "not the first one" in pathlib.Path(cluster.nodes[3].log).read_text(), 30, "the log does not say so")
-        assert cluster.nodes[3].running() and disk_of(cluster, 3)["state"] == "damaged"
+        cluster.wait_for(lambda: "still quarantined" in pathlib.Path(cluster.nodes[3].log).read_text(), 30, "the log does not say so")
+        assert cluster.nodes[3].running() and disk_of(cluster, 3)["state"] == "corrupt"
         read_all(http, values)
 
 

@@ -48,7 +48,7 @@ class Growing(Cluster):
 
     def erased(self, node):
         """The shards of which it erased what it had left while it was down."""
-        return re.findall(r"group=(\d+) was left while this node was down", self.nodes[node].log.read_text())
+        return re.findall(r"group=(\d+) erased the local replica, which was removed while this node was down", self.nodes[node].log.read_text())
 
     def held(self):
         """How many replicas of shards each node holds, and how many it is preferred to lead."""

@@ -63,7 +63,7 @@ def test_a_cluster_with_tls_serves_survives_its_leader_and_lets_nobody_else_in()
 
         # The wire says no word in the clear, and a stranger is told what to give.
         answer = raw_greeting(cluster.addresses[1])
-        assert answer.startswith(b"SLUICEV1") and b"TLS was expected" in answer, answer
+        assert answer.startswith(b"SLUICEV1") and b"expected TLS," in answer, answer
         assert b"refused 127.0.0.1" in pathlib.Path(cluster.nodes[1].log).read_bytes()
 
         # A gateway in the clear, and one whose certificate another authority signed: they serve nothing, and the nodes say why.
@@ -72,7 +72,7 @@ def test_a_cluster_with_tls_serves_survives_its_leader_and_lets_nobody_else_in()
         for name, env in others.items():
             gateway = Process(name, [BUILD / "sluice-gateway", "--listen", "127.0.0.1:0", "--nodes", ",".join(cluster.addresses.values())], cluster.directory / f"{name}.log", env).start()
             try:
-                words = "came a connection in the clear" if name == "clear" else "certificate is not accepted: unable to get local issuer"
+                words = "got a plaintext connection" if name == "clear" else "certificate is not accepted: unable to get local issuer"
                 cluster.wait_for(lambda words=words: any(words in log_of(node) for node in cluster.nodes.values()), 10, f"no node refuses the gateway \"{name}\" with \"{words}\"")
             finally:
                 gateway.kill()
@@ -80,7 +80,7 @@ def test_a_cluster_with_tls_serves_survives_its_leader_and_lets_nobody_else_in()
         # A client's certificate makes no node.
         guest = guest_of(cluster, 4, files(directory, "gateway"))
         try:
-            cluster.wait_for(lambda: any("one for clients alone" in log_of(node) for node in cluster.nodes.values()), 15, "no node refuses a client's certificate from a node")
+            cluster.wait_for(lambda: any("a client-only one" in log_of(node) for node in cluster.nodes.values()), 15, "no node refuses a client's certificate from a node")
         finally:
             guest.kill()
 
@@ -114,8 +114,8 @@ def test_files_that_are_missing_or_wrong_stop_the_start_with_what_was_expected()
         node = [BUILD / "sluiced", "--id", "1", "--data", f"{directory}/data", "--listen", "tcp:127.0.0.1:0"]
         gateway = [BUILD / "sluice-gateway", "--listen", "127.0.0.1:0", "--nodes", "tcp:127.0.0.1:1"]
         good = ["--tls-ca", f"{directory}/ca.pem", "--tls-cert", f"{directory}/node1.pem", "--tls-key", f"{directory}/node1.key"]
-        for command, options, expected in ((node, good[:4], "without the key"), (node, [*good[:5], "/nowhere"], "/nowhere"), (node, [*good[:3], f"{directory}/ca.key", *good[4:]], "a PEM certificate"),
-                                           (gateway, ["--core-tls-ca", f"{directory}/ca.pem"], "without the certificate")):
+        for command, options, expected in ((node, good[:4], "the key is missing"), (node, [*good[:5], "/nowhere"], "/nowhere"), (node, [*good[:3], f"{directory}/ca.key", *good[4:]], "a PEM certificate"),
+                                           (gateway, ["--core-tls-ca", f"{directory}/ca.pem"], "the certificate is missing")):
             result = subprocess.run([*command, *options], capture_output=True, text=True, timeout=20, check=False)
             assert result.returncode == 1 and expected in result.stderr, (options, result)
 
@@ -146,7 +146,7 @@ def test_fabric_perf_measures_over_tls_and_refuses_who_has_none():
             assert measured.returncode in (0, 2), measured
             assert json.loads(measured.stdout)["tls"] is True, measured.stdout
             clear = subprocess.run([BUILD / "fabric-perf", "-n", "0.1", address], capture_output=True, text=True, timeout=20, check=False)
-            assert clear.returncode == 1 and "TLS was expected" in clear.stderr, clear
+            assert clear.returncode == 1 and "expected TLS," in clear.stderr, clear
         finally:
             server.terminate()
             server.communicate(timeout=10)

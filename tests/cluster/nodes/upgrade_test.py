@@ -58,7 +58,7 @@ def test_a_release_is_rolled_out_from_the_leader_of_the_map_on_and_no_request_fa
         identity = cluster.data(node) / "node.json"
         text = identity.read_text()
         identity.write_text(json.dumps({name: value for name, value in json.loads(text).items() if name != "crc32c"} | {"format": OLD_FORMAT}))
-        cluster.refused(node, "the store has format 6, this release reads 5; use the release that wrote it")
+        cluster.refused(node, "the local database has format 6, this release reads 5; use the release that wrote it")
         identity.write_text(text)
         cluster.replace(node, NEXT, NEXT_LEVEL)
         writers.verify(cluster.http())
@@ -85,8 +85,8 @@ def test_a_release_is_rolled_out_up_to_the_leader_of_the_map_and_an_older_node_i
             cluster.nodes[away].start()
             cluster.wait_for(lambda: not cluster.nodes[away].running(), 20, "the older release goes on")
             assert cluster.nodes[away].child.returncode == 1
-            assert f"the cluster works at level {NEXT_LEVEL}, and this release understands levels 1 to {OLD_LEVEL}: start this node with the release that the others run" in cluster.log(away)
-            said = f"node {away} understands levels 1 to {OLD_LEVEL}, the cluster works at level {NEXT_LEVEL}"
+            assert f"the cluster works at level {NEXT_LEVEL}, and this release supports levels 1 to {OLD_LEVEL}: start this node with the release that the others run" in cluster.log(away)
+            said = f"node {away} supports levels 1 to {OLD_LEVEL}, but the cluster works at level {NEXT_LEVEL}"
             assert any(said in cluster.log(node) for node in nodes[1:]), "the others do not say whom they refused"
             cluster.nodes[away].command[0] = str(NEXT)
             cluster.nodes[away].start()
@@ -96,7 +96,7 @@ def test_a_release_is_rolled_out_up_to_the_leader_of_the_map_and_an_older_node_i
 
         joining = subprocess.run([OLD, "--id", "4", "--data", cluster.directory / "node4", "--listen", cluster.addresses[1] + "-4", "--join", cluster.addresses[1]],
                                  capture_output=True, timeout=60, check=False)
-        assert joining.returncode == 1 and f"works at level {NEXT_LEVEL}, node 4 understands 1 to {OLD_LEVEL}".encode() in joining.stderr, joining.stderr
+        assert joining.returncode == 1 and f"works at level {NEXT_LEVEL}, but node 4 supports 1 to {OLD_LEVEL}".encode() in joining.stderr, joining.stderr
         with contextlib.suppress(StopIteration):
             next(node for node in cluster.nodes if f"refused: this cluster works at level {NEXT_LEVEL}, node 4" in cluster.log(node))
             return

@@ -190,7 +190,7 @@ def test_what_is_damaged_or_missing_is_named_and_nothing_is_restored():
         first.write_bytes(whole)
         second.rename(second.with_suffix(".away"))
         words = target.cli("restore", folder, status=FAILURE).stderr
-        assert third.name in words and "not here" in words, words
+        assert third.name in words and "which is missing" in words, words
         assert target.http().get("farm/cow").status == 404
         second.with_suffix(".away").rename(second)
         target.cli("restore", folder)

@@ -152,12 +152,12 @@ def test_every_command_explains_itself_with_an_example_and_its_exit_codes():
 
 
 def test_wrong_usage_ends_with_2_and_says_what_was_expected():
-    for arguments, words in [([], "COMMAND"), (["fly"], 'no command "fly"'), (["put"], "KEY was expected"), (["get", "a", "b"], "came another: b"),
-                             (["get", "a", "--at", "yesterday"], "a time was expected"), (["get", "a", "--version", "0"], "from 1 to"),
+    for arguments, words in [([], "COMMAND"), (["fly"], 'no command "fly"'), (["put"], "expected a KEY"), (["get", "a", "b"], "got another: b"),
+                             (["get", "a", "--at", "yesterday"], "expected a time"), (["get", "a", "--version", "0"], "from 1 to"),
                              (["get", "a", "--version", "1", "--at", "now"], "exclude each other"), (["get", "a", "--range", "x"], "bytes like 0-99"),
                              (["put", "a", "--ack", "soon"], "persisted or delivered"), (["put", "a", "--if-match", "1", "--if-none-match"], "exclude"),
-                             (["watch"], "PATTERN was expected"), (["watch", "a", "--prefix", "--glob"], "exclude"), (["snapshot"], "KEY or --prefix"),
-                             (["ls", "--limit", "0"], "from 1 to"), (["pool", "put", "p", "--policy", "[]"], "JSON object"), (["lambda", "put"], "FILE was expected"),
+                             (["watch"], "expected a PATTERN"), (["watch", "a", "--prefix", "--glob"], "exclude"), (["snapshot"], "KEY or --prefix"),
+                             (["ls", "--limit", "0"], "from 1 to"), (["pool", "put", "p", "--policy", "[]"], "JSON object"), (["lambda", "put"], "expected a FILE"),
                              (["lambda", "put", "x.so", "--config", "{"], "JSON object"), (["get", "a", "--url", "127.0.0.1:8080"], "http://127.0.0.1:8080"),
                              (["get", "a", "--timeout", "61"], "seconds from"), (["up", "--nodes", "0"], "from 1 to"), (["up", "--fabric", "carrier-pigeon"], "shm or tcp"),
                              (["get", ""], "at least one character")]:
@@ -308,7 +308,7 @@ def test_who_has_a_version_gets_the_new_one_by_what_has_changed():
             assert check(server.sluice(*ask, "--from", before), 0).stdout == new
             assert check(server.sluice(*ask), 0, err="film: version 5 as a whole").stdout == new
         with Server(since(b"+3", "application/vnd.sluice.delta")) as server:
-            check(server.sluice(*ask, "--from", before), 1, err="without --from")
+            check(server.sluice(*ask, "--from", before), 1, err="omit --from")
             assert check(server.sluice(*ask), 0, err="application/vnd.sluice.delta").stdout == b"+3"
     check(sluice("get", "film", "--from", "old"), 2, err="--since")
     check(sluice("get", "film", "--since", "4", "--range", "0-9"), 2)
@@ -414,7 +414,7 @@ def test_event_streams_are_read_however_they_are_cut():
             lines = [json.loads(line) for line in result.stdout.splitlines()]
             assert [line["key"] for line in lines] == ["first", "second", "third"], lines
             assert [line.get("cursor") for line in lines] == ["cé1", None, None] and lines[1]["version"] == "18446744073709551615"
-            assert b"no JSON object" in result.stderr
+            assert b"not a JSON object" in result.stderr
 
 
 def test_watch_shows_values_that_are_text_and_never_drives_the_terminal():
@@ -491,13 +491,13 @@ def test_parked_events_are_listed_replayed_and_skipped():
         assert b"(is being replayed)" in out, out
         assert json.loads(check(server.sluice("lambda", "parked", "shapes", "--json"), 0).stdout.splitlines()[0]) == event
     with Server(answer({"name": "shapes"})) as server:
-        check(server.sluice("lambda", "parked", "shapes"), 1, err="a shard does not answer")
+        check(server.sluice("lambda", "parked", "shapes"), 1, err="a shard does not respond")
     with Server(answer({"name": "shapes", "events": 2})) as server:
         for words, target in [(["replay", "shapes"], "/v1/lambdas/shapes/replay"), (["replay", "shapes", "farm/cow1@17"], "/v1/lambdas/shapes/replay?key=farm%2Fcow1&version=17"),
                               (["skip", "shapes", "a@b"], "/v1/lambdas/shapes/skip?key=a%40b")]:
             check(server.sluice("lambda", *words), 0, "shapes: events ")
             assert server.requests[-1][:2] == ("POST", target), server.requests[-1]
-        check(server.sluice("lambda", "skip", "shapes", "a", "b"), 2, err="one KEY was expected")
+        check(server.sluice("lambda", "skip", "shapes", "a", "b"), 2, err="expected one KEY")
 
 
 def test_cluster_shows_who_leads_and_who_is_behind_or_away():
@@ -722,9 +722,9 @@ def test_up_that_cannot_start_says_why():
         taken.listen()
         port = taken.getsockname()[1]
         check(sluice("up", "--data", f"{directory}/d", "--http", f"127.0.0.1:{port}"), 1, err="choose another with --http")
-        check(sluice("up", "--data", f"{directory}/d", "--http", "8080"), 1, err="ADDR:PORT was expected")
+        check(sluice("up", "--data", f"{directory}/d", "--http", "8080"), 1, err="expected ADDR:PORT")
         pathlib.Path(directory, "d").mkdir(exist_ok=True)
         pathlib.Path(directory, "d/up.ini").write_text("nodes = 99\n")
-        check(sluice("up", "--data", f"{directory}/d", "--http", f"127.0.0.1:{free_ports(1)[0]}", "--grpc", f"127.0.0.1:{free_ports(1)[0]}"), 1, err="cannot be understood")
+        check(sluice("up", "--data", f"{directory}/d", "--http", f"127.0.0.1:{free_ports(1)[0]}", "--grpc", f"127.0.0.1:{free_ports(1)[0]}"), 1, err="cannot be parsed")
         pathlib.Path(directory, "file").write_text("")
-        check(sluice("up", "--data", f"{directory}/file/d", "--http", f"127.0.0.1:{free_ports(1)[0]}", "--grpc", f"127.0.0.1:{free_ports(1)[0]}"), 1, err="cannot be made")
+        check(sluice("up", "--data", f"{directory}/file/d", "--http", f"127.0.0.1:{free_ports(1)[0]}", "--grpc", f"127.0.0.1:{free_ports(1)[0]}"), 1, err="cannot be created")

@@ -45,7 +45,7 @@ def test_help_teaches_and_wrong_options_are_refused_with_what_was_expected():
         assert word in helped.stdout, word
     for arguments, expected in ((["--sizes", "0", "--self"], "sizes from 1 to 64M"), (["--sizes", "65M", "--self"], "sizes from 1 to 64M"), (["--sizes", "64,,1K", "--self"], "sizes from 1 to 64M"),
                                 (["-t", "speed", "--self"], "latency, bandwidth or all"), (["-d", "up", "--self"], "there, back or both"), (["-n", "nan", "--self"], "a number from"),
-                                ([], "an address was expected"), (["--serve"], "an address was expected"), (["--serve", "--self", "shm:x"], "came both"), (["shm:a", "shm:b"], "a second one: shm:b")):
+                                ([], "expected an address"), (["--serve"], "expected an address"), (["--serve", "--self", "shm:x"], "not both"), (["shm:a", "shm:b"], "a second one: shm:b")):
         result = perf(*arguments)
         assert result.returncode == USAGE and expected in result.stderr, (arguments, result)
 
@@ -122,7 +122,7 @@ def test_a_server_that_dies_ends_the_measurement():
     try:
         address = re.search(r"listening on (\S+);", server.stderr.readline()).group(1)
         client = subprocess.Popen([PROGRAM, "-n", "60", "-t", "latency", address], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
-        assert "client has come" in server.stderr.readline()
+        assert "client connected" in server.stderr.readline()
     finally:
         server.kill()
         server.communicate()

@@ -92,10 +92,10 @@ Test(option, names_sizes_and_switches_take_any_case)
 Test(option, errors_name_the_line_and_the_cause)
 {
     static const char *const cases[][2] = {
-        {"\ncount = 10", "line 2: count: a number from 1 to 9 was expected; came: 10"},
-        {"cache-bytes = 1,5G", "from 1KiB to 1TiB, was expected; came: 1,5G"},
-        {"cash = 1", "line 1: the name of an option (see --help) was expected; came: cash"},
-        {"count = 1\nrelay\ncount = 99", "line 2: NAME = VALUE"},
+        {"\ncount = 10", "line 2: count: expected a number from 1 to 9; got: 10"},
+        {"cache-bytes = 1,5G", "from 1KiB to 1TiB; got: 1,5G"},
+        {"cash = 1", "line 1: expected the name of an option (see --help); got: cash"},
+        {"count = 1\nrelay\ncount = 99", "line 2: expected NAME = VALUE"},
         {"data = \"/a", "a pair of straight quotes"},
         {"data = “/a”", "a pair of straight quotes"},
         {"# a\rcount = 1\r", "carriage return"}};

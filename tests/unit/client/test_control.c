@@ -414,7 +414,7 @@ Test(lambda, where_it_runs_is_said_by_the_manifest_or_else_by_the_nodes)
     cr_assert_not_null(strstr(steps[8], "\"isolation\":\"process\""), "%s", steps[8]);
     upload(&bed, "{\"isolation\":\"inprocess\"}", &got);
     cr_assert_eq(got.status, SLUICE_UNPROCESSABLE);
-    cr_assert_not_null(strstr(got.detail, "in processes of their own alone"), "%s", got.detail);
+    cr_assert_not_null(strstr(got.detail, "only in sandboxes"), "%s", got.detail);
     cr_assert_eq(step_count, 10, "nothing is kept");
     bed_close(&bed);
     got_free(&got);

@@ -164,7 +164,7 @@ Test(graph, what_is_wrong_ends_it_before_the_map_is_changed)
         enum sluice_status status;
     } bad[] = {
         {"{", "line 1", SLUICE_INVALID},
-        {GRAPH(""), "vertices is an array", SLUICE_INVALID},
+        {GRAPH(""), "vertices must be an array", SLUICE_INVALID},
         {GRAPH(VERTEX("a", "nobody", "{}")), "vertices[0].lambda: there is no lambda \"nobody\"", SLUICE_UNPROCESSABLE},
         {GRAPH(VERTEX("a", "old.a", "{}")), "vertices[0].lambda: \"old.a\" is a stage", SLUICE_UNPROCESSABLE},
         {GRAPH(VERTEX("a", "relay", "{\"from\":\"b/\"}")), "relay watches \"b/\"", SLUICE_UNPROCESSABLE},

@@ -68,10 +68,10 @@ static const struct map_lambda *thumb(void)
 
 Test(canary, the_map_has_a_share_of_the_keys_for_it_until_it_is_promoted, .init = open_one, .fini = close_map)
 {
-    cr_assert_eq(refused(CANARY(1, "50000"), "no version of thumb is in service"), SLUICE_CONFLICT);
+    cr_assert_eq(refused(CANARY(1, "50000"), "thumb has no current version"), SLUICE_CONFLICT);
     cr_assert_eq(apply(upload("lambda_put", 1, "")), SLUICE_OK, "%s", last.words);
-    cr_assert_eq(refused(CANARY(2, "0"), "more than none"), SLUICE_INVALID);
-    cr_assert_eq(refused(CANARY(2, "1000000"), "less than all"), SLUICE_INVALID);
+    cr_assert_eq(refused(CANARY(2, "0"), "more than 0"), SLUICE_INVALID);
+    cr_assert_eq(refused(CANARY(2, "1000000"), "less than 1"), SLUICE_INVALID);
     cr_assert_eq(refused(CANARY(1, "50000"), "uploaded meanwhile"), SLUICE_CONFLICT);
     cr_assert_eq(apply(CANARY(2, "50000")), SLUICE_OK, "%s", last.words);
     cr_assert(thumb()->version == 1 && thumb()->canary->version == 2 && thumb()->canary->share == 50000);
@@ -154,7 +154,7 @@ Test(canary, it_waits_until_all_nodes_know_what_it_is)
 {
     found(MAP_LEVEL_CANARY - 1);
     cr_assert_eq(apply(upload("lambda_put", 1, "")), SLUICE_OK);
-    cr_assert_eq(refused(CANARY(2, "50000"), "upgrade the nodes"), SLUICE_CONFLICT);
+    cr_assert_eq(refused(CANARY(2, "50000"), "upgrade all nodes"), SLUICE_CONFLICT);
     cr_assert_eq(come(MAP_LEVEL_CANARY), SLUICE_OK);
     cr_assert_eq(apply(CANARY(2, "50000")), SLUICE_OK, "%s", last.words);
     close_map();

@@ -491,7 +491,7 @@ Test(changes, a_key_goes_when_nothing_needs_it)
     cr_assert_eq(apply(ADD("other", OTHER)), SLUICE_OK, "%s", last.words);
     cr_assert_eq(put_signed(1, BY_KEY), SLUICE_OK);
     cr_assert_eq(apply(REMOVE("release")), SLUICE_CONFLICT);
-    cr_assert(strstr(last.words, "thumb is signed with it") != NULL, "%s", last.words);
+    cr_assert(strstr(last.words, "thumb is signed with this key") != NULL, "%s", last.words);
     cr_assert_eq(put_signed(2, BY_OTHER), SLUICE_OK);
     cr_assert_eq(apply(REMOVE("release")), SLUICE_OK, "%s", last.words);
     cr_assert_eq(put_signed(3, BY_KEY), SLUICE_UNPROCESSABLE, "it signs no more");

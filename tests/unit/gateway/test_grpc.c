@@ -567,11 +567,11 @@ Test(grpc, a_damaged_or_broken_backup_is_taken_up_to_there_and_refused, .init = 
     cr_assert_eq(backup(&request, &whole), OK);
     uint64_t before = fake_restored();
     cr_assert_eq(restore(&whole, whole.size - 1, 1 << 20, &result), INVALID_ARGUMENT);
-    cr_assert_not_null(strstr(result.detail, "broken off"), "%s", result.detail);
+    cr_assert_not_null(strstr(result.detail, "is truncated"), "%s", result.detail);
     cr_assert_eq(fake_restored() - before, 2000);
     whole.data[whole.size - 2000] ^= 1; /* within the second page of versions */
     cr_assert_eq(restore(&whole, whole.size, 1 << 20, &result), INVALID_ARGUMENT);
-    cr_assert_not_null(strstr(result.detail, "damaged"), "%s", result.detail);
+    cr_assert_not_null(strstr(result.detail, "corrupt"), "%s", result.detail);
     cr_assert_eq(fake_restored() - before, 3000, "a damaged block was taken");
     cr_assert_eq(restore(&whole, 0, 1, &result), INVALID_ARGUMENT);
     bytes_free(&whole);

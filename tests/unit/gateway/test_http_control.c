@@ -52,9 +52,9 @@ Test(http_control, a_form_that_is_wrong_says_how)
     expect_upload(400, "boundary", "/v1/lambdas", "Content-Type: multipart/form-data\r\n", "x");
     expect_upload(400, "file is missing", "/v1/lambdas", FORM, PART("manifest", "{\"name\":\"a\"}") END);
     expect_upload(400, "name", "/v1/lambdas", FORM, PART("file", "\177ELF") END);
-    expect_upload(400, "no JSON object", "/v1/lambdas", FORM, PART("file", "\177ELF") PART("manifest", "{") END);
-    expect_upload(400, "no JSON object", "/v1/lambdas", FORM, PART("file", "\177ELF") PART("manifest", "[]") END);
-    expect_upload(400, "no other", "/v1/lambdas?name=b", FORM, PART("file", "\177ELF") PART("extra", "x") END);
+    expect_upload(400, "not a JSON object", "/v1/lambdas", FORM, PART("file", "\177ELF") PART("manifest", "{") END);
+    expect_upload(400, "not a JSON object", "/v1/lambdas", FORM, PART("file", "\177ELF") PART("manifest", "[]") END);
+    expect_upload(400, "only the parts", "/v1/lambdas?name=b", FORM, PART("file", "\177ELF") PART("extra", "x") END);
     expect_upload(400, "twice", "/v1/lambdas?name=b", FORM, PART("file", "\177ELF") PART("file", "\177ELF") END);
     expect_upload(400, "malformed", "/v1/lambdas?name=b", FORM, PART("file", "\177ELF"));
     expect_upload(400, "", "/v1/lambdas?name=b", FORM, "no boundary at all");

@@ -93,9 +93,12 @@ Test(http_watch, a_filter_that_makes_no_sense_is_refused_in_words)
 {
     static const struct {
         const char *query, *words;
-    } cases[] = {{"events=all", "put or delete"},         {"min_size=x", "min_size is a number"},
-                 {"max_size=-1", "max_size is a number"}, {"min_size=5&max_size=4", "no size"},
-                 {"content_type=image", "media type"},    {"content_type=", "media type"}};
+    } cases[] = {{"events=all", "put or delete"},
+                 {"min_size=x", "min_size must be a number"},
+                 {"max_size=-1", "max_size must be a number"},
+                 {"min_size=5&max_size=4", "larger than the maximum"},
+                 {"content_type=image", "media type"},
+                 {"content_type=", "media type"}};
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         char target[128];
         struct answer answer;

@@ -240,7 +240,7 @@ Test(canary, a_last_try_that_ends_after_it_was_dropped_is_not_the_last)
 
 static void note_return(void *arg, uint64_t number, uint64_t time_ns, const char *line, size_t size)
 {
-    static const char words[] = "returned after all";
+    static const char words[] = "has returned";
     (void)number;
     (void)time_ns;
     if (memmem(line, size, words, sizeof(words) - 1) != NULL)

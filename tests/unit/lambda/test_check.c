@@ -88,7 +88,7 @@ Test(check, initialize_is_heard_in_its_own_words)
 {
     struct trial trial = trial_create(5 * NS_PER_S);
     refused(&trial, "tries", "{\"refuse\":1}", "initialize refused: threshold must be\nbelow 100%");
-    refused(&trial, "tries", "{\"silent\":1}", "initialize returned 3 and said nothing");
+    refused(&trial, "tries", "{\"silent\":1}", "initialize returned 3 without an error message");
     refused(&trial, "tries", "{\"no watch\":1}", "registered no watch");
     refused(&trial, "tries", "{\"bad regex\":1}",
             "watch \"farm/(cow\": bad regular expression at its end, character 9");
@@ -131,7 +131,7 @@ Test(check, code_that_no_key_signed_is_not_even_tried)
     signature_claim_make(&map, "tries", NULL, &trial.claim);
     refused(&trial, "tries", "{\"loop\":1}", "not signed");
     signature_claim_make(&map, "other", signature, &trial.claim);
-    refused(&trial, "tries", "{\"loop\":1}", "another name");
+    refused(&trial, "tries", "{\"loop\":1}", "another file or name");
     signature_claim_make(&map, "tries", signature, &trial.claim);
     struct buf *file = fixture_read(fixture("tries"));
     expect(&trial, file, "{}", SLUICE_OK, "watches");
@@ -175,7 +175,7 @@ Test(check, a_file_that_cannot_be_a_lambda_is_named_for_what_it_is)
         {"#!/bin/sh\n", 10, "this is a script"},
         {"!<arch>\n1234", 12, "this is a static archive"},
         {"PK\003\004....", 8, "this is a zip archive"},
-        {"\001\002\003\004\005\006\007\010", 8, "this is no ELF file"},
+        {"\001\002\003\004\005\006\007\010", 8, "this is not an ELF file"},
         {"\177ELF\002\001\001", 7, "ends within its header"},
     };
     for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {

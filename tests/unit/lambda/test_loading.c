@@ -273,11 +273,12 @@ Test(loading, where_the_map_has_keys_a_node_loads_only_what_they_signed)
         map->key_count = 1;
         map->lambdas[0].signature = signed_as[i] == NULL ? NULL : signature;
         cr_assert_eq(lambda_host_apply_map(host, map), SLUICE_OK);
-        EVENTUALLY(fake_status_says(host, "probe",
-                                    i == 0 ? "\"version\":1,\"state\":\"failed\",\"error\":\"this cluster takes signed"
-                                    : i == 1 ? "\"version\":2,\"state\":\"failed\",\"error\":\"the signature is by none"
-                                             : "\"version\":3,\"state\":\"active\""),
-                   "%s", lambda_host_status(host, "probe"));
+        EVENTUALLY(
+            fake_status_says(host, "probe",
+                             i == 0 ? "\"version\":1,\"state\":\"failed\",\"error\":\"this cluster accepts only signed"
+                             : i == 1 ? "\"version\":2,\"state\":\"failed\",\"error\":\"the signature matches none"
+                                      : "\"version\":3,\"state\":\"active\""),
+            "%s", lambda_host_status(host, "probe"));
         fake_map_free(map);
     }
     lambda_host_destroy(host);
@@ -327,6 +328,6 @@ Test(loading, a_directory_that_cannot_be_made_is_an_error_with_words)
     struct lambda_host *host;
     char error[256];
     cr_assert_eq(lambda_host_create(&options, &host, error, sizeof(error)), SLUICE_IO);
-    cr_assert_not_null(strstr(error, "/proc/nowhere/lambdas can't be made"));
+    cr_assert_not_null(strstr(error, "cannot create /proc/nowhere/lambdas"));
     fake_destroy(fake);
 }

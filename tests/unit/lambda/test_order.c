@@ -270,7 +270,7 @@ Test(order, by_key_begins_when_the_version_before_is_at_nothing)
 
 static void count_returns(void *arg, uint64_t number, uint64_t time_ns, const char *line, size_t size)
 {
-    static const char words[] = "returned after all";
+    static const char words[] = "has returned";
     (void)number;
     (void)time_ns;
     if (memmem(line, size, words, sizeof(words) - 1) != NULL)

@@ -198,8 +198,8 @@ Test(parked, what_can_not_be_replayed_is_parked_again_and_says_why)
     static const struct {
         const char *note, *words;
     } cases[] = {
-        {"{\"key\":\"in/a\",\"version\":1,\"time_ns\":10}", "version 1 of in/a is not kept any more"},
-        {"{\"key\":\"in/b\",\"version\":1,\"time_ns\":10}", "version 1 of in/b is not kept any more"},
+        {"{\"key\":\"in/a\",\"version\":1,\"time_ns\":10}", "version 1 of in/a is no longer retained"},
+        {"{\"key\":\"in/b\",\"version\":1,\"time_ns\":10}", "version 1 of in/b is no longer retained"},
         {"{\"key\":\"away\",\"version\":1,\"time_ns\":10}", "does not watch away"},
         {"{\"key\":\"in/a\",\"version\":0,\"time_ns\":10}", "names no version"},
         {"{\"key\":7}", "names no version"},

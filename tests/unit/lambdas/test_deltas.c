@@ -111,8 +111,8 @@ Test(deltas_python, a_codec_is_one_and_may_go_one_way)
         const char *text, *words;
     } bad[] = {
         {"deltas(add); deltas(add)", "one delta codec at most"},
-        {"deltas(3)", "TypeError: functions were expected, 3 and None came"},
-        {"deltas(add, 3)", "TypeError: functions were expected, <function add at "},
+        {"deltas(3)", "TypeError: expected functions, got 3 and None"},
+        {"deltas(add, 3)", "TypeError: expected functions, got <function add at "},
     };
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
         cr_expect_null(python(bad[i].text));

@@ -116,7 +116,7 @@ Test(python, an_exception_is_a_failed_run_with_its_traceback)
           "work\n");
     fails(stage, "in/divide", "?", "File \"lambda.py\", line 5, in divide\n    return 1 / x\n");
     fails(stage, "in/late", "?", "RuntimeError: the run of this context is over");
-    fails(stage, "in/watch", "?", "RuntimeError: watches are registered while the lambda is loaded");
+    fails(stage, "in/watch", "?", "RuntimeError: watches can be registered only while the lambda loads");
     fails(stage, "in/key", "?", "ValueError: put : a bad key");
     fails(stage, "in/type", "?", "TypeError: a bytes-like object is required, not 'int'");
     cr_assert_null(stage_get(stage, "effect", &size, &version));
@@ -131,7 +131,7 @@ Test(python, an_upload_that_does_not_run_is_refused_in_pythons_words)
     } bad[] = {
         {"import sluice_lambda\ndef x(:\n", "SyntaxError: invalid syntax\n  File \"lambda.py\", line 2\n"},
         {"import sluice_lambda\nraise ValueError('moo')\n", "ValueError: moo\nTraceback"},
-        {"import sluice_lambda\nsluice_lambda.on_key('x')(3)\n", "TypeError: a function was expected, 3 came"},
+        {"import sluice_lambda\nsluice_lambda.on_key('x')(3)\n", "TypeError: expected a function, got 3"},
         {"import sluice_lambda\nsluice_lambda.on_key('')(print)\n", "the store's own words"},
         {"import sluice_lambda, milk\n", "ModuleNotFoundError: No module named 'milk'"},
         {"import sluice_lambda\nraise SystemExit(3)\n", "SystemExit: 3"},
@@ -141,7 +141,7 @@ Test(python, an_upload_that_does_not_run_is_refused_in_pythons_words)
         cr_expect_not_null(strstr(stage_error(), bad[i].words), "said \"%s\", not \"%s\"", stage_error(), bad[i].words);
     }
     cr_assert_null(stage_open("python", "{}"));
-    cr_assert_not_null(strstr(stage_error(), "upload the text of yours"));
+    cr_assert_not_null(strstr(stage_error(), "upload your Python source"));
 }
 
 Test(python, values_are_not_copied_and_live_as_long_as_somebody_looks_at_them)

@@ -80,13 +80,13 @@ Test(options, what_makes_no_sense_is_said, .init = open_directory, .fini = close
     char address[96];
     const char *listen = listen_at(address, 1);
     struct node_options options = options_of(64, &listen);
-    refused(&options, SLUICE_INVALID, "between 1 and 63");
+    refused(&options, SLUICE_INVALID, "from 1 to 63");
     options = options_of(1, &listen);
     options.listen_count = 0;
     refused(&options, SLUICE_INVALID, "--listen");
     options = options_of(1, &listen);
     options.free_percent_min = 91;
-    refused(&options, SLUICE_INVALID, "percentage");
+    refused(&options, SLUICE_INVALID, "--free-percent");
     static const char *const wrong[] = {"2:tcp:h:1", "2=udp:h:1", "0=shm:x", "64=shm:x", "=shm:x"};
     for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
         options = options_of(1, &listen);
@@ -117,7 +117,7 @@ Test(options, a_node_that_joins_must_be_reachable, .init = open_directory, .fini
     options.join_count = 1;
     refused(&options, SLUICE_INVALID, "--advertise");
     options.advertise = "example.org:7000";
-    refused(&options, SLUICE_INVALID, "came: example.org:7000");
+    refused(&options, SLUICE_INVALID, "got: example.org:7000");
     options.advertise = NULL;
     listen = "shm:somewhere";
     join = "nowhere";
@@ -164,17 +164,17 @@ Test(data, a_damaged_or_newer_file_is_not_guessed_at, .init = open_directory, .f
     const char *listen = listen_at(address, 1);
     struct node_options options = options_of(1, &listen);
     write_file("node.json", "{\"format\":1,");
-    refused(&options, SLUICE_CORRUPT, "is damaged");
+    refused(&options, SLUICE_CORRUPT, "is corrupt");
     write_file("node.json", "{\"format\":9,\"node\":1}");
     refused(&options, SLUICE_VERSION, "format 9");
     write_file("node.json", "{\"format\":1,\"node\":1,\"cluster\":\"zz\",\"starts\":1,\"members\":[1]}");
-    refused(&options, SLUICE_CORRUPT, "make no sense");
+    refused(&options, SLUICE_CORRUPT, "are invalid");
     write_file("node.json", "{\"format\":1,\"node\":1,\"cluster\":\"000102030405060708090a0b0c0d0e0f\",\"starts\":1,"
                             "\"members\":[1,99]}");
-    refused(&options, SLUICE_CORRUPT, "make no sense");
+    refused(&options, SLUICE_CORRUPT, "are invalid");
     write_file("node.json", "{\"format\":1,\"node\":1,\"cluster\":\"000102030405060708090a0b0c0d0e0f\",\"starts\":1,"
                             "\"members\":[],\"peers\":{\"x\":[]}}");
-    refused(&options, SLUICE_CORRUPT, "make no sense");
+    refused(&options, SLUICE_CORRUPT, "are invalid");
 }
 
 static size_t read_file(const char *name, char *out, size_t size)
@@ -203,7 +203,7 @@ Test(data, a_flipped_bit_that_leaves_sense_is_found, .init = open_directory, .fi
         strcpy(harmed, text);
         harmed[at - text + (ptrdiff_t)strlen(places[i])] ^= 2; /* another digit */
         write_file("node.json", harmed);
-        refused(&options, SLUICE_CORRUPT, "is damaged");
+        refused(&options, SLUICE_CORRUPT, "is corrupt");
     }
     write_file("node.json", text);
     once(&options);

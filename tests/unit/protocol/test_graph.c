@@ -62,7 +62,7 @@ Test(graph, an_answer_can_be_sent_back)
     free(kept);
     graph_destroy(graph);
     cr_assert_null(parse("{\"name\":\"other\",\"vertices\":[" VERTEX("a", "a/", "x") "]}"));
-    cr_assert_not_null(strstr(error, "another graph"), "%s", error);
+    cr_assert_not_null(strstr(error, "a graph other than"), "%s", error);
 }
 
 Test(graph, what_is_wrong_is_said_with_its_place)
@@ -72,13 +72,13 @@ Test(graph, what_is_wrong_is_said_with_its_place)
     } bad[] = {
         {"{", "line 1, column 1"},
         {"[]", "a JSON object with \"vertices\""},
-        {"{}", "vertices is an array"},
-        {"{\"vertices\":[]}", "vertices is an array of 1 to 64"},
-        {"{\"vertices\":[7]}", "vertices[0] is a JSON object"},
+        {"{}", "vertices must be an array"},
+        {"{\"vertices\":[]}", "vertices must be an array of 1 to 64"},
+        {"{\"vertices\":[7]}", "vertices[0] must be a JSON object"},
         {"{\"vertices\":[],\"nodes\":[]}", "\"nodes\""},
         {GRAPH(VERTEX("a.b", "a/", "x"), ""), "vertices[0].name"},
         {GRAPH(VERTEX("", "a/", "x"), ""), "vertices[0].name"},
-        {GRAPH(VERTEX("a123456789b123456789c1234", "a/", "x"), ""), "vertices[0].name has 1 to 23"},
+        {GRAPH(VERTEX("a123456789b123456789c1234", "a/", "x"), ""), "vertices[0].name must have 1 to 23"},
         {GRAPH(THREE "," VERTEX("b", "d/", "x"), ""), "vertices[3].name: vertices[1] is called \"b\" already"},
         {GRAPH(VERTEX("a", "", "x"), ""), "vertices[0].prefix"},
         {GRAPH(VERTEX("a", "/", "x"), ""), "vertices[0].prefix"},
@@ -88,13 +88,13 @@ Test(graph, what_is_wrong_is_said_with_its_place)
         {"{\"vertices\":[{\"name\":\"a\",\"prefix\":\"a/\",\"lambda\":\"x\",\"config\":7}]}", "vertices[0].config"},
         {"{\"vertices\":[{\"name\":\"a\",\"prefix\":\"a/\",\"config\":{}}]}", "names none"},
         {"{\"vertices\":[{\"name\":\"a\",\"prefix\":\"a/\",\"lamda\":\"x\"}]}", "vertices[0] has no \"lamda\""},
-        {GRAPH(THREE, "7"), "edges[0] is a JSON object"},
-        {GRAPH(THREE, "{\"from\":\"a\"}"), "edges[0].to is the name"},
+        {GRAPH(THREE, "7"), "edges[0] must be a JSON object"},
+        {GRAPH(THREE, "{\"from\":\"a\"}"), "edges[0].to must be the name"},
         {GRAPH(THREE, EDGE("a", "b") "," EDGE("b", "d")), "edges[1].to: there is no vertex \"d\""},
         {GRAPH(THREE, EDGE("d", "b")), "edges[0].from: there is no vertex \"d\""},
         {GRAPH(THREE, EDGE("a", "b") "," EDGE("a", "b")), "edges[1]: edges[0] leads from \"a\" to \"b\" already"},
-        {GRAPH(THREE, "{\"from\":\"a\",\"to\":\"b\",\"loop\":1}"), "edges[0].loop is true or false"},
-        {GRAPH("{\"name\":\"a\",\"prefix\":\"a/\"}," VERTEX("b", "b/", "x"), EDGE("a", "b")), "nothing runs at \"a\""},
+        {GRAPH(THREE, "{\"from\":\"a\",\"to\":\"b\",\"loop\":1}"), "edges[0].loop must be true or false"},
+        {GRAPH("{\"name\":\"a\",\"prefix\":\"a/\"}," VERTEX("b", "b/", "x"), EDGE("a", "b")), "\"a\" has no lambda"},
     };
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
         cr_assert_null(parse(bad[i].text), "%s", bad[i].text);
@@ -111,16 +111,16 @@ Test(graph, a_circle_is_refused_with_its_way_unless_an_edge_of_it_is_marked)
         const char *text, *words; /* NULL: it is good */
     } cases[] = {
         {GRAPH(THREE, EDGE("a", "b") "," EDGE("b", "c") "," EDGE("a", "c")), NULL},
-        {GRAPH(THREE, EDGE("a", "a")), "edges[0] closes a circle, a -> a,"},
+        {GRAPH(THREE, EDGE("a", "a")), "edges[0] closes a cycle, a -> a,"},
         {GRAPH(THREE, LOOP("a", "a")), NULL},
-        {GRAPH(THREE, EDGE("c", "a") "," EDGE("a", "b") "," EDGE("b", "a")), "edges[1] closes a circle, b -> a -> b,"},
-        {GRAPH(THREE, EDGE("a", "b") "," EDGE("b", "c") "," EDGE("c", "a")), "closes a circle"},
+        {GRAPH(THREE, EDGE("c", "a") "," EDGE("a", "b") "," EDGE("b", "a")), "edges[1] closes a cycle, b -> a -> b,"},
+        {GRAPH(THREE, EDGE("a", "b") "," EDGE("b", "c") "," EDGE("c", "a")), "closes a cycle"},
         {GRAPH(THREE, EDGE("a", "b") "," EDGE("b", "c") "," LOOP("c", "a")), NULL},
-        {GRAPH(THREE, EDGE("a", "b") "," LOOP("b", "a") "," EDGE("b", "c") "," EDGE("c", "b")), "closes a circle"},
+        {GRAPH(THREE, EDGE("a", "b") "," LOOP("b", "a") "," EDGE("b", "c") "," EDGE("c", "b")), "closes a cycle"},
         /* What is written for one that watches a prefix wakes the other too. */
         {GRAPH(VERTEX("a", "a/", "x") "," VERTEX("b", "b/", "x") "," VERTEX("other", "b/", "y"),
                EDGE("a", "b") "," EDGE("other", "a")),
-         "closes a circle"},
+         "closes a cycle"},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct graph *graph = parse(cases[i].text);

@@ -37,7 +37,7 @@ Test(signature, one_by_openssl_holds_for_this_file_and_this_name_alone)
     const char *why;
     cr_assert_eq(admit(&map, "thumb", ABC, SIGNATURE, &why), SLUICE_OK);
     cr_assert_eq(admit(&map, "thumbs", ABC, SIGNATURE, &why), SLUICE_UNPROCESSABLE);
-    cr_assert_not_null(strstr(why, "by none of this cluster's keys"));
+    cr_assert_not_null(strstr(why, "matches none of this cluster's keys"));
     file[10] = '1';
     cr_assert_eq(admit(&map, "thumb", file, SIGNATURE, &why), SLUICE_UNPROCESSABLE);
     for (size_t i = 0; i < 85; i++) {

@@ -544,7 +544,7 @@ OVER_ALL(bulk, a_peer_that_never_finishes_is_given_up)
     fabric__set_timer(right.link, clock_monotonic_ns());
     POLL_UNTIL(NULL, &right, right.downs == 1);
     cr_assert_eq(right.reason, FABRIC_DOWN_CLOSED);
-    cr_assert_not_null(strstr(right.text, "does not go on"), "%s", right.text);
+    cr_assert_not_null(strstr(right.text, "stopped sending"), "%s", right.text);
     cr_assert_eq(held(&right), 0);
     peer_destroy(&left);
     peer_destroy(&right);

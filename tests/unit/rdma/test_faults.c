@@ -304,7 +304,7 @@ OVER_ALL(faults, nodes_of_different_clusters_refuse_each_other_with_both_names)
     POLL_UNTIL(&left, &right, left.downs == 1);
     cr_assert_eq(left.reason, FABRIC_DOWN_REFUSED);
     cr_assert_not_null(strstr(left.text, "expected cluster 010203"), "%s", left.text);
-    cr_assert_not_null(strstr(left.text, "came ee0203"), "%s", left.text);
+    cr_assert_not_null(strstr(left.text, "got ee0203"), "%s", left.text);
     cr_assert_eq(left.ups + right.ups + right.downs, 0);
     still_serves(&right);
     peer_destroy(&left);

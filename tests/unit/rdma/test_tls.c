@@ -107,13 +107,13 @@ Test(tls, an_expired_certificate_is_refused_on_either_side)
 
 Test(tls, who_comes_in_the_clear_is_told_what_to_give)
 {
-    refused(our_tls(), NULL, FABRIC_ROLE_NODE, "TLS was expected, came a connection in the clear",
-            "TLS was expected, came a connection in the clear: give it a CA, a certificate and a key");
+    refused(our_tls(), NULL, FABRIC_ROLE_NODE, "expected TLS, got a plaintext connection",
+            "expected TLS, got a plaintext connection: give it a CA, a certificate and a key");
 }
 
 Test(tls, who_comes_with_tls_to_a_side_without_is_refused)
 {
-    refused(NULL, our_tls(), FABRIC_ROLE_NODE, "expected a connection in the clear, came TLS",
+    refused(NULL, our_tls(), FABRIC_ROLE_NODE, "expected a plaintext connection, got TLS",
             "closed the connection during the TLS handshake");
 }
 
@@ -121,8 +121,8 @@ Test(tls, a_clients_certificate_makes_no_node)
 {
     const char *authority = certificate_authority(AUTHORITY_OURS);
     const struct certificate_options for_clients = {.purposes = "clientAuth"};
-    refused(our_tls(), tls_of(authority, for_clients), FABRIC_ROLE_NODE, "came one for clients alone",
-            "came one for clients alone");
+    refused(our_tls(), tls_of(authority, for_clients), FABRIC_ROLE_NODE, "got a client-only one",
+            "got a client-only one");
     refused(tls_of(authority, for_clients), our_tls(), FABRIC_ROLE_CLIENT, "the peer does not accept our TLS",
             "unsuitable certificate purpose");
     struct peer server = {0}, client = {0};
@@ -195,7 +195,7 @@ Test(tls, who_shows_no_certificate_is_refused_and_told)
     stranger_connect(&stranger, &server, NULL, TLS1_3_VERSION);
     STRANGER_UNTIL(&stranger, &server, stranger.over);
     cr_expect_not_null(strstr(stranger.why, "certificate required"), "%s", stranger.why);
-    cr_expect(logged("a TLS certificate was expected, none came"));
+    cr_expect(logged("expected a TLS certificate, got none"));
     cr_expect_eq(server.ups, 0);
     stranger_end(&stranger);
     peer_destroy(&server);
@@ -212,7 +212,7 @@ Test(tls, an_older_tls_is_refused_even_with_a_good_certificate)
     stranger_connect(&stranger, &server, &good, TLS1_2_VERSION);
     STRANGER_UNTIL(&stranger, &server, stranger.over);
     cr_expect_not_null(strstr(stranger.why, "protocol version"), "%s", stranger.why);
-    cr_expect(logged("TLS 1.3 was expected, came an older one"));
+    cr_expect(logged("expected TLS 1.3, got an older version"));
     stranger_end(&stranger);
     peer_destroy(&server);
 }
@@ -229,7 +229,7 @@ Test(tls, a_good_certificate_and_no_sluice_behind_it_is_refused)
     STRANGER_UNTIL(&stranger, &server, SSL_is_init_finished(stranger.ssl));
     cr_assert_eq(SSL_write(stranger.ssl, "GET / HTTP/1.1\r\n\r\n", 18), 18);
     STRANGER_UNTIL(&stranger, &server, stranger.over);
-    cr_expect(logged("expected a Sluice handshake, came something that begins with \"GET /"));
+    cr_expect(logged("expected a Sluice handshake, got something that begins with \"GET /"));
     stranger_end(&stranger);
     peer_destroy(&server);
 }
@@ -448,14 +448,14 @@ Test(tls, files_that_can_not_be_used_are_named_with_what_was_expected)
     struct fabric_tls *tls;
     cr_expect_eq(fabric_tls_create(NULL, NULL, NULL, &tls, error, sizeof(error)), SLUICE_OK);
     cr_expect_null(tls);
-    files_refused(NULL, own.path, own.key_path, "without the CA");
-    files_refused(ca, NULL, own.key_path, "without the certificate");
-    files_refused(ca, own.path, NULL, "without the key");
+    files_refused(NULL, own.path, own.key_path, "the CA is missing");
+    files_refused(ca, NULL, own.key_path, "the certificate is missing");
+    files_refused(ca, own.path, NULL, "the key is missing");
     files_refused("/nowhere/ca.pem", own.path, own.key_path, "/nowhere/ca.pem");
     files_refused(ca, "/nowhere/cert.pem", own.key_path, "No such file");
     files_refused(ca, own.path, certificate_file("no key at all\n", text), "without a password");
     files_refused(ca, own.path, other.key_path, "the PEM key of the certificate");
-    files_refused(certificate_file("nothing\n", text), own.path, own.key_path, "PEM certificates were expected");
+    files_refused(certificate_file("nothing\n", text), own.path, own.key_path, "expected PEM certificates");
 }
 
 Test(tls, a_certificate_that_its_own_authority_refuses_is_warned_of_at_the_start)

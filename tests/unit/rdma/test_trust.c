@@ -25,7 +25,7 @@ Test(trust, without_the_word_verbs_addresses_are_refused_with_what_to_say)
     peer_create(&peer, &node);
     char error[256] = "";
     cr_assert_eq(fabric_listen(peer.fabric, "verbs:127.0.0.1:0", error, sizeof(error)), SLUICE_INVALID);
-    cr_assert_not_null(strstr(error, "in the clear"), "%s", error);
+    cr_assert_not_null(strstr(error, "not encrypted"), "%s", error);
     cr_assert_not_null(strstr(error, "--trust-verbs-network"), "%s", error);
     cr_assert_null(fabric_listen_address(peer.fabric, 0));
     peer_connect(&peer, "verbs:127.0.0.1:7000");

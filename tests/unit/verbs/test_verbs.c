@@ -264,7 +264,7 @@ static void ends_with(enum ibv_wc_status status, enum fabric_down reason, const 
 }
 Test(verbs, a_peer_that_never_has_a_receive_ends_the_link)
 {
-    ends_with(IBV_WC_RNR_RETRY_EXC_ERR, FABRIC_DOWN_CLOSED, "takes nothing in");
+    ends_with(IBV_WC_RNR_RETRY_EXC_ERR, FABRIC_DOWN_CLOSED, "is not receiving");
 }
 Test(verbs, a_peer_that_does_not_answer_ends_the_link)
 {

@@ -60,7 +60,7 @@ def test_the_fullest_batch_keeps_each_value_with_its_key(store, escapes):
     assert send(store, body).status == 200
     stored = send(store, '{"prefixes":["one/"]}', "POST /v1/snapshot").json["objects"]
     assert {each["key"]: each.get("data", "") for each in stored} == data and stored[0]["labels"] == labels
-    assert "operations[0]: data is base64" in send(store, body.replace('"data": "', r'"data": "AAA\n', 1)).json["detail"]
+    assert "operations[0]: data must be base64" in send(store, body.replace('"data": "', r'"data": "AAA\n', 1)).json["detail"]
 
 
 @pytest.mark.parametrize(("method", "message"), [("Store/Put", b"\x12\x01x" * 30_000), ("Cluster/Recover", b"\x0a\x80\x80\x02" + b"\1" * 32768)], ids=["values", "packed"])

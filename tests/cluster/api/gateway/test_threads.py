@@ -164,7 +164,7 @@ def test_a_shutdown_drains_every_thread(shared_store, stubs, finish):
         process.child.terminate()
         assert [watch.next() for watch in watches] == [("end", None)] * THREADS
         for call in calls:
-            with pytest.raises(grpc.RpcError, match="this gateway ends its streams"):
+            with pytest.raises(grpc.RpcError, match="this gateway is closing its streams"):
                 list(call)
         assert [client.call("GET", "/readyz").status for client in clients] == [503] * THREADS
         if finish:

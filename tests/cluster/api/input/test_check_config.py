@@ -8,7 +8,7 @@ import pytest
 from harness import BUILD, Cluster, free_ports
 
 OF_GATEWAY = {
-    "--tokens junk": "no JSON document", "--tokens absent": "No such file", "--tokens roles": "entry 1",
+    "--tokens junk": "not valid JSON", "--tokens absent": "No such file", "--tokens roles": "entry 1",
     "--tls-cert junk --tls-key junk": "junk", "--core-tls-ca junk --core-tls-cert junk --core-tls-key junk": "PEM",
     "--audit-log absent/log": "No such file", "--access-log .": "Is a directory", "--value-limit 17G": "at most",
     "--http 127.0.0.1": "PORT", "--grpc 127.0.0.1": "PORT", "--grpc {http}": "listen on",

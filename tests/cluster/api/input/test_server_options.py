@@ -77,7 +77,7 @@ def test_a_switch_takes_a_value_or_none_in_every_program(spelling):
       for address in ("127.0.0.1:65534", "127.0.0.1:0", "127.0.0.1:70x", "127.0.0.1:", ":7080", "7080")],
     (["--nodes", "3", "--health", "127.0.0.1:8998", "--grpc", "127.0.0.1:9000"], "ports 8998 to 9000, but --grpc uses 9000"),
     (["--cache-bytes", "1X"], "--cache-bytes: a size such as"),
-    (["--insecure", "maybe"], "--insecure: yes or no was expected"),
+    (["--insecure", "maybe"], "--insecure: expected yes or no"),
     (["--tls-cert", "chain.pem"], "belong together"),
 ])
 def test_up_refuses_bad_options_before_it_starts(arguments, message):
@@ -144,7 +144,7 @@ def test_up_starts_nothing_if_the_last_health_port_is_taken(tmp_path):
     http, grpc, first, _, last = (f"127.0.0.1:{port}" for port in reserve_ports()[:5])
     with socket.create_server(("127.0.0.1", int(last.partition(":")[2]))):
         done = run(UP, "--data", str(tmp_path), "--nodes", "3", "--http", http, "--grpc", grpc, "--health", first)
-    assert done.returncode == 1 and f"{last} cannot be listened on" in done.stderr and "--health" in done.stderr
+    assert done.returncode == 1 and f"cannot listen on {last}" in done.stderr and "--health" in done.stderr
     assert not list(tmp_path.glob("*.log"))
 
 

@@ -48,7 +48,7 @@ def test_each_operation_of_a_batch_has_its_own_labels(store, http, prefix):
         results = client.batch([sluice.Put(f"{prefix}/a", "x", labels={"cow": "a,b"}), sluice.Put(f"{prefix}/b", "x"),
                                 sluice.Patch(f"{prefix}/log", "b", "append", labels={"new": "2"})])
         assert [each.labels for each in results] == [each.labels for each in client.list(prefix)] == [{"cow": "a,b"}, {}, {"new": "2"}]
-    for operation, text in (({"op": "put", "data": "", "labels": {"cow": 7}}, "operations[0]: labels: a label's value is a string"),
+    for operation, text in (({"op": "put", "data": "", "labels": {"cow": 7}}, "operations[0]: labels: a label's value must be a string"),
                             ({"op": "put", "data": "", "labels": ["cow=7"]}, "an object"),
                             ({"op": "put", "data": "", "labels": {"a": "1\nb=2"}}, "control characters"),
                             ({"op": "delete", "labels": {"cow": "7"}}, "a delete carries no labels")):

@@ -142,4 +142,4 @@ def on(event, context):
 def test_a_bad_device_is_refused(tmp_path, text):
     done = subprocess.run([BUILD / "sluiced", "--id", "1", "--data", tmp_path, "--listen", "shm:unused", "--check-config", "--device", text],
                           capture_output=True, text=True, check=False)
-    assert done.returncode == 64 and "device: " in done.stderr and "was expected" in done.stderr
+    assert done.returncode == 64 and "device: " in done.stderr and ": expected " in done.stderr

@@ -32,7 +32,7 @@ def test_a_lambda_loads_once_its_file_can_be_written(isolation):
         wait_for(lambda: not file.exists())
         file.mkdir()
         cluster.http().call("POST", "/v1/lambdas/greet/enable")
-        check_recovery(cluster, "can't be made", file.rmdir)
+        check_recovery(cluster, "cannot create", file.rmdir)
 
 
 def test_a_lambda_loads_once_what_it_needs_at_its_start_is_back(tmp_path):

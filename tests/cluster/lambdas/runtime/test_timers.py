@@ -159,7 +159,7 @@ def test_a_parked_timer_is_replayed_at_its_time_and_can_set_itself_again(cluster
 @pytest.mark.parametrize(
     ("decorator", "options", "words"),
     [
-        ("on_timer('two words')", [], "a timer's name has 1 to 64"),
+        ("on_timer('two words')", [], "a timer's name must have 1 to 64"),
         ("on_timer", [], "takes the name of a timer"),
         ("every(0.001)", [], "from 10 ms to 366 days"),
         ("every('5s')", [], "a number of seconds"),

@@ -97,7 +97,7 @@ def test_a_manifest_names_the_object_in_a_form_or_as_the_body(cluster):
     ({"key": "bad/good", "version": 1.5}, 400, "from 1"),
     ({"key": "bad/good", "version": "-1"}, 400, "from 1"),
     ({"key": "bad/good", "verison": 1}, 400, "optionally"),
-    (None, 400, "is a key"),
+    (None, 400, "must be a key"),
     ("", 400, "key"),
 ])
 def test_a_wrong_object_is_refused_with_its_cause(cluster, named, status, cause):

@@ -114,7 +114,7 @@ def test_limits_that_cannot_be_granted_are_refused(cluster, options, message):
 def test_wrong_caps_are_refused(tmp_path, caps):
     command = [BUILD / "sluiced", "--id", "1", "--data", tmp_path, "--listen", "shm:unused", "--check-config", "--lambda-caps", caps]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
-    assert done.returncode != 0 and "lambda-caps: " in done.stderr and f"came: {caps}" in done.stderr
+    assert done.returncode != 0 and "lambda-caps: " in done.stderr and f"got: {caps}" in done.stderr
 
 
 def test_network_is_outbound_only(cluster, listener):

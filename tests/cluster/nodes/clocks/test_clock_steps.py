@@ -201,4 +201,4 @@ def test_a_restore_waits_for_a_backup_that_is_slightly_ahead(tmp_path, lead, res
             assert done.returncode == 0, done.stderr
             assert target.http().get("a").body == b"new"
         else:
-            assert done.returncode != 0 and "clocks have not reached" in done.stderr
+            assert done.returncode != 0 and "ahead of this cluster's clocks" in done.stderr

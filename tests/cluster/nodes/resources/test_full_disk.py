@@ -94,7 +94,7 @@ def test_a_removal_without_room_is_retried(disk, tmp_path_factory, restart):
         node.start()
         cluster.wait_for(lambda: client.get(written[0]["key"]).status == 200, 30, "the node does not start")
         remove(client, "gone")
-        cluster.wait_for(lambda: "until there is room to compact" in node.log.read_text(), 30, "the node does not say why nothing is freed")
+        cluster.wait_for(lambda: "until there is space to compact" in node.log.read_text(), 30, "the node does not say why nothing is freed")
         assert node.running()
         if restart:
             node.kill(signal.SIGKILL)

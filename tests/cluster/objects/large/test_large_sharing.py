@@ -40,7 +40,7 @@ def insist(request, *arguments, **headers):
         with contextlib.suppress(OSError, http.client.HTTPException):
             answer = request(*arguments, Idempotency_Key=key, **headers)
             if answer.status not in (429, 503, 504):
-                assert answer.status < 300 or b"was applied when it came first" in answer.body, answer.body
+                assert answer.status < 300 or b"an earlier attempt of this write was applied" in answer.body, answer.body
                 return answer
         threading.Event().wait(0.1)
     raise AssertionError("no answer")

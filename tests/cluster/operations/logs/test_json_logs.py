@@ -76,7 +76,7 @@ def test_a_startup_error_and_a_warning_that_precedes_the_option_are_json(tmp_pat
 @pytest.mark.parametrize("command", [["sluiced"], ["sluice-gateway"], ["sluice", "up"]])
 def test_an_unknown_format_is_refused(command):
     done = run(*command, "--log-format", "xml", "--check-config")
-    assert done.returncode in (2, 64) and b"text or json was expected" in done.stderr
+    assert done.returncode in (2, 64) and b"expected text or json" in done.stderr
 
 
 @pytest.mark.parametrize("nodes", [1, pytest.param(3, marks=pytest.mark.deep)])

@@ -44,7 +44,7 @@ def test_a_gateway_that_dials_another_service(tmp_path):
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize(("name", "cause"), [("clear", "TLS was expected"), ("stranger", "certificate")])
+@pytest.mark.parametrize(("name", "cause"), [("clear", "expected TLS,"), ("stranger", "certificate")])
 def test_a_gateway_without_an_accepted_certificate(tmp_path, name, cause):
     certificates(tmp_path, "node")
     certificates(tmp_path, "gateway", client=True)
