@@ -230,7 +230,7 @@ def test_while_others_are_damaged_too_no_store_is_given_up():
         time.sleep(8)
         assert all(node.running() for node in cluster.nodes.values())
         assert not any(set_aside(cluster, node) for node in cluster.nodes), "a store was set aside that others may need"
-        assert all(disk_of(cluster, node)["state"] == "corrupt" for node in cluster.nodes)
+        assert all(disk_of(cluster, node)["state"] == "damaged" for node in cluster.nodes)
 
 
 @pytest.mark.deep
@@ -240,7 +240,7 @@ def test_a_disk_that_damages_its_store_again_is_left_to_a_person():
         http, values = start_with_harmed(cluster, [3])
         read_all(http, values)
         cluster.wait_for(lambda: "still quarantined" in pathlib.Path(cluster.nodes[3].log).read_text(), 30, "the log does not say so")
-        assert cluster.nodes[3].running() and disk_of(cluster, 3)["state"] == "corrupt"
+        assert cluster.nodes[3].running() and disk_of(cluster, 3)["state"] == "damaged"
         read_all(http, values)
 
 

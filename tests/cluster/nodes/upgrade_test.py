@@ -98,6 +98,6 @@ def test_a_release_is_rolled_out_up_to_the_leader_of_the_map_and_an_older_node_i
                                  capture_output=True, timeout=60, check=False)
         assert joining.returncode == 1 and f"works at level {NEXT_LEVEL}, but node 4 supports 1 to {OLD_LEVEL}".encode() in joining.stderr, joining.stderr
         with contextlib.suppress(StopIteration):
-            next(node for node in cluster.nodes if f"refused: this cluster works at level {NEXT_LEVEL}, node 4" in cluster.log(node))
+            next(node for node in cluster.nodes if f"refused: this cluster works at level {NEXT_LEVEL}, but node 4" in cluster.log(node))
             return
         raise AssertionError("nobody in the cluster says that node 4 was refused")

@@ -76,7 +76,7 @@ def test_a_switch_takes_a_value_or_none_in_every_program(spelling):
     *[(["--nodes", "3", "--health", address], f"HOST:PORT with a port from 1 to 65533; got {address}")
       for address in ("127.0.0.1:65534", "127.0.0.1:0", "127.0.0.1:70x", "127.0.0.1:", ":7080", "7080")],
     (["--nodes", "3", "--health", "127.0.0.1:8998", "--grpc", "127.0.0.1:9000"], "ports 8998 to 9000, but --grpc uses 9000"),
-    (["--cache-bytes", "1X"], "--cache-bytes: a size such as"),
+    (["--cache-bytes", "1X"], "--cache-bytes: expected a size such as"),
     (["--insecure", "maybe"], "--insecure: expected yes or no"),
     (["--tls-cert", "chain.pem"], "belong together"),
 ])
