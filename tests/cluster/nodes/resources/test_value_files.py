@@ -78,7 +78,7 @@ def test_the_other_replicas_repair_a_value_file(missing):
             cluster.wait_for(lambda: disk_bytes(cluster, leader) >= 20 * FRAME, 60, "the node does not get the frames back")
         cluster.wait_for(lambda: cluster.leader_of("camera/gate") == leader, 60, "it does not lead again")
         assert_frames(cluster, range(1, 21))
-        assert f"{path.name} is {'missing' if missing else 'damaged'}" in cluster.nodes[leader].log.read_text()
+        assert f"{path.name} is {'missing' if missing else 'corrupt'}" in cluster.nodes[leader].log.read_text()
 
 
 @pytest.mark.deep
