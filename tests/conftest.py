@@ -11,8 +11,11 @@ import pytest
 addsitedir(str(pathlib.Path(__file__).resolve().parent / "lib"))
 
 import skips
-from harness import BUILD, ROOT, Skip
+from harness import BUILD, ROOT, Cluster, Skip
 from mixed import RELEASES
+
+# A new node fills a WAL segment with zeros, which at the default size is a quarter of the cost of its start.
+Cluster.default_options = ("--segment-bytes", 16 << 20)
 
 
 def released_build(commit):

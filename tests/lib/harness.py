@@ -126,6 +126,8 @@ class Process:
 class Cluster:
     """`nodes` core nodes over `fabric` and one gateway, in a directory of their own."""
 
+    default_options = ()  # conftest.py sets them for tests; benchmarks have none
+
     def __init__(self, nodes=3, fabric="shm", directory=None, sluiced_options=()):
         self.own = directory is None
         self.directory = pathlib.Path(directory or tempfile.mkdtemp(prefix="sluice-test-"))
@@ -135,7 +137,7 @@ class Cluster:
         peers = [part for i, address in self.addresses.items() for part in ("--peer", f"{i}={address}")]
         self.nodes = {
             i: Process(f"node{i}", [BUILD / "sluiced", "--id", i, "--data", self.directory / f"node{i}", "--listen", address, "--allow-inprocess", "yes",
-                                    *peers, *sluiced_options], self.directory / f"node{i}.log")
+                                    *self.default_options, *peers, *sluiced_options], self.directory / f"node{i}.log")
             for i, address in self.addresses.items()
         }
         self.gateway = Process("gateway", [BUILD / "sluice-gateway", "--listen", f"127.0.0.1:{self.http_port}", "--grpc", f"127.0.0.1:{self.grpc_port}",
