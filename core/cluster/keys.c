@@ -149,7 +149,7 @@ enum sluice_status change__lambda_key(struct edit *edit, const char *what)
     if (!name_good(name))
         change__refuse(
             edit, SLUICE_INVALID,
-            "a key's name must have 1 to %u of the characters a-z A-Z 0-9 _ - . and does not begin with a dot",
+            "a key's name must have 1 to %u of the characters a-z A-Z 0-9 _ - . and must not begin with a dot",
             KEY_NAME_BYTES_MAX);
     else if (strcmp(what, "put") == 0)
         return put_key(edit, name);

@@ -135,7 +135,7 @@ enum sluice_status change__hold(struct edit *edit, const char *what)
     if (!name_good(name)) {
         change__refuse(
             edit, SLUICE_INVALID,
-            "a hold's name must have 1 to %u of the characters a-z A-Z 0-9 _ - . : and does not begin with a dot",
+            "a hold's name must have 1 to %u of the characters a-z A-Z 0-9 _ - . : and must not begin with a dot",
             HOLD_NAME_BYTES_MAX);
         return SLUICE_OK;
     }

@@ -41,7 +41,7 @@ static bool read_definition(struct local_store *store, const char *name, json_t 
     if (map_lambda_name_error(name) != NULL)
         return local__fail(
             store, SLUICE_INVALID,
-            "a mirror's name must have 1 to 48 of the characters a-z A-Z 0-9 _ - . and does not begin with a dot");
+            "a mirror's name must have 1 to 48 of the characters a-z A-Z 0-9 _ - . and must not begin with a dot");
     if ((to == NULL) == (from == NULL))
         return local__fail(store, SLUICE_INVALID, "a mirror has either \"to\" or \"from\": the other gateway's URL");
     if (resume != NULL && !json_is_boolean(resume))

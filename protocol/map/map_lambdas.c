@@ -17,7 +17,7 @@ const char *map_lambda_name_error(const char *name)
     return size > 0 && size <= MAP_LAMBDA_NAME_BYTES_MAX && name[0] != '.' &&
                    strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.") == size
                ? NULL
-               : "a lambda's name must have 1 to 48 of the characters a-z A-Z 0-9 _ - . and does not begin with a dot";
+               : "a lambda's name must have 1 to 48 of the characters a-z A-Z 0-9 _ - . and must not begin with a dot";
 }
 
 bool map_watch_is_fan_in(int kind, const char *pattern)

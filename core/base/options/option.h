@@ -77,7 +77,7 @@ bool option_read_ini(const struct option_reader *self, const char *path, const c
 
 /* --- For `parse` functions --------------------------------------------------------------------------------------- */
 
-/* Writes "EXPECTED was expected; came: TEXT" and returns false. */
+/* Writes "expected EXPECTED; got: TEXT" and returns false. */
 bool option_refuse(const char *expected, const char *text, char error[OPTION_ERROR_BYTES]);
 bool option_parse_number(const char *text, uint64_t low, uint64_t high, uint64_t *out, char error[OPTION_ERROR_BYTES]);
 /* The same for a duration, as a count of `unit_ns`. */

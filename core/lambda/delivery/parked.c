@@ -226,7 +226,7 @@ bool lambda__replay_open(struct sluice_context *context, const struct lambda__ev
     struct sluice_lambda_object object;
     bool good = false;
     if (key == NULL || version <= 0 || time <= 0)
-        snprintf(context->error, sizeof(context->error), "this note names no version of an object; skip it");
+        snprintf(context->error, sizeof(context->error), "this parked event names no version; skip it");
     else if (!lambda__watched(event->lambda, key, strlen(key)))
         snprintf(context->error, sizeof(context->error), "this version of the lambda does not watch %s", key);
     else

@@ -84,18 +84,18 @@ static void bury(struct lambda__process *self, char words[LAMBDA__ERROR_BYTES])
     if (exceeded != NULL)
         snprintf(words, LAMBDA__ERROR_BYTES, "killed for exceeding %s", exceeded);
     else if (WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL)
-        snprintf(words, LAMBDA__ERROR_BYTES, "killed by signal 9 (SIGKILL, perhaps for want of memory)");
+        snprintf(words, LAMBDA__ERROR_BYTES, "killed by signal 9 (SIGKILL, perhaps out of memory)");
     else if (WIFSIGNALED(status))
         snprintf(words, LAMBDA__ERROR_BYTES, "killed by signal %d (SIG%s)", WTERMSIG(status),
                  lambda__signal_name(WTERMSIG(status)));
     else
-        snprintf(words, LAMBDA__ERROR_BYTES, "ended by its own will (exit code %d)", WEXITSTATUS(status));
+        snprintf(words, LAMBDA__ERROR_BYTES, "ended by a call to exit (exit code %d)", WEXITSTATUS(status));
 }
 
 void process__condemn(struct lambda__process *self, char words[LAMBDA__ERROR_BYTES])
 {
     bury(self, words);
-    snprintf(words, LAMBDA__ERROR_BYTES, "killed for sending what no lambda sends");
+    snprintf(words, LAMBDA__ERROR_BYTES, "killed for sending a malformed message to the node");
 }
 
 static void keep_to(struct lambda__process *self, int processor)
@@ -222,7 +222,7 @@ static enum sluice_status process_launch(struct lambda *lambda, struct lambda__p
     int fd = -1;
     struct lambda__process *self = calloc(1, sizeof(*self));
     enum sluice_status status = SLUICE_MEMORY;
-    snprintf(error, LAMBDA__ERROR_BYTES, "no memory for a process, or no file");
+    snprintf(error, LAMBDA__ERROR_BYTES, "cannot start a process: out of memory or file descriptors");
     if (self == NULL)
         return status;
     self->socket = -1;
@@ -314,7 +314,7 @@ enum sluice_status lambda__processes_start(struct lambda *self, char error[LAMBD
     }
     for (size_t i = 0; i < self->wanted_count; i++)
         if (self->wanted[i].pattern == NULL && self->wanted[i].kind < MAP_WATCH_DELTAS) {
-            snprintf(error, LAMBDA__ERROR_BYTES, "%s is no pattern that this node knows", self->wanted[i].text);
+            snprintf(error, LAMBDA__ERROR_BYTES, "this node does not support the pattern %s", self->wanted[i].text);
             return SLUICE_UNPROCESSABLE;
         }
     enum sluice_status status = process_launch(self, &self->loading, error);

@@ -398,7 +398,7 @@ static enum sluice_status take_made(const struct lambda__process *self, uint64_t
 {
     *out = buf_create((uint32_t)size);
     if (*out == NULL) {
-        snprintf(words, LAMBDA__ERROR_BYTES, "no memory for what it made");
+        snprintf(words, LAMBDA__ERROR_BYTES, "no memory for its result");
         return SLUICE_MEMORY;
     }
     memcpy((*out)->data, channel_taken(self->channel), size);

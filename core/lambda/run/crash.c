@@ -243,7 +243,7 @@ void lambda__crash_watch(struct lambda_host *host)
         return;
     if (before != NULL) {
         snprintf(host->crashed, sizeof(host->crashed), "%s", before);
-        snprintf(host->crash_words, sizeof(host->crash_words), "the log of the node that it crashed says how");
+        snprintf(host->crash_words, sizeof(host->crash_words), "see the log of the node that it crashed");
         unsetenv(VARIABLE);
     }
     lambda__marks_open(host);

@@ -200,7 +200,7 @@ Test(process, a_crash_ends_it_and_nothing_else)
     struct bed bed = hostile_create(0);
     harms_itself(&bed, "segv", "killed by signal 11 (SIGSEGV)");
     harms_itself(&bed, "abort", "killed by signal 6 (SIGABRT)");
-    harms_itself(&bed, "exit", "ended by its own will (exit code 3)");
+    harms_itself(&bed, "exit", "ended by a call to exit (exit code 3)");
     bed_destroy(&bed);
 }
 
