@@ -260,8 +260,22 @@ static void complain_none(const struct backup *self, const char *since, int code
 
 /* --- Where it goes ------------------------------------------------------------------------------------------------ */
 
-/* "next" of a manifest, or of a folder's latest backup; heap, NULL after a complaint. */
-static char *read_since(const struct backup *self)
+static bool is_cut(const json_t *begin)
+{
+    return strcmp(backup_text(begin, "kind"), "cut") == 0;
+}
+
+static bool begins_with_cut(const struct backup_link *links, size_t count)
+{
+    const struct backup_link **chain = cli_must(calloc(count, sizeof(*chain)));
+    const bool cut = backup_links_follow(links, count, count - 1, chain) > 0 && is_cut(chain[0]->begin);
+    free(chain);
+    return cut;
+}
+
+/* "next" of a manifest, or of a folder's latest backup; heap, NULL after a complaint. The full backup of --or-full gets
+ * the history, unless the chain that it replaces is known to begin without. */
+static char *read_since(struct backup *self)
 {
     struct stat about;
     struct bytes text = {0};
@@ -277,6 +291,7 @@ static char *read_since(const struct backup *self)
             if (history != 0)
                 cli_must_status(bytes_printf(&text, "-%llu", (unsigned long long)history));
             next = cli_must(strdup(cli_text(&text)));
+            self->history |= self->or_full && !begins_with_cut(links, count);
         }
         backup_links_free(links, count);
     } else if (cli_read_file(&self->common, self->since, &text)) {
@@ -287,6 +302,7 @@ static char *read_since(const struct backup *self)
             next = cli_must(strdup(found));
         else
             cli_complain(&self->common, "%s is not a backup manifest", self->since);
+        self->history |= self->or_full && !is_cut(manifest);
         json_decref(manifest);
     }
     bytes_free(&text);
@@ -431,7 +447,8 @@ static int make_with_retries(const struct backup *options, const char *since)
         if (self.gone && started && repeatable && attempts++ < ATTEMPTS_MAX) {
             cli_complain(&self.common, "starting again");
         } else if (self.gone && !started && since != NULL && self.or_full) {
-            cli_complain(&self.common, "making a full backup instead");
+            cli_complain(&self.common, "making a full backup instead, %s",
+                         self.history ? "with history" : "without history, as the chain began; --history includes it");
             since = NULL;
         } else {
             if (!made)

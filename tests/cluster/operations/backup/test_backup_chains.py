@@ -42,6 +42,20 @@ def test_a_restored_or_new_store_does_not_continue_the_old_chain(chain, tmp_path
         assert store.backup("--since", tmp_path, "--or-full", tmp_path)["kind"] == "since"
 
 
+def test_the_backup_that_replaces_a_chain_with_history_has_history(tmp_path):
+    with Store() as store:
+        for key, value in (("reading", "1"), ("reading", "2"), ("secret", "x")):
+            store.put(key, value)
+        store.backup("--history", tmp_path)
+        store.backup("--since", tmp_path, tmp_path)
+        store.works("purge", "secret")
+        for since in tmp_path, *sorted(tmp_path.glob("*.json")):
+            assert store.backup("--since", since, "--or-full", tmp_path)["kind"] == "history"
+    with Store() as store:
+        store.works("restore", tmp_path)
+        assert store.client.get("reading", "?version=1").body == b"1"
+
+
 @pytest.mark.deep
 def test_a_chain_from_the_original_store_is_not_continued_by_its_copy(tmp_path):
     with Store() as original, Store() as copy:
