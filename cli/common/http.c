@@ -410,6 +410,8 @@ static int complain_status(const struct cli_common *common, const struct http_re
                      common->url, answer->status);
     else
         cli_complain(common, "%s%s%s answered with HTTP status %ld", what, colon, common->url, answer->status);
+    if (answer->status == 401 && getenv("SLUICE_TOKEN") == NULL)
+        cli_complain(common, "set SLUICE_TOKEN to your token");
     json_decref(problem);
     return exit_code(answer->status);
 }
@@ -424,6 +426,9 @@ static int complain_transfer(const struct cli_common *common, CURLcode code)
     if (code == CURLE_COULDNT_CONNECT && loopback(common->url))
         cli_complain(common, "%s cannot be reached (%s); \"sluice up\" starts a store here, SLUICE_URL names another",
                      common->url, http_failure(code));
+    else if (code == CURLE_UNSUPPORTED_PROTOCOL || code == CURLE_SSL_CONNECT_ERROR)
+        cli_complain(common, "%s: %s; check that the URL has the scheme and port of the gateway's --http", common->url,
+                     http_failure(code));
     else
         cli_complain(common, "%s: %s", common->url, http_failure(code));
     bool lasting = code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_URL_MALFORMAT || code == HTTP_NOT_GATEWAY;

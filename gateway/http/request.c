@@ -295,10 +295,23 @@ static void reply_method(struct request *request)
         reply__header(request->held, "Allow", allow);
 }
 
+/* A 404 would tell a client with a wrong URL that the object does not exist. */
+static bool has_prefix(const struct parse_target *target)
+{
+    const char *api = memmem(target->path, target->path_size, "/v1/", 4);
+    return api != NULL && (api != target->path || (target->path_size >= 7 && memcmp(api, "/v1/v1/", 7) == 0));
+}
+
 static bool find_operation(struct request *request, const char **tail, size_t *tail_size)
 {
     const struct parse_target *target = &request->target;
     request->route = route__match(target->path, target->path_size, tail, tail_size);
+    if (request->route == NULL && has_prefix(target)) {
+        reply__problem(request, SLUICE_INVALID,
+                       "the path has a prefix before /v1/: give the client the gateway's URL without a path, or let "
+                       "the proxy remove it");
+        return false;
+    }
     if (request->route == NULL) {
         reply__problem(request, SLUICE_NOT_FOUND,
                        "there is nothing at this path; GET /openapi.yaml describes what is there");

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/http_client.h"
 #include "core/base/log/log.h"
 #include "core/base/options/reload.h"
 #include "gateway/service/auth/auth__.h"
@@ -30,10 +31,11 @@ static const char *read_entry(json_t *json, struct entry *out)
         return "expected an object with the members token or sha256, role, prefix and subject, all of them text";
     if ((token == NULL) == (digest == NULL))
         return "expected either a token or its sha256";
-    if (token != NULL && strlen(token) < TOKEN_BYTES_MIN)
+    const struct slice trimmed = http_client_trim(token != NULL ? token : ""); /* as clients send it */
+    if (token != NULL && trimmed.size < TOKEN_BYTES_MIN)
         return "the token is shorter than 16 characters; make one with: openssl rand -hex 32";
     if (token != NULL)
-        SHA256((const unsigned char *)token, strlen(token), out->digest);
+        SHA256(trimmed.data, trimmed.size, out->digest);
     else if (!auth__hex_read(digest, out->digest))
         return "the sha256 is not 64 hex digits";
     return auth__grant_read(role, prefix, &out->grant);

@@ -4,6 +4,7 @@ import signal
 
 import pytest
 from harness import Cluster
+from sluice_cli import run_cli
 from token_tools import Caller, secured, token_file
 
 BARN = "barn-token-0123456789"
@@ -42,6 +43,13 @@ def test_the_file_is_read_again_when_it_changes(shared_store, tmp_path):
         assert caller.get("file/x").status == 401 and ticket.get("file/x").status == 401
         server.root.put("file/later")
         assert unchanged.next()[1]["key"] == "file/later"
+
+
+def test_a_token_that_was_pasted_with_its_newline_works(shared_store, tmp_path):
+    (tmp_path / "tokens.json").write_text(token_file({**barn(), "token": BARN + "\n"}))
+    with secured(shared_store, tokens=tmp_path / "tokens.json") as server:
+        assert Caller(server, BARN).get("file/x").status == 404
+        assert "SLUICE_TOKEN" in run_cli("ls", url=f"http://127.0.0.1:{server.port}", status=1).stderr
 
 
 @pytest.mark.deep

@@ -97,6 +97,17 @@ def test_a_control_character_is_never_sent(bare, text):
     assert bare.requests() == []
 
 
+@pytest.mark.parametrize("path", ["/v1", "/sluice"])
+def test_a_wrong_path_in_the_url_is_no_absence(cluster, path):
+    assert "prefix before /v1/" in run_cli("get", "k", url=cluster.url + path, status=1).stderr
+    with sluice.Client(cluster.url + path) as client, pytest.raises(sluice.Invalid):
+        client.get("k")
+
+
+def test_a_wrong_scheme_is_named(cluster):
+    assert "scheme and port" in run_cli("ls", url=cluster.url.replace("http", "https"), status=FAILURE).stderr
+
+
 def test_a_current_gateway_needs_no_probe(bare):
     for command in ("pool", "ls"), ("ls",), ("cluster",):
         run_cli(*command, url=bare.url)
