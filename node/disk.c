@@ -28,17 +28,16 @@ static enum disk_pressure pressure_of(uint64_t free_bytes, uint64_t reserve, uin
     return free_bytes < MAX(reserve, minimum) ? DISK_NO_PUTS : DISK_FREE;
 }
 
-static void set_full(struct node *self, bool full, uint64_t reserve)
+static void set_full(struct node *self, bool full, uint64_t needed_bytes)
 {
     if (full && !self->storage_full)
         LOG_WARN("node",
-                 "%llu MiB of the disk are free, and this node needs %u%% of it, %llu MiB for compaction, and space "
-                 "for its WAL: it is read-only until more space is free",
-                 (unsigned long long)(self->free_bytes >> 20), self->options.free_percent_min,
-                 (unsigned long long)(reserve >> 20));
+                 "this node is read-only: %llu MiB of the disk are free, and it needs %llu MiB besides the next write; "
+                 "free space, shorten retention or remove a pool",
+                 (unsigned long long)(self->free_bytes >> 20), (unsigned long long)(needed_bytes >> 20));
     else if (!full && self->storage_full)
-        LOG_WARN("node", "more than %u%% of the disk is free again: this node accepts writes",
-                 self->options.free_percent_min);
+        LOG_WARN("node", "this node accepts writes again: %llu MiB of the disk are free",
+                 (unsigned long long)(self->free_bytes >> 20));
     self->storage_full = full;
     store_want_space(self->store, full);
     if (self->lambdas != NULL && self->lambdas->collector != NULL)
@@ -73,6 +72,7 @@ void node__measure_disk(struct node *self, uint64_t now)
         pressure = DISK_NO_PUTS;
     if (regular && pressure != DISK_FREE && segment != 0 && wal_has_old_segments(self->wal))
         store_flush(self->store); /* the WAL can then recycle a segment instead of creating one */
-    set_full(self, pressure != DISK_FREE, space.reserve_bytes);
+    set_full(self, pressure != DISK_FREE,
+             MAX(MAX(reserve, space.reserve_bytes), minimum) + self->free_bytes - free_bytes);
     disk_report(self->host, pressure, free_bytes);
 }

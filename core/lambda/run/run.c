@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/log/log.h"
 #include "core/lambda/delivery/delivery__.h"
 #include "core/lambda/delivery/remote__.h"
 #include "core/lambda/process/process__.h"
@@ -327,7 +328,11 @@ static void note_sent(struct lambda__event *event, const struct lambda__sent *se
     struct lambda__slot *slot = feed->slot;
     slot->statistics.effects += sent->statistics.effects;
     slot->statistics.refused += sent->statistics.refused;
+    const uint64_t parked = slot->statistics.parked;
     slot->statistics.parked += sent->statistics.parked;
+    if ((parked ^ slot->statistics.parked) > parked) /* at each power of two */
+        LOG_WARN("lambda", "%s has parked an event, %llu so far; \"sluice lambda parked\" shows why", slot->name,
+                 (unsigned long long)slot->statistics.parked);
     slot->statistics.stale_writes += sent->statistics.stale_writes;
     event->lambda->trial.parked += sent->statistics.parked;
     lambda__effects_arrived(slot, event, sent->first);

@@ -119,6 +119,7 @@ def test_a_replay_names_the_parked_event(cluster):
     install_lambda(cluster, name, WITNESS, config={**settings, "broken": True})
     put(client, f"{name}/in/1", b"x")
     wait_status(cluster, name, lambda now: now["parked"] == 1)
+    cluster.wait_for(lambda: any(f"{name} has parked" in node.log.read_text() for node in cluster.nodes.values()), 20, "no node warns")
     put(client, f"{name}/later", b"x")
     call(cluster, "PUT", f"/v1/lambdas/{name}/config", settings)
     act(cluster, name, "replay")
