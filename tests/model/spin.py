@@ -17,8 +17,8 @@ SECONDS_MAX = 170
 def names_missing(here, model, own):
     """Inlines and typedef fields that the C sources do not know."""
     folder = os.path.dirname(here)
-    source = "".join(open(f"{folder}/{name}", encoding="utf-8").read() for name in sorted(os.listdir(folder))
-                     if name.endswith((".c", ".h")))
+    source = "".join(open(f"{parent}/{name}", encoding="utf-8").read() for parent, _, names in os.walk(folder)
+                     for name in names if name.endswith((".c", ".h")))
     words = set(re.findall(r"\w+", source))
     text = open(f"{here}/{model}.pml", encoding="utf-8").read()
     wanted = set(re.findall(r"^inline (\w+)", text, re.MULTILINE))
