@@ -363,7 +363,7 @@ static void compare(uint32_t rounds, uint64_t seed)
             double middle = median(ratio, rounds);
             printf("%-6u %-9s %10.0f %10.0f %12.0f %14.3f %10.1f %10.2f (%.2f to %.2f)\n", group_sizes[size],
                    way_names[way], median(p50, rounds), median(p99, rounds), median(rate, rounds),
-                   median(bytes, rounds), median(cpu, rounds), middle, ratio[0], ratio[rounds - 1]);
+                   median(bytes, rounds), median(cpu, rounds), middle, ratio[0], percentile(ratio, rounds, 1));
             fflush(stdout);
         }
     }
