@@ -536,6 +536,9 @@ enum sluice_status server__start(struct http_server *self, char *error, size_t e
     struct MHD_OptionItem none[] = {{MHD_OPTION_END, 0, NULL}};
     unsigned flags = MHD_USE_ERROR_LOG | MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME | MHD_USE_TURBO |
                      MHD_USE_NO_LISTEN_SOCKET | (pair != NULL ? MHD_USE_TLS : 0);
+#if MHD_VERSION >= 0x00097707
+    flags |= MHD_USE_NO_THREAD_SAFETY; /* or MHD_add_connection would only queue, which server__adopt cannot follow */
+#endif
     size_t pool_bytes = options->large_uploads ? HTTP_LARGE_POOL_BYTES : HTTP_POOL_BYTES;
     self->daemon = MHD_start_daemon(
         flags, 0, NULL, NULL, on_request, self, MHD_OPTION_EXTERNAL_LOGGER, on_log, self, MHD_OPTION_URI_LOG_CALLBACK,
