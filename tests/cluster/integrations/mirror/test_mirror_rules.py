@@ -69,7 +69,7 @@ def test_the_other_cluster_can_remove_its_end(push):
 def test_bad_definitions_name_the_cause_and_leave_nothing(push):
     for options, words in [
         ({"prefix": "/"}, "not the root"), ({"into": "_sluice"}, "_sluice/"), ({"into": "a//b"}, "into"), ({"prefix": "p" * 257}, "256"),
-        ({"to": push.link.url.removeprefix("http://")}, "URL"), ({"from": push.link.url}, "either"), ({"to": push.link.url + "/v1"}, "not that of"),
+        ({"to": push.link.url.removeprefix("http://")}, "URL"), ({"from": push.link.url}, "either"), ({"to": push.link.url + "/v1"}, "without a path"),
         ({"to": f"http://127.0.0.1:{free_ports(1)[0]}"}, "cannot reach"), ({"token": "a\r\nb"}, "token"), ({"ca": "ca.pem"}, "PEM"),
         ({"every": "10"}, "unit"), ({"heartbeat": "2h"}, "1h"), ({"bandwidth": "5Mbit"}, "bandwidth"), ({"bandwidth": "5Mb"}, "bytes"),
         ({"one_in": 0}, "one_in"), ({"label": "a=b"}, "list"), ({"glob": "*.jpg"}, "whole source keys"), ({"colour": 1}, "colour"),
