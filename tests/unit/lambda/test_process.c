@@ -450,7 +450,7 @@ Test(process, an_event_waits_while_no_process_can_be_had)
     none = (struct rlimit){.rlim_cur = 0, .rlim_max = before.rlim_max};
     setrlimit(RLIMIT_NOFILE, &none);
     cr_assert(fake_offer(bed.feed, "in/a", 2, 0, "well"));
-    EVENTUALLY(fake_status_says(bed.host, "probe", "no memory for a process"), "%s",
+    EVENTUALLY(fake_status_says(bed.host, "probe", "cannot start a process"), "%s",
                lambda_host_status(bed.host, "probe"));
     usleep(200000);
     setrlimit(RLIMIT_NOFILE, &before);
