@@ -456,11 +456,11 @@ static int graph_apply(int argc, char **argv)
                "   \"edges\": [{\"from\": \"small\", \"to\": \"shown\"}]}\n\n"
                "Upload the lambdas first (sluice lambda put thumbnail.so --for-graphs). One lambda can run at several "
                "vertices. To use a newer upload, apply the graph again. An edge that closes a cycle needs \"loop\": "
-               "true.\n\n"
+               "true. The store validates each stage, so the default timeout is 60 seconds.\n\n"
                "Examples:\n"
                "  sluice graph apply dairy.json\n"
                "  sluice graph apply - --name dairy < document\n" CLI_EXIT_DOC};
-    struct command self = {.expected = "FILE"};
+    struct command self = {.common.timeout_ms = CLI_PATIENCE_MS, .expected = "FILE"};
     struct bytes document = {0};
     struct http_answer answer = {0};
     cli_parse(&argp, argc, argv, &self);
