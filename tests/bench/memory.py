@@ -16,14 +16,11 @@ from site import addsitedir
 addsitedir(str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 from harness import BUILD, Cluster
+from sizing import formula, peak_bytes
 
 MIB = 1 << 20
 VOLATILE_SHARDS = 32
 TOLERANCE = 0.2
-
-
-def formula(cache: int, volatile: int, replicas: int, clients: int) -> float:
-    return 48 * MIB + 2 * cache + volatile + replicas * MIB / 4 + clients * 2 * MIB
 
 
 def load(cluster: Cluster, kind: str, prefix: str, value_bytes: int, keys: int) -> None:
@@ -34,11 +31,6 @@ def load(cluster: Cluster, kind: str, prefix: str, value_bytes: int, keys: int) 
 
 def figure(cluster: Cluster, name: str) -> int:
     return int(cluster.status()["nodes"][0]["figures"][name])
-
-
-def peak_bytes(cluster: Cluster) -> int:
-    status = pathlib.Path(f"/proc/{cluster.nodes[1].child.pid}/status").read_text()
-    return int(status.split("VmHWM:")[1].split()[0]) * 1024
 
 
 def measure(cache: int, volatile: int, value_bytes: int) -> float:

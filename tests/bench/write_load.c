@@ -7,6 +7,7 @@
  *   --depth N         puts in flight (256), over --connections N (1) to Redis or NATS
  *   --rate N          open loop: so many puts a second, timed from when each was due. Otherwise the loop is closed.
  *   --stamp           the first 8 bytes of a value are the time at which its put was due (CLOCK_MONOTONIC, ns)
+ *   --readings        values are 5 bytes of text such as 21.53, with the wall clock as their event time
  *   --warm S          seconds that are not counted; then it runs for --seconds S, or for --count N puts
  *   --every S, --every-count N    also print a line for each such part of the run
  *
@@ -76,7 +77,7 @@ static struct {
     uint64_t keys, count, every_count;
     uint32_t bytes, depth, connections;
     double rate, warm, seconds, every;
-    bool scatter, stamp;
+    bool scatter, stamp, readings;
     enum target target;
 } options = {.prefix = "", .keys = 1000, .bytes = 1024, .depth = 256, .connections = 1};
 
@@ -204,6 +205,18 @@ static void sluice_answered(void *arg, const struct sluice_answer *answer)
     finish(arg, answer->status == SLUICE_OK ? DONE : answer->status == SLUICE_BUSY ? REFUSED : FAILED, answer->detail);
 }
 
+static void make_reading(struct sluice_operation *operation, uint64_t number)
+{
+    static char text[8];
+    struct timespec now;
+    unsigned hundredths = 1000 + (unsigned)(mixed(number) % 2000);
+    clock_gettime(CLOCK_REALTIME, &now);
+    operation->data = text;
+    operation->data_size = (size_t)snprintf(text, sizeof(text), "%u.%02u", hundredths / 100, hundredths % 100);
+    operation->has_object_time = true;
+    operation->object_time_ns = (uint64_t)now.tv_sec * NS + (uint64_t)now.tv_nsec;
+}
+
 static void start(uint64_t due_ns)
 {
     struct put *put = pop(&load.spare);
@@ -221,7 +234,9 @@ static void start(uint64_t due_ns)
                                              .content_type = "application/octet-stream",
                                              .content_type_size = 24,
                                              .data_size = options.bytes};
-        if (options.stamp)
+        if (options.readings)
+            make_reading(&operation, number);
+        else if (options.stamp)
             operation.data = memcpy(sluice_value_data(put->value), &due_ns, sizeof(due_ns));
         else
             operation.value = put->value;
@@ -473,10 +488,11 @@ static bool parse(int argc, char **argv)
 {
     static const char *const targets[] = {"sluice", "redis", "redis-wait", "nats"};
     static const struct option known[] = {
-        {"prefix", 1, NULL, 'p'}, {"keys", 1, NULL, 'k'},  {"scatter", 0, NULL, 'x'},     {"bytes", 1, NULL, 'b'},
-        {"depth", 1, NULL, 'd'},  {"rate", 1, NULL, 'r'},  {"connections", 1, NULL, 'c'}, {"stamp", 0, NULL, 't'},
-        {"warm", 1, NULL, 'w'},   {"count", 1, NULL, 'n'}, {"seconds", 1, NULL, 's'},     {"every-count", 1, NULL, 'E'},
-        {"every", 1, NULL, 'e'},  {NULL, 0, NULL, 0}};
+        {"prefix", 1, NULL, 'p'},      {"keys", 1, NULL, 'k'},     {"scatter", 0, NULL, 'x'},
+        {"bytes", 1, NULL, 'b'},       {"depth", 1, NULL, 'd'},    {"rate", 1, NULL, 'r'},
+        {"connections", 1, NULL, 'c'}, {"stamp", 0, NULL, 't'},    {"warm", 1, NULL, 'w'},
+        {"count", 1, NULL, 'n'},       {"seconds", 1, NULL, 's'},  {"every-count", 1, NULL, 'E'},
+        {"every", 1, NULL, 'e'},       {"readings", 0, NULL, 'R'}, {NULL, 0, NULL, 0}};
     for (int letter; (letter = getopt_long(argc, argv, "", known, NULL)) != -1;) {
         char *rest = "";
         double number = optarg == NULL || letter == 'p' ? 0 : strtod(optarg, &rest);
@@ -495,13 +511,14 @@ static bool parse(int argc, char **argv)
         options.every = letter == 'e' ? number : options.every;
         options.scatter |= letter == 'x';
         options.stamp |= letter == 't';
+        options.readings |= letter == 'R';
     }
     while (optind < argc && options.target <= NATS && strcmp(argv[optind], targets[options.target]) != 0)
         options.target++;
     return argc - optind >= 2 && options.target <= NATS && options.keys > 0 && options.bytes >= 8 &&
            options.depth > 0 && options.connections > 0 && options.connections <= CONNECTIONS_MAX &&
            strlen(options.prefix) < KEY_BYTES - 24 && (options.seconds > 0 || options.count > 0) &&
-           (!options.stamp || options.target == SLUICE);
+           (!(options.stamp || options.readings) || options.target == SLUICE);
 }
 
 int main(int argc, char **argv)

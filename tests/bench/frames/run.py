@@ -37,12 +37,12 @@ PIPELINES = ("python-inprocess", "python-process", "c-inprocess", "c-process")
 # Nodes, fabric and kind of pool; no nodes: `sluice up`, whose node and gateway share a process.
 SETUPS = {
     "up": (0, "shm", "volatile"),
-    "large-uploads": (0, "shm", "volatile"),  # with that option
     "gateway": (1, "shm", "volatile"),
     "libsluice": (1, "shm", "volatile"),  # the camera and the last stage are a libsluice client
     "three-shm": (3, "shm", "volatile"),
     "three-tcp": (3, "tcp", "volatile"),
     "persistent": (0, "shm", "persistent"),
+    "three-persistent": (3, "tcp", "persistent"),
 }
 DORA_RATIO_MAX = {"forward": 1.0, "change": 1.5}
 REDIS_RATIO_MAX = 0.5
@@ -66,11 +66,13 @@ def store(setup, folder):
     nodes, fabric, _ = SETUPS[setup]
     if nodes > 0:
         with Cluster(nodes=nodes, fabric=fabric, directory=folder) as cluster:
+            # Otherwise the pool's leader could move during the run.
+            cluster.wait_for(lambda: all(node["reachable"] for node in cluster.status()["nodes"]), 30, "a node is missing")
             yield cluster.http_port, ",".join(cluster.addresses.values()), [each.child.pid for each in (*cluster.nodes.values(), cluster.gateway)]
         return
     port, grpc = free_ports(2)
     command = [BUILD / "sluice", "up", "--data", folder / "data", "--http", f"127.0.0.1:{port}", "--grpc", f"127.0.0.1:{grpc}"]
-    process = Process("up", command + ["--large-uploads"] * (setup == "large-uploads"), folder / "up.log").start()
+    process = Process("up", command, folder / "up.log").start()
     try:
         Cluster.wait_for(lambda: Http(port).put("_ready", b"1").status < 300, 20, "the store takes no writes")
         yield port, None, [process.child.pid]
@@ -197,7 +199,7 @@ def ratio(rounds, above, below, limit):
 def report(work, size_name, rounds):
     for name in rounds[0]:
         p50, p99 = (statistics.median(each[name][figure] for each in rounds) for figure in ("p50", "p99"))
-        checked = name.startswith(("up-", "large-uploads-"))
+        checked = name.startswith("up-")
         against_redis = REDIS_RATIO_MAX if checked and size_name != "6.2M" else None
         ratios = [
             ratio(rounds, (name, "p50"), ("dora", "p50"), DORA_RATIO_MAX[work] if checked else None),
@@ -225,7 +227,9 @@ def main():
     parser.add_argument("--peers", type=names, default=["dora", "redis"])
     parser.add_argument("--memory", type=int, default=0, metavar="SECONDS", help="print Sluice's memory use at this interval")
     parser.add_argument("--disk", default=str(BUILD), help="directory for the stores")
+    parser.add_argument("--json", type=pathlib.Path, help="write every round's figures to this file")
     options = parser.parse_args()
+    results = {}
     systems = options.peers + [f"{setup}-{pipeline}" for setup in options.setups for pipeline in options.pipelines]
     columns = ("p50/dora", "p50/redis", "p99/redis", "p99/p50", "C/Python")
     print(f"{'frames (! marks a missed target)':<46}{'p50 ms':>8}{'p99 ms':>8}{'lost':>6}" + "".join(f"{each:>10} " for each in columns), flush=True)
@@ -240,6 +244,9 @@ def main():
                         print(f"skipped: {reason}", flush=True)
                         systems.remove(name)
             report(work, size_name, rounds)
+            results.setdefault(work, {})[size_name] = rounds
+    if options.json:
+        options.json.write_text(json.dumps(results))
 
 
 if __name__ == "__main__":

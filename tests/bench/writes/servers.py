@@ -1,8 +1,9 @@
-"""Three copies of Sluice, Redis or NATS JetStream on this machine, and the load that write_load puts on them."""
+"""Sluice, Redis or NATS JetStream on this machine, and the load that write_load puts on them."""
 
 import contextlib
 import dataclasses
 import json
+import os
 import pathlib
 import signal
 import socket
@@ -25,6 +26,9 @@ from waiting import wait_for
 
 KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
 PREFIX = "bench/"
+RELEASE = "67483e2b"
+# By default, retention would not begin within a short run.
+SHORT_HISTORY = ("--history-ms-min", 1000)
 Figures = dict[str, float]
 
 
@@ -57,6 +61,23 @@ class Server:
     def after_load(self) -> Figures:
         return {}
 
+    def fill(self, **load: object) -> None:
+        """A load of which every put must succeed."""
+        figures = self.load(**load)
+        if figures["refused"] or figures["failed"]:
+            raise RuntimeError(f"{figures['refused']:,.0f} puts were refused and {figures['failed']:,.0f} failed")
+
+    def caught_up(self) -> bool:
+        raise NotImplementedError
+
+    def replicated_load(self, **load: object) -> Figures:
+        """Like `load`, but the clock runs until all three copies have the data."""
+        figures, ended = self.parts(**load)[-1], time.monotonic()
+        wait_for(self.caught_up, 60, "the replicas do not catch up", interval=0.002)
+        figures["rate"] = figures["count"] / (figures["seconds"] + time.monotonic() - ended)
+        self.after_load()
+        return {**figures, "busy_after_s": self.settle()}
+
     def settle(self) -> float:
         """Waits for work that the load left behind, which would slow the next turn. Returns its CPU seconds."""
         first = used = cpu_seconds(self.pids)
@@ -76,18 +97,51 @@ class Sluice(Server):
         make_pool(self.cluster, prefix.rstrip("/"), **policy)
         wait_for(lambda: all(shard["leader"] for shard in self.cluster.status()["shards"]), 30, "a shard has no leader")
 
+    def caught_up(self) -> bool:
+        return not any(replica.get("lag") for shard in self.cluster.status()["shards"] for replica in shard["replicas"])
+
+    def stop_nodes(self, how: signal.Signals = signal.SIGTERM) -> None:
+        for node in self.cluster.nodes.values():
+            node.kill(how)
+
+    def start_nodes(self) -> None:
+        """Returns once the nodes listen on tcp and every shard of the pool has taken a put."""
+        self.pids = [node.start().child.pid for node in self.cluster.nodes.values()]
+        for address in self.addresses:
+            wait_for(lambda address=address: socket.create_connection(("127.0.0.1", address.split(":")[-1])), 60, "a node does not listen").close()
+        wait_for(lambda: self.parts(prefix=f"{PREFIX}-", bytes=8, count=100)[-1]["count"] == 100, 60, "the nodes take no puts")
+
+    def written_bytes(self) -> int:
+        return sum(int(pathlib.Path(f"/proc/{pid}/io").read_text().split("\nwrite_bytes:")[1].split()[0]) for pid in self.pids)
+
+
+def last_release(options: Options) -> pathlib.Path:
+    """Its build folder. That of the compatibility tests serves only if it is optimized."""
+    build = pathlib.Path(os.environ.get("SLUICE_RELEASED", options.build / "released"), RELEASE, "build")
+    if (build / "sluiced").exists() and "-O2" in (build / "flags").read_text().split():
+        return build
+    subprocess.run([ROOT / "scripts/released", "--optimized", RELEASE], env={**os.environ, "BUILD": str(options.build)}, stdout=2, check=True)
+    return options.build / f"released-optimized-{RELEASE}/build"
+
 
 @contextlib.contextmanager
-def sluice(options: Options, *flags: object, fabric: str = "tcp", build: pathlib.Path | None = None) -> Iterator[Sluice]:
+def sluice(options: Options, *flags: object, nodes: int = 3, fabric: str = "tcp", build: pathlib.Path | None = None) -> Iterator[Sluice]:
     build = build or options.build
     with tempfile.TemporaryDirectory(prefix="sluice-bench-", dir=options.disk) as directory:
-        cluster = Cluster(nodes=3, fabric=fabric, directory=directory, sluiced_options=flags)
+        cluster = Cluster(nodes=nodes, fabric=fabric, directory=directory, sluiced_options=flags)
         for process in (*cluster.nodes.values(), cluster.gateway):
             process.command[0] = str(build / pathlib.Path(process.command[0]).name)
         with cluster:
             # A node that is not there yet would not lead its share of a new pool's shards.
-            wait_for(lambda: [node["reachable"] for node in cluster.status()["nodes"]] == [True] * 3, 30, "a node is missing")
+            wait_for(lambda: [node["reachable"] for node in cluster.status()["nodes"]] == [True] * nodes, 30, "a node is missing")
             yield Sluice(build / "tests/bench/write_load", "sluice", list(cluster.addresses.values()), [node.child.pid for node in cluster.nodes.values()], cluster)
+
+
+@contextlib.contextmanager
+def released(options: Options, *flags: object, nodes: int = 3) -> Iterator[Sluice]:
+    """The servers of the last release, under the same load generator as ours."""
+    with sluice(options, *flags, nodes=nodes, build=last_release(options)) as server:
+        yield dataclasses.replace(server, program=options.build / "tests/bench/write_load")
 
 
 @contextlib.contextmanager
@@ -114,10 +168,13 @@ class Redis(Server):
         written = int(redis_info(int(self.addresses[0]))["master_repl_offset"])
         return max(0, written - min(int(redis_info(port)["slave_repl_offset"]) for port in self.replicas))
 
+    def caught_up(self) -> bool:
+        return self.lag_bytes() == 0
+
     def after_load(self) -> Figures:
         """A primary that has lost a replica does less work, so its figure would not count."""
         lag = self.lag_bytes()
-        wait_for(lambda: self.lag_bytes() == 0, 60, "Redis's replicas do not catch up")
+        wait_for(self.caught_up, 60, "Redis's replicas do not catch up")
         info = redis_info(int(self.addresses[0]))
         if (info["connected_slaves"], info["sync_full"], info["sync_partial_ok"]) != ("2", "2", "0"):
             raise RuntimeError("a replica of Redis was disconnected during the run")

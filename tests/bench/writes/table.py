@@ -12,6 +12,7 @@ from typing import TypeVar
 T = TypeVar("T")
 
 HEADER = "| Workload | Sluice | Baseline | Result | Target |\n|---|---|---|---|---|"
+MANUAL_HEADER = "| Workload | Sluice | Baseline | Result |\n|---|---|---|---|"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -48,14 +49,14 @@ class Line:
     def met(self) -> bool:
         return (self.at_least is None or self.result() >= self.at_least) and (self.at_most is None or self.result() <= self.at_most)
 
-    def markdown(self) -> str:
+    def markdown(self, targets: bool = True) -> str:
         results = self.results()
-        result = figure(self.result()) if self.met() else f"**{figure(self.result())}**"
+        result = figure(self.result()) if self.met() or not targets else f"**{figure(self.result())}**"
         if len(results) > 1:
             result += f" ({figure(min(results))}–{figure(max(results))})"
         target = f"≥ {self.at_least:,g}" if self.at_least is not None else f"≤ {self.at_most:,g}" if self.at_most is not None else ""
         ours, theirs = (figure(statistics.median(each)) + self.unit if self.theirs else "" for each in (self.ours, self.theirs))
-        return f"| {self.what} | {ours} | {theirs} | {result} | {target} |"
+        return f"| {self.what} | {ours} | {theirs} | {result} |" + (f" {target} |" if targets else "")
 
 
 Row = Callable[[Options], Iterable[Line]]
