@@ -1,5 +1,5 @@
 # Sluice. `make help` lists the targets. V=1 shows whole commands, BUILD=dir moves the output,
-# MODE=asan|tsan builds with sanitizers into a folder of their own below it.
+# MODE=asan|tsan builds with sanitizers into a folder of their own below it, and MODE=lto with link-time optimization.
 BUILD ?= build
 MODE ?= release
 out := $(BUILD)$(if $(filter-out release,$(MODE)),/$(MODE))
@@ -25,11 +25,12 @@ WERROR ?= $(if $(CPPFLAGS)$(CFLAGS)$(CXXFLAGS),,-Werror)
 
 warnings := -Wall -Wextra -Wconversion -Wshadow $(WERROR)
 mode_release := -O2 -g -fstack-protector-strong
+mode_lto := $(mode_release) -flto=auto
 mode_asan := -O1 -g1 -fsanitize=address,undefined -fno-sanitize-recover=undefined -fno-omit-frame-pointer
 mode_tsan := -O1 -g1 -fsanitize=thread -fno-omit-frame-pointer
 mode_coverage := -O0 -g --coverage
 mode_fuzz := -O1 -g1 -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=undefined -Wno-error
-mode := $(or $(mode_$(MODE)),$(error MODE is release, asan, tsan, coverage or fuzz; got "$(MODE)"))
+mode := $(or $(mode_$(MODE)),$(error MODE is release, lto, asan, tsan, coverage or fuzz; got "$(MODE)"))
 ifeq ($(MODE),fuzz)
 CC := clang
 CXX := clang++
