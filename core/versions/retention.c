@@ -466,15 +466,16 @@ enum sluice_status versions_sweep(struct versions *self, bool *more)
         if (!self->sweep_wanted || (self->retention.rule_count == 0 && self->whole_from <= 1))
             return SLUICE_OK;
         self->sweep_wanted = false;
-        self->swept.size = 0;
     }
     struct versions_retention retention = self->retention;
     if (self->keeps_tombstones)
         retention.purged_time = 0;
     status = self->stored != NULL ? store__sweep(self->stored, &retention, upto, !self->sweeping, &self->sweeping)
-                                  : hot_sweep(&self->hot, &retention, upto, &self->swept, &self->sweeping);
+                                  : hot_sweep(&self->hot, &retention, upto, &self->sweeping);
     if (self->stored == NULL && status == SLUICE_OK)
         status = hot_settle(&self->hot, upto, HOT_SWEEP_VERSIONS);
+    if (status != SLUICE_OK || (self->stored == NULL && self->hot.first <= upto))
+        self->sweep_wanted = true;
     *more = *more || self->sweeping || self->sweep_wanted;
     return status;
 }

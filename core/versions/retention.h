@@ -28,12 +28,18 @@ static inline uint64_t retention__ahead_max(uint32_t class)
     return class == 0 ? 0 : (UINT64_C(2) << class) - 1;
 }
 
+/* By how much purged_time must have passed a tombstone with these flags. */
+static inline uint64_t retention__tombstone_wait(uint32_t flags)
+{
+    return (flags & VERSION_RESTORED) != 0 ? 0 : retention__ahead_max(version_ahead_class(flags));
+}
+
 /* Has a tombstone of that time gone, if nothing came after it for as long? What is held from before it needs it. So
  * does a key that has had future object times, until those have passed: the tombstone carries their class. A restore
  * must be able to repeat what its source purged, so restored tombstones do not wait. */
 static inline bool retention__purges(const struct versions_retention *self, uint64_t time, uint32_t flags)
 {
-    uint64_t ahead = (flags & VERSION_RESTORED) != 0 ? 0 : retention__ahead_max(version_ahead_class(flags));
+    uint64_t ahead = retention__tombstone_wait(flags);
     return self->purged_time != 0 && time <= self->purged_time && ahead <= self->purged_time - time &&
            (self->hold_count == 0 || self->holds[0] >= time);
 }

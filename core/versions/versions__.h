@@ -79,9 +79,8 @@ struct versions {
     uint64_t damaged; /* see versions_damaged */
     struct versions_retention retention;
     struct versions_ahead ahead;
-    uint64_t retained;      /* how often it was said */
-    uint64_t whole_from;    /* from this revision on nothing has gone */
-    struct hot_place swept; /* without a store: where the sweep stands */
+    uint64_t retained;   /* how often it was said */
+    uint64_t whole_from; /* from this revision on nothing has gone */
     bool sweep_wanted, sweeping;
 };
 

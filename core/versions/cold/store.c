@@ -367,6 +367,7 @@ static void close_later(struct store_group *group)
         free(item);
     }
     (void)reach(self, group, group->erases ? ITEM_ERASE : ITEM_BARRIER); /* store_poll reports an error */
+    store__forget_schedule(group);
     free(group);
 }
 

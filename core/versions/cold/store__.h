@@ -52,14 +52,15 @@ struct store_group {
     struct store_item *first, *last; /* its entries in the batch that is being built */
     bool touched;
     struct store_group *next_touched;
-    struct hot_place swept; /* the next object that a sweep looks at */
+    struct hot_place swept; /* the next object that a scan visits */
+    struct schedule schedule;
+    uint64_t schedule_bytes; /* its part of the store's sum */
 };
 
 enum store_sweep { SWEEP_IDLE, SWEEP_RUNS, SWEEP_MORE, SWEEP_DONE };
 
 /* Follows an item of this type. */
 struct item_sweep {
-    bool restart;
     struct versions_retention retention;
     uint64_t floor; /* not 0: the versions of `key` below this number go, and nothing else */
     struct hot_place key;
@@ -136,11 +137,12 @@ struct store {
     pthread_cond_t progress; /* the index thread got on, or a barrier was reached */
     pthread_cond_t flush_wanted;
     struct store_group *groups;
-    struct store_group *closing;    /* the index thread frees them when it reaches their ITEM_CLOSE */
-    uint64_t waiters;               /* for room */
-    uint64_t since_flush;           /* bytes written */
-    struct sweep_mark *sweep_marks; /* store_retain.c */
-    _Atomic uint64_t dropped_bytes; /* by sweeps, since space was given back last */
+    struct store_group *closing;     /* the index thread frees them when it reaches their ITEM_CLOSE */
+    uint64_t waiters;                /* for room */
+    uint64_t since_flush;            /* bytes written */
+    struct sweep_mark *sweep_marks;  /* store_retain.c */
+    _Atomic uint64_t schedule_bytes; /* of all groups, as of their last sweeps */
+    _Atomic uint64_t dropped_bytes;  /* by sweeps, since space was given back last */
     uint64_t (*free_bytes)(const char *path, uint64_t *total);
     atomic_bool damaged; /* see store_damaged */
     atomic_bool full;    /* the flush thread waits for room */
@@ -195,6 +197,8 @@ void store__run_repair(struct store *self, const struct store_item *item);
 void store__run_sweep(struct store *self, const struct store_item *item);
 /* Versions that are older than a sweep left may come back: the next sweep searches for the oldest again. */
 void store__forget_sweep_marks(struct store *self);
+/* Frees the schedule. The next sweep scans all keys. */
+void store__forget_schedule(struct store_group *group);
 /* Adds the removal of item->stale to the batch, and writes nothing. False: the store has failed. */
 bool store__stale_encode(struct store *self, const struct store_item *item);
 /* How many versions an entry made, where that is more than one. */

@@ -186,6 +186,8 @@ static void control(struct store *self, struct store_item *item)
         store__run_finish(self, item);
     else if (item->type == ITEM_REPAIR && !failed(self))
         store__run_repair(self, item);
+    if (item->type == ITEM_ERASE || item->type == ITEM_FINISH)
+        store__forget_schedule(item->group);
     pthread_mutex_lock(&self->mutex);
     if (item->type == ITEM_ERASE) {
         struct store_group *group = item->group;
@@ -217,6 +219,7 @@ static void close_group(struct store *self, struct store_group *group)
     pthread_mutex_lock(&self->mutex);
     store__unlink_group(&self->closing, group);
     pthread_mutex_unlock(&self->mutex);
+    store__forget_schedule(group);
     free(group);
 }
 

@@ -115,6 +115,8 @@ void store__version_encode(struct store *self, const struct store_item *item, co
         record.format = COLD_RECORD_PIECES;
     record.crc = cold__record_crc(&record, type, name, size);
     put_parts(self, name, size, &record, sizeof(record), type, record.type_size);
+    schedule_note(&item->group->schedule, (struct slice){body + record.key_offset, made->key_size}, made->version,
+                  record.time, record.flags);
     if (!version_is_clocked(record.flags))
         return;
     size = cold__clock_key(name, item->group->group, (struct slice){body + record.key_offset, made->key_size},

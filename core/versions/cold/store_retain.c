@@ -1,4 +1,4 @@
-/* Retention over the store: the index thread goes through the objects, in their order and a bounded piece at a time,
+/* Retention over the store: the index thread visits the objects that are due (schedule.h), a piece at a time,
  * and deletes what is not kept, the oldest first, so that what is left has no gaps whenever that ends. */
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +12,9 @@
 
 #define SWEEP_OBJECTS     1024u
 #define SWEEP_VERSIONS    4096u
+#define VISIT_STEPS       8u /* a visit with searches costs at least so many steps to the next record */
+#define SHORT_VERSIONS    8u /* a scan reads a history of up to this length without a search */
+#define SCHEDULE_SHARE    4u /* all schedules may take this part of the store's cache size */
 #define MARKS             8192u
 #define MARK_NUMBER_MIN   32u /* below, a key has too few deleted records to matter */
 #define MARK_USES         256u
@@ -43,7 +46,7 @@ enum sluice_status store__sweep(struct store_group *group, const struct versions
     *more = state == SWEEP_RUNS;
     if (state == SWEEP_RUNS || (state == SWEEP_DONE && !restart))
         return SLUICE_OK;
-    const struct item_sweep sweep = {.restart = restart, .retention = *retention};
+    const struct item_sweep sweep = {.retention = *retention};
     enum sluice_status status = queue_sweep(group, &sweep, upto, &group->sweep);
     *more = status != SLUICE_MEMORY;
     return status;
@@ -84,6 +87,7 @@ struct sweep {
     uint32_t dropped;
     uint64_t bytes;
     bool failed; /* what cannot be read stays */
+    bool unsure; /* a read failed, so the next pass must try again */
     bool atomic; /* nothing may be written before the end */
 };
 
@@ -94,15 +98,25 @@ struct met {
     uint16_t flags;
 };
 
-static void meet(const struct sweep *self, struct slice key, struct met *out)
+static void check_iterator(struct sweep *self)
+{
+    char *failure = NULL;
+    rocksdb_iter_get_error(self->iterator, &failure);
+    self->unsure = self->unsure || failure != NULL;
+    rocksdb_free(failure);
+}
+
+static void meet(struct sweep *self, struct slice key, struct met *out)
 {
     struct cold_record record;
     const char *type;
     uint64_t number;
     *out = (struct met){0};
     if (!cold__stands_in(self->iterator, self->group, key, &number) ||
-        cold__record_here(self->iterator, &record, &type) != SLUICE_OK)
+        cold__record_here(self->iterator, &record, &type) != SLUICE_OK) {
+        check_iterator(self);
         return;
+    }
     *out = (struct met){.number = number,
                         .revision = record.revision,
                         .time = record.time,
@@ -187,7 +201,7 @@ static void seek(const struct sweep *self, struct slice key, uint64_t number)
 }
 
 /* What a delta builds on stays with it, back to a whole value. 0: that can't be told. */
-static uint64_t back_to_whole(const struct sweep *self, struct slice key, uint64_t first)
+static uint64_t back_to_whole(struct sweep *self, struct slice key, uint64_t first)
 {
     struct met version;
     seek(self, key, first);
@@ -213,7 +227,7 @@ static bool is_held(const struct sweep *self, const struct met *version, const s
 }
 
 /* Looks ahead, from the version where the iterator stands, and comes back there. */
-static struct chain chain_from(const struct sweep *self, struct slice key, const struct met *from)
+static struct chain chain_from(struct sweep *self, struct slice key, const struct met *from)
 {
     struct chain chain = {0};
     struct met version = *from, next;
@@ -259,7 +273,7 @@ void store__forget_sweep_marks(struct store *self)
     self->sweep_marks = NULL;
 }
 
-static void meet_oldest(const struct sweep *self, struct slice key, struct sweep_mark *mark, struct met *out)
+static void meet_oldest(struct sweep *self, struct slice key, struct sweep_mark *mark, struct met *out)
 {
     cold_key name;
     /* A restore or a snapshot may have brought older versions back, so a mark is not trusted for ever. */
@@ -275,18 +289,15 @@ static void meet_oldest(const struct sweep *self, struct slice key, struct sweep
 }
 
 /* From the oldest version on, which is last in the index. What comes after one says until when that was there. */
-static void sweep_object(struct sweep *self, struct slice key)
+static void sweep_object(struct sweep *self, struct slice key, struct schedule_visit *visit)
 {
-    uint64_t first = 1;
     struct met version, next;
     struct chain chain = {0};
-    bool held_before = false, kept = false;
-    if (cold__first_kept(&self->cold, self->group, key, self->retention, &first) != SLUICE_OK || first <= 1)
-        return;
-    first = back_to_whole(self, key, first);
+    bool held_before = false;
+    const uint64_t first = back_to_whole(self, key, visit->first);
     struct sweep_mark *mark = first > MARK_NUMBER_MIN ? mark_of(self, key) : NULL;
     for (meet_oldest(self, key, mark, &version); version.number != 0; version = next) {
-        if (mark != NULL && !kept) {
+        if (mark != NULL && !visit->held) {
             mark->number = version.number;
             mark->time = version.time;
         }
@@ -296,12 +307,14 @@ static void sweep_object(struct sweep *self, struct slice key)
             chain = chain_from(self, key, &version);
         rocksdb_iter_prev(self->iterator);
         meet(self, key, &next);
-        if (version.revision > self->upto || self->dropped >= SWEEP_VERSIONS || self->failed)
+        if (version.revision > self->upto)
+            visit->blocked = version.revision;
+        if (visit->blocked != 0 || self->dropped >= SWEEP_VERSIONS || self->failed)
             return;
         if (version.number > chain.held && !held_before)
             drop(self, key, &version);
         else
-            kept = true;
+            visit->held = true;
         held_before = is_held(self, &version, &next);
     }
 }
@@ -322,19 +335,148 @@ static bool sweep_floor(struct sweep *self, struct slice key, uint64_t floor)
     return true;
 }
 
-/* Goes on to the next object; false at the end. `place` has its key then. */
-static bool next_object(struct sweep *self, struct hot_place *place, bool here)
+/* A key's newest versions, the newest first. */
+struct history {
+    struct sweep *sweep;
+    struct slice key;
+    struct met versions[SHORT_VERSIONS + 1];
+    uint32_t count;
+    bool whole;
+};
+
+static bool oldest_from(void *arg, uint64_t number, struct schedule_version *out)
+{
+    const struct history *history = arg;
+    struct sweep *self = history->sweep;
+    uint32_t at = history->count;
+    while (at > 0 && history->versions[at - 1].number < number)
+        at--;
+    if (at == 0) /* a search would step over all deleted records of the previous key */
+        return false;
+    struct met version = history->versions[at - 1];
+    if (!history->whole && version.number != number) {
+        cold_key name;
+        rocksdb_iter_seek_for_prev(self->iterator, (const char *)name,
+                                   cold__index_key(name, self->group, history->key, number));
+        meet(self, history->key, &version);
+    }
+    *out = (struct schedule_version){version.number, version.time, version.flags};
+    return version.number != 0;
+}
+
+static enum sluice_status newest_at(void *arg, uint64_t time, struct retention__newest *out)
+{
+    const struct history *history = arg;
+    for (const struct met *version = history->versions; version < history->versions + history->count; version++)
+        if (version->time <= time) {
+            *out = (struct retention__newest){version->number, version->time, version->flags};
+            return SLUICE_OK;
+        }
+    return SLUICE_NOT_FOUND;
+}
+
+/* False: the piece is full, and the next one visits this key again. */
+static bool visit_key(struct sweep *self, struct schedule *schedule, struct slice key)
+{
+    struct history history = {.sweep = self, .key = key, .count = 1};
+    struct schedule_visit visit = {0};
+    self->unsure = cold__first_kept(&self->cold, self->group, key, self->retention, &visit.first) != SLUICE_OK;
+    if (!self->unsure && visit.first > 1)
+        sweep_object(self, key, &visit);
+    if (self->dropped >= SWEEP_VERSIONS)
+        return false;
+    seek(self, key, UINT64_MAX);
+    meet(self, key, &history.versions[0]);
+    struct schedule_due due = schedule_due(schedule, &visit, oldest_from, &history);
+    if (self->unsure || self->failed)
+        due = schedule_due_at(SCHEDULE_REVISION, 0);
+    schedule_set(schedule, key, &due);
+    return true;
+}
+
+/* The iterator stands at the key's newest version. True: its history is short and loses nothing now, and the iterator
+ * stands at the next key. */
+static bool pass_by(struct sweep *self, struct schedule *schedule, struct slice key)
+{
+    struct history history = {.sweep = self, .key = key, .whole = true};
+    struct schedule_visit visit = {0};
+    uint64_t number;
+    while (cold__stands_in(self->iterator, self->group, key, &number)) {
+        meet(self, key, &history.versions[history.count]);
+        if (history.versions[history.count].number == 0 || ++history.count > SHORT_VERSIONS)
+            return false;
+        rocksdb_iter_next(self->iterator);
+    }
+    if (history.count == 0 || retention__first_kept(self->retention, newest_at, &history, &visit.first) != SLUICE_OK ||
+        visit.first > history.versions[history.count - 1].number)
+        return false;
+    const struct schedule_due due = schedule_due(schedule, &visit, oldest_from, &history);
+    schedule_set(schedule, key, &due);
+    return true;
+}
+
+/* True: the keys are through. A piece must visit no key twice, because its iterator does not see what it drops. */
+static bool sweep_due(struct sweep *self, struct schedule *schedule)
+{
+    struct slice key;
+    for (uint32_t i = 0; schedule_next(schedule, &key); i++)
+        if (i == SWEEP_OBJECTS || self->failed || !visit_key(self, schedule, key))
+            return false;
+    return true;
+}
+
+/* The same for a scan from `place` on, which it moves. */
+static bool sweep_all(struct sweep *self, struct schedule *schedule, struct hot_place *place)
 {
     cold_key name;
     struct slice key = {place->key, place->size}; /* empty: before all */
     uint64_t number;
-    size_t size = here ? cold__index_prefix(name, self->group, key) : cold__index_end(name, self->group, key);
-    rocksdb_iter_seek(self->iterator, (const char *)name, size);
-    if (!cold__stands_at(self->iterator, self->group, &key, &number) || key.size > sizeof(place->key))
-        return false;
-    memcpy(place->key, key.data, key.size);
-    place->size = key.size;
+    rocksdb_iter_seek(self->iterator, (const char *)name, cold__index_prefix(name, self->group, key));
+    for (uint32_t steps = 0;
+         cold__stands_at(self->iterator, self->group, &key, &number) && key.size <= sizeof(place->key); steps++) {
+        key.data = memcpy(place->key, key.data, key.size);
+        place->size = key.size;
+        if (steps >= SWEEP_OBJECTS * VISIT_STEPS || self->failed)
+            return false;
+        if (pass_by(self, schedule, key))
+            continue;
+        if (!visit_key(self, schedule, key))
+            return false;
+        steps += VISIT_STEPS;
+        rocksdb_iter_seek(self->iterator, (const char *)name, cold__index_end(name, self->group, key));
+    }
+    self->unsure = false;
+    check_iterator(self);
+    if (self->unsure)
+        schedule_rescan(schedule);
+    place->size = 0;
     return true;
+}
+
+/* Returns the size of the other groups' schedules. */
+static uint64_t account_schedule(struct store_group *group)
+{
+    const uint64_t before = group->schedule_bytes;
+    group->schedule_bytes = group->schedule.bytes;
+    return atomic_fetch_add(&group->store->schedule_bytes, group->schedule_bytes - before) - before;
+}
+
+void store__forget_schedule(struct store_group *group)
+{
+    schedule_deinit(&group->schedule);
+    group->swept.size = 0;
+    (void)account_schedule(group);
+}
+
+/* True: there is more. A schedule may take half of the memory that the others leave. */
+static bool sweep_piece(struct sweep *self, struct store_group *group)
+{
+    struct schedule *schedule = &group->schedule;
+    const uint64_t total = self->cold.cache_bytes / SCHEDULE_SHARE, others = account_schedule(group);
+    schedule_step(schedule, self->retention, self->upto, total > others ? (total - others) / 2 : 0);
+    if (schedule->scanning ? sweep_all(self, schedule, &group->swept) : sweep_due(self, schedule))
+        schedule_finish(schedule);
+    return schedule->running;
 }
 
 static void ask_space_back(struct store *self, uint64_t bytes)
@@ -364,23 +506,14 @@ void store__run_sweep(struct store *self, const struct store_item *item)
                           .retention = &asked.retention,
                           .iterator = rocksdb_create_iterator(self->cold.db, self->cold.walk)};
     sweep.cold.aside = true;
-    if (asked.restart)
-        group->swept.size = 0;
     /* Before anything is missing it is said that something may be. */
     store__progress_encode(self, group, 'R', item->upto);
-    bool more = asked.floor != 0 ? !sweep_floor(&sweep, (struct slice){asked.key.key, asked.key.size}, asked.floor)
-                                 : next_object(&sweep, &group->swept, true);
-    for (uint32_t i = 0; asked.floor == 0 && more && i < SWEEP_OBJECTS; i++) {
-        sweep_object(&sweep, (struct slice){group->swept.key, group->swept.size});
-        if (sweep.dropped >= SWEEP_VERSIONS || sweep.failed)
-            break; /* it is looked at once more */
-        more = next_object(&sweep, &group->swept, false);
-    }
+    const struct slice key = {asked.key.key, asked.key.size};
+    bool more = asked.floor != 0 ? !sweep_floor(&sweep, key, asked.floor) && !sweep.failed : sweep_piece(&sweep, group);
     rocksdb_iter_destroy(sweep.iterator);
     if (store__write_now(self, "dropping history"))
         ask_space_back(self, sweep.bytes);
-    atomic_store(asked.floor != 0 ? &group->floor_sweep : &group->sweep,
-                 more && !sweep.failed ? SWEEP_MORE : SWEEP_DONE);
+    atomic_store(asked.floor != 0 ? &group->floor_sweep : &group->sweep, more ? SWEEP_MORE : SWEEP_DONE);
 }
 
 /* ---- What a snapshot shows to be stale: see survivors.h ---- */

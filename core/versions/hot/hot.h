@@ -18,6 +18,7 @@
 #include "core/base/memory/buf.h"
 #include "core/base/text.h"
 #include "core/versions/entry.h"
+#include "core/versions/schedule.h"
 #include "core/versions/versions.h"
 
 #define HOT_HEIGHT_MAX 20u
@@ -117,6 +118,11 @@ struct hot_table {
     uint64_t mask;
 };
 
+struct hot_place {
+    size_t size;
+    char key[KEY_BYTES_MAX];
+};
+
 struct hot {
     struct hot_table table, old; /* old: while the table grows, its buckets move over a few at a time */
     struct hot_object *found;    /* by the last hot_find: a write looks its key up, then applies to it */
@@ -140,6 +146,9 @@ struct hot {
     bool all_keys;         /* every key that has a version is here */
     bool whole;            /* every version is */
     bool jumps;            /* an object's numbers may: what lay between, or before, has gone */
+    /* Without a store. */
+    struct schedule schedule;
+    struct hot_place swept; /* the next object that a scan visits */
 };
 
 enum sluice_status hot_init(struct hot *self, uint64_t applied) SLUICE_MUST_CHECK;
@@ -186,16 +195,12 @@ enum sluice_status hot_settle(struct hot *self, uint64_t upto, uint32_t most) SL
 /* hot_retain.c: versions that are kept aside, by number, and the newest one of a time; NULL: none. */
 const struct hot_aside *hot_aside_find(const struct hot_object *object, uint64_t number);
 const struct hot_aside *hot_aside_at(const struct hot_object *object, uint64_t time);
-/* Drops what retention does not keep, of revisions up to `upto`: a bounded piece from `place` on, which it moves.
+/* Drops what retention does not keep, of revisions up to `upto`: a bounded piece of the keys that are due.
  * `*more`: the keys are not through yet. */
 #define HOT_SWEEP_OBJECTS  512u
 #define HOT_SWEEP_VERSIONS 2048u
-struct hot_place {
-    size_t size;
-    char key[KEY_BYTES_MAX];
-};
 enum sluice_status hot_sweep(struct hot *self, const struct versions_retention *retention, uint64_t upto,
-                             struct hot_place *place, bool *more) SLUICE_MUST_CHECK;
+                             bool *more) SLUICE_MUST_CHECK;
 
 /* Drops a bounded number of the key's versions below `floor`. True: there are more. */
 bool hot_sweep_floor(struct hot *self, struct slice key, uint64_t floor);

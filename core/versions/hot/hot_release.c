@@ -60,7 +60,7 @@ static bool release_object(struct hot_object *object, int64_t *steps)
 static bool release(void *arg, int64_t *steps)
 {
     struct hot *self = arg;
-    if (!release_entries(self, steps))
+    if (!schedule_release(&self->schedule, steps) || !release_entries(self, steps))
         return false;
     while (self->head[0] != NULL) {
         struct hot_object *next = hot_next(self->head[0]);

@@ -8,6 +8,8 @@
 #include "core/versions/memory.h"
 #include "core/versions/retention.h"
 
+#define SCHEDULE_SHARE 32u /* the schedule may take this part of what the shard holds */
+
 const struct hot_aside *hot_aside_find(const struct hot_object *object, uint64_t number)
 {
     for (uint32_t i = object->aside_count; i-- > 0;)
@@ -81,13 +83,16 @@ static enum sluice_status newest_at(void *arg, uint64_t time, struct retention__
     return SLUICE_OK;
 }
 
-static uint64_t first_kept(struct hot_object *object, const struct versions_retention *retention)
+static uint64_t first_by_rules(struct hot_object *object, const struct versions_retention *retention)
 {
     uint64_t first;
     enum sluice_status status = retention__first_kept(retention, newest_at, object, &first);
     ASSERT(status == SLUICE_OK);
-    if (first < object->first)
-        first = object->first;
+    return first < object->first ? object->first : first;
+}
+
+static uint64_t first_kept(const struct hot_object *object, uint64_t first)
+{
     /* What a delta builds on stays with it, back to a whole value. */
     while (first > object->first && first <= hot_last(object) && (hot_at(object, first)->flags & VERSION_DELTA))
         first--;
@@ -172,14 +177,13 @@ static void drop_oldest(struct hot *self, struct hot_object *object)
 }
 
 static enum sluice_status sweep_object(struct hot *self, struct hot_object *object,
-                                       const struct versions_retention *retention, uint64_t upto, uint32_t most,
+                                       const struct versions_retention *retention, uint64_t upto, uint64_t first,
                                        uint32_t *dropped)
 {
-    uint64_t first = first_kept(object, retention);
     struct chain chain = {0};
     if (object->aside_count > 0)
         *dropped += sweep_aside(self, object, retention, upto);
-    while (object->first < first && *dropped < most) {
+    while (object->first < first && *dropped < HOT_SWEEP_VERSIONS) {
         struct hot_version *oldest = &object->versions[object->start];
         const struct hot_aside *before = hot_aside_find(object, object->first - 1);
         bool keeps = is_needed(object, retention, &chain, object->first) ||
@@ -205,28 +209,86 @@ static enum sluice_status sweep_object(struct hot *self, struct hot_object *obje
     return SLUICE_OK;
 }
 
-enum sluice_status hot_sweep(struct hot *self, const struct versions_retention *retention, uint64_t upto,
-                             struct hot_place *place, bool *more)
+static bool oldest_from(void *arg, uint64_t number, struct schedule_version *out)
+{
+    const struct hot_object *object = arg;
+    if (number > hot_last(object))
+        return false;
+    const struct hot_version *version = hot_at(object, number);
+    *out = (struct schedule_version){number, version->time, hot_flags(version)};
+    return true;
+}
+
+static struct schedule_due next_due(const struct hot *self, struct hot_object *object, uint64_t first, uint64_t upto)
+{
+    struct schedule_visit visit = {.first = first};
+    const uint64_t oldest = hot_at(object, object->first)->revision;
+    if (oldest > upto && object->first < first_kept(object, first))
+        visit.blocked = oldest;
+    for (uint32_t i = object->aside_count; i-- > 0 && !visit.held;) {
+        visit.held = object->aside[i].version.revision <= upto;
+        if (!visit.held)
+            visit.blocked = object->aside[i].version.revision;
+    }
+    return schedule_due(&self->schedule, &visit, oldest_from, object);
+}
+
+/* AGAIN: the piece is full, and the next one visits this key again. `object` is NULL if a purge has removed it. */
+static enum sluice_status visit_key(struct hot *self, struct slice key, struct hot_object *object,
+                                    const struct versions_retention *retention, uint64_t upto, uint32_t *dropped)
+{
+    struct schedule_due due = schedule_due_at(SCHEDULE_REVISION, UINT64_MAX);
+    if (object != NULL) {
+        const uint64_t objects = self->objects, first = first_by_rules(object, retention);
+        enum sluice_status status = sweep_object(self, object, retention, upto, first_kept(object, first), dropped);
+        if (status != SLUICE_OK || *dropped >= HOT_SWEEP_VERSIONS)
+            return status != SLUICE_OK ? status : SLUICE_AGAIN;
+        if (self->objects == objects)
+            due = next_due(self, object, first, upto);
+    }
+    schedule_set(&self->schedule, key, &due);
+    return SLUICE_OK;
+}
+
+static enum sluice_status sweep_due(struct hot *self, const struct versions_retention *retention, uint64_t upto)
 {
     uint32_t dropped = 0;
-    struct slice after = {place->key, place->size};
-    struct hot_object *object = hot_seek(self, after, false);
+    struct slice key;
     enum sluice_status status = SLUICE_OK;
-    for (uint32_t i = 0; object != NULL && i < HOT_SWEEP_OBJECTS && dropped < HOT_SWEEP_VERSIONS; i++) {
+    for (uint32_t i = 0; status == SLUICE_OK && schedule_next(&self->schedule, &key); i++)
+        status = i == HOT_SWEEP_OBJECTS ? SLUICE_AGAIN
+                                        : visit_key(self, key, hot_find(self, key), retention, upto, &dropped);
+    return status;
+}
+
+static enum sluice_status sweep_all(struct hot *self, const struct versions_retention *retention, uint64_t upto)
+{
+    uint32_t dropped = 0;
+    struct hot_place *place = &self->swept;
+    struct hot_object *object = hot_seek(self, (struct slice){place->key, place->size}, false);
+    enum sluice_status status = SLUICE_OK;
+    for (uint32_t i = 0; status == SLUICE_OK && object != NULL; i++) {
         struct hot_object *next = hot_next(object);
-        uint64_t objects = self->objects;
-        status = sweep_object(self, object, retention, upto, HOT_SWEEP_VERSIONS, &dropped);
-        if (self->objects == objects && (status != SLUICE_OK || dropped >= HOT_SWEEP_VERSIONS))
-            break; /* the next piece looks at this one again */
-        object = next;
-    }
-    *more = object != NULL;
-    place->size = 0;
-    if (object != NULL) {
         memcpy(place->key, hot_key(object), object->key_size);
         place->size = object->key_size;
+        const struct slice key = {place->key, place->size};
+        status = i == HOT_SWEEP_OBJECTS ? SLUICE_AGAIN : visit_key(self, key, object, retention, upto, &dropped);
+        object = next;
     }
     return status;
+}
+
+enum sluice_status hot_sweep(struct hot *self, const struct versions_retention *retention, uint64_t upto, bool *more)
+{
+    schedule_step(&self->schedule, retention, upto, self->bytes / SCHEDULE_SHARE);
+    enum sluice_status status =
+        self->schedule.scanning ? sweep_all(self, retention, upto) : sweep_due(self, retention, upto);
+    if (status == SLUICE_OK) {
+        self->swept.size = 0;
+        schedule_finish(&self->schedule);
+    }
+    *more = self->schedule.running;
+    return status == SLUICE_AGAIN ? SLUICE_OK : status;
 }
 
 bool hot_sweep_floor(struct hot *self, struct slice key, uint64_t floor)
