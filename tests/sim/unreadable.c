@@ -144,8 +144,14 @@ void __wrap_versions_read_as(struct versions *self, const struct versions_manner
 
 enum sluice_status __wrap_versions_entry(struct versions *self, uint64_t revision, struct entry *out)
 {
-    if (damaged(self, revision))
+    if (damaged(self, revision)) {
+        struct entry whole;
+        enum sluice_status status = __real_versions_entry(self, revision, &whole);
+        if (status != SLUICE_OK)
+            return status; /* retention has removed the entry, and the damage with it */
+        buf_unref(whole.body);
         return SLUICE_CORRUPT;
+    }
     return late(self) ? SLUICE_AGAIN : __real_versions_entry(self, revision, out);
 }
 
