@@ -62,8 +62,8 @@ static void write_one(struct sluice_client *client, const struct sluice_call *ca
 void sluice__run_write(struct sluice_client *client, const struct sluice_call *call, const struct lambda_write *write,
                        sluice_done done, void *arg)
 {
-    const struct run_head head =
-        run_head__make((struct wire_run){.origin = write->origin}, write->map_stamp, write->oldest);
+    const struct run_head head = run_head__make(
+        (struct wire_run){.generation = write->generation, .origin = write->origin}, write->map_stamp, write->oldest);
     bool has_head = write->map_stamp != 0 || (client->map != NULL && client->map->level >= RUN_LEVEL);
     struct write__identity as = {.run = has_head ? &head.run : NULL};
     write_one(client, call, write, &as, done, arg);

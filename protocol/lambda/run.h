@@ -190,10 +190,11 @@ struct run_origin run_origin_of(const struct wire_command *command, const struct
 
 /* One effect. */
 struct lambda_write {
-    uint64_t client;    /* wire_command.client: the same on every node that handles this lambda, shard and epoch */
-    uint64_t sequence;  /* of the effect: the same when the run is repeated */
-    uint64_t watermark; /* wire_command.watermark */
-    uint64_t map_stamp; /* as in struct run_feed */
+    uint64_t client;     /* wire_command.client: the same on every node that handles this lambda, shard and epoch */
+    uint64_t sequence;   /* of the effect: the same when the run is repeated */
+    uint64_t watermark;  /* wire_command.watermark */
+    uint64_t map_stamp;  /* as in struct run_feed */
+    uint64_t generation; /* likewise; 0 when one feed finishes the run of another */
     struct run_origin origin;
     const struct sluice_trace *trace; /* of the run; NULL: none */
     uint32_t timeout_ms; /* wire_command.deadline is the present HLC and this: a write that is held up for longer than

@@ -40,6 +40,7 @@ struct sim_feed {
 struct sim_lambda {
     struct sim_user user; /* the node's inner client */
     struct sim_feed feeds[SIM_GROUPS_MAX + 1];
+    uint64_t without_ledger[SIM_GROUPS_MAX + 1]; /* the highest revision whose effects it has sent without one */
 };
 
 /* What a request was for: the process, or its lead, may be another one when the answer comes. */
@@ -265,6 +266,9 @@ static void describe(struct flight *flight, const struct item *item)
                                   .writes = flight->writes,
                                   .write_count = item->run.count};
     commit->oldest = item == feed->queue;
+    uint64_t *without_ledger = &feed->node->lambda->without_ledger[feed->group];
+    if (commit->feed.map_stamp == 0 && run_event_revision(commit->event) > *without_ledger)
+        *without_ledger = run_event_revision(commit->event);
     if (commit->feed.map_stamp != 0 && feed->durable != 0)
         commit->watermark = run_sequence(run_event(feed->durable + 1, 0), 0);
     flight->state = (struct run_state){.key = RUN_COUNTER_KEY,
@@ -281,6 +285,7 @@ static void describe(struct flight *flight, const struct item *item)
                                                   .sequence = run_sequence(commit->event, effect->index),
                                                   .watermark = commit->watermark,
                                                   .map_stamp = commit->feed.map_stamp,
+                                                  .generation = commit->feed.generation,
                                                   .oldest = commit->oldest,
                                                   .key = effect->key,
                                                   .key_size = strlen(effect->key),
@@ -373,12 +378,14 @@ void sim_lambda_round(struct sim_node *node)
             *feed = (struct sim_feed){.node = node,
                                       .group = group,
                                       .generation = feed->generation,
-                                      .fence = sim_runs_deterministic() ? 0 : time,
+                                      .fence = time,
                                       .inherited = host_time(node->host),
                                       .passed = cursor,
                                       .handled = cursor,
                                       .durable = cursor,
                                       .durable_since = sim.now};
+            if (sim_runs_deterministic() && !has_ledgers(feed))
+                feed->fence = 0;
             const struct host_feed_options options = {.group = group,
                                                       .epoch = 1,
                                                       .from = cursor + 1,
@@ -485,6 +492,29 @@ static int by_revision(const void *a, const void *b)
     return left->operation < right->operation ? -1 : left->operation > right->operation;
 }
 
+/* Only ledgers refuse a former leader's effect of an event that retention dropped before its successor saw it. */
+static bool may_be_late(uint32_t group, const struct outputs *events, const struct event *output)
+{
+    if (events->count > 0 && bsearch(output, events->items, events->count, sizeof(*output), by_revision) != NULL)
+        return false;
+    for (uint32_t id = 1; id <= sim.node_count; id++)
+        if (sim.nodes[id].lambda != NULL && output->revision <= sim.nodes[id].lambda->without_ledger[group])
+            return true;
+    return false;
+}
+
+/* Moves such effects to their place, where a repeated one is still found. */
+static void place_late(uint32_t group, const struct outputs *events, struct outputs *outputs)
+{
+    for (size_t i = 1; i < outputs->count; i++) {
+        const struct event late = outputs->items[i];
+        size_t at = i;
+        for (; at > 0 && by_revision(&outputs->items[at - 1], &late) > 0 && may_be_late(group, events, &late); at--)
+            outputs->items[at] = outputs->items[at - 1];
+        outputs->items[at] = late;
+    }
+}
+
 /* Versions are missing on both sides. What is left of the effects must rise, and pass no event that is still there
  * (`gaps`: but those whose turn may still come). */
 static bool check_kept(uint32_t group, const struct outputs *events, const struct outputs *outputs, bool gaps)
@@ -538,6 +568,8 @@ static bool check_group(uint32_t group, bool complete)
     sim_run_history(key, sim_run_output(group, key), collect, &outputs);
     if (sim.disorder && outputs.count > 0)
         qsort(outputs.items, outputs.count, sizeof(*outputs.items), by_revision);
+    if (sim.retains)
+        place_late(group, &events, &outputs);
     bool gaps = sim.disorder && !complete;
     bool all = sim.retains ? check_kept(group, &events, &outputs, gaps) : check_each(group, &events, &outputs, gaps);
     if (!all && complete)
@@ -553,7 +585,5 @@ bool sim_check_lambdas(bool complete)
     bool all = true;
     for (uint32_t group = 1; sim.lambdas && group <= sim.group_count; group++)
         all = check_group(group, complete) && all;
-    if (sim.lambdas && complete)
-        sim_check_causes();
     return (!sim.lambdas || sim_check_runs(complete)) && all;
 }

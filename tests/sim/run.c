@@ -5,6 +5,7 @@
 #include "tests/sim/clocks.h"
 #include "tests/sim/delivered.h"
 #include "tests/sim/expiry.h"
+#include "tests/sim/lambdas.h"
 #include "tests/sim/mirror.h"
 #include "tests/sim/quotas.h"
 #include "tests/sim/sim.h"
@@ -379,6 +380,8 @@ void sim_run_seed(uint64_t seed, uint64_t steps)
     (void)sim_quota_agrees(true);
     for (uint32_t more = 0; more < 200 && !sim_at_rest(); more++)
         run_in_peace(100 * NS_PER_MS);
+    if (sim.lambdas)
+        sim_check_causes();
 }
 
 void sim_clear(void)

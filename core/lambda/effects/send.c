@@ -221,6 +221,7 @@ static enum lambda__outcome send_first(struct lambda_host *host, struct lambda__
     struct lambda_call call;
     uint64_t made = 0;
     write.watermark = watermark(event);
+    write.generation = feed->generation;
     write.oldest = event->oldest;
     write.made = &made;
     enum sluice_status status = call_begin(host, event, write.timeout_ms, &call);

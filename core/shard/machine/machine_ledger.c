@@ -19,8 +19,9 @@ struct ledger_fact {
     /* When the shard learnt that the feed no longer exists; 0: it has not. With RUN_TRIGGER_STAMP, the end of the day
      * of its last command. */
     uint64_t closed;
+    uint64_t generation; /* the highest of its commands */
 };
-_Static_assert(sizeof(struct ledger_fact) == 24, "frozen layout");
+_Static_assert(sizeof(struct ledger_fact) == 32, "frozen layout");
 
 struct ledger {
     uint64_t client;
@@ -131,6 +132,15 @@ const struct answer_fact *ledger__find(const struct ledgers *self, const struct 
     return command->sequence < ledger->fact.watermark && !recovered_since(ledger, command) ? &finished : NULL;
 }
 
+bool ledger__superseded(const struct ledgers *self, const struct wire_command *command)
+{
+    const uint64_t generation = wire_run_of(command)->generation;
+    if (generation == 0 || command->kind != WIRE_COMMAND_WRITE)
+        return false;
+    const struct ledger *ledger = find(self, command->client);
+    return ledger != NULL && generation < ledger->fact.generation && !recovered_since(ledger, command);
+}
+
 bool ledger__fits(const struct ledgers *self, const struct wire_command *command)
 {
     if (self->records.count < LEDGER_RECORDS_MAX / 2 || (wire_run_of(command)->flags & WIRE_RUN_OLDEST) != 0)
@@ -175,6 +185,8 @@ static enum sluice_status advance(struct machine *self, const struct wire_comman
     const uint64_t map_stamp = wire_run_map_stamp(wire_run_of(command));
     if (command->watermark > before.watermark || recovered_since(ledger, command))
         ledger->fact.watermark = command->watermark;
+    if (wire_run_of(command)->generation > before.generation || recovered_since(ledger, command))
+        ledger->fact.generation = wire_run_of(command)->generation;
     if (map_stamp > before.map_stamp)
         ledger->fact.map_stamp = map_stamp;
     ledger->fact.closed = map_stamp == RUN_TRIGGER_STAMP ? time - time % DAY_NS + DAY_NS : 0;

@@ -195,7 +195,8 @@ bool runs__fenced_off(const struct machine *self, const struct wire_command *com
 {
     const struct wire_run *run = wire_run_of(command);
     const struct runs_feed *feed = is_plain_effect(command, run) ? NULL : feed_find(&self->runs, run->feed);
-    if (feed == NULL || feed->fact == NULL || run->generation >= feed->fact->generation)
+    const bool fenced = feed != NULL && feed->fact != NULL && run->generation < feed->fact->generation;
+    if (!fenced && !ledger__superseded(&self->ledgers, command))
         return false;
     (void)refuse(outcome, SLUICE_EPOCH_LOST, "a later leader runs this lambda's events");
     return true;

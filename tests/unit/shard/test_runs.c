@@ -47,6 +47,7 @@ struct asked {
     uint64_t stamp; /* 0: no ledger */
     uint64_t origin;
     bool oldest, covers;
+    bool plain; /* an effect that is no commit */
 };
 
 static uint8_t outbox_byte(size_t offset)
@@ -73,7 +74,7 @@ static struct buf *command_of(struct asked asked)
                                      .sequence = run_sequence(run_event(asked.revision, 0), 0)};
     *run = (struct wire_run){.size = (uint32_t)head,
                              .outbox_size = asked.outbox_size,
-                             .flags = asked.revision != 0 ? WIRE_RUN_COMMITS : 0,
+                             .flags = asked.revision != 0 && !asked.plain ? WIRE_RUN_COMMITS : 0,
                              .check_count = asked.checks,
                              .feed = FEED + asked.other,
                              .generation = asked.generation,
@@ -422,6 +423,25 @@ Test(runs, a_record_does_not_hide_the_event_that_gets_its_revision_after_a_force
         cr_assert(repeats(asked));
     }
     cr_assert_eq(machine_answer_bytes(machine), bytes);
+}
+
+Test(runs, a_former_leaders_effect_cannot_follow_one_of_its_successor)
+{
+    struct asked asked = {.kind = WIRE_COMMAND_WRITE, .plain = true, .stamp = 5, .generation = 6, .revision = 454};
+    cr_assert_eq(apply(asked), SLUICE_OK);
+    reload();
+    asked.generation = 5;
+    asked.revision = 289;
+    cr_assert_eq(apply(asked), SLUICE_EPOCH_LOST);
+    asked.generation = 6;
+    cr_assert_not(repeats(asked), "the refusal leaves no record");
+    asked.generation = 0;
+    asked.revision++;
+    cr_assert_not(repeats(asked), "another feed finishes a run");
+    asked.generation = 4;
+    asked.stamp = run_map_stamp(1, 6);
+    for (asked.revision = 500; asked.revision < 502; asked.revision++)
+        cr_assert_not(repeats(asked), "a forced recovery can lower the generation");
 }
 
 Test(runs, a_watermark_does_not_hide_revisions_that_a_forced_recovery_uses_again)
