@@ -258,6 +258,11 @@ void versions_forget_fact(struct versions *self, struct slice name)
     facts_forget(&self->facts, name);
 }
 
+bool versions_on_disk_only(const struct versions *self, uint64_t revision)
+{
+    return self->cold != NULL && revision < self->hot.first;
+}
+
 enum sluice_status versions_entry(struct versions *self, uint64_t revision, struct entry *out)
 {
     if (revision == 0 || revision > self->applied)

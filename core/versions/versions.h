@@ -299,6 +299,8 @@ enum sluice_status versions_count(struct versions *self, struct slice prefix, ui
 enum sluice_status versions_entry(struct versions *self, uint64_t revision, struct entry *out) SLUICE_MUST_CHECK;
 /* The same without the body, which may be corrupt. */
 enum sluice_status versions_header(struct versions *self, uint64_t revision, struct entry *out) SLUICE_MUST_CHECK;
+/* Would these two have to read from the disk? */
+bool versions_on_disk_only(const struct versions *self, uint64_t revision);
 /* The lowest revision whose entry has time > `time` (applied + 1 when there is none): where a watch resumes. */
 enum sluice_status versions_revision_after(struct versions *self, uint64_t time, uint64_t *out) SLUICE_MUST_CHECK;
 uint64_t versions_hot_bytes(const struct versions *self);
