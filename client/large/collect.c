@@ -15,7 +15,8 @@
 #define PAGE_RECORDS  32u
 #define BATCH_CHUNKS  64u
 #define PASSES_A_KEEP 4u
-#define PAUSE_NS_MAX  (60 * NS_PER_S)
+#define PAUSE_NS      (60 * NS_PER_S)
+#define RECORD_NS     (50 * NS_PER_MS) /* more pause for each record, so that many objects do not keep a node busy */
 #define HURRIED_NS    (10 * NS_PER_S)
 
 static const struct sluice_call admin = {.timeout_ms = 10000, .admin = true};
@@ -27,6 +28,7 @@ struct large_collector {
     uint64_t keep_ns;
     atomic_bool hurried, puts_blocked;
     uint64_t paused_ns;          /* monotonic: the end of the last pass */
+    uint64_t listed;             /* records, by the latest pass */
     char pool[LARGE_POOL_BYTES]; /* that is being listed; the map has them in this order */
     char *cursor;
     struct large__upload *due; /* PAGE_RECORDS, during a pass */
@@ -296,6 +298,7 @@ static void on_page(void *arg, const struct sluice_answer *answer)
     self->count = self->at = 0;
     note_failure(self, answer->status);
     for (size_t i = 0; answer->status == SLUICE_OK && i < answer->object_count && self->count < PAGE_RECORDS; i++) {
+        self->listed++;
         const struct large_record *record = &self->due[self->count].value.record;
         if (large__upload_read(&answer->objects[i], &self->due[self->count]))
             self->count += record->state == LARGE_SEALED ? record->until_ns < answer->at_ns
@@ -327,7 +330,8 @@ static bool next_pool(struct large_collector *self)
 
 static uint64_t next_pass_ns(const struct large_collector *self)
 {
-    const uint64_t ns = self->keep_ns / PASSES_A_KEEP, most = atomic_load(&self->hurried) ? HURRIED_NS : PAUSE_NS_MAX;
+    const uint64_t usual = PAUSE_NS + (atomic_load(&self->failed_passes) == 0 ? self->listed * RECORD_NS : 0);
+    const uint64_t ns = self->keep_ns / PASSES_A_KEEP, most = atomic_load(&self->hurried) ? HURRIED_NS : usual;
     return self->paused_ns + (ns < most ? ns : most);
 }
 
@@ -372,10 +376,12 @@ static void next_page(struct large_collector *self)
 static void begin_pass(struct timer *timer)
 {
     struct large_collector *self = LIST__OF(timer, struct large_collector, timer);
-    if (clock_monotonic_ns() >= next_pass_ns(self))
-        next_page(self);
-    else
+    if (clock_monotonic_ns() < next_pass_ns(self)) {
         await_pass(self);
+        return;
+    }
+    self->listed = 0;
+    next_page(self);
 }
 
 void large_collector_hurry(struct large_collector *self, bool hurried, bool puts_blocked)
