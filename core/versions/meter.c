@@ -8,6 +8,7 @@
 #include "protocol/large.h"
 
 #define OWED_STEPS_MAX 4096u
+#define LITTLE_SHARE   64u /* less than this part of the bytes is little change */
 
 /* Keys up to `key` are in `sum`, with all that is written to them during the scan; the others will be read later. Of
  * `key` itself, the versions up to `rest` are still missing. */
@@ -27,6 +28,9 @@ struct meter {
     bool counted;
     bool doubted;      /* another scan is needed, whatever `retained` says */
     uint64_t retained; /* versions_retained when the latest scan began */
+    uint64_t purged;   /* the revision of the newest purge then */
+    uint64_t examined; /* versions, by that scan */
+    uint64_t changed;  /* bytes that were written since it began, or that it found to be gone */
     struct scan *scan; /* NULL: none is under way */
     size_t prefix_size;
     char prefix[]; /* with its slash */
@@ -74,6 +78,18 @@ bool meter_wants_scan(const struct meter *self)
     return self->scan != NULL || self->doubted || self->retained != versions_retained(self->versions);
 }
 
+static uint64_t newest_purge(const struct meter *self)
+{
+    const struct floor *floor = floors_newest(self->versions);
+    return floor == NULL ? 0 : floor->mark.revision;
+}
+
+uint64_t meter_unchanged(const struct meter *self)
+{
+    const bool little = self->changed < self->usage.bytes / LITTLE_SHARE && self->purged == newest_purge(self);
+    return little && self->scan == NULL && !self->doubted ? self->examined : 0;
+}
+
 bool meter_falls_behind(const struct meter *self)
 {
     return self->scan != NULL && self->scan->owed > 0;
@@ -108,6 +124,7 @@ static void note(struct meter *self, const struct version *made, bool was_live)
 {
     struct scan *scan = self->scan;
     add(&self->usage, made, was_live);
+    self->changed += bytes_of(made);
     if (scan != NULL && hot__compare(made->key, made->key_size, scan->key, scan->key_size) <= 0)
         add(&scan->sum, made, was_live);
     else if (scan != NULL && scan->owed < OWED_STEPS_MAX)
@@ -164,6 +181,7 @@ static bool count_version(void *arg, const struct version *version)
     }
     if (scan->status != SLUICE_OK)
         return false;
+    self->examined++;
     scan->sum.bytes += bytes_of(&stored);
     scan->rest = version->version - 1;
     version_release(&stored);
@@ -218,6 +236,8 @@ enum sluice_status meter_scan(struct meter *self, uint32_t steps)
         if (self->scan == NULL)
             return SLUICE_MEMORY;
         self->doubted = false;
+        self->purged = newest_purge(self);
+        self->examined = self->changed = 0;
         self->retained = versions_retained(self->versions);
     }
     struct scan *scan = self->scan;
@@ -234,6 +254,8 @@ enum sluice_status meter_scan(struct meter *self, uint32_t steps)
     enum sluice_status status = versions_list(self->versions, &range, count_object, self);
     if (status != SLUICE_OK || scan->status != SLUICE_OK || scan->steps == 0)
         return status != SLUICE_OK ? status : scan->status;
+    if (self->usage.bytes > scan->sum.bytes)
+        self->changed += self->usage.bytes - scan->sum.bytes;
     self->usage = scan->sum;
     self->counted = true;
     self->scan = NULL;

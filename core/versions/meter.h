@@ -31,6 +31,8 @@ void meter_close(struct meter *self);
 /* False: `out` has only what the first scan has found so far. */
 bool meter_read(const struct meter *self, struct meter_usage *out);
 bool meter_wants_scan(const struct meter *self);
+/* How many versions the last scan examined, if little has changed since, so that the next one can wait. Else 0. */
+uint64_t meter_unchanged(const struct meter *self);
 /* Have writes added work for the scan that it has not made up for? It could then go on for ever. */
 bool meter_falls_behind(const struct meter *self);
 /* Examines about `steps` versions. After an error, the next call goes on at the same place. */

@@ -4,6 +4,7 @@
 
 #include "core/base/crc.h"
 #include "core/base/random.h"
+#include "core/versions/floors.h"
 #include "core/versions/meter.h"
 #include "twin.h"
 
@@ -152,5 +153,32 @@ TWIN_TEST(meter, a_scan_goes_on_when_retention_removes_the_history_that_it_pause
     cr_assert_eq(meter_scan(meter, 4), SLUICE_OK);
     twin_keep_newest(twin, 2);
     expect(scanned(meter), 3, 9, 2);
+    meter_close(meter);
+}
+
+TWIN_TEST(meter, a_scan_can_wait_only_while_little_changes)
+{
+    uint64_t version = 0;
+    struct meter *meter = meter_open(twin->versions, slice_of("farm"), NULL);
+    while (version < 200)
+        twin_put(twin, "farm/cow", ++version, "moo");
+    cr_assert_eq(meter_unchanged(meter), 0);
+    (void)scanned(meter);
+    twin_put(twin, "farm/cow", ++version, "moo");
+    twin_keep_newest(twin, 200);
+    cr_assert_eq(meter_unchanged(meter), 200);
+    while (version < 210)
+        twin_put(twin, "farm/cow", ++version, "moo");
+    cr_assert_eq(meter_unchanged(meter), 0);
+
+    twin_keep_newest(twin, 100);
+    (void)scanned(meter);
+    cr_assert_eq(meter_unchanged(meter), 0, "retention is removing much");
+    twin_keep_newest(twin, 100);
+    (void)scanned(meter);
+    cr_assert_eq(meter_unchanged(meter), 100);
+    const struct floor_mark mark = {.number = version, .revision = version, .time = twin->time};
+    cr_assert_eq(floors_put(twin->versions, slice_of("farm/cow"), &mark), SLUICE_OK);
+    cr_assert_eq(meter_unchanged(meter), 0);
     meter_close(meter);
 }
