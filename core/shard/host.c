@@ -172,8 +172,11 @@ static void client_message(struct host *self, void *link, enum sluice_status sta
         host_reply(self, link, &request, SLUICE_INVALID, 0, why, strlen(why));
         return;
     }
-    self->client_ns = host__turn(self);
-    pairs_work(&self->pairs, self->client_ns);
+    /* Every gateway checks its readiness this way once a second, which must not keep the cluster from idling. */
+    if (header->type != WIRE_TIME || header->shard != MAP_GROUP) {
+        self->client_ns = host__turn(self);
+        pairs_work(&self->pairs, self->client_ns);
+    }
     serve__message(self, link, header, body);
 }
 
