@@ -164,6 +164,7 @@ $(out)/tests/unit-client: LDFLAGS += -Wl,--wrap=clock_monotonic_ns
 $(out)/tests/unit-shard: LDFLAGS += -Wl,--wrap=rocksdb_release_snapshot
 # tests/unit/shard/test_retention.c counts these reads.
 $(out)/tests/unit-shard: LDFLAGS += -Wl,--wrap=versions_header
+$(out)/tests/unit-versions $(out)/fuzz_wal $(out)/fuzz_values: $(out)/tests/sim/value_disk.c.o
 # A sweep deletes between two steps of a read (test_sweep_races.c).
 $(out)/tests/unit-versions: LDFLAGS += -Wl,--wrap=rocksdb_write,--wrap=rocksdb_get_pinned,--wrap=rocksdb_create_iterator,--wrap=rocksdb_create_snapshot,--wrap=log_write
 # The CLI is a program and no archive: its tests see what its commands share.

@@ -359,10 +359,15 @@ struct store_options {
     bool *set_aside;
     /* What may still be written to the file system of `path`, and what it holds in all; NULL: store_free_bytes. */
     uint64_t (*free_bytes)(const char *path, uint64_t *total);
+    const struct value_device *value_device; /* NULL: files in `path`, or none with `memory` */
+    bool logged; /* a WAL uses the value files too, so nothing is freed before store_settle */
 };
 enum sluice_status store_open(const struct store_options *options, struct store **out, char *error,
                               size_t error_size) SLUICE_MUST_CHECK;
-/* It is durable elsewhere (wal_options.lost) that the store before this one was set aside. */
+/* For wal_options: the value files, if any, and up to which revision the store has the group in this epoch. */
+struct value_files *store_value_files(struct store *self);
+uint64_t store_applied(const struct store *self, uint32_t group, uint64_t epoch);
+/* The WAL is open. It is durable there (wal_options.lost) if the store before this one was set aside. */
 enum sluice_status store_settle(struct store *self) SLUICE_MUST_CHECK;
 /* Has anything met a table that can't be read in places? Entries can be mended, what finds them can't, and the store
  * will end once it has to merge that table. Any thread. */

@@ -21,8 +21,8 @@
  *  'E' revision BE64                            → the entry: header and body, as in the log
  *  'B' revision BE64, piece BE32                → that piece of the entry's body, then the CRC32C of it and the whole
  *                                                 key; 'E' has the header alone then
- *  'L' revision BE64                            → struct value_extent: where a value file has the entry's body; 'E' has
- *                                                 the header alone then (from format 4)
+ *  'L' revision BE64                            → struct value_extent: what value files have of the entry; 'E' has the
+ *                                                 header alone then (from format 4; see values/values.h)
  *  'I' key, 0x00, ~version BE64                 → struct cold_record, content type
  *  'O' key, 0x00, ~object time BE64, ~version   → nothing: the version's place on the object clock
  *      BE64                                       (from format 5, a delayed version has 0xff instead of 0x00)
@@ -112,10 +112,11 @@ _Static_assert(sizeof(struct cold_record) == 56 && offsetof(struct cold_record, 
 struct fetches;
 struct key_filter;
 struct records;
+struct value_files;
 
 struct cold {
     rocksdb_t *db;
-    const char *path;             /* of its directory; the store's */
+    struct value_files *values;   /* the store's; NULL in memory */
     rocksdb_readoptions_t *point; /* one key, or one object's newest record: filters apply */
     rocksdb_readoptions_t *walk;  /* over many keys or backwards, in the order of all keys */
     rocksdb_options_t *options;

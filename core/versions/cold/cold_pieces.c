@@ -34,10 +34,9 @@ static enum sluice_status piece_read(const struct cold *self, uint32_t group, ui
 enum sluice_status cold__pieces_read(const struct cold *self, uint32_t group, uint64_t revision, uint64_t from,
                                      uint64_t size, uint8_t *out)
 {
-    struct value_extent extent;
-    enum sluice_status status = values_extent_find(self, group, revision, &extent);
+    enum sluice_status status = values_entry_read(self, group, revision, from, size, out);
     if (status != SLUICE_NOT_FOUND)
-        return status == SLUICE_OK ? values_read(self, &extent, from, size, out) : status;
+        return status;
     status = SLUICE_OK;
     while (size > 0 && status == SLUICE_OK) {
         size_t within = from % COLD_PIECE_BYTES, rest = COLD_PIECE_BYTES - within;

@@ -59,7 +59,6 @@ static enum sluice_status open_cold(struct store *self, const struct store_optio
         before = true;
     }
     self->cold.damaged = &self->damaged;
-    self->cold.path = self->path;
     if (may_set_aside)
         *options->set_aside = before;
     return status;
@@ -108,18 +107,23 @@ enum sluice_status store_open(const struct store_options *options, struct store 
     if (status != SLUICE_OK)
         goto fail_after_queue;
     atomic_store(&self->format, self->cold.format);
-    values_init(&self->values, self->path);
+    self->replaying = options->logged;
     self->batch = rocksdb_writebatch_create();
     self->write_options = rocksdb_writeoptions_create();
     rocksdb_writeoptions_disable_WAL(self->write_options, 1);
     self->fetcher = fetcher_create(value_read, self);
-    status = self->fetcher == NULL ? SLUICE_MEMORY : start_threads(self);
+    status = self->fetcher == NULL ? SLUICE_MEMORY : values_open(self, options);
+    if (status == SLUICE_IO)
+        snprintf(error, error_size, "the value files in %s cannot be listed", self->path);
+    if (status == SLUICE_OK)
+        status = start_threads(self);
     if (status != SLUICE_OK)
         goto fail_after_cold;
     *out = self;
     return SLUICE_OK;
 
 fail_after_cold:
+    values_close(self);
     fetcher_destroy(self->fetcher);
     rocksdb_writeoptions_destroy(self->write_options);
     rocksdb_writebatch_destroy(self->batch);
@@ -154,7 +158,7 @@ void store_close(struct store *self)
         store__flush_now(self);
     rocksdb_writeoptions_destroy(self->write_options);
     rocksdb_writebatch_destroy(self->batch);
-    values_deinit(&self->values);
+    values_close(self);
     cold_close(&self->cold);
     queue_destroy(self->queue);
     free(self->path);

@@ -102,7 +102,7 @@ struct store_item {
     struct slice stale;                /* ITEM_FINISH */
     uint32_t fact_count;
     uint64_t cost;            /* of memory */
-    struct value_place place; /* of the entry's body, once its batch is being written */
+    struct value_set *values; /* in value files, while its batch is being written; borrowed */
     uint32_t made_count;
     uint32_t facts_size;
     struct item_made made[]; /* then the facts: struct item_fact, name, value, each */
@@ -151,6 +151,7 @@ struct store {
     struct fetcher *fetcher;
     bool flush_asked, flush_runs, stop;
     bool reclaim_asked;
+    bool replaying; /* the WAL has yet to pin its values, so the reclaim thread waits */
     pthread_cond_t reclaim_wanted;
     pthread_mutex_t
         space_mutex;         /* one measurement at a time, and the file of a pending reclaim; taken before `mutex` */
@@ -168,7 +169,7 @@ struct store {
     /* The index thread's. */
     rocksdb_writebatch_t *batch;
     struct store_group *touched;
-    struct value_writer values;
+    struct value_batch values;
     struct store_sorted sorted[STORE_SORTED_MAX];
 };
 
@@ -182,7 +183,7 @@ void store__state_encode(struct store *self, struct store_group *group);
 void store__progress_encode(struct store *self, struct store_group *group, char kind, uint64_t revision);
 void store__fact_encode(struct store *self, uint32_t group, struct slice name, const uint8_t *value, size_t size);
 void store__entry_encode(struct store *self, uint32_t group, const struct entry *entry, bool pieces,
-                         struct value_place place);
+                         struct value_set *values);
 /* Marks an entry as gone, in the batch; `value_size`: of the last version that it had. */
 void store__entry_delete(struct store *self, uint32_t group, uint64_t revision, uint32_t value_size);
 /* store_batch.c. Adds the group's waiting entries to the batch, and frees them. */

@@ -149,6 +149,10 @@ void store_condemn(struct store *self, enum store_verdict verdict)
 enum sluice_status store_settle(struct store *self)
 {
     char file[PATH_BYTES];
+    pthread_mutex_lock(&self->mutex);
+    self->replaying = false;
+    pthread_cond_signal(&self->reclaim_wanted);
+    pthread_mutex_unlock(&self->mutex);
     if (self->cold.env != NULL || !has_mark(self->path, "/" MARK_ASIDE))
         return SLUICE_OK;
     return join(file, self->path, "/" MARK_ASIDE) && unlink(file) == 0 ? SLUICE_OK : SLUICE_IO;

@@ -77,7 +77,9 @@ static void write_batch(struct store *self, uint64_t entries, uint64_t bytes)
         store__fail(self, cold__error(&self->cold, "writing", failure));
     if (!failed(self))
         store__records_written(self);
-    values_publish(&self->values);
+    values_publish(self);
+    for (const struct store_group *group = self->touched; group != NULL; group = group->next_touched)
+        values_indexed(group, group->written);
     rocksdb_writebatch_clear(self->batch);
 
     pthread_mutex_lock(&self->mutex);
@@ -160,6 +162,7 @@ bool store__write_now(struct store *self, const char *what)
     rocksdb_writebatch_clear(self->batch);
     if (failure != NULL)
         store__fail(self, cold__error(&self->cold, what, failure));
+    values_publish(self);
     return failure == NULL;
 }
 
@@ -173,6 +176,8 @@ static void erase_group(struct store *self, uint32_t group)
         store__delete_kind(self, cold_kinds[i], group);
     if (!store__write_now(self, "erasing a group"))
         return;
+    if (self->cold.values != NULL)
+        value_files_drop_group(self->cold.values, group);
     if (store__flush_fits(self))
         store__flush_now(self);
     store__reclaim(self);

@@ -26,6 +26,7 @@ void store__run_finish(struct store *self, const struct store_item *item)
         store__progress_encode(self, group, 'P', item->held); /* what an attempt brought that did not count */
     if (store__write_now(self, "ending a snapshot"))
         store__flush_now(self);
+    values_indexed(group, item->upto);
 }
 
 /* Was the entry written in pieces? Where that can't be told any more, reads take it whole as well. */
@@ -46,14 +47,12 @@ static bool had_pieces(struct store *self, const struct store_item *item)
 void store__run_repair(struct store *self, const struct store_item *item)
 {
     struct value_extent extent;
-    struct value_place place = {0};
+    struct value_set *values = NULL;
     if (item->entry.body != NULL &&
         values_extent_find(&self->cold, item->group->group, item->entry.index, &extent) == SLUICE_OK)
-        place = values_write_one(self, item->entry.body);
-    store__entry_encode(self, item->group->group, &item->entry, had_pieces(self, item), place);
-    bool written = store__write_now(self, "writing a repaired entry");
-    values_publish(&self->values);
-    if (written)
+        values = values_write_one(self, item->entry.body);
+    store__entry_encode(self, item->group->group, &item->entry, had_pieces(self, item), values);
+    if (store__write_now(self, "writing a repaired entry"))
         store__flush_now(self);
 }
 

@@ -152,7 +152,7 @@ void store__entry_delete(struct store *self, uint32_t group, uint64_t revision, 
     size_t size = cold__entry_key(from, group, revision);
     rocksdb_writebatch_delete(self->batch, (const char *)from, size);
     if (value_size >= VALUE_BYTES_MIN)
-        values_extent_delete(self->batch, group, revision);
+        values_entry_drop(self, group, revision);
     if (value_size < COLD_LONG_BYTES)
         return;
     size = cold__piece_key(from, group, revision, 0);
@@ -161,24 +161,20 @@ void store__entry_delete(struct store *self, uint32_t group, uint64_t revision, 
 }
 
 void store__entry_encode(struct store *self, uint32_t group, const struct entry *entry, bool pieces,
-                         struct value_place place)
+                         struct value_set *values)
 {
     cold_key key;
     struct entry_header header;
     entry_header_write(entry, &header);
     size_t size = cold__entry_key(key, group, entry->index);
+    if (values_entry_put(self, group, entry, values)) {
+        rocksdb_writebatch_put(self->batch, (const char *)key, size, (const char *)&header, sizeof(header));
+        return;
+    }
     if (entry->lost) {
         rocksdb_writebatch_put(self->batch, (const char *)key, size, BLOBS_LOST_MARK, strlen(BLOBS_LOST_MARK));
         return;
     }
-    if (place.file != 0) {
-        rocksdb_writebatch_put(self->batch, (const char *)key, size, (const char *)&header, sizeof(header));
-        values_extent_put(self->batch, group, entry, place);
-        return;
-    }
-    /* A repair or an interrupted snapshot may have written the entry before, and reads prefer an extent. */
-    if (header.body_size >= VALUE_BYTES_MIN && atomic_load(&self->format) >= COLD_FORMAT_VALUES)
-        values_extent_delete(self->batch, group, entry->index);
     if (pieces) {
         rocksdb_writebatch_put(self->batch, (const char *)key, size, (const char *)&header, sizeof(header));
         encode_pieces(self, group, entry->index, entry->body);
@@ -193,7 +189,7 @@ void store__item_encode(struct store *self, const struct store_item *item)
     const struct entry *entry = &item->entry;
     struct store_group *group = item->group;
     cold_key key;
-    store__entry_encode(self, group->group, entry, in_pieces(self, item), item->place);
+    store__entry_encode(self, group->group, entry, in_pieces(self, item), item->values);
     if (item->made_count > 1)
         store__count_encode(self, group->group, entry->index, item->made_count);
     if (item->made_count == 0) {
@@ -203,7 +199,7 @@ void store__item_encode(struct store *self, const struct store_item *item)
     /* A snapshot has gaps: there each first entry of a run is marked. */
     bool mark = item->type == ITEM_INGEST ? entry->index / COLD_MARK_EVERY != group->marked / COLD_MARK_EVERY
                                           : entry->index % COLD_MARK_EVERY == 0;
-    if (mark || (entry->body != NULL && entry->body->size >= COLD_MARK_BYTES && item->place.file == 0)) {
+    if (mark || (entry->body != NULL && entry->body->size >= COLD_MARK_BYTES && item->values == NULL)) {
         size_t size = cold__mark_key(key, group->group, entry->time, entry->index);
         rocksdb_writebatch_put(self->batch, (const char *)key, size, "", 0);
         group->marked = entry->index;

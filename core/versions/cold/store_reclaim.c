@@ -227,19 +227,44 @@ static void request_early(struct store *self, const struct job *job)
     store__reclaim(self);
 }
 
+/* False: the store closes first. */
+static bool await_replay(struct store *self)
+{
+    pthread_mutex_lock(&self->mutex);
+    while (self->replaying && !self->stop)
+        pthread_cond_wait(&self->reclaim_wanted, &self->mutex);
+    const bool replayed = !self->replaying;
+    pthread_mutex_unlock(&self->mutex);
+    return replayed;
+}
+
+/* Value files need no compaction, so they do not wait for a request. */
+static void collect_unasked(struct store *self, struct job *job)
+{
+    if (collect_values(self) == ATTEMPT_DONE)
+        return;
+    if (!job->pending)
+        *job = (struct job){.pending = true, .compacted = true, .retry_at_ns = clock_monotonic_ns() + RETRY_MIN_NS};
+    job->collected = false;
+}
+
 static void *reclaim_run(void *arg)
 {
     struct store *self = arg;
     pthread_setname_np(pthread_self(), "reclaim");
     struct job job = {.pending = left_pending(self)};
     store__measure_space(self);
+    if (!await_replay(self))
+        return NULL;
     /* Each start frees what a crash left in the value files, and what was dropped since the last request. */
-    if (!job.pending && collect_values(self) != ATTEMPT_DONE)
-        job = (struct job){.pending = true, .compacted = true, .retry_at_ns = clock_monotonic_ns() + RETRY_MIN_NS};
+    if (!job.pending)
+        collect_unasked(self, &job);
     for (;;) {
         store__measure_space(self);
         if (job.pending && clock_monotonic_ns() >= job.retry_at_ns && !atomic_load(&self->damaged))
             work(self, &job);
+        else if (values_collection_due(self) && !atomic_load(&self->damaged))
+            collect_unasked(self, &job);
         request_early(self, &job);
         struct timespec until;
         (void)clock_gettime(CLOCK_MONOTONIC, &until);

@@ -161,6 +161,8 @@ static void drop_entry(struct sweep *self, const struct dropped *version, uint32
             return;
         }
         rocksdb_writebatch_delete(store->batch, (const char *)key, key_size);
+        if (version->value_size < VALUE_BYTES_MIN) /* another version of the entry may have been large */
+            values_entry_drop(store, self->group, revision);
     }
     store__entry_delete(store, self->group, revision, version->value_size);
     /* The entry's size is not known here, only whether it can have been large. The previous release needs the marks to
@@ -486,7 +488,8 @@ static void ask_space_back(struct store *self, uint64_t bytes)
     if (self->dropped_bytes < RECLAIM_BYTES_MIN)
         return;
     /* Value files are cheap to free, so on a filling disk they wait for less. */
-    const uint64_t values = atomic_load(&self->values.bytes), room = store__room(self, &total);
+    const uint64_t values = self->cold.values == NULL ? 0 : value_files_figures(self->cold.values).allocated_bytes;
+    const uint64_t room = store__room(self, &total);
     if (self->dropped_bytes <
         (store__property(self, "rocksdb.live-blob-file-size") + (values < room ? values : room)) / 4)
         return;

@@ -1,74 +1,258 @@
-/* The names of value files, and the records that locate bodies in them. Frozen. */
-#include <stdio.h>
+/* RocksDB's records that point into value files. Frozen.
+ *
+ * A layout can be long enough for a blob file, where corruption is repaired like that of any chunk. Collections
+ * therefore read a short record of their own. */
 #include <string.h>
 #include <sys/param.h>
 
 #include "core/base/crc.h"
 #include "core/base/log/log.h"
-#include "core/versions/values/values.h"
+#include "core/versions/cold/store__.h"
+#include "core/versions/values/layout.h"
 
-#define HEAD_BYTES offsetof(struct value_extent, piece_crcs)
+#define SPANS_AT offsetof(struct value_extent, place)
 
-void values_path(char out[PATH_MAX], const char *directory, uint64_t file)
+struct spans {
+    uint32_t crc, zero;
+    struct value_span items[WIRE_OPERATIONS_MAX];
+};
+
+static size_t whole_record_size(uint64_t body_size)
 {
-    (void)snprintf(out, PATH_MAX, "%s/%06llu" VALUE_FILE_SUFFIX, directory, (unsigned long long)file);
+    return offsetof(struct value_extent, piece_crcs) + sizeof(uint32_t) * howmany(body_size, VALUE_PIECE_BYTES);
 }
 
-static size_t record_size(uint64_t body_size)
+static uint32_t record_crc(struct slice key, struct slice record)
 {
-    return HEAD_BYTES + sizeof(uint32_t) * howmany(body_size, COLD_PIECE_BYTES);
-}
-
-static uint32_t record_crc(const struct value_extent *extent, struct slice key)
-{
-    uint32_t crc = crc32c((const uint8_t *)extent + sizeof(extent->crc), record_size(extent->size) - sizeof(crc));
+    const uint32_t crc = crc32c((const uint8_t *)record.data + sizeof(crc), record.size - sizeof(crc));
     return crc32c_extend(crc, key.data, key.size);
 }
 
-void values_extent_put(rocksdb_writebatch_t *batch, uint32_t group, const struct entry *entry, struct value_place place)
+static uint32_t word_at(struct slice record, size_t offset)
 {
-    cold_key name;
-    const struct slice key = {name, cold__extent_key(name, group, entry->index)};
-    struct value_extent extent = {.size = entry->body->size, .place = place};
-    for (uint32_t from = 0; from < extent.size; from += COLD_PIECE_BYTES)
-        extent.piece_crcs[from / COLD_PIECE_BYTES] =
-            crc32c(entry->body->data + from, MIN(extent.size - from, COLD_PIECE_BYTES));
-    extent.crc = record_crc(&extent, key);
-    rocksdb_writebatch_put(batch, key.data, key.size, (const char *)&extent, record_size(extent.size));
+    uint32_t word = 0;
+    memcpy(&word, (const uint8_t *)record.data + offset, sizeof(word));
+    return word;
 }
 
-void values_extent_delete(rocksdb_writebatch_t *batch, uint32_t group, uint64_t revision)
+/* 0: the record is a list of spans. */
+static uint32_t whole_size(struct slice record)
 {
-    cold_key name;
-    size_t size = cold__extent_key(name, group, revision);
-    rocksdb_writebatch_delete(batch, (const char *)name, size);
+    return word_at(record, offsetof(struct value_extent, size));
 }
 
-bool values_extent_parse(struct slice key, struct slice record, struct value_extent *out)
+size_t values_extent_count(struct slice key, struct slice record)
 {
-    if (record.size <= HEAD_BYTES || record.size > sizeof(*out))
-        return false;
-    memcpy(out, record.data, record.size);
-    return record.size == record_size(out->size) && out->crc == record_crc(out, key);
+    if (record.size <= SPANS_AT || word_at(record, 0) != record_crc(key, record))
+        return 0;
+    if (whole_size(record) != 0)
+        return record.size == whole_record_size(whole_size(record));
+    const size_t bytes = record.size - SPANS_AT;
+    return bytes % sizeof(struct value_span) == 0 ? bytes / sizeof(struct value_span) : 0;
+}
+
+struct value_span values_extent_span(struct slice record, size_t which)
+{
+    struct value_span span = {.size = whole_size(record)};
+    memcpy(&span, (const uint8_t *)record.data + SPANS_AT + which * sizeof(span),
+           span.size != 0 ? sizeof(span.place) : sizeof(span));
+    return span;
+}
+
+/* ---- Reading ---- */
+
+struct found {
+    rocksdb_pinnableslice_t *pin;
+    struct slice record;
+    size_t count;
+};
+
+static enum sluice_status get(const struct cold *cold, struct slice key, struct found *out)
+{
+    char *failure = NULL;
+    *out = (struct found){.pin = rocksdb_get_pinned(cold->db, cold->point, key.data, key.size, &failure)};
+    if (failure != NULL)
+        return cold__error(cold, "reading an extent", failure);
+    if (out->pin == NULL)
+        return SLUICE_NOT_FOUND;
+    out->record.data = rocksdb_pinnableslice_value(out->pin, &out->record.size);
+    return SLUICE_OK;
+}
+
+static void found_release(const struct found *found)
+{
+    if (found->pin != NULL)
+        rocksdb_pinnableslice_destroy(found->pin);
+}
+
+static enum sluice_status corrupt(uint32_t group, uint64_t revision)
+{
+    LOG_ERROR("store", "group=%u the extent of revision %llu is corrupt", group, (unsigned long long)revision);
+    return SLUICE_CORRUPT;
+}
+
+static enum sluice_status get_extent(const struct cold *cold, uint32_t group, uint64_t revision, struct found *out)
+{
+    cold_key name;
+    const struct slice key = {name, cold__extent_key(name, group, revision)};
+    const enum sluice_status status = get(cold, key, out);
+    if (status != SLUICE_OK)
+        return status;
+    out->count = values_extent_count(key, out->record);
+    return out->count > 0 ? SLUICE_OK : corrupt(group, revision);
 }
 
 enum sluice_status values_extent_find(const struct cold *cold, uint32_t group, uint64_t revision,
                                       struct value_extent *out)
 {
+    struct found found;
+    const enum sluice_status status = get_extent(cold, group, revision, &found);
+    if (found.count > 0) {
+        const struct value_span span = values_extent_span(found.record, 0);
+        out->size = span.size;
+        out->place = span.place;
+    }
+    found_release(&found);
+    return status;
+}
+
+static enum sluice_status read_whole(const struct cold *cold, uint32_t group, uint64_t revision, uint64_t from,
+                                     uint64_t size, uint8_t *out)
+{
+    struct found found;
+    enum sluice_status status = get_extent(cold, group, revision, &found);
+    if (found.count > 0 && whole_size(found.record) == 0)
+        status = SLUICE_NOT_FOUND;
+    else if (found.count > 0)
+        status = value_files_read(cold->values, values_extent_span(found.record, 0),
+                                  (const uint8_t *)found.record.data + offsetof(struct value_extent, piece_crcs), from,
+                                  size, out);
+    found_release(&found);
+    return status;
+}
+
+enum sluice_status values_entry_read(const struct cold *cold, uint32_t group, uint64_t revision, uint64_t from,
+                                     uint64_t size, uint8_t *out)
+{
     cold_key name;
-    char *failure = NULL;
+    struct found found;
+    struct slice encoded;
+    struct value_layout layout;
+    const struct slice key = {name, cold__piece_key(name, group, revision, VALUE_LAYOUT_PIECE)};
+    enum sluice_status status = get(cold, key, &found);
+    if (status != SLUICE_OK)
+        return status == SLUICE_NOT_FOUND ? read_whole(cold, group, revision, from, size, out) : status;
+    if (cold__piece_read(key.data, key.size, found.record.data, found.record.size, &encoded) == SLUICE_OK &&
+        value_layout_parse(encoded, &layout))
+        status = value_layout_read(&layout, cold->values, from, size, out);
+    else
+        status = corrupt(group, revision);
+    found_release(&found);
+    return status;
+}
+
+/* ---- Writing ---- */
+
+/* Fills in the checksum, with which the record begins. */
+static void put_extent(struct store *store, uint32_t group, uint64_t revision, void *record, size_t size)
+{
+    cold_key name;
     const struct slice key = {name, cold__extent_key(name, group, revision)};
-    rocksdb_pinnableslice_t *found = rocksdb_get_pinned(cold->db, cold->point, key.data, key.size, &failure);
-    if (failure != NULL)
-        return cold__error(cold, "reading an extent", failure);
-    if (found == NULL)
-        return SLUICE_NOT_FOUND;
-    struct slice record = {0};
-    record.data = rocksdb_pinnableslice_value(found, &record.size);
-    bool valid = values_extent_parse(key, record, out);
-    rocksdb_pinnableslice_destroy(found);
-    if (valid)
-        return SLUICE_OK;
-    LOG_ERROR("store", "group=%u the extent of revision %llu is corrupt", group, (unsigned long long)revision);
-    return SLUICE_CORRUPT;
+    const uint32_t crc = record_crc(key, (struct slice){record, size});
+    memcpy(record, &crc, sizeof(crc));
+    rocksdb_writebatch_put(store->batch, key.data, key.size, record, size);
+}
+
+static void put_whole(struct store *store, uint32_t group, uint64_t revision, const struct value_part *part)
+{
+    struct value_extent extent = {.size = part->span.size, .place = part->span.place};
+    memcpy(extent.piece_crcs, part->crcs, sizeof(uint32_t) * howmany(extent.size, VALUE_PIECE_BYTES));
+    put_extent(store, group, revision, &extent, whole_record_size(extent.size));
+}
+
+/* Neighbors become one span, which keeps the record of a large batch short. */
+static void put_spans(struct store *store, uint32_t group, uint64_t revision, const struct value_set *set)
+{
+    struct spans record;
+    size_t count = 0;
+    record.zero = 0;
+    for (uint32_t i = 0; i < set->count; i++) {
+        const struct value_span span = set->parts[i].span;
+        struct value_span *last = count == 0 ? NULL : &record.items[count - 1];
+        if (last != NULL && span.place.file == last->place.file &&
+            span.place.offset == last->place.offset + roundup(last->size, VALUE_BLOCK_BYTES))
+            last->size = span.place.offset - last->place.offset + span.size;
+        else if (span.place.file != 0)
+            record.items[count++] = span;
+    }
+    put_extent(store, group, revision, &record, SPANS_AT + count * sizeof(record.items[0]));
+}
+
+static bool put_layout(struct store *store, uint32_t group, uint64_t revision, const struct value_set *set)
+{
+    cold_key key;
+    const size_t key_size = cold__piece_key(key, group, revision, VALUE_LAYOUT_PIECE), size = value_layout_size(set);
+    struct bytes record = {0};
+    if (bytes_reserve(&record, size + sizeof(uint32_t)) != SLUICE_OK)
+        return false;
+    value_layout_encode(set, record.data);
+    const uint32_t crc = cold__piece_crc(record.data, size, key, key_size);
+    memcpy(record.data + size, &crc, sizeof(crc));
+    rocksdb_writebatch_put(store->batch, (const char *)key, key_size, (const char *)record.data, size + sizeof(crc));
+    bytes_free(&record);
+    put_spans(store, group, revision, set);
+    return true;
+}
+
+static void delete_records(struct store *store, uint32_t group, uint64_t revision)
+{
+    cold_key key;
+    size_t size = cold__extent_key(key, group, revision);
+    rocksdb_writebatch_delete(store->batch, (const char *)key, size);
+    size = cold__piece_key(key, group, revision, VALUE_LAYOUT_PIECE);
+    if (atomic_load(&store->format) >= VALUE_FORMAT_LAYOUTS)
+        rocksdb_writebatch_delete(store->batch, (const char *)key, size);
+}
+
+/* Blocks whose record is unreadable, or that find no memory here, are freed at the next start. */
+void values_entry_drop(struct store *store, uint32_t group, uint64_t revision)
+{
+    struct found found;
+    if (get_extent(&store->cold, group, revision, &found) != SLUICE_NOT_FOUND)
+        delete_records(store, group, revision);
+    for (size_t i = 0; i < found.count; i++) {
+        const struct value_span span = values_extent_span(found.record, i);
+        if (bytes_append(&store->values.dropped, &span, sizeof(span)) != SLUICE_OK)
+            break;
+    }
+    found_release(&found);
+}
+
+/* A repair or an interrupted snapshot may have written the entry before, even in this batch. */
+bool values_entry_put(struct store *store, uint32_t group, const struct entry *entry, struct value_set *set)
+{
+    const uint32_t format = atomic_load(&store->format);
+    if (entry->body == NULL || entry->body->size < VALUE_BYTES_MIN || format < COLD_FORMAT_VALUES)
+        return false;
+    values_entry_drop(store, group, entry->index);
+    if (set != NULL && format < VALUE_FORMAT_LAYOUTS) {
+        put_whole(store, group, entry->index, &set->parts[0]);
+    } else if (set == NULL || !put_layout(store, group, entry->index, set)) {
+        delete_records(store, group, entry->index);
+        return false;
+    }
+    value_set_record(set, (struct value_users){group, entry->index, entry->index});
+    return true;
+}
+
+void values_block_put(struct store *store, uint32_t group, uint64_t revision, struct value_span span)
+{
+    struct value_set *const *sets = (struct value_set *const *)(const void *)store->values.sets.data;
+    size_t left = store->values.sets.size / sizeof(struct value_set *);
+    while (left > 0 && memcmp(&sets[left - 1]->parts[0].span, &span, sizeof(span)) != 0)
+        left--;
+    ASSERT(left > 0);
+    values_entry_drop(store, group, revision);
+    put_spans(store, group, revision, sets[left - 1]);
+    value_set_record(sets[left - 1], (struct value_users){group, revision, revision});
 }

@@ -1,65 +1,86 @@
 /* Reads from value files. */
 #include <errno.h>
-#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <unistd.h>
 
 #include "core/base/crc.h"
 #include "core/base/log/log.h"
 #include "core/versions/memory.h"
-#include "core/versions/values/values.h"
+#include "core/versions/values/files__.h"
 
 /* Only lost data is CORRUPT, which has the entry fetched from another replica. */
-static enum sluice_status failed(const char *path, int error)
+static enum sluice_status failed(const struct value_device *device, uint32_t file, int error)
 {
+    char path[PATH_MAX];
+    values_path(path, device->name, file);
     LOG_ERROR("store", "%s cannot be read: %s", path, strerror(error));
-    return error == ENOENT || error == EIO || error == EBADMSG || error == EUCLEAN ? SLUICE_CORRUPT : SLUICE_IO;
+    return error == ENOENT || error == ENODATA || error == EIO || error == EBADMSG || error == EUCLEAN ? SLUICE_CORRUPT
+                                                                                                       : SLUICE_IO;
 }
 
-static enum sluice_status read_piece(int fd, const char *path, uint64_t offset, size_t size, uint32_t crc, uint8_t *out)
+static enum sluice_status read_piece(const struct value_device *device, int handle, struct value_span piece,
+                                     uint32_t crc, uint8_t *out)
 {
-    size_t done = 0;
-    for (ssize_t got = 1; done < size && got != 0;) {
-        got = pread(fd, out + done, size - done, (off_t)(offset + done));
-        if (got < 0 && errno != EINTR)
-            return failed(path, errno);
-        done += got > 0 ? (size_t)got : 0;
-    }
-    if (done == size && crc32c(out, size) == crc)
+    char path[PATH_MAX];
+    const int error = device->read(device->context, handle, piece.place.offset, out, piece.size, true);
+    if (error != 0 && error != ENODATA)
+        return failed(device, piece.place.file, error);
+    if (error == 0 && crc32c(out, piece.size) == crc)
         return SLUICE_OK;
-    LOG_ERROR("store", "%s is corrupt in the %zu bytes at %llu", path, size, (unsigned long long)offset);
+    values_path(path, device->name, piece.place.file);
+    LOG_ERROR("store", "%s is corrupt in the %u bytes at %u", path, piece.size, piece.place.offset);
     return SLUICE_CORRUPT;
 }
 
-enum sluice_status values_read(const struct cold *cold, const struct value_extent *extent, uint64_t from, uint64_t size,
-                               uint8_t *out)
+enum sluice_status value_files_read_raw(const struct value_files *self, struct value_place place, uint64_t from,
+                                        uint32_t size, bool waits, uint8_t *out)
 {
-    char path[PATH_MAX];
-    if (from + size > extent->size)
+    if (self == NULL)
         return SLUICE_CORRUPT;
-    values_path(path, cold->path, extent->place.file);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return failed(path, errno);
+    const struct value_device *device = &self->options.device;
+    int handle = -1, error = device->open(device->context, place.file, false, &handle);
+    if (error != 0)
+        return failed(device, place.file, error);
+    error = device->read(device->context, handle, place.offset + from, out, size, waits);
+    device->close(device->context, handle);
+    if (error == EAGAIN && !waits)
+        return SLUICE_AGAIN;
+    if (error == 0)
+        return SLUICE_OK;
+    const enum sluice_status status = failed(device, place.file, error);
+    return error == ENODATA ? status : SLUICE_IO;
+}
+
+enum sluice_status value_files_read(const struct value_files *self, struct value_span span, const void *crcs,
+                                    uint64_t from, uint64_t size, uint8_t *out)
+{
+    if (self == NULL || from + size > span.size || span.size > UINT32_MAX - span.place.offset)
+        return SLUICE_CORRUPT;
+    const struct value_device *device = &self->options.device;
+    int handle = -1;
+    const int error = device->open(device->context, span.place.file, false, &handle);
+    if (error != 0)
+        return failed(device, span.place.file, error);
     enum sluice_status status = SLUICE_OK;
     while (size > 0 && status == SLUICE_OK) {
-        const size_t within = from % COLD_PIECE_BYTES, begin = from - within;
-        const size_t piece_size = MIN(extent->size - begin, COLD_PIECE_BYTES), wanted = MIN(size, piece_size - within);
+        const uint32_t within = from % VALUE_PIECE_BYTES, begin = (uint32_t)from - within;
+        const struct value_span piece = {{span.place.file, span.place.offset + begin},
+                                         MIN(span.size - begin, VALUE_PIECE_BYTES)};
+        const size_t wanted = MIN(size, piece.size - within);
+        uint32_t crc = 0;
+        memcpy(&crc, (const uint8_t *)crcs + begin / VALUE_PIECE_BYTES * sizeof(crc), sizeof(crc));
         /* The checksum covers the whole piece. */
-        uint8_t *piece = wanted == piece_size ? out : memory__allocate(piece_size);
-        status = piece == NULL ? SLUICE_MEMORY
-                               : read_piece(fd, path, extent->place.offset + begin, piece_size,
-                                            extent->piece_crcs[begin / COLD_PIECE_BYTES], piece);
-        if (piece != out && status == SLUICE_OK)
-            memcpy(out, piece + within, wanted);
-        if (piece != out)
-            free(piece);
+        uint8_t *bytes = wanted == piece.size ? out : memory__allocate(piece.size);
+        status = bytes == NULL ? SLUICE_MEMORY : read_piece(device, handle, piece, crc, bytes);
+        if (bytes != out && status == SLUICE_OK)
+            memcpy(out, bytes + within, wanted);
+        if (bytes != out)
+            free(bytes);
         from += wanted;
         size -= wanted;
         out += wanted;
     }
-    (void)close(fd);
+    device->close(device->context, handle);
     return status;
 }

@@ -1,80 +1,80 @@
-/* Value files hold the bodies of entries that brought one large, incompressible value. RocksDB keeps only the entry's
- * header and its extent. This saves RocksDB's copies, checksum and compression attempt, and a deleted value's blocks
- * are freed without moving its neighbors. Private to core/versions.
- *
- * - A body is durable before RocksDB gets its extent.
- * - A block is written once. It is freed only when no extent covers it, now or after a crash. */
+/* The store's use of value files. RocksDB keeps only an entry's header and where its large values are. This saves
+ * RocksDB's copies, checksum and compression attempt, and a deleted value's blocks are freed without moving its
+ * neighbors. Private to core/versions. */
 #ifndef VERSIONS_VALUES_VALUES_H
 #define VERSIONS_VALUES_VALUES_H
 
-#include <limits.h>
-
 #include "core/versions/cold/cold.h"
+#include "core/versions/values/files.h"
 
-#define VALUE_FILE_SUFFIX ".values"
-#define VALUE_FILE_BYTES  (256u << 20) /* the batch that passes this size is the file's last */
-#define VALUE_BLOCK_BYTES 4096u        /* each body begins on a block */
-#define VALUE_BYTES_MIN   (32u << 10)
-#define VALUE_PIECES_MAX  (ENTRY_BODY_BYTES_MAX / COLD_PIECE_BYTES + 1u)
+#define VALUE_PIECES_MAX     (ENTRY_BODY_BYTES_MAX / VALUE_PIECE_BYTES + 1u)
+#define VALUE_FORMAT_LAYOUTS UINT32_MAX        /* of the store */
+#define VALUE_LAYOUT_PIECE   (UINT32_MAX - 1u) /* the record of kind 'B' with this number holds the entry's layout */
 
 struct store;
-struct store_item;
+struct store_group;
 
-struct value_place {
-    uint32_t file; /* 0: the body is not in a value file */
-    uint32_t offset;
-};
-
-/* The record of kind 'L'. It is stored with as many checksums as the body has pieces. */
+/* A record of kind 'L' keeps blocks from being freed. In format 4 it is this struct, covers an entry's whole body, and
+ * has as many checksums as that has pieces. From VALUE_FORMAT_LAYOUTS on, `size` is 0 and value_spans follow it. */
 struct value_extent {
     uint32_t crc; /* CRC32C of what follows, and of the record's key */
     uint32_t size;
     struct value_place place;
-    uint32_t piece_crcs[VALUE_PIECES_MAX]; /* CRC32C of each COLD_PIECE_BYTES of the body */
+    uint32_t piece_crcs[VALUE_PIECES_MAX];
 };
 _Static_assert(offsetof(struct value_extent, place) == 8 && offsetof(struct value_extent, piece_crcs) == 16,
                "frozen layout");
 
-/* extent.c. Any thread. */
-void values_path(char out[PATH_MAX], const char *directory, uint64_t file);
-void values_extent_put(rocksdb_writebatch_t *batch, uint32_t group, const struct entry *entry,
-                       struct value_place place);
-void values_extent_delete(rocksdb_writebatch_t *batch, uint32_t group, uint64_t revision);
-/* False: the record is corrupt. */
-bool values_extent_parse(struct slice key, struct slice record, struct value_extent *out);
-/* NOT_FOUND: the entry is not in a value file. */
+/* ---- extent.c: the records ---- */
+
+/* How many spans a record of kind 'L' has; 0: it is corrupt. */
+size_t values_extent_count(struct slice key, struct slice record);
+struct value_span values_extent_span(struct slice record, size_t which);
+/* The record's first span. NOT_FOUND: the entry is not in a value file. */
 enum sluice_status values_extent_find(const struct cold *cold, uint32_t group, uint64_t revision,
                                       struct value_extent *out) SLUICE_MUST_CHECK;
+/* Verifies and copies a range of the entry's body. NOT_FOUND likewise. */
+enum sluice_status values_entry_read(const struct cold *cold, uint32_t group, uint64_t revision, uint64_t from,
+                                     uint64_t size, uint8_t *out) SLUICE_MUST_CHECK;
+/* These add to the index thread's batch. */
+/* Replaces the entry's records. False: it is in no value file, as when `set` is NULL, and RocksDB must take its body.
+ */
+bool values_entry_put(struct store *store, uint32_t group, const struct entry *entry, struct value_set *set);
+/* The record for bytes from values_append. */
+void values_block_put(struct store *store, uint32_t group, uint64_t revision, struct value_span span);
+/* Deletes either kind, if RocksDB has it. */
+void values_entry_drop(struct store *store, uint32_t group, uint64_t revision);
 
-/* read.c. Any thread. Reads and verifies a range of the body. CORRUPT also if the file is missing or short. */
-enum sluice_status values_read(const struct cold *cold, const struct value_extent *extent, uint64_t from, uint64_t size,
-                               uint8_t *out) SLUICE_MUST_CHECK;
+/* ---- batch.c: the index thread's writes. They stay pinned until the next values_publish. ---- */
 
-/* write.c. The index thread's, but for the atomic fields. */
-struct value_writer {
-    int fd;                  /* of the open file; -1: none */
-    struct value_place next; /* where the next body goes */
-    uint32_t synced;         /* the open file is durable up to here */
-    uint32_t written_back;   /* and on the disk up to here */
-    uint64_t retry_ns;       /* after a failure, values go to RocksDB until then */
-    void *compressor;
-    _Atomic struct value_place published; /* RocksDB has every extent that it will ever get below this place */
-    atomic_uint_fast64_t bytes;           /* that the files take, about */
+struct value_batch {
+    struct bytes sets;    /* struct value_set *, with a reference each */
+    size_t unsynced_from; /* the first one that values_sync has not seen */
+    struct bytes dropped; /* struct value_span */
 };
 
-void values_init(struct value_writer *self, const char *directory);
-void values_deinit(struct value_writer *self);
-/* Writes and syncs the bodies of the batch that belong in a value file, and sets their items' places. A body that
- * cannot be written gets no place, so it goes to RocksDB. Returns the bytes written. */
+/* Sets store->cold.values. */
+enum sluice_status values_open(struct store *store, const struct store_options *options) SLUICE_MUST_CHECK;
+void values_close(struct store *store);
+/* Gives the batch's items their `values`: those that the WAL has written, or else new ones. Returns their bytes. */
 uint64_t values_write_batch(struct store *store);
-/* The same for one body. */
-struct value_place values_write_one(struct store *store, const struct buf *body);
-/* After RocksDB has taken the batch with their extents. */
-void values_publish(struct value_writer *self);
+/* Writes one body anew. NULL: RocksDB must take it. */
+struct value_set *values_write_one(struct store *store, struct buf *body);
+/* Writes bytes that have checksums of their own. False: RocksDB must take them. */
+bool values_append(struct store *store, struct slice bytes, struct value_place *out);
+/* False: all that was appended since the last call is void. */
+bool values_sync(struct store *store);
+/* After each write to RocksDB. */
+void values_publish(struct store *store);
+/* RocksDB has the group's state record for this revision, so a start after the next flush replays nothing up to it. */
+void values_indexed(const struct store_group *group, uint64_t revision);
 
-/* collect.c. The reclaim thread. Frees the blocks that no extent covers, and adds their size to `*freed_bytes`.
- * Marks the store as damaged if a file is missing or short.
- * STORAGE_FULL: there is no room for the flush that must come first. */
+/* ---- collect.c: the reclaim thread ---- */
+
+/* Frees the blocks that nothing uses, and adds their size to `*freed_bytes`. Marks the store as damaged if a file is
+ * missing or short. STORAGE_FULL: there is no room for the flush that must come first. */
 enum sluice_status values_collect(struct store *store, uint64_t *freed_bytes) SLUICE_MUST_CHECK;
+/* Has enough died to be worth that flush? */
+bool values_collection_due(struct store *store);
 
 #endif

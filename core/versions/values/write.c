@@ -1,190 +1,335 @@
-/* Appends to value files. */
+/* Appends to value files. A lane syncs once for all the sets that it has written meanwhile. */
 #include <errno.h>
-#include <fcntl.h>
-#include <stdlib.h>
+#include <signal.h>
 #include <string.h>
 #include <sys/param.h>
-#include <unistd.h>
 #include <zstd.h>
 
 #include "core/base/clock.h"
-#include "core/base/files.h"
 #include "core/base/log/log.h"
-#include "core/versions/cold/store__.h"
+#include "core/base/thread.h"
+#include "core/versions/values/files__.h"
 
-/* The most that is sent to the disk at a time. The WAL's writes queue behind it. */
-#define WRITE_BACK_BYTES (256u << 10)
-#define RETRY_NS         (10 * NS_PER_S)
-#define SAMPLE_BYTES     (16u << 10)
-#define SAMPLES_MAX      8u
-#define SAMPLE_LEVEL     (-1) /* like LZ4, it finds repetitions and does no entropy coding */
+#define SYNC_BYTES   (4u << 20) /* a lane that has written so much syncs before it goes on */
+#define LONG_BYTES   (2u << 20) /* longer bodies have their own lane, so that frames do not wait for them */
+#define SAMPLE_BYTES (16u << 10)
+#define SAMPLES_MAX  8u
+#define SAMPLE_LEVEL (-1) /* like LZ4, it finds repetitions and does no entropy coding */
 
-void values_init(struct value_writer *self, const char *directory)
-{
-    struct store_files files;
-    store__files(directory, VALUE_FILE_SUFFIX, &files);
-    self->fd = -1;
-    self->next.file = files.count == 0 ? 1 : (uint32_t)files.items[files.count - 1].number + 1;
-    free(files.items);
-    values_publish(self);
-}
-
-void values_deinit(struct value_writer *self)
-{
-    if (self->fd >= 0)
-        (void)close(self->fd);
-    (void)ZSTD_freeCCtx(self->compressor);
-}
-
-void values_publish(struct value_writer *self)
-{
-    atomic_store(&self->published, self->next);
-}
-
-/* Would RocksDB's compression save an eighth? Judged by samples. */
-static bool compresses(struct value_writer *self, const struct buf *body)
+/* An estimate of the value's size after RocksDB's compression. */
+static uint64_t packed_bytes(struct value_lane *self, const struct value_set *set, const struct value_part *part)
 {
     uint8_t packed[ZSTD_COMPRESSBOUND(SAMPLE_BYTES)];
-    const size_t samples = MIN(howmany(body->size, COLD_PIECE_BYTES), SAMPLES_MAX), stride = body->size / samples;
+    const size_t size = part->span.size, samples = MIN(1 + (size - 1) / VALUE_PIECE_BYTES, SAMPLES_MAX);
+    const size_t stride = size / samples;
     size_t total = 0;
+    if (size < SAMPLE_BYTES)
+        return size;
     if (self->compressor == NULL)
         self->compressor = ZSTD_createCCtx();
-    if (self->compressor == NULL)
-        return true;
-    for (size_t i = 0; i < samples; i++) {
-        const uint8_t *sample = body->data + i * stride + (stride - SAMPLE_BYTES) / 2;
-        size_t size = ZSTD_compressCCtx(self->compressor, packed, sizeof(packed), sample, SAMPLE_BYTES, SAMPLE_LEVEL);
-        total += ZSTD_isError(size) ? SAMPLE_BYTES : size;
+    for (size_t i = 0; i < samples && self->compressor != NULL; i++) {
+        const uint8_t *sample = set->body->data + part->at + i * stride + (stride - SAMPLE_BYTES) / 2;
+        size_t got = ZSTD_compressCCtx(self->compressor, packed, sizeof(packed), sample, SAMPLE_BYTES, SAMPLE_LEVEL);
+        total += ZSTD_isError(got) ? SAMPLE_BYTES : got;
     }
-    return total <= samples * SAMPLE_BYTES / 8 * 7;
+    return total * stride / SAMPLE_BYTES;
 }
 
-static void end_file(struct value_writer *self)
+bool value_set_compresses(const struct value_set *self, uint32_t eighths)
 {
-    if (self->fd >= 0)
-        (void)close(self->fd);
-    self->fd = -1;
-    self->next = (struct value_place){.file = self->next.file + 1};
-    self->synced = self->written_back = 0;
+    uint64_t packed = 0, bytes = 0;
+    for (const struct value_part *part = self->parts; part < self->parts + self->count; part++)
+        if (!atomic_load(&self->done) || part->span.place.file != 0) {
+            packed += packed_bytes(&self->files->lanes[VALUE_LANE_CALLER], self, part);
+            bytes += part->span.size;
+        }
+    return packed * 8 <= bytes * eighths;
 }
 
-/* The file is never written again: after a failed sync, nobody knows which of its new pages are on the disk. */
-static bool give_up(struct store *store, const char *step)
+static bool is_queued(const struct value_lane *self)
 {
-    struct value_writer *self = &store->values;
-    LOG_WARN("store", "%s value file %u in %s failed: %s; RocksDB takes the large values meanwhile", step,
-             self->next.file, store->path, strerror(errno));
-    end_file(self);
-    self->retry_ns = clock_monotonic_ns() + RETRY_NS;
+    return self != &self->files->lanes[VALUE_LANE_CALLER];
+}
+
+static void end_file(struct value_lane *self)
+{
+    struct value_files *files = self->files;
+    if (self->handle >= 0)
+        files->options.device.close(files->options.device.context, self->handle);
+    pthread_mutex_lock(&files->mutex);
+    struct value_file *file = value__file(files, self->next.file);
+    if (file != NULL) {
+        file->open = false;
+        file->dirty = true;
+    }
+    pthread_mutex_unlock(&files->mutex);
+    self->handle = -1;
+    self->next = (struct value_place){0};
+}
+
+static bool succeeded(struct value_lane *self, const char *step, int error)
+{
+    const struct value_device *device = &self->files->options.device;
+    if (error == 0)
+        return true;
+    if (error != EOPNOTSUPP || self->handle >= 0)
+        LOG_WARN("store", "%s value file %u in %s failed: %s; the WAL and RocksDB take the large values meanwhile",
+                 step, self->next.file, device->name, strerror(error));
+    else if (!atomic_exchange(&self->files->unsupported, true))
+        LOG_INFO("store", "the file system of %s cannot punch holes, so RocksDB takes all values", device->name);
+    self->failed = true;
+    self->retry_at_ns = clock_monotonic_ns() + device->retry_ns;
     return false;
 }
 
-static bool begin_file(struct store *store)
+static bool begin_file(struct value_lane *self)
 {
-    struct value_writer *self = &store->values;
-    char path[PATH_MAX];
-    values_path(path, store->path, self->next.file);
-    self->fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (self->fd < 0)
-        return give_up(store, "creating");
-    if (fallocate(self->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 0, VALUE_BLOCK_BYTES) != 0) {
-        if (errno != EOPNOTSUPP && errno != ENOSYS)
-            return give_up(store, "probing");
-        LOG_INFO("store", "the file system of %s cannot punch holes, so RocksDB takes all values", store->path);
-        (void)unlink(path);
+    struct value_files *files = self->files;
+    const struct value_device *device = &files->options.device;
+    if (atomic_load(&files->unsupported) || (device->retry_ns != 0 && clock_monotonic_ns() < self->retry_at_ns))
+        return false;
+    pthread_mutex_lock(&files->mutex);
+    struct value_file *file = value__file_add(files, files->last_number + 1);
+    if (file != NULL) {
+        file->open = true;
+        self->next.file = file->number;
+    }
+    pthread_mutex_unlock(&files->mutex);
+    return self->next.file != 0 &&
+           succeeded(self, "creating", device->create(device->context, self->next.file, &self->handle));
+}
+
+/* A value that compresses will move on to RocksDB. Until then the WAL holds a short one more cheaply, and takes no
+ * further space for it. */
+static bool belongs(struct value_lane *self, const struct value_set *set, const struct value_part *part)
+{
+    const struct value_files_options *options = &self->files->options;
+    const uint64_t size = part->span.size;
+    const enum value_space space = options->space == NULL ? VALUE_SPACE_AMPLE : options->space(options->arg, size);
+    if (space == VALUE_SPACE_NONE)
+        return false;
+    return !is_queued(self) || (space == VALUE_SPACE_AMPLE && size >= VALUE_PIECE_BYTES) ||
+           packed_bytes(self, set, part) * 8 > size * 7;
+}
+
+static void append(struct value_lane *self, const struct value_set *set, struct value_part *part)
+{
+    struct value_files *files = self->files;
+    const struct value_device *device = &files->options.device;
+    const uint32_t padded = roundup(part->span.size, VALUE_BLOCK_BYTES);
+    pthread_mutex_lock(&files->mutex);
+    struct value_file *file = value__file(files, self->next.file);
+    part->span.place = self->next;
+    file->bytes += padded;
+    file->allocated_bytes += padded;
+    files->allocated_bytes += padded;
+    pthread_mutex_unlock(&files->mutex);
+    self->next.offset += padded;
+    self->unsynced_bytes += padded;
+    (void)succeeded(self, "writing",
+                    device->write(device->context, self->handle, part->span.place.offset, set->body->data + part->at,
+                                  part->span.size));
+}
+
+static bool is_unsynced(const struct value_lane *self, const struct value_part *part)
+{
+    return self->unsynced_bytes > 0 && part->span.place.file == self->next.file &&
+           part->span.place.offset >= self->next.offset - self->unsynced_bytes;
+}
+
+/* All of them are done before the listener hears of it, so that their entries share one write of the WAL. */
+static void complete(struct value_lane *self, struct value_queue *sets)
+{
+    struct value_files *files = self->files;
+    bool staged = false;
+    pthread_mutex_lock(&files->mutex);
+    for (struct value_set *set = STAILQ_FIRST(sets); set != NULL; set = STAILQ_NEXT(set, in_lane)) {
+        for (uint32_t i = 0; i < set->count; i++)
+            if (self->failed && is_unsynced(self, &set->parts[i]))
+                value__unplace(files, &set->parts[i]);
+        value__remember(set);
+        atomic_store(&set->done, true);
+        staged = staged || set->staged;
+        files->pending -= is_queued(self);
+    }
+    files->dead_bytes += self->failed ? self->unsynced_bytes : 0;
+    if (is_queued(self) && files->done != NULL && !STAILQ_EMPTY(sets))
+        files->done(files->done_arg, staged);
+    pthread_cond_broadcast(&files->progress);
+    pthread_mutex_unlock(&files->mutex);
+    while (!STAILQ_EMPTY(sets)) {
+        struct value_set *set = STAILQ_FIRST(sets);
+        STAILQ_REMOVE_HEAD(sets, in_lane);
+        value_set_release(set);
+    }
+}
+
+/* After a failure the file is never written again: nobody knows which of its new pages are on the disk. */
+static void sync_lane(struct value_lane *self)
+{
+    const struct value_device *device = &self->files->options.device;
+    if (self->unsynced_bytes == 0 && !self->failed)
+        return;
+    if (!self->failed)
+        (void)succeeded(self, "syncing", device->sync(device->context, self->handle));
+    complete(self, &self->unsynced);
+    if (self->failed || self->next.offset >= device->file_bytes)
         end_file(self);
-        self->retry_ns = UINT64_MAX;
-        return false;
+    self->unsynced_bytes = 0;
+    self->failed = false;
+}
+
+/* Takes a reference. */
+static void write_set(struct value_lane *self, struct value_set *set)
+{
+    struct value_queue durable = STAILQ_HEAD_INITIALIZER(durable), *queue = &durable;
+    for (struct value_part *part = set->parts; part < set->parts + set->count && !self->failed; part++) {
+        if (!value__share(set, part) && belongs(self, set, part) && (self->handle >= 0 || begin_file(self)))
+            append(self, set, part);
+        if (is_unsynced(self, part))
+            queue = &self->unsynced;
     }
-    return files_sync_directory(store->path) || give_up(store, "creating");
+    STAILQ_INSERT_TAIL(queue, set, in_lane);
+    if (queue == &durable)
+        complete(self, queue);
+    if (self->failed || self->unsynced_bytes >= SYNC_BYTES)
+        sync_lane(self);
 }
 
-static bool usable(struct store *store)
+void value_set_write(struct value_set *self)
 {
-    return atomic_load(&store->format) >= COLD_FORMAT_VALUES && store->cold.env == NULL &&
-           atomic_load(&store->error) == SLUICE_OK &&
-           (store->values.fd >= 0 || clock_monotonic_ns() >= store->values.retry_ns);
+    struct value_lane *lane = &self->files->lanes[VALUE_LANE_CALLER];
+    pthread_mutex_lock(&self->files->mutex);
+    self->lane = lane;
+    self->refs++;
+    pthread_mutex_unlock(&self->files->mutex);
+    write_set(lane, self);
 }
 
-/* Without room beside the reserve, the bodies go to RocksDB, whose flush thread waits for room. */
-static bool prepare(struct store *store, uint64_t bytes)
+void value_files_sync(struct value_files *self)
 {
-    uint64_t total = 0;
-    if (store__room(store, &total) < atomic_load(&store->reserve_bytes) + bytes)
-        return false;
-    if (store->values.next.offset >= VALUE_FILE_BYTES)
-        end_file(&store->values);
-    return store->values.fd >= 0 || begin_file(store);
+    sync_lane(&self->lanes[VALUE_LANE_CALLER]);
 }
 
-static bool write_back(struct value_writer *self, uint32_t end)
-{
-    const uint32_t from = self->written_back;
-    if (end - from < WRITE_BACK_BYTES)
-        return true;
-    self->written_back = end / VALUE_BLOCK_BYTES * VALUE_BLOCK_BYTES;
-    return sync_file_range(self->fd, from, self->written_back - from, SYNC_FILE_RANGE_WRITE_AND_WAIT) == 0 ||
-           errno == ENOSYS;
-}
+/* ---- The queues ---- */
 
-static bool append(struct store *store, const struct buf *body, struct value_place *out)
+/* Under the mutex, which it releases meanwhile. */
+static void write_queued(struct value_lane *self)
 {
-    struct value_writer *self = &store->values;
-    for (uint32_t done = 0; done < body->size;) {
-        ssize_t written = pwrite(self->fd, body->data + done, MIN(body->size - done, WRITE_BACK_BYTES),
-                                 (off_t)self->next.offset + done);
-        if (written < 0 && errno == EINTR)
-            continue;
-        done += written > 0 ? (uint32_t)written : 0;
-        if (written <= 0 || !write_back(self, self->next.offset + done))
-            return give_up(store, "writing");
+    struct value_queue taken = STAILQ_HEAD_INITIALIZER(taken);
+    STAILQ_CONCAT(&taken, &self->queued);
+    pthread_mutex_unlock(&self->files->mutex);
+    while (!STAILQ_EMPTY(&taken)) {
+        struct value_set *set = STAILQ_FIRST(&taken);
+        STAILQ_REMOVE_HEAD(&taken, in_lane);
+        atomic_store(&self->busy_since_ns, self->files->options.threads ? clock_monotonic_ns() : 0);
+        write_set(self, set);
     }
-    *out = self->next;
-    self->next.offset += roundup(body->size, VALUE_BLOCK_BYTES);
-    return true;
+    sync_lane(self);
+    atomic_store(&self->busy_since_ns, 0);
+    pthread_mutex_lock(&self->files->mutex);
 }
 
-static bool finish(struct store *store)
+struct value_set *value_set_queue(struct value_files *files, struct buf *body, bool staged)
 {
-    struct value_writer *self = &store->values;
-    if (fdatasync(self->fd) != 0)
-        return give_up(store, "syncing");
-    (void)atomic_fetch_add(&self->bytes, self->next.offset - self->synced);
-    self->synced = self->written_back = self->next.offset;
-    return true;
+    if (body->size < files->options.bytes_min || atomic_load(&files->unsupported))
+        return NULL;
+    struct value_lane *lane = &files->lanes[body->size > LONG_BYTES ? VALUE_LANE_LONG : VALUE_LANE_SHORT];
+    struct value_set *found = value_set_find(files, body);
+    struct value_set *set = found != NULL ? found : value_set_of_command(files, body);
+    if (set == NULL)
+        return NULL;
+    pthread_mutex_lock(&files->mutex);
+    set->staged = set->staged || staged;
+    if (found == NULL) {
+        value__set_make_findable(set);
+        set->lane = lane;
+        set->refs++;
+        files->pending++;
+        STAILQ_INSERT_TAIL(&lane->queued, set, in_lane);
+    }
+    pthread_mutex_unlock(&files->mutex);
+    if (found == NULL)
+        pthread_cond_signal(&lane->work);
+    return set;
 }
 
-/* Only an entry with one version, so that its extent goes with that version: see store__entry_delete. */
-static bool belongs(struct store *store, const struct store_item *item)
+/* Under the mutex. */
+static void make_progress(struct value_files *self)
 {
-    return !item->entry.lost && item->made_count == 1 && item->made[0].record.value_size >= VALUE_BYTES_MIN &&
-           item->entry.body->size >= VALUE_BYTES_MIN && usable(store) && !compresses(&store->values, item->entry.body);
+    if (self->options.threads) {
+        pthread_cond_wait(&self->progress, &self->mutex);
+        return;
+    }
+    for (size_t i = 0; i < VALUE_LANE_CALLER; i++)
+        write_queued(&self->lanes[i]);
 }
 
-uint64_t values_write_batch(struct store *store)
+void value_set_await(struct value_set *self)
 {
-    struct store_item *chosen[STORE_BATCH_BYTES_MAX / VALUE_BYTES_MIN + 1]; /* no batch has more */
-    size_t count = 0;
-    uint64_t bytes = 0;
-    for (const struct store_group *group = store->touched; group != NULL; group = group->next_touched)
-        for (struct store_item *item = group->first; item != NULL; item = item->next)
-            if (count < sizeof(chosen) / sizeof(chosen[0]) && belongs(store, item)) {
-                chosen[count++] = item;
-                bytes += item->entry.body->size;
-            }
-    bool written = count > 0 && prepare(store, bytes);
-    for (size_t i = 0; i < count && written; i++)
-        written = append(store, chosen[i]->entry.body, &chosen[i]->place);
-    if (written && finish(store))
-        return bytes;
-    for (size_t i = 0; i < count; i++)
-        chosen[i]->place = (struct value_place){0};
-    return 0;
+    pthread_mutex_lock(&self->files->mutex);
+    while (!atomic_load(&self->done))
+        make_progress(self->files);
+    pthread_mutex_unlock(&self->files->mutex);
 }
 
-struct value_place values_write_one(struct store *store, const struct buf *body)
+bool value_files_drain(struct value_files *self)
 {
-    struct value_place place = {0};
-    bool written = usable(store) && prepare(store, body->size) && append(store, body, &place) && finish(store);
-    return written ? place : (struct value_place){0};
+    pthread_mutex_lock(&self->mutex);
+    const bool any = self->pending > 0;
+    while (self->pending > 0)
+        make_progress(self);
+    pthread_mutex_unlock(&self->mutex);
+    return any;
+}
+
+static void *lane_run(void *arg)
+{
+    struct value_lane *self = arg;
+    struct value_files *files = self->files;
+    pthread_setname_np(pthread_self(), "values");
+    if (self == &files->lanes[VALUE_LANE_SHORT])
+        thread_prompt();
+    pthread_mutex_lock(&files->mutex);
+    while (!files->stop)
+        if (STAILQ_EMPTY(&self->queued))
+            pthread_cond_wait(&self->work, &files->mutex);
+        else
+            write_queued(self);
+    pthread_mutex_unlock(&files->mutex);
+    return NULL;
+}
+
+bool value__lanes_start(struct value_files *self)
+{
+    sigset_t all, before;
+    bool started = true;
+    (void)sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    for (struct value_lane *lane = self->lanes; lane < self->lanes + VALUE_LANES; lane++) {
+        lane->files = self;
+        lane->handle = -1;
+        pthread_cond_init(&lane->work, NULL);
+        STAILQ_INIT(&lane->queued);
+        STAILQ_INIT(&lane->unsynced);
+        if (started && self->options.threads && is_queued(lane))
+            started = lane->started = pthread_create(&lane->thread, NULL, lane_run, lane) == 0;
+    }
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    return started;
+}
+
+void value__lanes_stop(struct value_files *self)
+{
+    pthread_mutex_lock(&self->mutex);
+    self->stop = true;
+    pthread_mutex_unlock(&self->mutex);
+    for (struct value_lane *lane = self->lanes; lane < self->lanes + VALUE_LANES; lane++) {
+        pthread_cond_signal(&lane->work);
+        if (lane->started)
+            pthread_join(lane->thread, NULL);
+        end_file(lane);
+        (void)ZSTD_freeCCtx(lane->compressor);
+        pthread_cond_destroy(&lane->work);
+    }
 }

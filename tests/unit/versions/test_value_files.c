@@ -1,4 +1,5 @@
 /* Value files: which values go there, what a read verifies, and when their blocks are freed. */
+#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
@@ -13,6 +14,8 @@
 #include "core/base/log/log.h"
 #include "core/base/random.h"
 #include "core/versions/cold/store__.h"
+#include "core/versions/values/files__.h"
+#include "tests/sim/value_disk.h"
 #include "twin.h"
 
 #define GROUP 7u
@@ -195,9 +198,8 @@ Test(value_files, a_flipped_bit_a_short_file_and_a_missing_file_are_corrupt_unti
         cr_assert_eq(read_noise(twin.store, "camera", 1, FRAME), SLUICE_OK);
     }
     /* Without a value file to write to, the repair goes to RocksDB, and the old extent must not hide it. */
-    twin.store->values.retry_ns = UINT64_MAX;
-    cr_assert_eq(close(twin.store->values.fd), 0);
-    twin.store->values.fd = -1;
+    twin_settle(&twin);
+    atomic_store(&twin.store->cold.values->unsupported, true);
     cr_assert_eq(versions_repair(twin.versions, &entry), SLUICE_OK);
     cr_assert_not(has_extent(&twin, 1));
     twin_settle(&twin);
@@ -365,4 +367,59 @@ Test(value_files, collections_beside_writes_free_no_live_block)
                 cr_assert_eq(read_noise(twin.store, (char[]){(char)('a' + i), 0}, latest[i], sizes[i]), SLUICE_OK);
     }
     twin_close(&twin);
+}
+
+/* Two writes to each of two files, and a collection that removes one file and punches the other. */
+static void write_and_collect(struct twin *twin)
+{
+    uint64_t freed = 0;
+    for (uint64_t number = 1; number <= 4; number++) {
+        put_noise(twin, "camera", number, FRAME);
+        twin_drain(twin);
+        cr_assert_eq(read_noise(twin->store, "camera", number, FRAME), SLUICE_OK);
+    }
+    twin_keep_newest(twin, 1);
+    const enum sluice_status status = values_collect(twin->store, &freed);
+    cr_assert(status == SLUICE_OK || status == SLUICE_IO);
+}
+
+/* False: the run has fewer steps. */
+static bool survive_failure(uint64_t seed, uint64_t step, uint64_t failures, int error)
+{
+    struct twin twin = {.kind = TWIN_REOPENED, .cache_bytes = 1};
+    struct value_disk *disk = value_disk_create(seed + step);
+    const struct value_device device = value_disk_device(disk, 2 * FRAME);
+    uint64_t freed = 0;
+    twin.value_device = &device;
+    twin_directory(twin.path);
+    twin_reopen(&twin);
+    cr_assert_eq(store_use_format(twin.store, failures == 1 ? COLD_FORMAT_VALUES : COLD_FORMAT), SLUICE_OK);
+    value_disk_fail(disk, step, failures, error);
+    write_and_collect(&twin);
+    const bool failed = value_disk_failed(disk);
+    store__flush_now(twin.store);
+    value_disk_fail(disk, 0, UINT64_MAX, EIO);
+    versions_destroy(twin.versions);
+    twin_abandon(twin.store, twin.path);
+    value_disk_cut_power(disk);
+    twin_reopen(&twin);
+    cr_assert_eq(values_collect(twin.store, &freed), SLUICE_OK);
+    cr_assert_eq(read_noise(twin.store, "camera", 4, FRAME), SLUICE_OK, "step %d", (int)step);
+    cr_assert_eq(read_noise(twin.store, "camera", 3, FRAME), SLUICE_NOT_FOUND);
+    cr_assert_not(store_damaged(twin.store));
+    cr_assert_leq(value_disk_figures(disk).allocated_bytes, roundup(FRAME, VALUE_BLOCK_BYTES));
+    twin_close(&twin);
+    value_disk_destroy(disk);
+    return failed;
+}
+
+Test(value_files, a_failure_at_any_step_and_a_power_cut_after_it_lose_nothing)
+{
+    const uint64_t seed = test_seed("value_files");
+    uint64_t step = 0;
+    log_set_level(LOG_LEVEL_NONE);
+    while (survive_failure(seed, step, 1, ENOSPC) && survive_failure(seed, step, UINT64_MAX, EIO))
+        step++;
+    cr_assert_geq(step, 12);
+    cr_assert(survive_failure(seed, 0, 1, EOPNOTSUPP));
 }

@@ -1,13 +1,16 @@
 #include "twin.h"
 
+#include <glob.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "core/base/crc.h"
 #include "core/base/log/log.h"
 #include "core/base/random.h"
+#include "core/versions/cold/store__.h"
 #include "tests/unit/seed.h"
 
 #define GROUP 7u
@@ -39,13 +42,31 @@ void twin_remove(const char *path)
     cr_assert_eq(system(command), 0);
 }
 
-static void open_both(struct twin *self)
+void twin_abandon(struct store *store, const char *path)
+{
+    char pattern[96], *failure = NULL;
+    struct stat flushed;
+    glob_t manifests;
+    rocksdb_disable_file_deletions(store->cold.db, &failure);
+    cr_assert_null(failure);
+    snprintf(pattern, sizeof(pattern), "%s/MANIFEST-*", path);
+    cr_assert_eq(glob(pattern, 0, NULL, &manifests), 0);
+    const char *manifest = manifests.gl_pathv[manifests.gl_pathc - 1];
+    cr_assert_eq(stat(manifest, &flushed), 0);
+    store_close(store);
+    cr_assert_eq(truncate(manifest, flushed.st_size), 0);
+    globfree(&manifests);
+}
+
+void twin_reopen(struct twin *self)
 {
     char error[512] = "";
     struct versions_options options = {.group = GROUP, .epoch = EPOCH, .hot_bytes_max = 1u << 30};
     if (self->kind != TWIN_MEMORY) {
-        const struct store_options store = {
-            .path = self->path, .cache_bytes = self->cache_bytes, .memory = self->kind != TWIN_REOPENED};
+        const struct store_options store = {.path = self->path,
+                                            .cache_bytes = self->cache_bytes,
+                                            .memory = self->kind != TWIN_REOPENED,
+                                            .value_device = self->value_device};
         cr_assert_eq(store_open(&store, &self->store, error, sizeof(error)), SLUICE_OK, "%s", error);
         options.store = self->store;
     }
@@ -62,7 +83,7 @@ void twin_open(struct twin *self, enum twin_kind kind)
     log_set_level(LOG_LEVEL_ERROR);
     *self = (struct twin){.kind = kind, .cache_bytes = kind == TWIN_REOPENED ? 1 : 0};
     twin_directory(self->path);
-    open_both(self);
+    twin_reopen(self);
 }
 
 void twin_close(struct twin *self)
@@ -118,7 +139,7 @@ void twin_settle(struct twin *self)
     if (self->kind == TWIN_REOPENED) {
         versions_destroy(self->versions);
         store_close(self->store);
-        open_both(self);
+        twin_reopen(self);
     }
 }
 

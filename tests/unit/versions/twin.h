@@ -20,9 +20,10 @@ struct twin {
     struct store *store;
     struct versions *versions;
     uint64_t time;
-    uint64_t hot_bytes_max; /* 0: what fits the kind */
-    uint64_t cache_bytes;   /* the store's; 0: its default */
-    char path[64];          /* of the store */
+    uint64_t hot_bytes_max;                  /* 0: what fits the kind */
+    uint64_t cache_bytes;                    /* the store's; 0: its default */
+    char path[64];                           /* of the store */
+    const struct value_device *value_device; /* from the next reopening on; NULL: that directory */
 };
 
 const char *twin_name(enum twin_kind kind);
@@ -64,6 +65,10 @@ uint64_t test_seed(const char *what);
 /* A directory of one's own, removed by twin_remove. */
 void twin_directory(char path[64]);
 void twin_remove(const char *path);
+/* Closes the store, and leaves in its directory only what RocksDB had flushed before. The store's value files must be
+ * on a device of their own, which has stopped. */
+void twin_abandon(struct store *store, const char *path);
+void twin_reopen(struct twin *self);
 
 /* One test for every kind. */
 #define TWIN_TEST(suite, name)                                                                                         \

@@ -1,0 +1,190 @@
+/* Decides which values of the index thread's batch stay in value files, and writes those that the WAL has not. */
+#include "core/versions/cold/store__.h"
+
+#define RECENT_SLOTS (128u << 10) /* of 16 bytes */
+#define AMPLE_BYTES  (UINT64_C(4) << 30)
+/* RocksDB takes values that it would shrink to so many eighths. It would keep a shared one at least twice. */
+#define EIGHTHS        7u
+#define SHARED_EIGHTHS 4u
+
+/* Without room beside the reserve, values go to the WAL and to RocksDB, which both wait for room. */
+static enum value_space space_for(void *arg, uint64_t bytes)
+{
+    const struct store *store = arg;
+    uint64_t total = 0;
+    const uint64_t room = store__room(store, &total), needed = atomic_load(&store->reserve_bytes) + bytes;
+    if (room < needed)
+        return VALUE_SPACE_NONE;
+    return room - needed < total / 8 + AMPLE_BYTES ? VALUE_SPACE_TIGHT : VALUE_SPACE_AMPLE;
+}
+
+enum sluice_status values_open(struct store *store, const struct store_options *options)
+{
+    const struct value_files_options files = {
+        .device = options->value_device != NULL ? *options->value_device : value_device_directory(store->path),
+        .threads = true,
+        .bytes_min = VALUE_BYTES_MIN,
+        .recent_slots = RECENT_SLOTS,
+        .space = space_for,
+        .arg = store};
+    store->cold.values = NULL;
+    return options->memory && options->value_device == NULL ? SLUICE_OK : value_files_open(&files, &store->cold.values);
+}
+
+void values_close(struct store *store)
+{
+    values_publish(store);
+    value_files_close(store->cold.values);
+    bytes_free(&store->values.sets);
+    bytes_free(&store->values.dropped);
+}
+
+struct value_files *store_value_files(struct store *self)
+{
+    return self->cold.values;
+}
+
+uint64_t store_applied(const struct store *self, uint32_t group, uint64_t epoch)
+{
+    struct cold_state state;
+    if (cold_state(&self->cold, group, &state) != SLUICE_OK || state.epoch < epoch)
+        return 0;
+    return state.epoch == epoch ? state.applied : UINT64_MAX;
+}
+
+static bool usable(struct store *store)
+{
+    return store->cold.values != NULL && atomic_load(&store->format) >= COLD_FORMAT_VALUES &&
+           atomic_load(&store->error) == SLUICE_OK;
+}
+
+static struct value_set **held_sets(const struct store *store, size_t *count)
+{
+    *count = store->values.sets.size / sizeof(struct value_set *);
+    return (struct value_set **)(void *)store->values.sets.data;
+}
+
+/* Takes the reference, and keeps it until the batch is written if the set is `wanted`. */
+static struct value_set *hold(struct store *store, struct value_set *set, bool wanted)
+{
+    if (wanted && bytes_append(&store->values.sets, (const void *)&set, sizeof(struct value_set *)) == SLUICE_OK)
+        return set;
+    value_set_release(set);
+    return NULL;
+}
+
+/* `whole`: a body without large puts, such as a long patch, goes to a file as it is. */
+static struct value_set *write_body(struct store *store, struct buf *body, bool whole)
+{
+    struct value_set *set = NULL;
+    if (atomic_load(&store->format) >= VALUE_FORMAT_LAYOUTS)
+        set = value_set_of_command(store->cold.values, body);
+    if (set == NULL && whole)
+        set = value_set_of_body(store->cold.values, body);
+    set = hold(store, set, set != NULL && !value_set_compresses(set, EIGHTHS));
+    if (set != NULL)
+        value_set_write(set);
+    return set;
+}
+
+/* The records must go with the entry's last version: see store__entry_delete. */
+static bool may_have_records(const struct store_item *item)
+{
+    return item->made_count > 0 && item->entry.body->size >= VALUE_BYTES_MIN &&
+           (item->made_count > 1 || item->made[0].record.value_size >= VALUE_BYTES_MIN);
+}
+
+static struct value_set *values_of(struct store *store, const struct store_item *item)
+{
+    struct value_set *logged = NULL;
+    if (atomic_load(&store->format) >= VALUE_FORMAT_LAYOUTS)
+        logged = value_set_find(store->cold.values, item->entry.body);
+    if (logged != NULL)
+        value_set_await(logged); /* the other replicas can commit an entry before this one has written it */
+    /* A lost value keeps its place, because a read error may pass. */
+    if (logged != NULL && value_set_bytes(logged) > 0)
+        return hold(store, logged,
+                    logged->lost ||
+                        !value_set_compresses(logged, atomic_load(&logged->shared) ? SHARED_EIGHTHS : EIGHTHS));
+    value_set_release(logged);
+    return item->entry.lost ? NULL : write_body(store, item->entry.body, item->made_count == 1);
+}
+
+uint64_t values_write_batch(struct store *store)
+{
+    uint64_t bytes = 0;
+    bool any = false;
+    if (!usable(store))
+        return 0;
+    for (const struct store_group *group = store->touched; group != NULL; group = group->next_touched)
+        for (struct store_item *item = group->first; item != NULL; item = item->next)
+            if (may_have_records(item)) {
+                item->values = values_of(store, item);
+                any = true;
+            }
+    if (!any)
+        return 0;
+    value_files_sync(store->cold.values);
+    for (const struct store_group *group = store->touched; group != NULL; group = group->next_touched)
+        for (struct store_item *item = group->first; item != NULL; item = item->next) {
+            const uint32_t written = item->values == NULL ? 0 : value_set_bytes(item->values);
+            item->values = written == 0 ? NULL : item->values;
+            bytes += written;
+        }
+    return bytes;
+}
+
+struct value_set *values_write_one(struct store *store, struct buf *body)
+{
+    struct value_set *set = usable(store) && body->size >= VALUE_BYTES_MIN ? write_body(store, body, true) : NULL;
+    if (set == NULL)
+        return NULL;
+    value_files_sync(store->cold.values);
+    return value_set_bytes(set) > 0 ? set : NULL;
+}
+
+bool values_append(struct store *store, struct slice bytes, struct value_place *out)
+{
+    struct buf *body = usable(store) ? buf_dup(bytes.data, (uint32_t)bytes.size) : NULL;
+    struct value_set *set = body == NULL ? NULL : value_set_of_body(store->cold.values, body);
+    buf_unref(body);
+    set = hold(store, set, set != NULL);
+    if (set == NULL)
+        return false;
+    value_set_write(set);
+    *out = set->parts[0].span.place;
+    return out->file != 0;
+}
+
+bool values_sync(struct store *store)
+{
+    size_t count = 0;
+    struct value_set **sets = held_sets(store, &count);
+    bool whole = true;
+    if (count > 0)
+        value_files_sync(store->cold.values);
+    while (store->values.unsynced_from < count)
+        whole = value_set_bytes(sets[store->values.unsynced_from++]) > 0 && whole;
+    return whole;
+}
+
+void values_publish(struct store *store)
+{
+    struct value_batch *self = &store->values;
+    const struct value_span *dropped = (const struct value_span *)(const void *)self->dropped.data;
+    size_t count = 0;
+    struct value_set **sets = held_sets(store, &count);
+    if (count > 0)
+        value_files_sync(store->cold.values); /* ends what the batch has written and then not used */
+    for (size_t i = 0; i < count; i++)
+        value_set_release(sets[i]);
+    for (size_t i = 0; i < self->dropped.size / sizeof(*dropped); i++)
+        value_files_drop(store->cold.values, dropped[i]);
+    self->sets.size = self->dropped.size = self->unsynced_from = 0;
+}
+
+void values_indexed(const struct store_group *group, uint64_t revision)
+{
+    if (group->store->cold.values != NULL && atomic_load(&group->store->error) == SLUICE_OK)
+        value_files_unpin(group->store->cold.values, group->group, group->epoch, revision);
+}

@@ -1,0 +1,143 @@
+/* Finds the value that a lambda has handed on. Sizes and checksums only choose what to compare.
+ *
+ * Two puts of clients never share blocks, so a client that stores a value twice has two copies. */
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "core/base/crc.h"
+#include "core/base/memory/shared.h"
+#include "core/versions/memory.h"
+#include "core/versions/values/files__.h"
+
+#define LOOK_BACK_PARTS 256u
+#define PROBE_BYTES     64u
+#define COMPARE_BYTES   (64u << 10)
+
+static const uint8_t *data_of(const struct value_set *set, const struct value_part *part)
+{
+    return set->body->data + part->at;
+}
+
+static bool looks_equal(const uint8_t *a, const uint8_t *b, uint32_t size)
+{
+    const uint32_t probe = MIN(size, PROBE_BYTES), last = size - probe;
+    return memcmp(a, b, probe) == 0 && memcmp(a + last / 2, b + last / 2, probe) == 0 &&
+           memcmp(a + last, b + last, probe) == 0;
+}
+
+/* Under the mutex. `*source` gets a reference. */
+static const struct value_part *find_in_memory(struct value_set *set, const struct value_part *part,
+                                               struct value_set **source)
+{
+    uint32_t seen = 0;
+    for (struct value_set *other = set; other != NULL && seen < LOOK_BACK_PARTS;
+         other = TAILQ_PREV(other, value_sets, by_age)) {
+        seen += other->count;
+        if (other->lost || (!atomic_load(&other->done) && other->lane != set->lane))
+            continue;
+        for (const struct value_part *each = other->parts; each < other->parts + other->count; each++)
+            if (each->span.place.file != 0 && each->span.size == part->span.size &&
+                looks_equal(data_of(other, each), data_of(set, part), part->span.size)) {
+                other->refs++;
+                *source = other;
+                return each;
+            }
+    }
+    return NULL;
+}
+
+static bool share_in_memory(struct value_set *set, struct value_part *part)
+{
+    struct value_files *files = set->files;
+    struct value_set *source = NULL;
+    const uint32_t size = part->span.size;
+    pthread_mutex_lock(&files->mutex);
+    const struct value_part *found = find_in_memory(set, part, &source);
+    pthread_mutex_unlock(&files->mutex);
+    if (found == NULL)
+        return false;
+    const struct buf *mapped = shared_find(set->body, data_of(set, part), size);
+    const bool equal = (mapped != NULL && mapped == shared_find(source->body, data_of(source, found), size)) ||
+                       memcmp(data_of(set, part), data_of(source, found), size) == 0;
+    if (equal) {
+        memcpy(part->crcs, found->crcs, value__pieces(size) * sizeof(*part->crcs));
+        atomic_store(&source->shared, true);
+        pthread_mutex_lock(&files->mutex);
+        part->span = found->span;
+        pthread_mutex_unlock(&files->mutex);
+    }
+    value_set_release(source);
+    return equal;
+}
+
+static uint32_t digest_of(const struct value_part *part)
+{
+    return crc32c(part->crcs, value__pieces(part->span.size) * sizeof(*part->crcs));
+}
+
+/* This also fails for blocks that were freed or are corrupt, so a repair never returns to them. */
+static bool file_holds(const struct value_device *device, struct value_span span, const uint8_t *data)
+{
+    int handle = -1;
+    if (device->open(device->context, span.place.file, false, &handle) != 0)
+        return false;
+    uint8_t *stored = memory__allocate(MIN(span.size, COMPARE_BYTES));
+    bool equal = stored != NULL;
+    for (uint32_t at = 0; at < span.size && equal; at += COMPARE_BYTES) {
+        const uint32_t size = MIN(span.size - at, COMPARE_BYTES);
+        equal = device->read(device->context, handle, (uint64_t)span.place.offset + at, stored, size, true) == 0 &&
+                memcmp(stored, data + at, size) == 0;
+    }
+    free(stored);
+    device->close(device->context, handle);
+    return equal;
+}
+
+/* A replica that catches up can get the lambda's copy before the client's value. */
+static bool share_on_disk(struct value_set *set, struct value_part *part)
+{
+    struct value_files *files = set->files;
+    const uint32_t digest = digest_of(part);
+    pthread_mutex_lock(&files->mutex);
+    struct value_recent *recent = &files->recent[digest % files->options.recent_slots];
+    const struct value_span span = {recent->place, recent->size};
+    const bool pinned = recent->digest == digest && span.size == part->span.size && (set->derived || recent->derived) &&
+                        value__keep(files, span);
+    if (pinned) {
+        part->span = span;
+        recent->derived = recent->derived && set->derived;
+    }
+    pthread_mutex_unlock(&files->mutex);
+    if (!pinned || file_holds(&files->options.device, span, data_of(set, part)))
+        return pinned;
+    pthread_mutex_lock(&files->mutex);
+    value__unplace(files, part);
+    pthread_mutex_unlock(&files->mutex);
+    return false;
+}
+
+bool value__share(struct value_set *set, struct value_part *part)
+{
+    if (!set->derived || !share_in_memory(set, part)) {
+        for (uint32_t at = 0; at < part->span.size; at += VALUE_PIECE_BYTES)
+            part->crcs[at / VALUE_PIECE_BYTES] =
+                crc32c(data_of(set, part) + at, MIN(part->span.size - at, VALUE_PIECE_BYTES));
+        if (!share_on_disk(set, part))
+            return false;
+    }
+    atomic_store(&set->shared, true);
+    return true;
+}
+
+void value__remember(const struct value_set *set)
+{
+    for (const struct value_part *part = set->parts; part < set->parts + set->count; part++) {
+        const struct value_place place = part->span.place;
+        const uint32_t digest = digest_of(part);
+        struct value_recent *recent = &set->files->recent[digest % set->files->options.recent_slots];
+        if (place.file != 0 && (recent->place.file != place.file || recent->place.offset != place.offset))
+            *recent = (struct value_recent){
+                .place = place, .digest = digest, .size = part->span.size & INT32_MAX, .derived = set->derived};
+    }
+}
