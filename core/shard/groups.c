@@ -125,12 +125,19 @@ enum sluice_status host_recover(struct host *self, const struct wal_record *reco
 
 /* ---- Groups ---- */
 
-static const struct entry *recovered_at(const struct host__recovered *recovered, uint64_t index)
+/* It may lack its values: see wal_open. */
+static const struct entry *logged_at(const struct host__recovered *recovered, uint64_t index)
 {
     if (recovered == NULL || recovered->count == 0 || index < recovered->first ||
         index - recovered->first >= recovered->count)
         return NULL;
     return &recovered->entries[index - recovered->first];
+}
+
+static const struct entry *recovered_at(const struct host__recovered *recovered, uint64_t index)
+{
+    const struct entry *entry = logged_at(recovered, index);
+    return entry == NULL || entry->lost ? NULL : entry;
 }
 
 /* What the log brings back is soon applied, here or once a leader says that it was chosen. */
@@ -239,7 +246,7 @@ static bool newest_opened(const struct replica *self, const struct host__recover
         *opened = newest.opened;
         return true;
     }
-    const struct entry *logged = recovered_at(recovered, stable);
+    const struct entry *logged = logged_at(recovered, stable);
     if (logged != NULL)
         *opened = logged->opened;
     else if (self->opened.index == stable)
@@ -384,6 +391,59 @@ static enum sluice_status open_versions(struct replica *self, const struct host_
     return status;
 }
 
+/* The last entry that has lost a value and is not applied; 0: none. */
+static uint64_t last_lost(const struct replica *self, const struct host__recovered *recovered)
+{
+    uint64_t last = 0;
+    for (uint64_t at = versions_applied(self->versions, NULL) + 1; logged_at(recovered, at) != NULL; at++)
+        last = logged_at(recovered, at)->lost ? at : last;
+    return last;
+}
+
+/* A replica that has lost an accepted value must not vote. A sole voter has nobody to get it from, but all that it has
+ * accepted is chosen. It applies such an entry, whose versions then read as lost like any corrupt ones. */
+static enum sluice_status settle_lost_values(struct replica *self, struct host_group *group,
+                                             const struct host__recovered *recovered, uint64_t lost)
+{
+    struct host *host = self->host;
+    const uint64_t last = last_lost(self, recovered);
+    uint64_t time = 0, opened = 0, applied = versions_applied(self->versions, &time);
+    const uint64_t before = applied;
+    if (last == 0)
+        return SLUICE_OK;
+    (void)newest_opened(self, recovered, &opened);
+    for (; applied < last; applied++) {
+        const struct entry *entry = logged_at(recovered, applied + 1);
+        struct machine_outcome outcome;
+        char *reply = NULL;
+        if (self->members.voters != paxos_mask(host->options.pairs.node) || without_vote(self, group, lost) ||
+            group->versions != NULL || (entry->lost && entry->body == NULL)) {
+            group->lost = true;
+            break;
+        }
+        if (applied >= recovered->stable && (entry->ballot < opened || entry->time <= time))
+            break; /* a later leader's log ended before it */
+        if (entry->lost)
+            LOG_ERROR("shard", "group=%u a value of revision %llu is corrupt, and no other replica has it", self->group,
+                      (unsigned long long)entry->index);
+        enum sluice_status status = replica__apply(self, entry, &outcome, &reply);
+        free(reply);
+        if (status != SLUICE_OK)
+            return status;
+        opened = entry->opened > opened ? entry->opened : opened;
+        time = entry->time;
+    }
+    if (applied == before)
+        return SLUICE_OK;
+    /* Reads from memory are not verified, so nothing of those entries may stay there. */
+    machine_discard(self->machine, &host->trash);
+    versions_destroy(self->versions);
+    self->machine = NULL;
+    self->versions = NULL;
+    enum sluice_status status = open_versions(self, group);
+    return status == SLUICE_OK ? replay_stable(self, recovered) : status;
+}
+
 enum sluice_status host_group_add(struct host *self, const struct host_group *given)
 {
     struct host_group known = *given;
@@ -430,6 +490,8 @@ enum sluice_status host_group_add(struct host *self, const struct host_group *gi
         learn_keys(replica, recovered);
     if (status == SLUICE_OK)
         status = replay_stable(replica, group->memory_only ? NULL : recovered);
+    if (status == SLUICE_OK && !group->memory_only)
+        status = settle_lost_values(replica, &known, recovered, lost);
     uint64_t opened = 0;
     if (status == SLUICE_OK && !newest_opened(replica, recovered, &opened))
         known.lost = known.lost || replica->members.voters != paxos_mask(self->options.pairs.node);
