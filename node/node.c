@@ -319,6 +319,12 @@ static void replay(void *arg, const struct wal_record *record)
         recovery->status = host_recover(recovery->node->host, record);
 }
 
+static uint64_t stored(void *arg, uint32_t group, uint64_t epoch)
+{
+    const struct recovery *recovery = arg;
+    return store_applied(recovery->node->store, group, epoch);
+}
+
 static void damaged(void *arg, const struct wal_damage *damage)
 {
     (void)arg;
@@ -396,14 +402,22 @@ static enum sluice_status open_disk(struct node *self, char *error, size_t error
     status = mend__decide(self, store_path, error, error_size);
     if (status != SLUICE_OK)
         goto out;
-    const struct store_options store = {
-        .path = store_path, .cache_bytes = self->options.cache_bytes / 2, .set_aside = alone ? NULL : &set_aside};
+    const struct store_options store = {.path = store_path,
+                                        .cache_bytes = self->options.cache_bytes / 2,
+                                        .set_aside = alone ? NULL : &set_aside,
+                                        .logged = true};
     status = store_open(&store, &self->store, error, error_size);
+    /* A crash can lose the store's note of its format, and the replay needs it to adopt the WAL's values. */
+    if (status == SLUICE_OK)
+        status = store_use_format(self->store,
+                                  release_formats_at(release_level_of_node_format(self->identity.format))->store);
     if (status != SLUICE_OK)
         goto out;
     struct wal_options log = {.thread = true,
                               .damaged = alone ? NULL : damaged,
                               .known = !store_empty(self->store),
+                              .values = store_value_files(self->store),
+                              .stored = stored,
                               .lost = set_aside || self->identity.rebuild};
     status = wal_device_open_directory(log_path, self->options.segment_bytes, &log.device, error, error_size);
     if (status != SLUICE_OK)

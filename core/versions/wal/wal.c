@@ -29,7 +29,7 @@ static void free_submission(struct wal__submission *submission)
     if (submission == NULL || submission == &wal__stop || submission == &wal__nudge)
         return;
     for (uint32_t i = submission->done; i < submission->count; i++)
-        buf_unref(submission->records[i].entry.body);
+        wal__record_release(&submission->records[i]);
     free(submission);
 }
 
@@ -40,7 +40,7 @@ static void release(struct wal *self)
     free_submission(self->pending);
     free_submission(self->taken);
     for (uint32_t i = 0; i < self->backlog.count; i++)
-        buf_unref(self->backlog.items[i].record.entry.body);
+        wal__record_release(&self->backlog.items[i].record);
     while (self->submitted != NULL && (submission = queue_pop(self->submitted)) != NULL)
         free_submission(submission);
     while (self->returned != NULL && (submission = queue_pop(self->returned)) != NULL)
@@ -121,7 +121,7 @@ enum sluice_status wal_open(const struct wal_options *options,
                             void (*replay)(void *arg, const struct wal_record *record), void *arg, struct wal **out,
                             char *error, size_t error_size)
 {
-    const struct wal__replay to = {.record = replay, .arg = arg};
+    const struct wal__replay to = {.record = replay, .stored = options->stored, .arg = arg};
     enum sluice_status status = SLUICE_MEMORY;
     snprintf(error, error_size, "no memory for the log");
     struct wal *self = memory__allocate_zeroed(1, sizeof(*self));
@@ -134,6 +134,8 @@ enum sluice_status wal_open(const struct wal_options *options,
     self->slice_bytes = options->slice_bytes == 0 ? WAL_SLICE_BYTES : options->slice_bytes;
     self->damaged = options->damaged;
     self->known = options->known;
+    self->values = options->values;
+    self->value_bytes_min = self->values == NULL ? UINT32_MAX : value_files_bytes_min(self->values);
     atomic_init(&self->format, release_formats_at(0)->log);
     self->completed_fd = -1;
     pthread_mutex_init(&self->mutex, NULL);
@@ -162,6 +164,8 @@ enum sluice_status wal_open(const struct wal_options *options,
         release(self);
         return status;
     }
+    if (self->thread && self->values != NULL)
+        value_files_listen(self->values, wal__values_done, self);
     *out = self;
     return SLUICE_OK;
 }
@@ -178,6 +182,10 @@ void wal_close(struct wal *self)
     if (self == NULL)
         return;
     wal_submit(self);
+    if (self->values != NULL) {
+        (void)value_files_drain(self->values);
+        value_files_listen(self->values, NULL, NULL);
+    }
     if (self->thread) {
         /* What waits for room is waited for no longer: it was never acknowledged. */
         while (!queue_push(self->submitted, &wal__stop) && !atomic_load(&self->holds))
@@ -233,13 +241,16 @@ enum sluice_status wal_append(struct wal *self, const struct wal_record *record)
     }
     struct wal_record *copy = &pending->records[pending->count++];
     *copy = *record;
+    copy->values = NULL;
     if (record->type != WAL_ENTRY) {
         copy->entry = (struct entry){0};
+        if (record->type == WAL_FORGET && self->values != NULL)
+            value_files_forget(self->values, record->group, record->epoch, self->ticket + 1);
         return SLUICE_OK;
     }
     ASSERT(record->entry.group == record->group);
-    if (record->entry.body != NULL)
-        buf_ref(record->entry.body);
+    if (record->entry.body != NULL && buf_ref(record->entry.body)->size >= self->value_bytes_min)
+        copy->values = wal__values_begin(self, &record->entry);
     return SLUICE_OK;
 }
 
@@ -376,4 +387,7 @@ void wal_figures(const struct wal *self, struct wal_figures *out)
         .syncs = latency_copy(&self->syncs),
         .sync_began_ns = atomic_load(&self->sync_began_ns),
     };
+    const uint64_t values_ns = self->values == NULL ? 0 : value_files_figures(self->values).busy_since_ns;
+    if (values_ns != 0 && (out->sync_began_ns == 0 || values_ns < out->sync_began_ns))
+        out->sync_began_ns = values_ns;
 }

@@ -8,8 +8,9 @@
  * and offset. What this file alone cannot tell from a torn end is the loss of its very end. The encoding
  * and the recovery scan are pure and work on a `wal_device`, so the simulator runs them over a disk of its own.
  *
- * A large entry is written in slices over several batches. Meanwhile, ceilings and other groups' entries and hints may
- * pass it. All other records, and all records of one group, become durable in the order in which they were appended. */
+ * An entry waits until its large values are in value files, or else is written in slices over several batches.
+ * Meanwhile, ceilings and other groups' entries and hints may pass it. All other records, and all records of one group,
+ * become durable in the order in which they were appended. */
 #ifndef VERSIONS_WAL_H
 #define VERSIONS_WAL_H
 
@@ -34,7 +35,8 @@ struct wal_record {
     uint32_t group;
     uint64_t epoch;
     uint64_t ballot;
-    struct entry entry; /* WAL_ENTRY: the record holds a reference on its body */
+    struct entry entry;       /* WAL_ENTRY: the record holds a reference on its body */
+    struct value_set *values; /* the log's own */
 };
 
 /* Segments by number on something that keeps bytes. create, recycle, remove and write return when their outcome is
@@ -84,9 +86,13 @@ struct wal_options {
     void (*damaged)(void *arg, const struct wal_damage *damage);
     bool lost;  /* what stood beside the log is gone: every group may have lost records, as after damage */
     bool known; /* the device has held a log before: if it is empty, that is damage */
+    struct value_files *values; /* borrowed; NULL: the log holds all values itself */
+    /* Up to which revision the replay needs no values of the group, since the store has them. NULL: 0. */
+    uint64_t (*stored)(void *arg, uint32_t group, uint64_t epoch);
 };
 /* Opens and replays: `replay` is called for each surviving record in order (the record's references are the callee's to
- * take with buf_ref).
+ * take with buf_ref). An entry is `lost` if its large values are corrupt or were not needed. Its body then has zeros in
+ * their place, or is NULL.
  *
  * After damage: entries and hints come from before the first damage alone, so that what comes is a state that was once
  * durable; of what is whole behind it come promises (an entry's ballot too), ceilings and forgotten groups. Any group
@@ -114,6 +120,13 @@ bool wal_has_old_segments(struct wal *self);
 /* Queues a record (its body gets a further reference). Reactor only. Everything appended before a wal_submit is one
  * batch, later batches may be joined. */
 enum sluice_status wal_append(struct wal *self, const struct wal_record *record) SLUICE_MUST_CHECK;
+/* Begins to make a command's large values durable, so that an entry with this buffer will not wait for them. The values
+ * must not change meanwhile. NULL: there is nothing to wait for. Reactor only. */
+struct value_set *wal_stage(struct wal *self, struct buf *body);
+/* wal_fd rings when this becomes true. It also does if the write has failed: the log then takes the values itself. */
+bool wal_staged(const struct value_set *staged);
+/* After wal_append or in its place, and before the value files close. NULL is fine, for both. */
+void wal_unstage(struct value_set *staged);
 /* Hands what was appended to the persist thread; `ticket` rises by one with each call that had something to hand over,
  * and is returned. */
 uint64_t wal_submit(struct wal *self);

@@ -10,6 +10,7 @@
 #include <stdatomic.h>
 
 #include "core/base/queue.h"
+#include "core/versions/values/layout.h"
 #include "core/versions/wal/wal_format.h"
 
 #define WAL_QUEUE_CAPACITY 4096u
@@ -82,8 +83,11 @@ struct wal {
     struct wal_device device;
     bool thread;
     uint32_t slice_bytes;
-    uint64_t log;       /* identity */
-    atomic_uint format; /* that batches are written in: the latest one found, until wal_use_format */
+    struct value_files *values;
+    uint32_t value_bytes_min;  /* UINT32_MAX without them */
+    uint64_t lost_value_bytes; /* that the replay has found */
+    uint64_t log;              /* identity */
+    atomic_uint format;        /* that batches are written in: the latest one found, until wal_use_format */
 
     /* The reactor's. */
     struct wal__submission *pending; /* appended, not submitted */
@@ -95,6 +99,7 @@ struct wal {
     atomic_int error;       /* enum sluice_status; the first one stays */
     atomic_bool progressed; /* `progress` has changed since wal_progress */
     atomic_bool rung;
+    atomic_bool values_done; /* since the persist thread has looked at its backlog */
     int completed_fd;
     atomic_bool closing; /* nobody waits for room any more */
     atomic_bool ended;   /* the persist thread has seen its end */
@@ -184,7 +189,26 @@ enum sluice_status wal__next_segment(struct wal *self, uint64_t *number) SLUICE_
 /* wal_gather.c: fills `buffer`, `held` and `gathered` from the backlog and the submissions. */
 void wal__gather(struct wal *self);
 
+/* wal_values.c */
+/* Starts the write of the entry's large values, and pins them. NULL: the log must hold them. */
+struct value_set *wal__values_begin(struct wal *self, const struct entry *entry);
+void wal__values_done(void *arg, bool staged);
+/* For a record with `values`. Once they are not pending, it keeps them only if it will be written as a layout. */
+bool wal__values_pending(struct wal_record *record);
+enum sluice_status wal__encode_layout(struct wal_buffer *buffer, const struct wal_record *record) SLUICE_MUST_CHECK;
+/* For the replay: sets the entry's `body`, which the caller releases, and `lost`. */
+enum sluice_status wal__load_values(struct wal *self, const struct value_layout *layout, bool needed,
+                                    struct entry *entry) SLUICE_MUST_CHECK;
+
+static inline void wal__record_release(const struct wal_record *record)
+{
+    buf_unref(record->entry.body);
+    if (record->values != NULL)
+        value_set_release(record->values);
+}
+
 /* wal_write.c */
+void wal__ring(struct wal *self);
 void *wal__persist_run(void *arg);
 /* Writes one batch of what was submitted; false when there is nothing. */
 bool wal__write_batch(struct wal *self, uint32_t flags);
@@ -193,6 +217,7 @@ void wal__fail(struct wal *self, enum sluice_status status, const char *what);
 /* wal_recover.c */
 struct wal__replay {
     void (*record)(void *arg, const struct wal_record *record);
+    uint64_t (*stored)(void *arg, uint32_t group, uint64_t epoch);
     void *arg;
 };
 enum sluice_status wal__recover(struct wal *self, const struct wal__replay *replay, char *error,

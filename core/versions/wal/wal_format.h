@@ -20,6 +20,7 @@
 #define WAL_BATCH_FORMAT(flags) ((flags) >> 24)
 #define WAL_FORMAT              release_formats_latest()->log /* that this release reads */
 #define WAL_FORMAT_SLICES       3u                            /* from this format on, a batch may hold WAL__SLICE */
+#define WAL_FORMAT_LAYOUTS      4u                            /* and from this one on, WAL__LAYOUT */
 #define WAL_BATCH_CLOSING       1u                            /* the last one of a log that was closed in order */
 
 struct wal_batch_header {
@@ -75,6 +76,8 @@ struct wal_slice_header {
     uint32_t reserved; /* 0 */
 };
 _Static_assert(sizeof(struct wal_slice_header) == 72, "frozen layout");
+/* An entry whose large values are in value files. Data: an entry_header, then a layout (values/layout.h). */
+#define WAL__LAYOUT 68
 
 struct wal_checkpoint {
     uint32_t segment_count;

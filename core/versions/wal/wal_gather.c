@@ -2,7 +2,7 @@
  *
  * A batch takes a limited number of bytes from large entries. The rest waits in the backlog, together with the later
  * records of the same groups, while other groups' entries pass. Only one entry is partly written at a time: the first
- * of the backlog. */
+ * of the backlog. An entry whose values are on their way to value files waits there too, and then counts as small. */
 #include <stdlib.h>
 
 #include "core/versions/wal/wal__.h"
@@ -22,7 +22,13 @@ static uint32_t body_size(const struct wal_record *record)
 
 static bool is_large(struct wal *self, const struct wal_record *record)
 {
-    return body_size(record) > self->slice_bytes && atomic_load(&self->format) >= WAL_FORMAT_SLICES;
+    return body_size(record) > self->slice_bytes && record->values == NULL &&
+           atomic_load(&self->format) >= WAL_FORMAT_SLICES;
+}
+
+static bool is_pending(struct wal_record *record)
+{
+    return record->values != NULL && wal__values_pending(record);
 }
 
 /* It passes nothing, like a large entry, and other groups may pass it. */
@@ -47,8 +53,9 @@ static uint32_t allowance(const struct wal *self)
 static void encode(struct wal *self, const struct wal_record *record, uint32_t offset, uint32_t size)
 {
     bool ends = offset + size == body_size(record);
-    enum sluice_status status =
-        ends && offset == 0 ? wal_encode(&self->buffer, record) : wal_encode_slice(&self->buffer, record, offset, size);
+    enum sluice_status status = record->values != NULL ? wal__encode_layout(&self->buffer, record)
+                                : ends && offset == 0  ? wal_encode(&self->buffer, record)
+                                                       : wal_encode_slice(&self->buffer, record, offset, size);
     if (status == SLUICE_OK) {
         pthread_mutex_lock(&self->mutex);
         status = ends ? wal__note(self, &self->fresh, self->sequence + 1, record)
@@ -58,9 +65,9 @@ static void encode(struct wal *self, const struct wal_record *record, uint32_t o
     if (status != SLUICE_OK)
         wal__fail(self, status, "gathering a batch");
     self->held.records++;
-    self->held.payload += size;
+    self->held.payload += record->values == NULL ? size : size - value_set_bytes(record->values);
     if (ends)
-        buf_unref(record->entry.body);
+        wal__record_release(record);
 }
 
 static void defer(struct wal *self, const struct wal_record *record, uint64_t ticket, uint32_t written)
@@ -68,21 +75,21 @@ static void defer(struct wal *self, const struct wal_record *record, uint64_t ti
     struct wal__backlog *backlog = &self->backlog;
     struct wal_progress *progress = &self->gathered;
     backlog->items[backlog->count++] = (struct wal__deferred){.record = *record, .ticket = ticket, .written = written};
-    backlog->bytes += body_size(record);
+    backlog->bytes += record->values == NULL ? body_size(record) : 0;
     if (!wal_is_behind(progress, record->group))
         progress->behind[progress->behind_count++] = record->group;
 }
 
 /* Puts the record into the batch or the backlog. `written` bytes of its body are in earlier batches. */
-static void take(struct wal *self, const struct wal_record *record, uint64_t ticket, uint32_t written)
+static void take(struct wal *self, struct wal_record *record, uint64_t ticket, uint32_t written)
 {
     struct wal__backlog *backlog = &self->backlog;
     uint32_t rest = body_size(record) - written;
-    bool large = is_large(self, record);
+    const bool pending = is_pending(record), large = is_large(self, record);
     if (failed(self)) {
         self->held.records++;
-        buf_unref(record->entry.body);
-    } else if (self->buffer.size >= WAL_GATHER_BYTES || (large && backlog->allowance == 0) ||
+        wal__record_release(record);
+    } else if (pending || self->buffer.size >= WAL_GATHER_BYTES || (large && backlog->allowance == 0) ||
                (backlog->count > 0 && keeps_its_place(self, record)) ||
                (record->type != WAL_CEILING && wal_is_behind(&self->gathered, record->group))) {
         defer(self, record, ticket, written);
@@ -103,7 +110,7 @@ static void take(struct wal *self, const struct wal_record *record, uint64_t tic
 
 /* Real promises and the other rare records refer to more than their own group's entries, so they pass nothing, and
  * nothing passes them. A ceiling depends on no other record. */
-static bool may_take(struct wal *self, const struct wal_record *record)
+static bool may_take(struct wal *self, struct wal_record *record)
 {
     const struct wal_progress *progress = &self->gathered;
     if (failed(self))
@@ -116,7 +123,7 @@ static bool may_take(struct wal *self, const struct wal_record *record)
         return false;
     if (wal_is_behind(progress, record->group))
         return self->backlog.count < WAL_BACKLOG_MAX;
-    return !keeps_its_place(self, record) ||
+    return (!is_pending(record) && !keeps_its_place(self, record)) ||
            (self->backlog.count < WAL_BACKLOG_MAX && progress->behind_count < WAL_BEHIND_MAX);
 }
 
@@ -129,7 +136,7 @@ static void take_backlog(struct wal *self)
     backlog->bytes = 0;
     self->gathered.behind_count = 0;
     for (uint32_t i = 0; i < count; i++) {
-        const struct wal__deferred item = backlog->items[i];
+        struct wal__deferred item = backlog->items[i];
         take(self, &item.record, item.ticket, item.written);
     }
 }
@@ -151,6 +158,8 @@ static bool take_submission(struct wal *self, struct wal__submission *taken)
 
 void wal__gather(struct wal *self)
 {
+    if (atomic_load(&self->values_done))
+        atomic_store(&self->values_done, false);
     take_backlog(self);
     while (!self->stop_seen) {
         if (self->taken == NULL)

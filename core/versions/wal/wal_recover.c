@@ -29,6 +29,8 @@ struct recovery {
     uint64_t checkpoint_sequence; /* 0: none found */
     struct bytes checkpoint;      /* its data */
     struct wal_assembly assembly;
+    struct wal__rows voided; /* group → its latest epoch, and the last batch that forgets it */
+    struct wal__rows stored; /* group → the store's revision */
     uint64_t records;
     uint64_t cut;         /* the lowest sequence that is provably missing; UINT64_MAX: none */
     uint32_t live_count;  /* of `segments`: those that count */
@@ -148,6 +150,16 @@ static enum sluice_status batch_at(struct recovery *self, struct wal__segment *s
     return SLUICE_OK;
 }
 
+/* The replay must know in advance which entries a later record voids, since their values may have been freed. */
+static enum sluice_status note_voided(struct recovery *self, uint64_t sequence, const struct wal_record_header *header,
+                                      const uint8_t *data)
+{
+    struct wal_record record;
+    if ((header->type != WAL_FORGET && header->type != WAL_PROMISE) || wal_decode(header, data, &record) != SLUICE_OK)
+        return SLUICE_OK;
+    return wal__rows_raise(&self->voided, record.group, record.epoch, record.type == WAL_FORGET ? sequence : 0);
+}
+
 static enum sluice_status keep_checkpoint(struct recovery *self, const struct wal__segment *segment,
                                           const struct wal_batch_header *header, const uint8_t *body)
 {
@@ -156,6 +168,8 @@ static enum sluice_status keep_checkpoint(struct recovery *self, const struct wa
     size_t offset = 0;
     int next;
     while ((next = wal_record_next(body, header->body_size, &offset, &record, &data)) == 1) {
+        if (note_voided(self, header->sequence, &record, data) != SLUICE_OK)
+            return FAIL(self, SLUICE_MEMORY, "no memory to replay the log");
         if (record.type != WAL__CHECKPOINT || header->sequence < self->checkpoint_sequence)
             continue;
         self->checkpoint.size = 0;
@@ -413,6 +427,10 @@ static enum sluice_status deliver(struct recovery *self, struct wal__segment *se
         return FAIL(self, status, "no memory to replay the log");
     if ((uint32_t)record->type >= WAL__LOST)
         return SLUICE_OK;
+    if (record->type == WAL_FORGET && self->wal->values != NULL) {
+        value_files_forget(self->wal->values, record->group, record->epoch, 1);
+        value_files_forgotten(self->wal->values, 1);
+    }
     self->replay->record(self->replay->arg, record);
     self->records++;
     return SLUICE_OK;
@@ -454,6 +472,54 @@ static enum sluice_status deliver_slice(struct recovery *self, struct wal__segme
     return status;
 }
 
+static uint64_t stored_revision(struct recovery *self, const struct entry *entry)
+{
+    struct wal__row *row = wal__rows_find(&self->stored, entry->group);
+    if (row != NULL && row->epoch == entry->epoch)
+        return row->value;
+    const struct wal__replay *replay = self->replay;
+    const uint64_t revision = replay->stored == NULL ? 0 : replay->stored(replay->arg, entry->group, entry->epoch);
+    row = wal__rows_make(&self->stored, entry->group, entry->epoch);
+    if (row != NULL)
+        *row = (struct wal__row){.group = entry->group, .epoch = entry->epoch, .value = revision};
+    return revision;
+}
+
+/* A segment can name a thousand times its size in values, so only those that the store lacks are read. */
+static bool needs_values(struct recovery *self, uint64_t sequence, const struct wal_record *record)
+{
+    const struct wal__row *voided = wal__rows_find(&self->voided, record->group);
+    if (voided != NULL &&
+        (record->epoch < voided->epoch || (record->epoch == voided->epoch && sequence < voided->value)))
+        return false;
+    return !self->words_only && !is_forgotten(self->wal, sequence, record) &&
+           record->entry.index > stored_revision(self, &record->entry);
+}
+
+static enum sluice_status deliver_layout(struct recovery *self, struct wal__segment *segment, uint64_t sequence,
+                                         const uint8_t *data, uint32_t size)
+{
+    const size_t head = sizeof(struct entry_header);
+    struct entry entry;
+    struct value_layout layout;
+    uint32_t body_size;
+    if (entry_header_read(data, size, &entry, &body_size) != SLUICE_OK ||
+        !value_layout_parse((struct slice){data + head, size - head}, &layout) || layout.body_size != body_size)
+        return SLUICE_CORRUPT;
+    struct wal_record record = {
+        .type = WAL_ENTRY, .group = entry.group, .epoch = entry.epoch, .ballot = entry.ballot, .entry = entry};
+    enum sluice_status status =
+        wal__load_values(self->wal, &layout, needs_values(self, sequence, &record), &record.entry);
+    if (status == SLUICE_OK)
+        status = deliver(self, segment, sequence, &record);
+    else
+        status = FAIL(self, status == SLUICE_CORRUPT ? SLUICE_IO : status,
+                      "the value files cannot supply revision %" PRIu64 " of shard %u, which the WAL holds: %s",
+                      entry.index, entry.group, sluice_status_text(status));
+    buf_unref(record.entry.body);
+    return status;
+}
+
 static enum sluice_status load_forgotten(struct recovery *self)
 {
     struct wal_checkpoint_view view;
@@ -483,6 +549,8 @@ static enum sluice_status replay_batch(struct recovery *self, struct wal__segmen
             if (status == SLUICE_OK)
                 status =
                     deliver_words(self, segment, header->sequence, WAL_CEILING, view.ceilings, view.head.ceiling_count);
+        } else if (record_header.type == WAL__LAYOUT) {
+            status = deliver_layout(self, segment, header->sequence, data, record_header.size);
         } else if (record_header.type == WAL__SLICE) {
             status = deliver_slice(self, segment, header->sequence, data, record_header.size);
         } else {
@@ -618,6 +686,8 @@ enum sluice_status wal__recover(struct wal *wal, const struct wal__replay *repla
     for (uint32_t i = 0; i < self.count; i++)
         wal__segment_free(self.segments[i]);
     free(self.segments);
+    free(self.voided.items);
+    free(self.stored.items);
     wal_buffer_free(&self.window);
     bytes_free(&self.checkpoint);
     buf_unref(self.assembly.body);

@@ -35,7 +35,7 @@ static bool failed(struct wal *self)
     return atomic_load(&self->error) != SLUICE_OK;
 }
 
-static void ring(struct wal *self)
+void wal__ring(struct wal *self)
 {
     uint64_t one = 1;
     if (self->completed_fd < 0 || atomic_exchange(&self->rung, true))
@@ -52,7 +52,7 @@ void wal__fail(struct wal *self, enum sluice_status status, const char *what)
     int none = SLUICE_OK;
     if (atomic_compare_exchange_strong(&self->error, &none, (int)status))
         LOG_ERROR("wal", "%s: %s; the WAL accepts no more writes", what, sluice_status_text(status));
-    ring(self);
+    wal__ring(self);
 }
 
 /* Does the batch fit where the last one ended? A block stays for the note that another segment follows. One that fits
@@ -183,12 +183,14 @@ static void publish(struct wal *self)
     const struct wal_progress *now = &self->gathered, *before = &self->progress;
     if (now->all == before->all && now->others == before->others && now->behind_count == before->behind_count)
         return;
+    if (self->values != NULL && now->all != before->all)
+        value_files_forgotten(self->values, now->all);
     pthread_mutex_lock(&self->mutex);
     self->progress = *now;
     pthread_mutex_unlock(&self->mutex);
     atomic_store(&self->completed, now->all);
     atomic_store(&self->progressed, true);
-    ring(self);
+    wal__ring(self);
 }
 
 /* Writes the batch in the buffer; keeps it where there is no room for it. False: nothing was done. */
@@ -228,6 +230,9 @@ bool wal__write_batch(struct wal *self, uint32_t flags)
     if (status != SLUICE_OK)
         wal__fail(self, status, "beginning a batch");
     wal__gather(self);
+    /* After the gathering, so that records pass those that wait, as they do with threads. */
+    const bool wrote_values =
+        !self->thread && self->values != NULL && (value_files_drain(self->values) || self->backlog.count > 0);
     if (failed(self))
         return gathered->records > 0;
     pthread_mutex_lock(&self->mutex);
@@ -242,14 +247,14 @@ bool wal__write_batch(struct wal *self, uint32_t flags)
         return true;
     }
     if (gathered->records == 0 && gathered->checkpoints == 0 && flags == 0)
-        return false;
+        return wrote_values;
     return finish_batch(self, flags);
 }
 
 /* `timeout` NULL: no limit. */
 static void await_submission(struct wal *self, const struct timespec *timeout)
 {
-    if (!queue_prepare_sleep(self->submitted))
+    if (atomic_load(&self->values_done) || !queue_prepare_sleep(self->submitted))
         return;
     struct pollfd bell = {.fd = queue_fd(self->submitted), .events = POLLIN};
     while (ppoll(&bell, 1, timeout, NULL) < 0)
@@ -264,7 +269,8 @@ void *wal__persist_run(void *arg)
     thread_prompt();
     for (;;) {
         /* Another group wrote a moment ago. Its next entry should share the next slice's write, not wait for it. */
-        if (self->backlog.count > 0 && self->backlog.alone_bytes <= PAUSED_SLICES * (uint64_t)self->slice_bytes)
+        if (self->backlog.count > 0 && self->backlog.items[0].record.values == NULL &&
+            self->backlog.alone_bytes <= PAUSED_SLICES * (uint64_t)self->slice_bytes)
             await_submission(self, &(struct timespec){.tv_nsec = SLICE_PAUSE_NS});
         if (wal__write_batch(self, 0))
             continue;
@@ -274,6 +280,10 @@ void *wal__persist_run(void *arg)
             nanosleep(&(struct timespec){.tv_nsec = WAL_FULL_RETRY_NS}, NULL);
             continue;
         }
-        await_submission(self, NULL);
+        /* No submission can be taken before the backlog moves. */
+        if (self->taken != NULL && self->backlog.count > 0 && self->backlog.items[0].record.values != NULL)
+            value_set_await(self->backlog.items[0].record.values);
+        else
+            await_submission(self, NULL);
     }
 }
