@@ -18,8 +18,8 @@ RELEASES = {"a977242": (RELEASED_LEVEL, RELEASED_NODE_FORMAT), "67483e2b": (4, 3
 class Mixed(Cluster):
     """Starts with the nodes of one build folder and the gateway of another."""
 
-    def __init__(self, nodes_from=BUILD, gateway_from=BUILD, nodes=3, fabric="shm"):
-        super().__init__(nodes=nodes, fabric=fabric, sluiced_options=("--segment-bytes", 1 << 20))
+    def __init__(self, nodes_from=BUILD, gateway_from=BUILD, nodes=3, fabric="shm", sluiced_options=("--segment-bytes", 1 << 20)):
+        super().__init__(nodes=nodes, fabric=fabric, sluiced_options=sluiced_options)
         for node in self.nodes.values():
             node.command[0] = str(nodes_from / "sluiced")
         self.gateway.command[0] = str(gateway_from / "sluice-gateway")

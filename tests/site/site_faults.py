@@ -1,21 +1,17 @@
 """The faults of a site. Each function begins one, lets it last and ends it."""
 
 import contextlib
-import fcntl
 import os
 import shutil
 import signal
-import struct
-import subprocess
 import time
 
 import faults
 from lab import sh
+from loop_disk import cut_power, restore_power
 from site_plan import FRAME_BYTES, LARGE_BYTES
 from site_store import PATIENCE_S
 from waiting import wait_for
-
-EXT4_IOC_SHUTDOWN, EXT4_GOING_FLAGS_NOLOGFLUSH = 0x8004587D, 2
 
 
 def heal(site):
@@ -83,13 +79,9 @@ def power_cut(site):
     nodes = one_or_all(site)
     with stopped(site, nodes, signal.SIGSTOP):
         for node in nodes:
-            disk = site.disk(node)
-            folder = os.open(disk, os.O_RDONLY)
-            fcntl.ioctl(folder, EXT4_IOC_SHUTDOWN, struct.pack("I", EXT4_GOING_FLAGS_NOLOGFLUSH))
-            os.close(folder)
+            cut_power(site.disk(node))
             site.nodes[node].kill()
-            wait_for(lambda disk=disk: subprocess.run(["umount", disk], capture_output=True, check=False).returncode == 0, 60, f"{disk} stays busy")
-            sh(f"mount -o loop {disk}.ext4 {disk}")
+            restore_power(site.disk(node))
 
 
 def network(site):
