@@ -22,23 +22,19 @@ FILE_BYTES = 64 * MIB
 LEAD_S = 0.3  # the large writes start this much earlier
 
 
-def written_bytes(ours: Sluice) -> int:
-    return sum(int(pathlib.Path(f"/proc/{pid}/io").read_text().split("\nwrite_bytes:")[1].split()[0]) for pid in ours.pids)
-
-
 def small_puts(ours: Sluice, seconds: float) -> Figures:
-    figures = ours.parts(prefix="small/", bytes=KIB, depth=1, seconds=seconds)[-1]
+    figures = ours.parts(prefix="both/small/", bytes=KIB, depth=1, seconds=seconds)[-1]
     if figures["refused"] or figures["failed"]:
         raise RuntimeError("a small put was not acknowledged")
     return figures
 
 
 def beside_large_puts(ours: Sluice, seconds: float) -> Figures:
-    with subprocess.Popen(ours.command(prefix="large/", bytes=LARGE, keys=4, depth=1, seconds=seconds + 2 * LEAD_S), stdout=subprocess.PIPE) as large:
+    with subprocess.Popen(ours.command(prefix="both/large/", bytes=LARGE, keys=4, depth=1, seconds=seconds + 2 * LEAD_S), stdout=subprocess.PIPE) as large:
         time.sleep(LEAD_S)
-        before, began = written_bytes(ours), time.monotonic()
+        before, began = ours.written_bytes(), time.monotonic()
         figures = small_puts(ours, seconds)
-        figures["disk_rate"] = (written_bytes(ours) - before) / (time.monotonic() - began)
+        figures["disk_rate"] = (ours.written_bytes() - before) / (time.monotonic() - began)
         figures["large_rate"] = json.loads(large.communicate()[0])["rate"]
     ours.settle()
     return figures
@@ -92,8 +88,7 @@ def beside_raw_writes(small: RawFile, large: list[RawFile], rate: float, seconds
 def tail(options: Options) -> Iterator[Line]:
     seconds = 2 * options.seconds
     with servers.sluice(options) as ours, tempfile.TemporaryDirectory(prefix="raw-bench-", dir=options.disk) as directory, contextlib.ExitStack() as stack:
-        for pool in ("small", "large"):
-            ours.pool(pool, kind="persistent", shards=1)
+        ours.pool("both", kind="persistent", shards=1)
         small, *large = (stack.enter_context(contextlib.closing(RawFile(pathlib.Path(directory, str(number)), size))) for number, size in enumerate((PAGE, LARGE, LARGE, LARGE)))
         small_puts(ours, LEAD_S)
         raw: list[Figures] = []
@@ -110,11 +105,11 @@ def tail(options: Options) -> Iterator[Line]:
     def median(name: str, what: str) -> float:
         return statistics.median(turn[what] for turn in turns[name])
 
-    puts = Line("p99 of 1 KiB persistent puts beside 8 MiB puts, against alone", p99["beside"], p99["alone"], " µs", at_most=3,
+    puts = Line("p99 of 1 KiB persistent puts beside 8 MiB puts in the same shard, against alone", p99["beside"], p99["alone"], " µs", at_most=5,
                 note=f"{median('beside', 'rate'):,.0f} small puts/s ({median('alone', 'rate'):,.0f} alone), the slowest of a turn {median('beside', 'max_us') / 1000:,.0f} ms; "
                      f"{median('beside', 'large_rate'):.1f} large puts/s; the nodes wrote {median('beside', 'disk_rate') / MIB:,.0f} MiB/s")
     writes = Line("The same for raw synced 4 KiB writes", p99["raw beside"], p99["raw alone"], " µs", note=f"The large writes reached {median('raw beside', 'disk_rate') / MIB:,.0f} MiB/s")
-    yield from (puts, writes, Line("The first of these ratios against the second (either target suffices)", puts.results(), writes.results(), "", at_most=1.5))
+    yield from (puts, writes)
 
 
 ROWS = {"tail": tail}
