@@ -15,6 +15,7 @@
 #define BUSY_NS_MAX        NS_PER_S
 #define HOPS_MAX           3u
 #define HOPEFUL_BACKOFF_MS 100u
+#define REFERENCE_DELAY_MS 40u /* a write whose retries have slowed to this sends its value */
 
 static void ask_timer(struct timer *timer);
 
@@ -167,6 +168,30 @@ static bool bears_refusal(struct ask *self, uint64_t now)
     return now < self->busy_until_ns || self->stream || self->maybe_applied;
 }
 
+/* Should this node hold the value already? */
+static bool may_refer(const struct ask *self, const struct peer *peer)
+{
+    const struct map *map = self->client->map;
+    if (map == NULL || map->level < REFERENCE_LEVEL || self->delay_ms >= REFERENCE_DELAY_MS ||
+        self->body_size + self->payload_size - self->reference->size >= FABRIC_BULK_BYTES_MIN)
+        return false;
+    const struct map_shard *source = map_shard_find(map, self->reference->group);
+    for (size_t i = 0; source != NULL && i < source->replica_count; i++)
+        if (source->replicas[i].node == peer->node)
+            return true;
+    return false;
+}
+
+static enum sluice_status send_reference(const struct ask *self, struct peer *peer, struct wire_header header)
+{
+    const size_t head_size = header.body_size - wire_pad(self->reference->size);
+    const struct slice parts[3] = {
+        {&header, sizeof(header)}, {self->reference, sizeof(*self->reference)}, {self->body, head_size}};
+    header.flags |= WIRE_FLAG_REFERENCE;
+    header.body_size = (uint32_t)(sizeof(*self->reference) + head_size);
+    return fabric_send(peer->link, parts, 3, NULL, 0, 0);
+}
+
 static void send(struct ask *self, struct peer *peer)
 {
     struct sluice_client *client = self->client;
@@ -201,8 +226,11 @@ static void send(struct ask *self, struct peer *peer)
         .body_crc = self->body_crc,
     };
     const struct slice parts[2] = {{&header, sizeof(header)}, {self->body, self->body_size}};
-    enum sluice_status status = fabric_send_stream(peer->link, 0, sizeof(header), parts, self->body_size > 0 ? 2 : 1,
-                                                   self->payload, 0, self->payload != NULL ? self->payload_size : 0);
+    enum sluice_status status =
+        self->reference != NULL && may_refer(self, peer)
+            ? send_reference(self, peer, header)
+            : fabric_send_stream(peer->link, 0, sizeof(header), parts, self->body_size > 0 ? 2 : 1, self->payload, 0,
+                                 self->payload != NULL ? self->payload_size : 0);
     if (status == SLUICE_TOO_LARGE) {
         verdict_later(self, SLUICE_TOO_LARGE, "the request exceeds the node's message size limit");
         return;
@@ -556,6 +584,11 @@ static void answered(struct ask *self, struct peer *peer, const struct reply *re
     struct sluice_client *client = self->client;
     if (self->once) {
         finish(self, reply);
+        return;
+    }
+    if (self->reference != NULL && reply->status == SLUICE_AGAIN && (reply->flags & WIRE_FLAG_REFERENCE) != 0) {
+        self->reference = NULL;
+        ask__route(self);
         return;
     }
     switch (reply->status) {

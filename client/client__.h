@@ -313,6 +313,7 @@ struct ask {
     const void *body;
     size_t body_size;
     struct buf *payload;
+    const struct wire_reference *reference; /* NULL, or to the value with which the command at `body` ends */
     uint32_t payload_size;
     uint32_t body_crc;
     uint64_t deadline_ns; /* clock_monotonic_ns */

@@ -142,6 +142,12 @@ static void write_requests(struct prometheus *page, const struct host_figures *h
     prometheus_single(page, "sluiced_reads_total", host->reads, "Reads that the node served.");
     prometheus_single(page, "sluiced_late_writes_total", host->late_writes,
                       "Versions that were later than their pool's lateness allows, counted by the leader.");
+    prometheus_single(page, "sluiced_staged_writes_total", host->staged,
+                      "Large writes that were sent and synced ahead of their log entries.");
+    prometheus_single(page, "sluiced_references_sent_total", host->references_sent,
+                      "Entries sent to a follower without bytes that it should hold already.");
+    prometheus_single(page, "sluiced_references_missed_total", host->references_missed,
+                      "References to bytes that this node did not hold, and asked for.");
     prometheus_single(page, "sluiced_busy_total", host->refused_busy, "Requests refused because a queue was full.");
     prometheus_single(page, "sluiced_snapshots_installed_total", host->snapshots_installed,
                       "Snapshots with which replicas on this node caught up.");

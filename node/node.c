@@ -250,6 +250,23 @@ static enum sluice_status env_persist(void *arg, const struct wal_record *record
     return wal_append(self->wal, record);
 }
 
+static void *env_write_ahead(void *arg, struct buf *body)
+{
+    return wal_stage(((struct node *)arg)->wal, body);
+}
+
+static bool env_written_ahead(void *arg, void *ticket)
+{
+    (void)arg;
+    return wal_staged(ticket);
+}
+
+static void env_release_ahead(void *arg, void *ticket)
+{
+    (void)arg;
+    wal_unstage(ticket);
+}
+
 static uint64_t env_persist_submit(void *arg)
 {
     struct node *self = arg;
@@ -372,6 +389,9 @@ static enum sluice_status open_host(struct node *self)
         .persist = env_persist,
         .persist_submit = env_persist_submit,
         .persist_wait = env_persist_wait,
+        .write_ahead = env_write_ahead,
+        .written_ahead = env_written_ahead,
+        .release_ahead = env_release_ahead,
         .owns = groups__owns,
         .map = env_map,
         .map_apply = groups__map_apply,

@@ -56,6 +56,7 @@ static void write_one(struct sluice_client *client, const struct sluice_call *ca
     as->sequence = write->sequence;
     as->watermark = write->watermark;
     as->origin_time = write->origin.time;
+    as->reference = write->reference.magic != 0 ? &write->reference : NULL;
     write__as(client, &request, as, done, arg);
 }
 

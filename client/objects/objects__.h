@@ -39,6 +39,8 @@ struct write__identity {
     const struct wire_run *run;           /* with all that follows it; copied. NULL: a command of version 1 */
     uint32_t shard;                       /* that it must go to; 0: that of its keys */
     uint8_t kind;                         /* enum wire_command_kind; 0: a write */
+    /* NULL, or where nodes hold the value of the only operation, a put; copied. */
+    const struct wire_reference *reference;
 };
 void write__as(struct sluice_client *client, const struct sluice_write *request, const struct write__identity *as,
                sluice_done done, void *arg);

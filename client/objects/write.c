@@ -25,6 +25,8 @@ static void write_deinit(struct job *job)
     buf_unref(self->value);
     buf_unref(self->operations);
     free(self->command);
+    if (self->reference != NULL)
+        free(self->reference);
 }
 
 static enum sluice_status write_closed(const struct job *job)
@@ -407,6 +409,7 @@ static void write_start(struct write_job *self, const struct sluice_write *reque
     self->ask.body = command;
     self->ask.body_size = self->command_size;
     self->ask.prepare = seal;
+    self->ask.reference = self->reference;
     self->ask.one_patch = self->count == 1 && self->patches;
     if (self->value != NULL) {
         self->ask.payload = self->value;
@@ -499,5 +502,7 @@ void write__as(struct sluice_client *client, const struct sluice_write *request,
     self->command->watermark = as->watermark;
     self->command->request_digest = as->origin_time; /* of no use without an idempotency key */
     self->shard = as->shard;
+    if (as->reference != NULL && (self->reference = malloc(sizeof(*self->reference))) != NULL)
+        *self->reference = *as->reference;
     write_start(self, request);
 }

@@ -14,6 +14,7 @@ struct write_job {
     size_t command_size;          /* of what lies in `command` */
     struct buf *value;
     struct buf *operations; /* of a large command: a copy, which is sent in bulk */
+    struct wire_reference *reference;
     size_t count;
     uint32_t shard;    /* that it must go to; 0: that of its keys */
     bool keyed;        /* an Idempotency-Key was given */

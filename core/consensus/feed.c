@@ -78,6 +78,16 @@ void paxos_fed(struct paxos *self, uint16_t node, uint64_t first, uint32_t count
         follower->next = first + count;
 }
 
+void paxos_resend(struct paxos *self, uint16_t node, uint64_t index)
+{
+    struct paxos_follower *follower = &self->followers[node];
+    if (index > follower->match) {
+        follower->next = index < follower->next ? index : follower->next;
+        follower->large = follower->flight_bytes = 0;
+        follower->paging = false;
+    }
+}
+
 static bool lags(const struct paxos *self, const struct paxos_follower *follower)
 {
     return follower->next <= self->stable;

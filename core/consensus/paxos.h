@@ -381,6 +381,8 @@ enum sluice_status paxos_step(struct paxos *self, const struct paxos_event *even
 /* After a PAXOS_EFFECT_SEND of entries of which the first is stable, and after any that was cut short: how many of them
  * were sent, for only the caller knows the sizes of those, and how many bytes they had. */
 void paxos_fed(struct paxos *self, uint16_t node, uint64_t first, uint32_t count, uint64_t bytes);
+/* The follower could not decode the entry at `index`. It is sent again with the follower's next response. */
+void paxos_resend(struct paxos *self, uint16_t node, uint64_t index);
 /* Before a message from `first` on goes by the direct path: does it still continue what went by it? Not where one
  * before it, of the same step, was cut short. */
 bool paxos_places(const struct paxos *self, uint16_t node, uint64_t first);

@@ -331,6 +331,8 @@ void lambda_feed_peers(struct lambda_feed *feed, uint64_t nodes);
 void lambda_feed_inherits(struct lambda_feed *feed, uint64_t time);
 /* From RUN_LEVEL on, before the first offer: a number above that of every earlier feed of this lambda and shard. */
 void lambda_feed_generation(struct lambda_feed *feed, uint64_t generation);
+/* Before an offer: the ballot of that revision's entry. Writes that hand its value on can then refer to it. */
+void lambda_feed_ballot(struct lambda_feed *feed, uint64_t revision, uint64_t ballot);
 /* In order of (revision, operation). What is below _sluice/ and asks for no replay is passed over, and with a canary
  * what the version that has the key does not watch. Takes a reference on version->owner (copies without one). False:
  * no room; offer the same again after env.room, or lambda_feed_serve. */

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/shard/bodies/bodies.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/replication/replication__.h"
 #include "core/shard/retention/retention__.h"
@@ -334,6 +335,8 @@ void group__destroy(struct replica *self)
     install__drop(self);
     repair__drop_all(self);
     send__drop_late(self);
+    if (self->bodies != NULL)
+        bodies__destroy(self);
     retain__deinit(self);
     quota__follows(self);
     watch__drop_all(self);
@@ -624,6 +627,8 @@ static void take_away(struct host *self, uint32_t group, void (*last)(struct rep
                 serve__lost(replica, &replica->pending[i]);
         for (uint32_t i = 0; i < replica->queued_count; i++)
             serve__not_leader(replica, replica->queued[i].who.link, replica->queued[i].who.request_id);
+        if (replica->bodies != NULL)
+            stage__redirect_all(replica);
         watch__end_all(replica, SLUICE_STALE_MAP, "this node no longer holds the shard");
         if (replica->leading)
             self->env.role(self->env.arg, group, replica->epoch, false);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
+#include "core/shard/bodies/bodies.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/replication/replication__.h"
 #include "core/shard/retention/retention__.h"
@@ -217,6 +218,8 @@ void host_client_down(struct host *self, void *link)
                 replica->queued[i].who.link = NULL;
         read__drop_waiting(replica, link);
         patch__link_down(replica, link);
+        if (replica->bodies != NULL)
+            stage__link_down(replica, link);
     }
 }
 
@@ -407,6 +410,8 @@ void host_flush(struct host *self)
     direct__finish(self);
     unfinished__turn(self, now);
     for (struct replica *replica = self->busy; replica != NULL; replica = replica->busy_next) {
+        if (replica->bodies != NULL)
+            bodies__pump(replica);
         if (replica->patches != NULL)
             patch__pump(replica);
         if (replica->queued_count > 0)
@@ -441,7 +446,8 @@ void host_flush(struct host *self)
                         replica->dirty || replica->ticket_count > 0 || replica->sendings != NULL ||
                         replica->repairs != NULL || replica->gifts != NULL || replica->late != NULL ||
                         replica->install.asker != 0 || replica->install.owed != 0 || patch__waiting(replica) ||
-                        replica->delivered != NULL || retain__next_ns(replica) != UINT64_MAX;
+                        replica->delivered != NULL || (replica->bodies != NULL && bodies__busy(replica)) ||
+                        retain__next_ns(replica) != UINT64_MAX;
         if (replica->busy)
             at = &replica->busy_next;
         else
@@ -469,6 +475,8 @@ uint64_t host_next_ns(const struct host *self)
             next = retain__next_ns(replica);
         if (replica->repairs != NULL && repair__next_ns(replica) < next)
             next = repair__next_ns(replica);
+        if (replica->bodies != NULL && bodies__next_ns(replica) < next)
+            next = bodies__next_ns(replica);
         if (watch < next)
             next = watch;
         /* What waits is looked at again whenever something happens; this bounds how late a deadline is noticed. */

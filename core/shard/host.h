@@ -84,6 +84,11 @@ struct host_env {
     /* Waits until what was handed over is on the disk: before the data of a group go, which stay where it is not OK.
      * NULL: it is at once. */
     enum sluice_status (*persist_wait)(void *arg);
+    /* Starts to make a command's large values durable before `persist` gets the same buffer, if it ever does. Returns a
+     * ticket to release, or NULL. A round follows when the ticket is written or has failed. The hooks may be NULL. */
+    void *(*write_ahead)(void *arg, struct buf *body);
+    bool (*written_ahead)(void *arg, void *ticket);
+    void (*release_ahead)(void *arg, void *ticket);
     /* Does the shard hold this key by the map in force? */
     bool (*owns)(void *arg, uint32_t shard, const char *key, size_t size);
     /* The map group applied an entry: `reply` becomes a heap string (or NULL). */
@@ -232,6 +237,8 @@ void host_transfer_all(struct host *self);
 /* Groups that this node leads. */
 uint32_t host_leads(const struct host *self);
 struct versions *host_group_versions(const struct host *self, uint32_t group);
+/* The ballot under which this node holds an entry in memory; 0: it does not. */
+uint64_t host_entry_ballot(struct host *self, uint32_t group, uint64_t index);
 struct host_closed {
     uint64_t closed_time;  /* the group's versions are complete up to it; may be below the time that was asked for */
     uint64_t applied_time; /* of its last applied entry */
@@ -400,6 +407,9 @@ struct host_figures {
     uint64_t read_rounds;
     uint64_t late_writes;              /* late versions that were committed while this node led their shard */
     uint64_t relayed, passed_on;       /* messages that this node sent by way of another, and that it passed on */
+    uint64_t staged;                   /* writes whose bodies went ahead of their entries */
+    uint64_t references_sent;          /* to followers, in place of bytes */
+    uint64_t references_missed;        /* that this node could not resolve */
     uint64_t triggers;                 /* events of trigger pools that were dispatched here */
     uint64_t triggers_missed;          /* by readers that had no room, one for each of them */
     uint64_t cache_hits, cache_misses; /* see struct versions_cache */

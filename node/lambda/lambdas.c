@@ -119,6 +119,9 @@ static bool feed_offer(void *arg, const struct version *version, const struct ru
 {
     const struct node__feed *feed = arg;
     lambda_resources__follow(feed, version->time);
+    if (version->value_size >= REFERENCE_BYTES_MIN)
+        lambda_feed_ballot(feed->sink, version->revision,
+                           host_entry_ballot(feed->lambdas->node->host, feed->group, version->revision));
     if (!lambda_skips(feed->lambda) || wire_key_internal(version->key, version->key_size))
         return lambda_feed_offer(feed->sink, version, origin);
     struct version newest;

@@ -10,6 +10,7 @@
 #include "protocol/lambda/wheels.h"
 #include "protocol/large.h"
 #include "protocol/map/mirror.h"
+#include "protocol/reference.h"
 #include "protocol/reservation.h"
 #include "protocol/wire.h"
 
@@ -218,6 +219,7 @@ struct lambda_write {
     uint64_t source_version;
     const char *source;
     size_t source_size;
+    struct wire_reference reference; /* to an equal value in a log; all zero: none is known */
     uint64_t *made; /* if not NULL, receives the number of the version that has replaced a live one, where known */
 };
 

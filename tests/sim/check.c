@@ -7,6 +7,7 @@
 #include "core/shard/replication/replication__.h"
 #include "tests/check/check.h"
 #include "tests/sim/delivered.h"
+#include "tests/sim/frames.h"
 #include "tests/sim/sim.h"
 
 static void check_entry(struct sim_node *node, uint32_t group, struct versions *versions, const struct entry *entry)
@@ -15,6 +16,7 @@ static void check_entry(struct sim_node *node, uint32_t group, struct versions *
     const struct sim_chosen chosen = {.time = entry->time,
                                       .crc = entry->body == NULL ? 0 : crc32c(entry->body->data, entry->body->size),
                                       .kind = entry->kind};
+    sim_frames_check(node, entry);
     if (entry->index <= log->count) {
         const struct sim_chosen *known = &log->entries[entry->index - 1];
         if (known->time != chosen.time || known->crc != chosen.crc || known->kind != chosen.kind)

@@ -4,6 +4,7 @@
 
 #include "tests/sim/clocks.h"
 #include "tests/sim/delivered.h"
+#include "tests/sim/frames.h"
 #include "tests/sim/sim.h"
 
 static uint64_t env_client_pending(void *arg, void *link)
@@ -315,6 +316,9 @@ void sim_node_start(struct sim_node *node)
         .persist = sim_disk_persist,
         .persist_submit = sim_disk_submit,
         .persist_wait = sim_disk_wait,
+        .write_ahead = sim_write_ahead,
+        .written_ahead = sim_written_ahead,
+        .release_ahead = sim_release_ahead,
         .owns = env_owns,
         .map_apply = env_map_apply,
         .code = sim_code,
@@ -368,7 +372,7 @@ void sim_node_crash(struct sim_node *node)
     participant_destroy(node->participant);
     node->participant = NULL;
     sim_clocks_crash(node);
-    host_destroy(node->host);
+    sim_frames_destroy_host(node);
     node->host = NULL;
     node->map_seen = 0;
     node->subscriber_count = 0;

@@ -5,6 +5,7 @@
 #include "tests/sim/clocks.h"
 #include "tests/sim/delivered.h"
 #include "tests/sim/expiry.h"
+#include "tests/sim/frames.h"
 #include "tests/sim/lambdas.h"
 #include "tests/sim/mirror.h"
 #include "tests/sim/quotas.h"
@@ -333,6 +334,7 @@ void sim_run_seed(uint64_t seed, uint64_t steps)
     sim_past_start();
     sim_expiry_start();
     sim_mirror_start();
+    sim_frames_start();
     while (sim.events_run < steps && sim_run_one())
         if ((sim.events_run & 63) == 0)
             sim_check_leases();

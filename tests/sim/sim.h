@@ -217,28 +217,29 @@ struct sim_client {
                     effects, "effects of lambdas") x(effects_again, "effects tried again") x(cursors, "cursors moved") \
                     x(outboxes, "outboxes taken over") x(conflicts, "conflicts over state") x(elections, "elections")  \
                         x(transfers, "transfers") x(placements, "placements") x(maps, "maps") x(                       \
-                            wiped, "nodes made empty") x(relabelled,                                                   \
-                                                         "nodes relabelled") x(computing, "compute nodes")             \
-                            x(replaced, "replaced disks") x(rolled_back, "rolled-back disks") x(                       \
-                                member_changes,                                                                        \
-                                "changes of members") x(snapshots, "snapshots")                                        \
-                                x(crashes, "crashes") x(pauses, "pauses") x(partitions, "partitions") x(               \
-                                    links_broken,                                                                      \
-                                    "broken links") x(payloads, "payloads apart")                                      \
-                                    x(relayed, "passed on")                                                            \
-                                        x(corrupted, "damaged frames") x(jumps, "clock jumps") x(torn, "torn writes")  \
-                                            x(write_errors, "failed writes") x(damaged, "damaged copies of logs") x(   \
-                                                flipped, "logs with flipped bits") x(lost_writes, "with lost writes")  \
-                                                x(misdirected,                                                         \
-                                                  "with misdirected writes") x(bad_sectors, "with unreadable sectors") \
-                                                    x(lost_segments, "with missing segments")                          \
-                                                        x(lost_replicas, "replicas that began with a loss")            \
-                                                            x(read_errors, "entries that could not be read")           \
-                                                                x(repairs, "repaired from peers")                      \
-                                                                    x(slow_reads, "reads that took a while")           \
-                                                                        x(full_disks, "full disks")                    \
-                                                                            x(recycled, "recycled segments")           \
-                                                                                x(placed, "frames placed directly")    \
+                            wiped, "nodes made empty") x(relabelled, "nodes relabelled")                               \
+                            x(computing, "compute nodes") x(staged, "staged writes") x(references, "references")       \
+                                x(references_missed, "references missed") x(replaced, "replaced disks") x(             \
+                                    rolled_back, "rolled-back disks") x(member_changes, "changes of members")          \
+                                    x(snapshots, "snapshots")                                                          \
+                                        x(crashes, "crashes") x(pauses, "pauses") x(partitions, "partitions")          \
+                                            x(links_broken, "broken links")                                            \
+                                                x(payloads, "payloads apart") x(relayed, "passed on") x(               \
+                                                    corrupted, "damaged frames") x(jumps, "clock jumps")               \
+                                                    x(torn, "torn writes") x(write_errors, "failed writes") x(         \
+                                                        damaged, "damaged copies of logs")                             \
+                                                        x(flipped, "logs with flipped bits") x(lost_writes,            \
+                                                                                               "with lost writes")     \
+                                                            x(misdirected, "with misdirected writes") x(               \
+                                                                bad_sectors, "with unreadable sectors")                \
+                                                                x(lost_segments, "with missing segments") x(           \
+                                                                    lost_replicas, "replicas that began with a loss")  \
+                                                                    x(read_errors, "entries that could not be read")   \
+                                                                        x(repairs, "repaired from peers") x(           \
+                                                                            slow_reads, "reads that took a while")     \
+                                                                            x(full_disks, "full disks")                \
+                                                                                x(recycled, "recycled segments") x(    \
+                                                                                    placed, "frames placed directly")  \
                                                                                     x(sealed, "direct paths sealed")   \
                                                                                         x(fenced,                      \
                                                                                           "with frames not seen yet")

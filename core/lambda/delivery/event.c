@@ -88,6 +88,7 @@ struct lambda__event *lambda__event_create(struct lambda_feed *feed, struct lamb
     event->lambda = lambda_ref(lambda);
     event->version = version->version;
     event->revision = version->revision;
+    event->ballot = feed->ballot_revision == version->revision ? feed->ballot : 0;
     event->time = version->time;
     event->object_time = version->object_time;
     event->origin = *origin;

@@ -96,6 +96,12 @@ void lambda_feed_inherits(struct lambda_feed *feed, uint64_t time)
     feed->inherited = time;
 }
 
+void lambda_feed_ballot(struct lambda_feed *feed, uint64_t revision, uint64_t ballot)
+{
+    feed->ballot_revision = revision;
+    feed->ballot = ballot;
+}
+
 void lambda_feed_generation(struct lambda_feed *feed, uint64_t generation)
 {
     feed->generation = generation;

@@ -81,6 +81,7 @@ struct lambda__event {
     const void *value;
     uint64_t value_size;
     uint64_t version, revision, time, object_time;
+    uint64_t ballot; /* of its entry; 0: unknown */
     struct run_origin origin;
     uint64_t due_ns;
     uint64_t retry_end_ns; /* a failure before this time does not park it */
@@ -158,6 +159,7 @@ struct lambda_feed {
     uint64_t epoch, tag, client;
     uint64_t parked_client;               /* who sends words on events */
     uint64_t inherited;                   /* events up to this time may have been run by a former leader */
+    uint64_t ballot_revision, ballot;     /* see lambda_feed_ballot */
     uint64_t generation;                  /* as in struct run_feed */
     char name[LAMBDA_NAME_BYTES_MAX + 1]; /* of its cursor */
     bool triggers;                        /* of a trigger pool */

@@ -101,15 +101,33 @@ enum sluice_status lambda__finish_writer(struct lambda_host *host, const struct 
 /* --- This run's -----------------------------------------------------------------------------------------------------
  */
 
+static bool hands_on(const struct lambda__event *event, const struct lambda_write *write)
+{
+    return write->value_size >= NAMED_BYTES_MIN && write->value_size == event->value_size && event->value != NULL &&
+           event->version != 0 && !wire_key_internal(lambda__event_key(event), event->key_size) &&
+           (write->value == event->value || memcmp(write->value, event->value, write->value_size) == 0);
+}
+
 static void name_source(const struct lambda__event *event, struct lambda_write *write)
 {
-    if (write->value_size < NAMED_BYTES_MIN || write->value_size != event->value_size || event->value == NULL ||
-        event->version == 0 || wire_key_internal(lambda__event_key(event), event->key_size) ||
-        (write->value != event->value && memcmp(write->value, event->value, write->value_size) != 0))
+    if (!hands_on(event, write))
         return;
     write->source = lambda__event_key(event);
     write->source_size = event->key_size;
     write->source_version = event->version;
+}
+
+void lambda__refer(const struct lambda__event *event, struct lambda_write *write)
+{
+    if (event->ballot != 0 && write->codec == 0 && hands_on(event, write))
+        write->reference = (struct wire_reference){.magic = REFERENCE_MAGIC,
+                                                   .group = event->item.feed->shard,
+                                                   .epoch = event->item.feed->epoch,
+                                                   .index = event->revision,
+                                                   .ballot = event->ballot,
+                                                   .time = event->time,
+                                                   .operation = event->operation,
+                                                   .size = (uint32_t)event->value_size};
 }
 
 static bool list_writes(const struct lambda__event *event, struct lambda__arena *scratch, uint64_t *made,
@@ -129,6 +147,8 @@ static bool list_writes(const struct lambda__event *event, struct lambda__arena 
         write->made = write == writes ? made : NULL;
         if (count > 1 || event->outbox.states != NULL)
             name_source(event, write);
+        if (write == writes)
+            lambda__refer(event, write);
     }
     return true;
 }

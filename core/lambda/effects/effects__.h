@@ -97,5 +97,7 @@ uint64_t lambda__effects_lay(const struct lambda__outbox *outbox, uint8_t *out);
 /* One effect, judged anew: INVALID for what the other side could not have been allowed to put down. Its value is copied
  * while a process may change it; nothing is made of it but bytes. */
 int lambda__effect_take(struct sluice_context *context, const uint8_t *at, uint64_t size, uint64_t *used);
+/* If the write hands on the event's value, fills in its reference. */
+void lambda__refer(const struct lambda__event *event, struct lambda_write *write);
 
 #endif

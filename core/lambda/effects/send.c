@@ -224,6 +224,7 @@ static enum lambda__outcome send_first(struct lambda_host *host, struct lambda__
     write.generation = feed->generation;
     write.oldest = event->oldest;
     write.made = &made;
+    lambda__refer(event, &write);
     enum sluice_status status = call_begin(host, event, write.timeout_ms, &call);
     if (status == SLUICE_OK) {
         status = host->options.env.write(host->options.env.arg, &call, &write);

@@ -3,6 +3,8 @@
 #include <string.h>
 
 #include "core/base/crc.h"
+#include "core/base/memory/shared.h"
+#include "protocol/wire.h"
 
 static uint32_t head_crc(const struct peer_header *self, const void *head)
 {
@@ -128,7 +130,7 @@ static enum sluice_status body_take(struct buf *payload, uint32_t size, struct e
 {
     if (payload->size != size || size == 0)
         return SLUICE_INVALID;
-    if (crc32c(payload->data, size) != out->body_crc)
+    if (shared_crc_extend(0, payload, size) != out->body_crc)
         return SLUICE_CORRUPT;
     out->body = buf_ref(payload);
     return SLUICE_OK;
@@ -158,6 +160,60 @@ static enum sluice_status entry_take(const uint8_t *data, size_t size, size_t *o
     return SLUICE_OK;
 }
 
+enum sluice_status peer_reference_read(const void *data, size_t size, struct wire_reference *out)
+{
+    const uint32_t magic = REFERENCE_MAGIC;
+    if (size < sizeof(*out) || memcmp(data, &magic, sizeof(magic)) != 0)
+        return SLUICE_INVALID;
+    memcpy(out, data, sizeof(*out));
+    return out->size > 0 && out->size <= WIRE_BODY_BYTES_MAX ? SLUICE_OK : SLUICE_INVALID;
+}
+
+/* The header and the start of the body, which follow the reference at *offset. */
+static enum sluice_status head_take(const uint8_t *data, size_t size, size_t *offset,
+                                    const struct wire_reference *reference, struct entry *out, struct slice *head)
+{
+    uint32_t body_size = 0;
+    *offset += sizeof(*reference);
+    enum sluice_status status = entry_header_read(data + *offset, size - *offset, out, &body_size);
+    if (status != SLUICE_OK)
+        return status;
+    *offset += sizeof(struct entry_header);
+    const size_t named = wire_pad(reference->size);
+    if (out->kind != ENTRY_COMMAND || body_size % 8 != 0 || named > body_size || body_size - named > size - *offset)
+        return SLUICE_INVALID;
+    *head = (struct slice){data + *offset, body_size - named};
+    *offset += head->size;
+    return SLUICE_OK;
+}
+
+enum sluice_status peer_body_read(const void *data, size_t size, struct buf *payload, struct peer_body *out,
+                                  struct buf **body)
+{
+    const struct wire_command *command = NULL;
+    const char *why = NULL;
+    *body = NULL;
+    if (size < sizeof(*out))
+        return SLUICE_INVALID;
+    memcpy(out, data, sizeof(*out));
+    size -= sizeof(*out);
+    if (out->type < PEER_BODY_AHEAD || out->type > PEER_BODY_MISSING || size > WIRE_BODY_BYTES_MAX ||
+        (size > 0) + (payload != NULL) != (out->type == PEER_BODY_AHEAD))
+        return SLUICE_INVALID;
+    if (out->type != PEER_BODY_AHEAD)
+        return SLUICE_OK;
+    struct buf *found = payload != NULL ? buf_ref(payload) : buf_dup((const char *)data + sizeof(*out), (uint32_t)size);
+    if (found == NULL)
+        return SLUICE_MEMORY;
+    if (shared_crc_extend(0, found, found->size) != out->crc ||
+        wire_command_read(found->data, found->size, &command, &why) != SLUICE_OK) {
+        buf_unref(found);
+        return SLUICE_CORRUPT;
+    }
+    *body = found;
+    return SLUICE_OK;
+}
+
 bool peer_members(const struct entry *entry, struct entry_members *out)
 {
     if (entry->kind != ENTRY_MEMBERS || entry->body == NULL ||
@@ -170,6 +226,13 @@ bool peer_members(const struct entry *entry, struct entry_members *out)
 
 enum sluice_status peer_paxos_read(const void *data, size_t size, struct buf *payload, uint32_t group, uint16_t from,
                                    struct paxos_message *out, struct entry *entries, uint32_t *count)
+{
+    return peer_paxos_resolve(data, size, payload, group, from, NULL, NULL, out, entries, count);
+}
+
+enum sluice_status peer_paxos_resolve(const void *data, size_t size, struct buf *payload, uint32_t group, uint16_t from,
+                                      peer_resolve resolve, void *arg, struct paxos_message *out, struct entry *entries,
+                                      uint32_t *count)
 {
     struct peer_paxos wire;
     *count = 0;
@@ -207,9 +270,16 @@ enum sluice_status peer_paxos_read(const void *data, size_t size, struct buf *pa
     out->transfer = wire.transfer;
     size_t offset = sizeof(wire);
     for (uint32_t i = 0; i < wire.entry_count; i++) {
-        enum sluice_status status = entry_take(data, size, &offset, payload, &entries[i]);
+        struct wire_reference reference;
+        struct slice head = {0};
+        const bool refers = peer_reference_read((const char *)data + offset, size - offset, &reference) == SLUICE_OK &&
+                            resolve != NULL && wire.type == PAXOS_ACCEPT;
+        enum sluice_status status = refers ? head_take(data, size, &offset, &reference, &entries[i], &head)
+                                           : entry_take(data, size, &offset, payload, &entries[i]);
         if (status != SLUICE_OK)
             return status;
+        if (refers && (entries[i].body = resolve(arg, &reference, head, entries[i].body_crc, i)) == NULL)
+            return SLUICE_NOT_FOUND;
         *count = i + 1;
         if (entries[i].group != group || entries[i].index != wire.first + i || entries[i].epoch != wire.epoch)
             return SLUICE_INVALID;

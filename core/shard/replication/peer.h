@@ -6,6 +6,7 @@
 #include "core/clock/steady.h"
 #include "core/consensus/paxos.h"
 #include "core/versions/entry.h"
+#include "protocol/reference.h"
 #include "protocol/release.h"
 
 #define PEER_MAGIC   0x5053u /* "SP" */
@@ -28,6 +29,8 @@
  * placeholders, whose versions have the flag PEER_MADE_LOST. */
 #define PEER_VERSION_LOST 5
 #define PEER_MADE_LOST    256u /* no stored version has this flag */
+/* From this version on there is PEER_BODY, and the entries of an ACCEPT may have references. */
+#define PEER_VERSION_BODIES 5
 
 /* Kinds from PEER_KIND_NODE on are between nodes, not of a shard. */
 enum peer_kind {
@@ -43,6 +46,7 @@ enum peer_kind {
     PEER_QUOTA = 10,       /* one or more struct peer_quota; from cluster level 4 */
     PEER_DISK = 30,        /* an enum disk_pressure in 8 bytes */
     PEER_BACKLOG = 20,     /* one or more struct backlog; from cluster level 5 */
+    PEER_BODY = 40,        /* struct peer_body */
     PEER_KIND_NODE = 64,
     PEER_KIND_REACH = 96, /* node/ready.c; the kinds below it are core/cluster's */
 };
@@ -82,7 +86,8 @@ static inline size_t peer_clock_size(uint32_t span_count)
     return offsetof(struct peer_clock, spans) + span_count * sizeof(struct timeline_span);
 }
 
-/* Followed by entry_count × (struct entry_header, body, padding to 8). */
+/* Followed by entry_count × (struct entry_header, body, padding to 8). In an ACCEPT, a struct wire_reference may
+ * precede a header. The body then lacks its end: the bytes that the reference names, and their padding. */
 struct peer_paxos {
     uint8_t type;
     uint8_t granted;
@@ -202,6 +207,26 @@ struct peer_relay {
 };
 _Static_assert(sizeof(struct peer_relay) == 16, "frozen layout");
 
+/* About a body that travels apart from its entry: see core/shard/bodies. */
+enum peer_body_type {
+    /* From the leader, in order: */
+    PEER_BODY_AHEAD = 1,  /* a command follows, which a later entry will refer to */
+    PEER_BODY_DROP = 2,   /* no entry will */
+    PEER_BODY_PASSED = 3, /* the response to ASK: the body has arrived, or is lost */
+    /* From a follower: */
+    PEER_BODY_HELD = 4, /* and synced, where the shard is persistent */
+    PEER_BODY_DECLINED = 5,
+    PEER_BODY_ASK = 6,
+    PEER_BODY_MISSING = 7, /* `number` is the index of an entry that it needs in full */
+};
+struct peer_body {
+    uint32_t type;
+    uint32_t crc; /* AHEAD: CRC32C of the command */
+    uint64_t epoch, ballot;
+    uint64_t number; /* rises within a ballot */
+};
+_Static_assert(sizeof(struct peer_body) == 32, "frozen layout");
+
 /* Fills in head_size and crc; `head` is what follows the header, without entries. */
 void peer_header_seal(struct peer_header *self, const void *head, size_t size);
 /* CORRUPT where header or head are not what the sender sealed. `data` is what follows the header. */
@@ -229,6 +254,21 @@ bool peer_members(const struct entry *entry, struct entry_members *out);
  * of which a reference is taken. */
 enum sluice_status peer_paxos_read(const void *data, size_t size, struct buf *payload, uint32_t group, uint16_t from,
                                    struct paxos_message *out, struct entry *entries, uint32_t *count) SLUICE_MUST_CHECK;
+
+/* Returns `head` followed by the bytes that the reference names, with a reference; NULL unless that has the checksum
+ * `crc`. The first `earlier` entries of the message have been read. */
+typedef struct buf *(*peer_resolve)(void *arg, const struct wire_reference *reference, struct slice head, uint32_t crc,
+                                    uint32_t earlier);
+/* peer_paxos_read for a message that may have references. NOT_FOUND: it is an ACCEPT whose first *count entries are
+ * good, and whose next one was not resolved. */
+enum sluice_status peer_paxos_resolve(const void *data, size_t size, struct buf *payload, uint32_t group, uint16_t from,
+                                      peer_resolve resolve, void *arg, struct paxos_message *out, struct entry *entries,
+                                      uint32_t *count) SLUICE_MUST_CHECK;
+/* INVALID unless `data` begins with a reference. */
+enum sluice_status peer_reference_read(const void *data, size_t size, struct wire_reference *out) SLUICE_MUST_CHECK;
+/* `*body`: a valid command with a reference for PEER_BODY_AHEAD, else NULL. INVALID, CORRUPT, MEMORY. */
+enum sluice_status peer_body_read(const void *data, size_t size, struct buf *payload, struct peer_body *out,
+                                  struct buf **body) SLUICE_MUST_CHECK;
 
 /* `rest`: bytes of the value that stand at the end of `data`. INVALID. */
 enum sluice_status peer_relay_read(const void *data, size_t size, struct peer_relay *out,

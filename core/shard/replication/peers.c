@@ -3,6 +3,7 @@
 
 #include "core/base/crc.h"
 #include "core/base/log/repeat.h"
+#include "core/shard/bodies/bodies.h"
 #include "core/shard/replication/replication__.h"
 #include "core/shard/retention/retention__.h"
 #include "core/shard/write/quota.h"
@@ -138,19 +139,23 @@ static void agree_on_version(struct host *self, uint16_t from, const struct peer
     look_at_relays(self, from);
 }
 
-static void receive_paxos(struct host *self, uint16_t from, const struct peer_header *header, const uint8_t *body,
-                          size_t size, struct buf *payload, bool direct)
+bool peers__take_paxos(struct replica *replica, uint16_t from, const uint8_t *body, size_t size, struct buf *payload,
+                       enum peers__manner manner)
 {
+    struct host *self = replica->host;
+    const bool direct = manner == PEERS__DIRECT;
     uint32_t count = 0;
-    struct replica *replica = host__replica(self, header->group);
-    if (replica == NULL)
-        return; /* the map that creates the group has not come by yet */
     enum sluice_status status =
-        peer_paxos_read(body, size, payload, header->group, from, &self->message, self->received, &count);
+        peer_paxos_resolve(body, size, payload, replica->group, from, direct ? NULL : source__resolve, replica,
+                           &self->message, self->received, &count);
+    if (status == SLUICE_NOT_FOUND && manner == PEERS__PARTLY) {
+        defer__cut_short(replica, &self->message, count);
+        status = SLUICE_OK;
+    }
     if (direct && status == SLUICE_OK && self->message.type != PAXOS_ACCEPT) {
         /* Nothing else comes that way: what might end the path can't come by it. */
         LOG_WARN("shard", "group=%u node %u sent a message of type %u, which the direct path does not allow",
-                 header->group, from, self->message.type);
+                 replica->group, from, self->message.type);
     } else if (status == SLUICE_OK) {
         struct paxos_event event = {.type = PAXOS_EVENT_MESSAGE, .message = &self->message, .direct = direct};
         self->figures.peer_messages++;
@@ -159,14 +164,27 @@ static void receive_paxos(struct host *self, uint16_t from, const struct peer_he
     } else if (direct && replica->paxos.granted == from) {
         /* Its sender counts on it. A process that can't take it in has lost what it accepted, so it ends. */
         self->env.fatal(self->env.arg, status, "cannot accept entries from the direct path");
-    } else {
-        LOG_WARN("shard", "group=%u node %u sent a message that was dropped: %s", header->group, from,
+    } else if (status != SLUICE_NOT_FOUND) {
+        LOG_WARN("shard", "group=%u node %u sent a message that was dropped: %s", replica->group, from,
                  sluice_status_text(status));
     }
     for (uint32_t i = 0; i < count; i++) {
         buf_unref(self->received[i].body);
         self->received[i].body = NULL;
     }
+    return status != SLUICE_NOT_FOUND;
+}
+
+static void receive_paxos(struct host *self, uint16_t from, const struct peer_header *header, const uint8_t *body,
+                          size_t size, struct buf *payload, bool direct)
+{
+    struct replica *replica = host__replica(self, header->group);
+    if (replica == NULL)
+        return; /* the map that creates the group has not come by yet */
+    if (direct)
+        (void)peers__take_paxos(replica, from, body, size, payload, PEERS__DIRECT);
+    else
+        defer__receive(replica, from, body, size, payload);
 }
 
 static void receive_pairs(struct host *self, uint16_t from, const struct peer_header *header, const uint8_t *body,
@@ -204,6 +222,8 @@ static void receive_for_group(struct host *self, uint16_t from, const struct pee
         return;
     if (header->kind == PEER_REPAIR_ASK || header->kind == PEER_REPAIR)
         repair__message(replica, from, header->kind, body, size, payload);
+    else if (header->kind == PEER_BODY)
+        bodies__message(replica, from, body, size, payload);
     else if (header->kind == PEER_SNAPSHOT)
         install__message(replica, from, body, size);
     else if (peer_snapshot_ack_read(body, size, &ack) == SLUICE_OK)
@@ -265,7 +285,7 @@ static void receive(struct host *self, uint16_t from, const void *data, size_t s
         relay__message(self, from, header.group, bytes, size, payload);
     else if (header.kind == PEER_PAIRS)
         receive_pairs(self, from, &header, bytes, size);
-    else if (header.kind >= PEER_SNAPSHOT && header.kind <= PEER_REPAIR)
+    else if ((header.kind >= PEER_SNAPSHOT && header.kind <= PEER_REPAIR) || header.kind == PEER_BODY)
         receive_for_group(self, from, &header, bytes, size, payload);
     else if (header.kind == PEER_MEMORY)
         budget__heard(self, from, bytes, size);

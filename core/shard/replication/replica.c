@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
+#include "core/shard/bodies/bodies.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/replication/replication__.h"
 #include "core/shard/retention/retention__.h"
@@ -494,6 +495,8 @@ static uint32_t propose_batch(struct replica *self, uint32_t first, uint32_t mos
                                         .body_crc = queued->body_crc,
                                         .body = queued->body};
         who[count] = queued->who;
+        if (self->bodies != NULL)
+            refer__proposing(self, &entries[count]);
         count++;
     }
     host__load_drop(self, bytes);

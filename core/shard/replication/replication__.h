@@ -31,9 +31,18 @@ void peers__send_stream(struct host *self, uint16_t node, uint64_t stream, struc
                         struct slice *parts, unsigned count, struct buf *payload);
 #define PEER_STREAM_ACCEPTS(group)  (((uint64_t)(group) << 1) + 1)
 #define PEER_STREAM_SNAPSHOT(group) (((uint64_t)(group) << 1) + 2)
+#define PEER_STREAM_BODIES(group)   ((uint64_t)(group) | UINT64_C(1) << 40)
 bool peers__send_direct(struct host *self, uint16_t node, struct peer_header *header, struct slice *parts,
                         unsigned count);
 void peers__direct_message(struct host *self, uint16_t from, const void *data, size_t size);
+enum peers__manner {
+    PEERS__DIRECT, /* it came by the direct path, which has no references */
+    PEERS__WHOLE,  /* false, and nothing is taken in, if a reference cannot be resolved */
+    PEERS__PARTLY, /* up to such a reference; the leader is asked for the rest */
+};
+/* Takes in what follows the header of a PEER_PAXOS. */
+bool peers__take_paxos(struct replica *replica, uint16_t from, const uint8_t *body, size_t size, struct buf *payload,
+                       enum peers__manner manner);
 
 /* relay.c */
 /* Sends an ACCEPT straight or by way of another, as the effect says. There is room for one more part. */

@@ -2,6 +2,7 @@
  * what lies there and is long is read by a thread, and the message waits for it. */
 #include <stdlib.h>
 
+#include "core/shard/bodies/bodies.h"
 #include "core/shard/replication/replication__.h"
 
 /* Does this value go as the payload of the message? Consensus sends a large one alone. Of what is stable it does not
@@ -88,6 +89,16 @@ static unsigned add_body(struct slice *parts, unsigned count, const struct buf *
     return count;
 }
 
+/* The direct path counts an entry before its receiver could miss a source. A relay shares one payload between two
+ * messages, so the second needs it if the first did. */
+static const struct wire_reference *reference_for(const struct replica *self, const struct paxos_effect *effect,
+                                                  const struct paxos_message *message, const struct entry *entry)
+{
+    if (self->bodies == NULL || message->type != PAXOS_ACCEPT || effect->direct || self->host->relay_with == effect)
+        return NULL;
+    return refer__of(self, entry, paxos_mask(effect->node));
+}
+
 /* Sends one consensus message with its values. What lies at or below the stable index comes from the store. */
 static void send_one(struct replica *self, const struct paxos_effect *effect, const struct paxos_message *message)
 {
@@ -135,8 +146,14 @@ static void send_one(struct replica *self, const struct paxos_effect *effect, co
         }
         entry->ballot = message->entries[gathered].ballot;
         entry_header_write(entry, &headers[gathered]);
+        const struct wire_reference *reference = reference_for(self, effect, message, entry);
+        if (reference != NULL)
+            parts[count++] = (struct slice){reference, sizeof(*reference)};
         parts[count++] = (struct slice){&headers[gathered], sizeof(headers[gathered])};
-        if (!direct && apart(self, size, gathered, message, chosen)) {
+        if (reference != NULL && entry->body != NULL) {
+            parts[count++] = (struct slice){entry->body->data, size - wire_pad(reference->size)};
+            self->host->figures.references_sent++;
+        } else if (!direct && apart(self, size, gathered, message, chosen)) {
             payload = entry->body; /* the last of its page, then; the padding behind it means nothing */
         } else if (entry->body != NULL) {
             count = add_body(parts, count, entry->body);
@@ -172,7 +189,8 @@ uint32_t send__effects(struct replica *self, const struct paxos_effects *effects
         uint64_t index = message->first + gathered;
         const struct entry *entry = &self->log[index & (self->host->options.window - 1)];
         if (entry->index != index || entry->ballot != message->ballot || entry->body == NULL ||
-            entry->body->size >= self->host->options.large_bytes)
+            entry->body->size >= self->host->options.large_bytes ||
+            (self->bodies != NULL && refer__of(self, entry, UINT64_MAX) != NULL))
             break;
         entry_header_write(entry, &headers[gathered]);
         parts[count++] = (struct slice){&headers[gathered], sizeof(headers[gathered])};

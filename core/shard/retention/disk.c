@@ -150,6 +150,11 @@ static bool fits(const struct host *self, uint64_t bytes)
     return self->disk.free_bytes == 0 || space_for(bytes) <= self->disk.free_bytes;
 }
 
+bool disk__has_spare(const struct replica *self, uint64_t bytes)
+{
+    return own_pressure(self->host) == DISK_FREE && fits(self->host, bytes + disk_unapplied_bytes(self->host));
+}
+
 /* Holds never yield to a full disk, so the operator must learn of them. */
 static const char *explain(struct host *self, const char *cause)
 {

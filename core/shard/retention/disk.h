@@ -65,6 +65,8 @@ struct disk__replica {
 void disk__heard(struct host *self, uint16_t from, const void *data, size_t size);
 /* Is the disk of this node or of a voter full? */
 bool disk__pressed(const struct replica *self);
+/* Is there space for bytes that may never be needed? */
+bool disk__has_spare(const struct replica *self, uint64_t bytes);
 /* Why the leader refuses the command with STORAGE_FULL; NULL: it does not. */
 const char *disk__refusal(const struct replica *self, const struct wire_command *command);
 /* Shortens an ACCEPT to the entries that this follower has space for. False: ignore the message. */

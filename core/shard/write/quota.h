@@ -20,12 +20,14 @@ void quota__destroy(struct host *host);
 void quota__leads(struct replica *replica);
 /* The replica no longer leads, or is about to be destroyed. */
 void quota__follows(struct replica *replica);
-/* These three need host.quotas. */
+/* These four need host.quotas. */
 void quota__turn(struct host *host, uint64_t now);
 uint64_t quota__next_ns(const struct host *host);
 /* True: the write was refused, and its client has the reply. Otherwise room is reserved for it. */
 bool quota__refuses(struct replica *replica, void *link, const struct wire_header *header,
                     const struct wire_command *command);
+/* Would the write be admitted now? Reserves nothing. */
+bool quota__has_room(struct replica *replica, const struct wire_command *command);
 /* Does a quota limit the number of objects below a prefix of this key? */
 bool quota__limits_objects(const struct host *host, struct slice key);
 /* A PEER_QUOTA, and a WIRE_QUOTA_USAGE. */

@@ -200,6 +200,18 @@ static void check_account(struct verdict *verdict, const struct replica *replica
         check_limit(verdict, account, QUOTA_OBJECTS, used.objects, in_flight.objects);
 }
 
+bool quota__has_room(struct replica *replica, const struct wire_command *command)
+{
+    struct demand demand = {.replica = replica};
+    struct verdict verdict = {.status = SLUICE_OK};
+    demand_command(&demand, command);
+    for (struct quota__account *account = demand.touched; account != NULL; account = account->touched_next) {
+        account->touched = false;
+        check_account(&verdict, replica, account);
+    }
+    return verdict.status == SLUICE_OK;
+}
+
 bool quota__refuses(struct replica *replica, void *link, const struct wire_header *header,
                     const struct wire_command *command)
 {

@@ -6,6 +6,7 @@
 #include "core/base/crc.h"
 #include "core/base/memory/shared.h"
 #include "core/base/text.h"
+#include "core/shard/bodies/bodies.h"
 #include "core/shard/machine/idempotency.h"
 #include "core/shard/machine/machine_runs.h"
 #include "core/shard/read/read__.h"
@@ -358,20 +359,21 @@ static bool all_owned(struct replica *self, const struct wire_command *command)
     return true;
 }
 
-static bool came_apart(const struct host *self, const uint8_t *body, uint32_t size)
+/* The body of a request for as long as it is needed: without a copy where it came by itself, as `owner`. */
+static struct buf *keep(struct buf *owner, const void *body, uint32_t size)
 {
-    return self->arriving != NULL && self->arriving->data == body && self->arriving->size == size;
+    return owner != NULL ? buf_ref(owner) : buf_dup(body, size);
 }
 
-/* The body of a request for as long as it is needed: without a copy where it came by itself. */
-static struct buf *keep(struct host *self, const uint8_t *body, uint32_t size)
+static uint32_t body_crc(const struct buf *owner, const uint8_t *body, uint32_t size)
 {
-    return came_apart(self, body, size) ? buf_ref(self->arriving) : buf_dup(body, size);
+    return owner != NULL ? shared_crc_extend(0, owner, size) : crc32c(body, size);
 }
 
-static uint32_t body_crc(const struct host *self, const uint8_t *body, uint32_t size)
+static struct buf *owner_of(const struct host *self, const uint8_t *body, uint32_t size)
 {
-    return came_apart(self, body, size) ? shared_crc_extend(0, self->arriving, size) : crc32c(body, size);
+    return self->arriving != NULL && self->arriving->data == body && self->arriving->size == size ? self->arriving
+                                                                                                  : NULL;
 }
 
 /* The leader settles it first. What is no patch whatever it meets is refused here. */
@@ -409,7 +411,7 @@ static bool is_purge(const struct wire_command *command)
 
 /* Why the leader does not take this write now; NULL: it does. */
 static const char *refusal(struct replica *self, const struct wire_header *header, const struct wire_command *command,
-                           enum sluice_status *status)
+                           bool staged, enum sluice_status *status)
 {
     struct host *host = self->host;
     const char *why = mirrored__refusal(host, header, command, status);
@@ -439,7 +441,7 @@ static const char *refusal(struct replica *self, const struct wire_header *heade
                "unacknowledged responses; nothing was applied, try again later";
     if (machine_outbox_waits(self->machine, command)) /* or every replica would log it only to refuse it */
         return "too many committed effects of lambdas have yet to be sent";
-    if (!replica__takes_writes(self) || !host__write_room(self, header->body_size))
+    if (!replica__takes_writes(self) || (!staged && !host__write_room(self, header->body_size)))
         return "the shard's write queue is full; nothing was applied, try again";
     return NULL;
 }
@@ -461,7 +463,72 @@ static bool refuse_crowded_prefix(struct replica *self, void *link, const struct
     return true;
 }
 
-static void serve_write(struct replica *self, void *link, const struct wire_header *header, const uint8_t *body)
+enum staging { NOT_STAGED, TO_STAGE, WAS_STAGED };
+
+/* True: the command is queued as it is. */
+static inline bool admit(struct replica *self, void *link, const struct wire_header *header,
+                         const struct wire_command *command, struct buf *owner, enum staging stage)
+{
+    struct host *host = self->host;
+    if (self->paxos.role != PAXOS_LEADER) {
+        serve__elsewhere(self, link, header->request_id);
+        return false;
+    }
+    if (!all_owned(self, command)) {
+        serve__text(host, link, header, SLUICE_STALE_MAP,
+                    "the key belongs to another shard in the current cluster map");
+        return false;
+    }
+    if (self->triggers && machine_makes_versions(command)) {
+        trigger__serve(self, link, header, command);
+        return false;
+    }
+    bool there = false;
+    if (command->kind == WIRE_COMMAND_RESTORE && machine_restored_all(self->machine, command, &there) == SLUICE_OK &&
+        there) {
+        host_reply(host, link, header, SLUICE_OK, WIRE_FLAG_REPLAYED, NULL, 0);
+        return false;
+    }
+    if (refuse_crowded_prefix(self, link, header, command))
+        return false;
+    idempotency__lead(self);
+    enum sluice_status status;
+    const char *why = refusal(self, header, command, stage == WAS_STAGED, &status);
+    if (why != NULL) {
+        host->figures.refused_busy += status == SLUICE_BUSY;
+        serve__text(host, link, header, status, why);
+        return false;
+    }
+    if (stage == TO_STAGE) {
+        struct buf *staged = keep(owner, command, header->body_size);
+        if (staged == NULL || !stage__begin(self, link, header, staged))
+            serve__text(host, link, header, SLUICE_MEMORY, "the node is out of memory; nothing was applied");
+        buf_unref(staged);
+        return false;
+    }
+    if (host->quotas != NULL && quota__refuses(self, link, header, command))
+        return false;
+    clock__note_write(self, command);
+    struct buf *copy = keep(owner, command, header->body_size);
+    const struct host__pending who = {
+        .link = link, .request_id = header->request_id, .type = WIRE_WRITE, .flags = header->flags};
+    if (copy != NULL && patch__concerns(self, command)) {
+        serve_patch(self, copy, header, &who);
+        return false;
+    }
+    if (copy == NULL || replica__queue(self, copy, header->body_crc, ENTRY_COMMAND, &who) != SLUICE_OK) {
+        buf_unref(copy);
+        serve__text(host, link, header, SLUICE_MEMORY, "the node is out of memory; nothing was applied");
+        return false;
+    }
+    if ((who.flags & WIRE_FLAG_DELIVERED) != 0)
+        delivered__want(self);
+    host->figures.writes++;
+    return true;
+}
+
+static bool serve_write(struct replica *self, void *link, const struct wire_header *header, const uint8_t *body,
+                        struct buf *owner)
 {
     struct host *host = self->host;
     const struct wire_command *command = NULL;
@@ -469,63 +536,34 @@ static void serve_write(struct replica *self, void *link, const struct wire_head
     enum sluice_status status = wire_command_read(body, header->body_size, &command, &why);
     if (status != SLUICE_OK) {
         serve__text(host, link, header, status, why);
-        return;
+        return false;
     }
-    if (body_crc(host, body, header->body_size) != header->body_crc) {
+    if ((header->flags & WIRE_FLAG_REFERENCE) == 0 && body_crc(owner, body, header->body_size) != header->body_crc) {
         serve__text(host, link, header, SLUICE_CORRUPT, "the write's checksum does not match its bytes; send it again");
-        return;
+        return false;
     }
     why = write_error(host, header, command);
     if (why != NULL) {
         serve__text(host, link, header, SLUICE_INVALID, why);
-        return;
+        return false;
     }
-    if (self->paxos.role != PAXOS_LEADER) {
-        serve__elsewhere(self, link, header->request_id);
-        return;
-    }
-    if (!all_owned(self, command)) {
-        serve__text(host, link, header, SLUICE_STALE_MAP,
-                    "the key belongs to another shard in the current cluster map");
-        return;
-    }
-    if (self->triggers && machine_makes_versions(command)) {
-        trigger__serve(self, link, header, command);
-        return;
-    }
-    bool there = false;
-    if (command->kind == WIRE_COMMAND_RESTORE && machine_restored_all(self->machine, command, &there) == SLUICE_OK &&
-        there) {
-        host_reply(host, link, header, SLUICE_OK, WIRE_FLAG_REPLAYED, NULL, 0);
-        return;
-    }
-    if (refuse_crowded_prefix(self, link, header, command))
-        return;
-    idempotency__lead(self);
-    why = refusal(self, header, command, &status);
-    if (why != NULL) {
-        host->figures.refused_busy += status == SLUICE_BUSY;
-        serve__text(host, link, header, status, why);
-        return;
-    }
-    if (host->quotas != NULL && quota__refuses(self, link, header, command))
-        return;
-    clock__note_write(self, command);
-    struct buf *copy = keep(self->host, body, header->body_size);
-    const struct host__pending who = {
-        .link = link, .request_id = header->request_id, .type = WIRE_WRITE, .flags = header->flags};
-    if (copy != NULL && patch__concerns(self, command)) {
-        serve_patch(self, copy, header, &who);
-        return;
-    }
-    if (copy == NULL || replica__queue(self, copy, header->body_crc, ENTRY_COMMAND, &who) != SLUICE_OK) {
-        buf_unref(copy);
-        serve__text(host, link, header, SLUICE_MEMORY, "the node is out of memory; nothing was applied");
-        return;
-    }
-    if ((who.flags & WIRE_FLAG_DELIVERED) != 0)
-        delivered__want(self);
-    host->figures.writes++;
+    const bool large = header->body_size >= host->options.large_bytes;
+    const bool stages = large && stage__wanted(self, header, command);
+    if (!large && command->kind == WIRE_COMMAND_WRITE)
+        self->small_write_ns = host->client_ns;
+    if (!stages && self->bodies != NULL)
+        stage__make_way(self, link, command);
+    return admit(self, link, header, command, owner, stages ? TO_STAGE : NOT_STAGED);
+}
+
+bool serve__rebuilt(struct replica *self, void *link, const struct wire_header *header, struct buf *body)
+{
+    return serve_write(self, link, header, body->data, body);
+}
+
+bool serve__admit(struct replica *self, void *link, const struct wire_header *header, struct buf *body)
+{
+    return admit(self, link, header, (const void *)body->data, body, WAS_STAGED);
 }
 
 static void serve_outbox(struct replica *self, void *link, const struct wire_header *header, const uint8_t *body)
@@ -552,7 +590,7 @@ static void serve_map_change(struct replica *self, void *link, const struct wire
         serve__elsewhere(self, link, header->request_id);
         return;
     }
-    struct buf *copy = keep(self->host, body, header->body_size);
+    struct buf *copy = keep(owner_of(self->host, body, header->body_size), body, header->body_size);
     const struct host__pending who = {.link = link, .request_id = header->request_id, .type = WIRE_MAP_CHANGE};
     if (copy == NULL || !replica__takes_writes(self) || !host__load_room(self, header->body_size) ||
         replica__queue(self, copy, crc32c(body, header->body_size), ENTRY_MAP, &who) != SLUICE_OK) {
@@ -622,7 +660,10 @@ void serve__message(struct host *self, void *link, const struct wire_header *hea
     }
     switch (header->type) {
     case WIRE_WRITE:
-        serve_write(replica, link, header, body);
+        if ((header->flags & WIRE_FLAG_REFERENCE) != 0)
+            source__serve(replica, link, header, body);
+        else
+            (void)serve_write(replica, link, header, body, owner_of(self, body, header->body_size));
         break;
     case WIRE_OUTBOX:
         serve_outbox(replica, link, header, body);

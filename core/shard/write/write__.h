@@ -6,6 +6,9 @@
 
 /* serve.c */
 void serve__message(struct host *self, void *link, const struct wire_header *header, const uint8_t *body);
+/* For a write that was rebuilt and checksummed, and for one that was staged. True: `body` is now last in the queue. */
+bool serve__rebuilt(struct replica *self, void *link, const struct wire_header *header, struct buf *body);
+bool serve__admit(struct replica *self, void *link, const struct wire_header *header, struct buf *body);
 void serve__written(struct replica *self, const struct host__pending *who, const struct entry *entry,
                     const struct machine_outcome *outcome, char *reply);
 void serve__lost(struct replica *self, const struct host__pending *who);

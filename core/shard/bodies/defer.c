@@ -1,0 +1,149 @@
+/* A reference is small, and can overtake the bytes that it names. The follower then holds the ACCEPT, and those behind
+ * it, until the bytes arrive. If they do not, it cuts the message short and asks for the full entry. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/shard/bodies/bodies__.h"
+
+#define SOURCE_BYTE_NS 10U /* how long a follower waits for each byte of another shard's entry */
+
+struct defer__message {
+    struct defer__message *prev, *next;
+    struct wire_reference awaited; /* all zero until the message is the first one */
+    uint64_t ballot;
+    uint64_t arrived_ns;
+    uint64_t asked_ns; /* whether the awaited body is still on its way */
+    struct buf *payload;
+    size_t size;
+    uint8_t data[] __attribute__((aligned(8)));
+};
+
+static uint64_t weight(size_t size, const struct buf *payload)
+{
+    return size + (payload == NULL ? 0 : payload->size);
+}
+
+static uint64_t due_ns(const struct replica *self, const struct defer__message *message)
+{
+    const uint64_t patience_ns = self->host->options.resend_ns;
+    if (message->awaited.index == 0)
+        return message->asked_ns + patience_ns;
+    return message->arrived_ns + patience_ns + (uint64_t)message->awaited.size * SOURCE_BYTE_NS;
+}
+
+static bool waits(const struct replica *self, const struct defer__message *message)
+{
+    const uint64_t now = host__turn(self->host);
+    if (message->awaited.magic == 0 || message->ballot != self->paxos.promised || !replica__follows(self, now))
+        return false;
+    if (message->awaited.index == 0)
+        return ahead__expected(self, &message->awaited);
+    return now < due_ns(self, message) && source__expected(self, &message->awaited);
+}
+
+static bool from_leader(const struct replica *self, uint16_t from, const uint8_t *data, size_t size)
+{
+    struct peer_paxos head;
+    if (size < sizeof(head))
+        return false;
+    memcpy(&head, data, sizeof(head));
+    return head.type == PAXOS_ACCEPT && head.ballot == self->paxos.ballot && from == paxos_ballot_node(head.ballot);
+}
+
+static struct defer__message *append(struct replica *self, const uint8_t *data, size_t size, struct buf *payload)
+{
+    struct bodies *bodies = self->bodies;
+    const uint64_t now = host__turn(self->host);
+    if (bodies->deferred_count >= 2 * self->host->options.window || !host__load_room(self, weight(size, payload)))
+        return NULL;
+    struct defer__message *message = malloc(sizeof(*message) + size);
+    if (message == NULL)
+        return NULL;
+    *message = (struct defer__message){.ballot = self->paxos.ballot,
+                                       .arrived_ns = now,
+                                       .asked_ns = now,
+                                       .payload = payload == NULL ? NULL : buf_ref(payload),
+                                       .size = size};
+    memcpy(message->data, data, size);
+    DL_APPEND(bodies->deferred, message);
+    bodies->deferred_count++;
+    host__load_add(self, weight(size, payload));
+    return message;
+}
+
+static void drop_first(struct replica *self)
+{
+    struct defer__message *message = self->bodies->deferred;
+    DL_DELETE(self->bodies->deferred, message);
+    self->bodies->deferred_count--;
+    host__load_drop(self, weight(message->size, message->payload));
+    buf_unref(message->payload);
+    free(message);
+}
+
+static bool deliver(struct replica *self, const struct defer__message *message, enum peers__manner manner)
+{
+    return peers__take_paxos(self, paxos_ballot_node(message->ballot), message->data, message->size, message->payload,
+                             manner);
+}
+
+void defer__receive(struct replica *self, uint16_t from, const uint8_t *data, size_t size, struct buf *payload)
+{
+    const bool behind = self->bodies != NULL && self->bodies->deferred != NULL && from_leader(self, from, data, size);
+    if (!behind && peers__take_paxos(self, from, data, size, payload, PEERS__WHOLE))
+        return;
+    if (self->bodies != NULL && from_leader(self, from, data, size)) {
+        struct defer__message *message = append(self, data, size, payload);
+        if (message != NULL && !behind)
+            message->awaited = self->bodies->lacking;
+        if (message != NULL)
+            return;
+        for (; self->bodies->deferred != NULL; drop_first(self))
+            (void)deliver(self, self->bodies->deferred, PEERS__PARTLY);
+    }
+    (void)peers__take_paxos(self, from, data, size, payload, PEERS__PARTLY);
+}
+
+void defer__cut_short(struct replica *self, struct paxos_message *message, uint32_t count)
+{
+    const struct peer_body missing = {.type = PEER_BODY_MISSING,
+                                      .epoch = message->epoch,
+                                      .ballot = message->ballot,
+                                      .number = message->first + count};
+    message->entry_count = count;
+    self->host->figures.references_missed++;
+    bodies__send(self, message->from, &missing, NULL);
+}
+
+void defer__pump(struct replica *self)
+{
+    struct defer__message *first;
+    while ((first = self->bodies->deferred) != NULL && !waits(self, first)) {
+        if (!deliver(self, first, PEERS__WHOLE)) {
+            first->awaited = self->bodies->lacking;
+            if (waits(self, first))
+                break;
+            (void)deliver(self, first, PEERS__PARTLY);
+        }
+        drop_first(self);
+    }
+    /* The response travels behind the body, so it tells a lost body from a slow link. */
+    if (first != NULL && first->awaited.index == 0 && host__turn(self->host) >= due_ns(self, first)) {
+        first->asked_ns = host__turn(self->host);
+        bodies__tell(self, paxos_ballot_node(first->ballot), PEER_BODY_ASK, first->awaited.time);
+    }
+}
+
+uint64_t defer__next_ns(const struct replica *self)
+{
+    const struct defer__message *first = self->bodies->deferred;
+    if (first == NULL)
+        return UINT64_MAX;
+    return waits(self, first) ? due_ns(self, first) : 0;
+}
+
+void defer__destroy(struct replica *self)
+{
+    while (self->bodies->deferred != NULL)
+        drop_first(self);
+}

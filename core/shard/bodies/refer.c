@@ -1,0 +1,101 @@
+/* A leader's record of which entries it can send as references, and to which followers. */
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "core/shard/bodies/bodies__.h"
+
+/* A follower that lacks one source probably lacks the next ones too, and each miss costs it a round trip. */
+#define PLAIN_ENTRIES 32U
+
+struct refer__slot {
+    uint64_t index, ballot, time; /* of the entry */
+    uint64_t nodes;
+    struct wire_reference reference;
+};
+
+struct refer__queued {
+    struct refer__queued *prev, *next;
+    const struct buf *body; /* replica.queued holds it */
+    void *ticket;           /* kept until the entry has been handed to the WAL */
+    uint64_t nodes;
+    struct wire_reference reference;
+};
+
+static struct refer__slot *slot_of(const struct replica *self, uint64_t index)
+{
+    return &self->bodies->slots[index & (self->host->options.window - 1)];
+}
+
+void refer__queued(struct replica *self, const struct wire_reference *reference, uint64_t nodes, void *ticket)
+{
+    struct bodies *bodies = bodies__of(self);
+    if (bodies != NULL && bodies->slots == NULL)
+        bodies->slots = calloc(self->host->options.window, sizeof(*bodies->slots));
+    struct refer__queued *queued = bodies == NULL || bodies->slots == NULL ? NULL : malloc(sizeof(*queued));
+    if (queued == NULL) {
+        bodies__release(self, ticket);
+        return;
+    }
+    *queued = (struct refer__queued){
+        .body = self->queued[self->queued_count - 1].body, .ticket = ticket, .nodes = nodes, .reference = *reference};
+    DL_APPEND(bodies->queued, queued);
+}
+
+void refer__proposing(struct replica *self, const struct entry *entry)
+{
+    struct refer__queued *queued = self->bodies->queued;
+    if (queued == NULL || queued->body != entry->body)
+        return;
+    if (self->paxos.role == PAXOS_LEADER)
+        *slot_of(self, entry->index) = (struct refer__slot){.index = entry->index,
+                                                            .ballot = entry->ballot,
+                                                            .time = entry->time,
+                                                            .nodes = queued->nodes,
+                                                            .reference = queued->reference};
+    DL_DELETE(self->bodies->queued, queued);
+    LL_PREPEND(self->bodies->spent, queued);
+}
+
+const struct wire_reference *refer__of(const struct replica *self, const struct entry *entry, uint64_t nodes)
+{
+    const struct refer__slot *slot = self->bodies->slots == NULL ? NULL : slot_of(self, entry->index);
+    if (slot == NULL || slot->index != entry->index || slot->ballot != entry->ballot || slot->time != entry->time)
+        return NULL;
+    for (uint64_t rest = nodes & slot->nodes; rest != 0; rest &= rest - 1) {
+        const uint16_t node = (uint16_t)__builtin_ctzll(rest);
+        if (entry->index > self->bodies->plain_until[node] &&
+            host_peer_version(self->host, node) >= PEER_VERSION_BODIES)
+            return &slot->reference;
+    }
+    return NULL;
+}
+
+void refer__missed(struct replica *self, uint16_t node, uint64_t index)
+{
+    if (index <= self->bodies->plain_until[node] || index > self->paxos.last)
+        return;
+    self->bodies->plain_until[node] = MIN(index + PLAIN_ENTRIES, self->paxos.last);
+    paxos_resend(&self->paxos, node, index);
+}
+
+static void free_all(const struct replica *self, struct refer__queued **list)
+{
+    while (*list != NULL) {
+        struct refer__queued *first = *list;
+        *list = first->next;
+        bodies__release(self, first->ticket);
+        free(first);
+    }
+}
+
+void refer__pump(struct replica *self)
+{
+    free_all(self, &self->bodies->spent);
+}
+
+void refer__destroy(struct replica *self)
+{
+    free_all(self, &self->bodies->spent);
+    free_all(self, &self->bodies->queued);
+    free(self->bodies->slots);
+}
