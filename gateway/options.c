@@ -98,7 +98,7 @@ const struct option_row gateway_option_table[] = {
      .high = UINT64_MAX,
      .help = "Memory for request and response bodies in flight (default: 1G)"},
     {.name = "large-uploads", .kind = OPTION_SWITCH, MEMBER(options.large_uploads),
-     .help = "Receive large values faster, with 256 KiB per HTTP connection instead of 14"},
+     .help = "Receive chunked bodies faster, with 256 KiB per HTTP connection instead of 14"},
     {.name = "connections", .kind = OPTION_SIZE, .argument = "COUNT", MEMBER(options.connections_max), .low = 1,
      .high = UINT64_MAX,
      .help = "Maximum number of HTTP connections (default: 20000)"},

@@ -45,7 +45,8 @@ bool collect__append(struct collect *self, const void *data, size_t size, uint64
 {
     if (!collect__reserve(self, size, limit))
         return false;
-    memcpy(collected(self) + self->size, data, size);
+    if (data != collected(self) + self->size)
+        memcpy(collected(self) + self->size, data, size);
     self->size += (uint32_t)size;
     struct buf *buf = (struct buf *)(void *)self->value;
     if (buf != NULL && shared_is_value(buf))

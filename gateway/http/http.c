@@ -52,13 +52,20 @@ bool http_on_event(struct http_server *self, void *mark)
     return mark == self->daemon;
 }
 
+static void run_daemon(struct http_server *self)
+{
+    read_ahead_use(&self->read_ahead);
+    (void)MHD_run(self->daemon);
+    read_ahead_use(NULL);
+}
+
 /* libmicrohttpd reads about 7 KiB of a body per run, and a turn of the loop costs as much again. */
 void http_receive(struct http_server *self)
 {
     enum { RUNS_MAX = 32, FULL_READ_BYTES = 4096 };
     for (int i = 0; i < RUNS_MAX; i++) {
         uint64_t before = self->service->metrics.received_bytes;
-        (void)MHD_run(self->daemon);
+        run_daemon(self);
         if (self->uploading == NULL || self->service->metrics.received_bytes < before + FULL_READ_BYTES)
             return;
     }
@@ -69,10 +76,10 @@ void http_respond(struct http_server *self)
     stream__wake_some(self);
     for (int i = 0; self->resumed && i < 4; i++) {
         self->resumed = false;
-        (void)MHD_run(self->daemon);
+        run_daemon(self);
         /* A connection that was resumed is written to in the turn after the one that resumed it. */
         if (http_timeout_ns(self) == 0)
-            (void)MHD_run(self->daemon);
+            run_daemon(self);
         sluice_process(self->service->client);
     }
 }
@@ -100,7 +107,7 @@ void http_destroy(struct http_server *self)
     while (self->daemon != NULL && self->wakes != NULL)
         stream__wake_some(self);
     for (int i = 0; i < 8 && self->daemon != NULL; i++)
-        (void)MHD_run(self->daemon);
+        run_daemon(self);
     server__stop(self);
     send_ring_destroy(self->ring);
     linger_destroy(self->linger);

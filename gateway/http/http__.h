@@ -10,6 +10,7 @@
 
 #include "core/base/clock.h"
 #include "gateway/http/http.h"
+#include "gateway/http/read_ahead.h"
 #include "gateway/service/auth/auth.h"
 #include "gateway/service/data.h"
 #include "gateway/service/metrics.h"
@@ -135,6 +136,7 @@ struct request {
     bool body_refused;   /* an answer waits for the end of the body */
     bool over_limit;     /* that answer is a 413 */
     struct collect body;
+    struct read_ahead read_ahead;
     struct digest *digest;        /* NULL: the request has none */
     struct sluice_labels *labels; /* of a write, or the filter of a read; NULL: none */
     struct upload *upload;        /* NULL: the body is collected */
@@ -165,6 +167,7 @@ struct http_server {
     struct MHD_Daemon *daemon;
     struct linger_set *linger;
     struct send_ring *ring;
+    struct read_ahead_set read_ahead;
     struct request *in_flight;
     struct listener *listener;
     int epoll_fd;

@@ -258,6 +258,7 @@ static void refuse_body(struct request *request, enum sluice_status status, cons
     char detail[TOO_LARGE_BYTES];
     request->body_refused = true;
     request->over_limit = status == SLUICE_TOO_LARGE;
+    read_ahead_abandon(&request->read_ahead);
     collect__free(&request->body);
     upload__close(request);
     reply__problem(request, status, "%s", request->over_limit ? too_large(request, detail) : what);
@@ -325,6 +326,15 @@ static bool take_chunks(struct request *request, const char *data, size_t size)
     return status == SLUICE_OK;
 }
 
+/* With a Content-Length, the value has exactly the body's size, and never moves. */
+static void read_rest_ahead(struct request *request)
+{
+    const struct collect *body = &request->body;
+    if (body->value != NULL && request->peer->pair == NULL && request->headers.transfer_encoding == NULL)
+        read_ahead_begin(&request->server->read_ahead, &request->read_ahead, request->peer->fd,
+                         sluice_value_data(body->value), body->size, body->capacity);
+}
+
 /* False: the connection is to be closed. */
 static bool take_body(struct request *request, const char *data, size_t size)
 {
@@ -338,6 +348,8 @@ static bool take_body(struct request *request, const char *data, size_t size)
     }
     if (request->endpoint->body == BODY_NONE)
         return true; /* means nothing for this method */
+    if (request->body_bytes <= request->read_ahead.reported)
+        data = collect__data(&request->body) + request->body.size;
     if (request->digest != NULL)
         digest_update(request->digest, data, size);
     if (request->upload != NULL ||
@@ -359,6 +371,8 @@ static bool take_body(struct request *request, const char *data, size_t size)
         refuse_body(request, SLUICE_BUSY, BUSY_TEXT);
     else if (!taken)
         request->body_refused = true;
+    else
+        read_rest_ahead(request);
     return true;
 }
 
@@ -502,6 +516,7 @@ static void on_completed(void *arg, struct MHD_Connection *connection, void **co
         metrics_count(&self->service->metrics, request->route != NULL ? request->route->id : METRICS_OTHER,
                       request->status, clock_monotonic_ns() - request->started_ns);
     struct peer *peer = request->peer;
+    read_ahead_end(&self->read_ahead, &request->read_ahead);
     request__destroy(request);
     peer->request = NULL;
     wait_for_request(self, peer);
