@@ -12,6 +12,7 @@
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
 #include "core/versions/wal/wal_format.h"
+#include "tests/sim/value_disk.h"
 
 #define SEGMENT_BYTES 65536u
 #define SEGMENTS_MAX  16u
@@ -27,6 +28,7 @@ struct segment {
 struct disk {
     struct segment segments[SEGMENTS_MAX];
     uint32_t count;
+    struct value_disk *values; /* file 1 has one block of zeros */
 };
 
 static struct segment *find(struct disk *disk, uint64_t number)
@@ -129,6 +131,21 @@ static uint8_t take(struct input *input)
     return *input->data++;
 }
 
+/* An entry of zeros that lie in a value file. One byte of its layout may be wrong. */
+static void put_layout(struct input *input, struct wal_buffer *buffer, struct entry *entry)
+{
+    uint8_t *data;
+    struct entry_header header;
+    const uint32_t size = entry->body->size, wrong = take(input);
+    entry->body_crc = crc32c(memset(entry->body->data, 0, size), size);
+    uint32_t layout[] = {size, 1, 0, 1, 0, size, entry->body_crc};
+    if (wrong < sizeof(layout))
+        ((uint8_t *)layout)[wrong] = take(input);
+    entry_header_write(entry, &header);
+    ASSERT(wal_encode_raw(buffer, WAL__LAYOUT, sizeof(header) + sizeof(layout), &data) == SLUICE_OK);
+    memcpy(mempcpy(data, &header, sizeof(header)), layout, sizeof(layout));
+}
+
 /* Records as the input says: mostly well formed. */
 static void put_records(struct input *input, struct wal_buffer *buffer)
 {
@@ -170,6 +187,8 @@ static void put_records(struct input *input, struct wal_buffer *buffer)
                 for (uint32_t fifths = take(input), i = 0; i < 5; i++)
                     if ((fifths >> i & 1) != 0)
                         ASSERT(wal_encode_slice(buffer, &record, i * size / 5, size / 5) == SLUICE_OK);
+            } else if (size > 0 && kind >= 80) {
+                put_layout(input, buffer, &record.entry);
             } else {
                 ASSERT(wal_encode(buffer, &record) == SLUICE_OK);
             }
@@ -212,7 +231,7 @@ static void see(void *arg, const struct wal_record *record)
     ASSERT(record->type >= WAL_ENTRY && record->type <= WAL_STABLE);
     if (record->type != WAL_ENTRY)
         return;
-    if (record->entry.body != NULL)
+    if (record->entry.body != NULL && !record->entry.lost)
         ASSERT(crc32c(record->entry.body->data, record->entry.body->size) == record->entry.body_crc);
     if (record->group == 9)
         *highest = record->entry.index;
@@ -226,9 +245,12 @@ static bool go_on(struct disk *disk, uint64_t *highest)
     char error[512] = "";
     uint64_t before = *highest;
     *highest = 0;
+    const struct value_files_options values = {.device = value_disk_device(disk->values, 1), .recent_slots = 1};
+    ASSERT(value_files_open(&values, &options.values) == SLUICE_OK);
     enum sluice_status status = wal_open(&options, see, highest, &wal, error, sizeof(error)), failure;
     if (status != SLUICE_OK) {
         ASSERT(status == SLUICE_CORRUPT && error[0] != 0);
+        value_files_close(options.values);
         return false;
     }
     ASSERT(*highest == before);
@@ -244,13 +266,17 @@ static bool go_on(struct disk *disk, uint64_t *highest)
     for (uint32_t group = 0; group < 4; group++)
         wal_release(wal, group, 32);
     wal_close(wal);
+    value_files_close(options.values);
     return true;
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct input input = {data, size};
-    struct disk disk = {.count = 0};
+    struct disk disk = {.values = value_disk_create(1)};
+    const struct value_device values = value_disk_device(disk.values, 1);
+    int handle = -1;
+    ASSERT(values.create(disk.values, 1, &handle) == 0 && values.write(disk.values, handle, 0, "", 1) == 0);
     uint64_t sequence = 0, offset = 0, highest = 0;
     uint32_t at = 0;
     log_set_level(LOG_LEVEL_NONE);
@@ -270,5 +296,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             ASSERT(go_on(&disk, &highest));
     for (uint32_t i = 0; i < disk.count; i++)
         free(disk.segments[i].data);
+    value_disk_destroy(disk.values);
     return 0;
 }

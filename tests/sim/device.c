@@ -214,6 +214,7 @@ enum sim_lie sim_device_damage(struct sim_disk *disk)
 void sim_device_copy(const struct sim_disk *disk, struct sim_disk *out)
 {
     *out = (struct sim_disk){.segment_count = disk->segment_count, .written_count = disk->written_count};
+    out->value_disk = value_disk_dup(disk->value_disk);
     out->segments = calloc(disk->segment_count + 1, sizeof(*out->segments));
     out->written = calloc(disk->written_count + 1, sizeof(*out->written));
     ASSERT(out->segments != NULL && out->written != NULL);
@@ -229,6 +230,10 @@ void sim_device_copy(const struct sim_disk *disk, struct sim_disk *out)
 
 void sim_device_wipe(struct sim_disk *disk)
 {
+    value_files_close(disk->values);
+    value_disk_destroy(disk->value_disk);
+    disk->values = NULL;
+    disk->value_disk = NULL;
     for (uint32_t i = 0; i < disk->segment_count; i++)
         free(disk->segments[i].bytes);
     free(disk->segments);

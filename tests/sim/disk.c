@@ -1,3 +1,4 @@
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -217,7 +218,10 @@ void sim_disk_release(struct sim_node *node)
         uint64_t applied = versions_applied(replica->versions, NULL);
         sim_store_durable(node, group, applied);
         wal_release(node->disk.wal, group, applied);
+        if (node->disk.values != NULL)
+            value_files_unpin(node->disk.values, group, replica->epoch, applied);
     }
+    sim_values_collect(&node->disk);
 }
 
 /* ---- Start and end of a process ---- */
@@ -225,6 +229,8 @@ void sim_disk_release(struct sim_node *node)
 static void replay(void *arg, const struct wal_record *record)
 {
     struct sim_node *node = arg;
+    if (record->entry.lost && !node->disk.lied && !node->rebuild && record->entry.body != NULL)
+        sim_fail("node %u has lost a value of group %u, and nothing damaged it", node->id, record->group);
     if (host_recover(node->host, record) != SLUICE_OK)
         sim_fail("node %u cannot recover", node->id);
 }
@@ -236,6 +242,14 @@ static void digest(void *arg, const struct wal_record *record)
                               record->entry.index, record->entry.time, record->entry.kind, record->entry.body_crc};
     for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++)
         *sum = (*sum ^ words[i]) * UINT64_C(0x9E3779B97F4A7C15);
+}
+
+static uint64_t all_stored(void *arg, uint32_t group, uint64_t epoch)
+{
+    (void)arg;
+    (void)group;
+    (void)epoch;
+    return UINT64_MAX;
 }
 
 /* What the log of a copy of the disk says; false: it says that it is damaged. */
@@ -251,7 +265,7 @@ static bool read_log(const struct sim_disk *disk, bool damage, uint64_t *sum)
         return false;
     }
     sim.totals.damaged += damage;
-    const struct wal_options options = {.device = sim_device(&copy)};
+    const struct wal_options options = {.device = sim_device(&copy), .stored = all_stored};
     enum sluice_status status = wal_open(&options, digest, sum, &wal, error, sizeof(error));
     if (status != SLUICE_OK && status != SLUICE_CORRUPT && status != SLUICE_IO)
         sim_fail("a damaged log is neither read nor found damaged: %s (%s)", sluice_status_text(status), error);
@@ -286,7 +300,7 @@ static void lie(struct sim_node *node)
                                         "has misdirected a write",
                                         "can't be read in one place",
                                         "has lost a segment"};
-    enum sim_lie kind = sim_device_damage(&node->disk);
+    enum sim_lie kind = sim_values_rot(&node->disk) ? SIM_FLIPPED : sim_device_damage(&node->disk);
     if (kind == SIM_LIE_NONE)
         return;
     node->disk.lied = node->marks_in_doubt = true;
@@ -333,6 +347,8 @@ void sim_disk_open(struct sim_node *node)
         lie(node);
     const struct wal_options options = {.device = sim_device(disk),
                                         .slice_bytes = SLICE_BYTES,
+                                        .values = sim_values_open(disk),
+                                        .stored = sim_values_stored,
                                         .damaged = disk->lied ? found : NULL,
                                         .lost = node->rebuild};
     char error[256] = "";
@@ -356,6 +372,8 @@ void sim_disk_crash(struct sim_node *node)
         return;
     }
     /* What was handed over may be on the disk, in part, or not at all; nothing more gets there. */
+    if (disk->value_disk != NULL)
+        value_disk_fail(disk->value_disk, random_below(&sim.random, 4), UINT64_MAX, EIO);
     if (disk->busy && random_below(&sim.random, 3) != 0) {
         disk->tear = random_below(&sim.random, 3) != 0;
         write_batches(disk);
@@ -363,6 +381,8 @@ void sim_disk_crash(struct sim_node *node)
     disk->dead = true;
     wal_close(disk->wal);
     disk->wal = NULL;
+    if (disk->value_disk != NULL)
+        value_disk_cut_power(disk->value_disk);
 }
 
 void sim_disk_wipe(struct sim_node *node)

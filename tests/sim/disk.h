@@ -5,6 +5,7 @@
 
 #include "core/shard/host.h"
 #include "core/versions/wal/wal.h"
+#include "tests/sim/value_disk.h"
 
 #define SIM_SECTOR_BYTES 512u
 #define SIM_SEGMENTS_MAX 4096u
@@ -44,6 +45,9 @@ struct sim_disk {
     uint32_t segment_count;
     struct sim_written *written;
     size_t written_count, written_capacity;
+    /* In some runs, the real value files beside it. */
+    struct value_disk *value_disk;
+    struct value_files *values;
     bool lied;   /* at some time */
     bool busy;   /* a write is under way */
     bool dead;   /* the process has ended: nothing reaches the disk any more */
@@ -68,6 +72,14 @@ void sim_disk_wipe(struct sim_node *node);
 /* The process has ended; of what was on its way some part may have reached the disk. */
 void sim_disk_crash(struct sim_node *node);
 void sim_disk_free(struct sim_node *node);
+
+/* values.c. These do nothing in a run without value files. */
+struct value_files *sim_values_open(struct sim_disk *disk);
+uint64_t sim_values_stored(void *arg, uint32_t group, uint64_t epoch);
+/* Frees all values that the log has not pinned, and sometimes lets a later write fail. */
+void sim_values_collect(struct sim_disk *disk);
+/* Corrupts some values. False: there are none. */
+bool sim_values_rot(struct sim_disk *disk);
 
 /* device.c */
 struct wal_device sim_device(struct sim_disk *disk);

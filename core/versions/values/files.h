@@ -118,7 +118,7 @@ bool value_set_compresses(const struct value_set *self, uint32_t eighths);
 /* Verifies and copies a range of a value. `crcs` may be unaligned. CORRUPT also if the file is missing or short. */
 enum sluice_status value_files_read(const struct value_files *self, struct value_span span, const void *crcs,
                                     uint64_t from, uint64_t size, uint8_t *out) SLUICE_MUST_CHECK;
-/* Verifies nothing. CORRUPT: the file is missing or short. AGAIN, only without `waits`: it would wait for the disk. */
+/* Verifies nothing. CORRUPT likewise. AGAIN, only without `waits`: it would wait for the disk. */
 enum sluice_status value_files_read_raw(const struct value_files *self, struct value_place place, uint64_t from,
                                         uint32_t size, bool waits, uint8_t *out) SLUICE_MUST_CHECK;
 

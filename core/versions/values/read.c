@@ -46,10 +46,7 @@ enum sluice_status value_files_read_raw(const struct value_files *self, struct v
     device->close(device->context, handle);
     if (error == EAGAIN && !waits)
         return SLUICE_AGAIN;
-    if (error == 0)
-        return SLUICE_OK;
-    const enum sluice_status status = failed(device, place.file, error);
-    return error == ENODATA ? status : SLUICE_IO;
+    return error == 0 ? SLUICE_OK : failed(device, place.file, error);
 }
 
 enum sluice_status value_files_read(const struct value_files *self, struct value_span span, const void *crcs,

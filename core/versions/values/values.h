@@ -8,7 +8,7 @@
 #include "core/versions/values/files.h"
 
 #define VALUE_PIECES_MAX     (ENTRY_BODY_BYTES_MAX / VALUE_PIECE_BYTES + 1u)
-#define VALUE_FORMAT_LAYOUTS UINT32_MAX        /* of the store */
+#define VALUE_FORMAT_LAYOUTS 5u                /* of the store */
 #define VALUE_LAYOUT_PIECE   (UINT32_MAX - 1u) /* the record of kind 'B' with this number holds the entry's layout */
 
 struct store;

@@ -1,0 +1,123 @@
+"""A frame is written once, so the WAL depends on the value files."""
+
+import random
+import signal
+
+import pytest
+from harness import Cluster
+from lambda_upload import install_lambda
+from mixed import LEVEL
+from waiting import wait_for
+
+FRAME, COUNT = 100_000, 10
+STAGES = """
+from sluice_lambda import on_key
+
+@on_key("camera/raw")
+def hand_on(event, context):
+    context.put("camera/copy", event.value)
+    context.put("archive/copy", event.value)
+"""
+
+
+def frame(number):
+    return random.Random(number).randbytes(FRAME)
+
+
+def prepare(cluster):
+    wait_for(lambda: all(f"works at level {LEVEL}" in node.log.read_text() for node in cluster.nodes.values()), 30, "the level stays")
+    for pool in ("camera", "archive"):
+        assert cluster.http().call("PUT", f"/v1/pools/{pool}", '{"shards": 1}', Content_Type="application/json").status == 200
+
+
+def put_frames(cluster):
+    for number in range(1, COUNT + 1):
+        assert cluster.http().put("camera/raw", frame(number)).status < 300
+
+
+def await_frames(cluster, key, numbers=range(1, COUNT + 1)):
+    for number in numbers:
+        wait_for(lambda number=number: cluster.http().get(key, f"?version={number}").body == frame(number), 60, f"frame {number} of {key} is wrong")
+
+
+def copies(cluster, node, number):
+    """Where a frame is in a node's files."""
+    found, sample = [], frame(number)[5000:5032]
+    for pattern in ("log/segment-*", "store/*.values", "store/*.blob"):
+        for path in (cluster.directory / f"node{node}").glob(pattern):
+            data, at = path.read_bytes(), -1
+            while (at := data.find(sample, at + 1)) >= 0:
+                found.append((path, at))
+    return found
+
+
+def flip(path, at):
+    with path.open("r+b") as file:
+        file.seek(at)
+        [byte] = file.read(1)
+        file.seek(at)
+        file.write(bytes([byte ^ 1]))
+
+
+def test_each_replica_keeps_one_copy_of_a_frame_that_is_handed_on():
+    with Cluster() as cluster:
+        prepare(cluster)
+        install_lambda(cluster, "stages", STAGES)
+        put_frames(cluster)
+        await_frames(cluster, "archive/copy")
+        wait_for(lambda: all(copies(cluster, node, COUNT) for node in cluster.nodes), 60, "a replica lags")
+        for number, node in cluster.nodes.items():
+            node.kill(signal.SIGTERM)
+            assert len(copies(cluster, number, COUNT // 2)) == 1
+
+
+def test_a_shared_frame_leaves_the_disk_with_its_last_key():
+    with Cluster(nodes=1) as cluster:
+        prepare(cluster)
+        install_lambda(cluster, "stages", STAGES)
+        put_frames(cluster)
+        await_frames(cluster, "archive/copy")
+        cluster.cli("lambda", "rm", "stages")
+        cluster.cli("pool", "rm", "camera", "--force")
+        cluster.nodes[1].kill(signal.SIGTERM)
+        cluster.nodes[1].start()
+        await_frames(cluster, "archive/copy")
+        cluster.cli("pool", "rm", "archive", "--force")
+        wait_for(lambda: not copies(cluster, 1, COUNT), 60, "the frame stays on the disk")
+
+
+@pytest.mark.parametrize("corrupt", [3, COUNT], ids=["earlier", "last"])
+def test_a_corrupt_frame_that_only_the_wal_knows_costs_a_single_node_that_frame(corrupt):
+    with Cluster(nodes=1) as cluster:
+        node = cluster.nodes[1]
+        prepare(cluster)
+        put_frames(cluster)
+        node.kill()
+        [place] = copies(cluster, 1, corrupt)
+        flip(*place)
+        node.start()
+        await_frames(cluster, "camera/raw", set(range(1, COUNT + 1)) - {corrupt})
+        response = cluster.http().get("camera/raw", f"?version={corrupt}", Sluice_Timeout="25s")
+        assert response.status == 500 and b"of camera/raw is corrupt" in response.body
+        assert "no other replica has it" in node.log.read_text()
+        assert cluster.http().put("camera/raw", frame(COUNT + 1)).status == 200
+        node.kill(signal.SIGTERM)
+        flip(*place)  # as a read error that has passed
+        node.start()
+        await_frames(cluster, "camera/raw", range(1, COUNT + 2))
+
+
+@pytest.mark.deep
+def test_a_replica_whose_wal_has_lost_a_frame_does_not_vote_until_it_has_it_again():
+    with Cluster() as cluster:
+        prepare(cluster)
+        put_frames(cluster)
+        cluster.wait_for_preferred_leaders()
+        leader = cluster.leader_of("camera/raw")
+        cluster.nodes[leader].kill()
+        flip(*copies(cluster, leader, 3)[0])
+        cluster.nodes[leader].start()
+        wait_for(lambda: "it does not vote" in cluster.nodes[leader].log.read_text(), 60, "the replica keeps its vote")
+        wait_for(lambda: cluster.leader_of("camera/raw") == leader, 60, "it does not lead again")
+        assert copies(cluster, leader, 3)
+        await_frames(cluster, "camera/raw")
