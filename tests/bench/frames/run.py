@@ -178,7 +178,7 @@ def measure(name, work, size, options):
     warm = int(options.warm_up * FPS)
     count = warm + int(options.seconds * FPS)
     with tempfile.TemporaryDirectory(prefix="frames-", dir=options.disk) as temporary:
-        folder = pathlib.Path(temporary)
+        folder = pathlib.Path(temporary).resolve()
         if name in ("dora", "redis"):
             result = (run_dora if name == "dora" else run_redis)(work, size, count, folder)
         else:
