@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/versions/memory.h"
+#include "core/versions/values/files.h"
 #include "core/versions/versions__.h"
 
 #define HASH_NONFATAL_OOM 1
@@ -129,6 +130,8 @@ enum sluice_status floors__sweep(struct versions *self, bool *more)
     if (floor == NULL || floor->mark.revision > self->gaps)
         return SLUICE_OK;
     enum sluice_status status = SLUICE_OK;
+    if (self->cold != NULL && self->cold->values != NULL)
+        value_files_note_purge(self->cold->values);
     if (self->stored != NULL)
         status = store__sweep_floor(self->stored, floor->key, floor->mark.number, self->gaps, &floors->sweeping);
     else

@@ -47,7 +47,10 @@ struct value_files *store_value_files(struct store *self)
 uint64_t store_applied(const struct store *self, uint32_t group, uint64_t epoch)
 {
     struct cold_state state;
-    if (cold_state(&self->cold, group, &state) != SLUICE_OK || state.epoch < epoch)
+    const enum sluice_status status = cold_state(&self->cold, group, &state);
+    if (status == SLUICE_CORRUPT)
+        return UINT64_MAX; /* the group cannot be opened */
+    if (status != SLUICE_OK || state.epoch < epoch)
         return 0;
     return state.epoch == epoch ? state.applied : UINT64_MAX;
 }

@@ -105,6 +105,16 @@ void value_files_listen(struct value_files *self, void (*done)(void *arg, bool s
     pthread_mutex_unlock(&self->mutex);
 }
 
+void value_files_note_purge(struct value_files *self)
+{
+    atomic_store(&self->purged, true);
+}
+
+bool value_files_take_purge(struct value_files *self)
+{
+    return atomic_exchange(&self->purged, false);
+}
+
 struct value_figures value_files_figures(struct value_files *self)
 {
     pthread_mutex_lock(&self->mutex);

@@ -45,6 +45,10 @@ void value_files_close(struct value_files *self);
 uint32_t value_files_bytes_min(const struct value_files *self);
 /* `done` is called under a lock whenever a queued set is done. NULL ends that. */
 void value_files_listen(struct value_files *self, void (*done)(void *arg, bool staged), void *arg);
+/* Tells the WAL of a purge, because the values that go to these files do not overwrite its old bytes. */
+void value_files_note_purge(struct value_files *self);
+/* Was there one since the last call? */
+bool value_files_take_purge(struct value_files *self);
 
 struct value_figures {
     uint64_t allocated_bytes; /* about */

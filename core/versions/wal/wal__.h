@@ -40,6 +40,8 @@ struct wal__segment {
     struct wal__rows highest;               /* group → highest index of its entries here */
     bool dying;                             /* no longer needed */
     bool left_out;                          /* of the checkpoint that is being written: goes once that is durable */
+    uint64_t value_bytes;                   /* that its entries have in value files */
+    bool retired;                           /* it takes no more batches, and is not recycled */
     /* Recovery: */
     bool live;
     bool ends;               /* its last batch says that another segment follows */
@@ -59,7 +61,7 @@ struct wal__submission {
 /* What the batch in the making holds. */
 struct wal__gathered {
     uint32_t records;
-    uint64_t payload;
+    uint64_t payload, value_bytes;
     uint32_t checkpoints; /* records of a checkpoint; 0: none */
 };
 
@@ -139,6 +141,7 @@ struct wal {
     uint64_t unnoted; /* the persist thread's: the next segment + 1, while the note that names it waits for space */
     uint32_t ready_count;
     uint64_t next_number;
+    uint64_t purged_below;      /* segments with lower numbers may hold bytes of purged objects */
     struct wal__segment fresh;  /* the rows of the batch in the making, whose segment is not known yet */
     struct wal__rows promises;  /* group → highest ballot promised or accepted under */
     struct wal__rows released;  /* group → revision */
@@ -196,6 +199,8 @@ void wal__values_done(void *arg, bool staged);
 /* For a record with `values`. Once they are not pending, it keeps them only if it will be written as a layout. */
 bool wal__values_pending(struct wal_record *record);
 enum sluice_status wal__encode_layout(struct wal_buffer *buffer, const struct wal_record *record) SLUICE_MUST_CHECK;
+/* Under the mutex: the current segment has got a batch whose entries have so many bytes in value files. */
+void wal__values_written(struct wal *self, uint64_t bytes);
 /* For the replay: sets the entry's `body`, which the caller releases, and `lost`. */
 enum sluice_status wal__load_values(struct wal *self, const struct value_layout *layout, bool needed,
                                     struct entry *entry) SLUICE_MUST_CHECK;

@@ -65,7 +65,9 @@ static void encode(struct wal *self, const struct wal_record *record, uint32_t o
     if (status != SLUICE_OK)
         wal__fail(self, status, "gathering a batch");
     self->held.records++;
-    self->held.payload += record->values == NULL ? size : size - value_set_bytes(record->values);
+    self->held.payload += size;
+    if (record->values != NULL)
+        self->held.value_bytes += value_set_bytes(record->values);
     if (ends)
         wal__record_release(record);
 }

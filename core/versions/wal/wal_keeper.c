@@ -19,8 +19,11 @@ static void add_ready(struct wal *self, uint64_t number)
 static void keep_spare(struct wal *self, struct wal__segment *spare)
 {
     /* What could not be read once would be damage at every start until it is written again. */
-    bool recycle = self->ready_count < WAL_READY_MAX && spare->bytes == self->device.segment_bytes && !spare->unread;
+    bool recycle = self->ready_count < WAL_READY_MAX && spare->bytes == self->device.segment_bytes && !spare->unread &&
+                   !spare->retired;
     uint64_t number = recycle ? self->next_number++ : 0;
+    if (recycle && spare->number < self->purged_below)
+        self->purged_below = self->next_number;
     pthread_mutex_unlock(&self->mutex);
     enum sluice_status status = recycle ? self->device.recycle(self->device.context, spare->number, number)
                                         : self->device.remove(self->device.context, spare->number);

@@ -73,6 +73,22 @@ enum sluice_status wal__encode_layout(struct wal_buffer *buffer, const struct wa
     return status;
 }
 
+/* Purged bytes must leave the log after as many written bytes as if it held the values itself. A segment that may have
+ * some therefore ends when the values would have filled it. It is then removed, since little of it was overwritten. */
+void wal__values_written(struct wal *self, uint64_t bytes)
+{
+    struct wal__segment *segment = self->current;
+    if (value_files_take_purge(self->values))
+        self->purged_below = self->next_number;
+    segment->value_bytes += bytes;
+    if (segment->number >= self->purged_below || segment->end + segment->value_bytes < segment->bytes)
+        return;
+    if (self->ready_count > 0)
+        segment->retired = true;
+    else
+        self->keeper_wanted = true;
+}
+
 enum sluice_status wal__load_values(struct wal *self, const struct value_layout *layout, bool needed,
                                     struct entry *entry)
 {

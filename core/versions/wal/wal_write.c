@@ -59,7 +59,8 @@ void wal__fail(struct wal *self, enum sluice_status status, const char *what)
  * no segment has one of its own. */
 static bool fits(const struct wal__segment *current, uint64_t size)
 {
-    return current != NULL && (current->end == 0 || current->end + size + WAL_BLOCK_BYTES <= current->bytes);
+    return current != NULL && !current->retired &&
+           (current->end == 0 || current->end + size + WAL_BLOCK_BYTES <= current->bytes);
 }
 
 /* Says in the segment that is left where the log goes on. */
@@ -130,6 +131,8 @@ static void written(struct wal *self, uint64_t size, bool checkpoint)
         segment->bytes = segment->end;
     if (checkpoint)
         wal__bury(self);
+    if (self->held.value_bytes > 0)
+        wal__values_written(self, self->held.value_bytes);
     if (segment->end > segment->bytes / 2 && self->ready_count == 0)
         self->keeper_wanted = true;
     if (self->spare != NULL || self->keeper_wanted) {
@@ -171,7 +174,7 @@ static enum sluice_status write_out(struct wal *self, const struct wal__gathered
     written(self, size, gathered->checkpoints > 0);
     pthread_mutex_unlock(&self->mutex);
     atomic_fetch_add(&self->bytes_written, size);
-    atomic_fetch_add(&self->bytes_payload, gathered->payload);
+    atomic_fetch_add(&self->bytes_payload, gathered->payload - gathered->value_bytes);
     atomic_fetch_add(&self->records, gathered->records);
     atomic_fetch_add(&self->batches, 1);
     return SLUICE_OK;

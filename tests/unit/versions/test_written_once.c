@@ -218,6 +218,34 @@ Test(written_once, a_dead_value_that_gains_a_user_during_a_sweep_stays)
     stack_verify(&stack);
 }
 
+static bool log_holds(struct slice bytes)
+{
+    for (uint32_t i = 0; i < stack.log_disk.count; i++)
+        if (memmem(stack.log_disk.segments[i].data, stack.log_disk.segments[i].size, bytes.data, bytes.size) != NULL)
+            return true;
+    return false;
+}
+
+Test(written_once, frames_push_purged_bytes_out_of_the_wal_also_after_a_start)
+{
+    for (int restarts = 0; restarts < 2; restarts++) {
+        const struct slice secret = slice_of("Ada, 555-0100");
+        append(0, secret, false);
+        commit();
+        value_files_note_purge(stack.store->cold.values);
+        if (restarts)
+            stack_crash(&stack);
+        cr_assert(log_holds(secret));
+        for (size_t i = 0; i < 6 * stack.log_disk.segment_bytes / FRAME; i++) {
+            append(0, frame(i), false);
+            commit();
+            wal_release(stack.wal, 0, stack.groups[0].last);
+        }
+        cr_assert_not(log_holds(secret));
+        store__flush_now(stack.store);
+    }
+}
+
 static uint32_t below(uint32_t bound)
 {
     return (uint32_t)random_below(&stack.random, bound);
