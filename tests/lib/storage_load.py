@@ -15,7 +15,7 @@ from lambda_upload import install_lambda
 from waiting import wait_for
 
 # Small segments and caches, and a short history, make nodes flush, read from disk and collect within seconds.
-NODE_OPTIONS = ("--segment-bytes", 1 << 20, "--cache-bytes", 32 << 20, "--history-ms-min", 1000)
+NODE_OPTIONS = ("--segment-bytes", 1 << 20, "--cache-bytes", 32 << 20, "--history-ms-min", 500)
 KEPT_VERSIONS = 6  # in the pool brief/; the pool kept/ has no retention
 PATIENCE_S = 60
 FIRST_EVENT_NS = 1_700_000_000 * 10**9

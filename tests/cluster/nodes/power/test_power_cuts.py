@@ -118,7 +118,8 @@ class Powered(Cluster):
         nodes = list(self.nodes) if everywhere else [first]
         with load.running() as progress:
             progress()
-            time.sleep(self.draw.uniform(0, 0.5))
+            # Retention starts only after a node has run for a while.
+            time.sleep(self.draw.uniform(1.5, 2.5) if moment == "collection" else self.draw.uniform(0, 0.5))
             aimed = moment not in ("load", "recovery") and self.dies_at(first, moment, (lambda: None) if moment == "value" else self.remove_a_pool)
             self.cut(nodes, moment if aimed else "load")
             if moment == "recovery":

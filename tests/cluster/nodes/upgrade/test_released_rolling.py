@@ -1,11 +1,13 @@
 """A rolling upgrade from each released commit, under load."""
 
+import os
 import signal
 
 import pytest
 from harness import BUILD, Writers
 from mixed import LEVEL, NODE_FORMAT, Mixed
 from released_data import assert_greets, dump, populate
+from storage_load import NODE_OPTIONS, StorageLoad
 
 
 @pytest.mark.parametrize("map_leader_first, fabric, released_gateway", [
@@ -45,3 +47,28 @@ def test_no_request_fails_and_nodes_can_roll_back_until_the_level_rises(release,
         assert cluster.digest(first) == before
         cluster.replace(first, *upgrade)
         assert_greets(cluster, "upgraded")
+
+
+def test_every_kind_of_write_survives_the_upgrade_and_restarts(released_4):
+    with Mixed(released_4, released_4, fabric="tcp", sluiced_options=NODE_OPTIONS) as cluster:
+        cluster.wait_level(4)
+        load = StorageLoad(cluster, int(os.environ.get("SLUICE_SEED", "1")), slowdown=4)
+        upgrade, roll_back = (BUILD / "sluiced", LEVEL), (released_4 / "sluiced", 4)
+        for steps, level in (([(1, upgrade), (2, upgrade), (1, roll_back)], 4), ([(1, upgrade), (3, upgrade)], LEVEL), ([(2, upgrade)], LEVEL)):
+            with load.running() as progress:
+                for node, step in steps:
+                    progress()
+                    cluster.replace(node, *step)
+                cluster.wait_level(level)
+                progress()
+            load.verify(everything=False)
+        assert all(failure.endswith(": busy") for failure in load.failures), load.failures  # 429 is backpressure
+
+        with load.running() as progress:
+            progress()
+            for process in cluster.nodes.values():
+                process.kill()
+            for process in cluster.nodes.values():
+                process.start()
+            cluster.wait_level(LEVEL)
+        load.verify_each_node()
