@@ -5,7 +5,8 @@ Three nodes over tcp take 16 cameras (30 frames of 100 KB a second each) and 2,0
 age. A lambda handles every put. Latency counts from when a put was due until the lambda starts. Memory and disk are the
 highest sums over the nodes. 100% of CPU is one core. Prints a Markdown line for each interval as it ends.
 
-Exit status 1: a put was refused, failed or never sent, the lambda missed an event, or a figure grew.
+Exit status 1: a put was refused, failed or never sent, the lambda missed an event, a frame cannot be read back, or a
+figure grew.
 """
 
 import argparse
@@ -131,13 +132,25 @@ def losses(ours: Sluice, totals: dict[str, Figures], samples: IO[bytes], seconds
     return faults
 
 
+def unreadable_frames(ours: Sluice, acknowledged: float, seconds: float) -> list[str]:
+    """Counts the cameras' versions, and reads those of the last seconds, oldest first because retention goes on."""
+    client = ours.cluster.http()
+    latest = {each["key"]: int(each["version"]) for each in client.call("GET", "/v1/objects?prefix=frames/").json["objects"]}
+    faults = [f"the store has counted {sum(latest.values()):,} frames, and acknowledged {acknowledged:,.0f}"] * (sum(latest.values()) != acknowledged)
+    wanted = [(key, version - back) for back in range(int(30 * seconds), -1, -1) for key, version in latest.items() if version > back]
+    responses = (client.get(key, f"?version={version}") for key, version in wanted)
+    stamps = {response.body[:8] for response in responses if response.status == 200 and len(response.body) == STREAMS["frames"]["bytes"]}
+    print(f"- frames: {len(stamps):,} of the last {len(wanted):,} were read back")
+    return faults + [f"{len(wanted) - len(stamps):,} retained frames are missing or repeated"] * (len(stamps) != len(wanted))
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seconds", type=float, default=1800, help="default: 1800")
     parser.add_argument("--every", type=float, default=60, help="seconds per line (default: 60)")
     parser.add_argument("--keep", type=int, default=30, help="seconds of history that the pools keep (default: 30)")
     parser.add_argument("--cameras", type=int, default=16, help="default: 16")
-    parser.add_argument("--frames", choices=("persistent", "volatile"), default="volatile", help="their pool (default: volatile); readings are always persistent")
+    parser.add_argument("--frames", choices=("persistent", "volatile"), default="persistent", help="their pool (default: persistent); readings are always persistent")
     parser.add_argument("--build", type=pathlib.Path, default=os.environ.get("SLUICE_BUILD", ROOT / "build"))
     parser.add_argument("--disk", type=pathlib.Path, default=ROOT / "build", help="a directory on the disk to use")
     parser.add_argument("--json", type=pathlib.Path, help="write the lines to this file too")
@@ -169,7 +182,9 @@ def main() -> int:
                 given.json.write_text(json.dumps(lines, indent=1))
         print(f"\n- late: the lambda started more than {LATE_MS} ms after the put was due")
         faults = growth([line for line in lines if line["second"] - given.every >= warm_up])
-        faults += losses(ours, {stream: json.loads(load.readlines()[-1]) for stream, load in loads.items()}, samples, seconds)
+        totals = {stream: json.loads(load.readlines()[-1]) for stream, load in loads.items()}
+        faults += unreadable_frames(ours, totals["frames"]["count"], given.keep / 2 if given.frames == "persistent" else 0)
+        faults += losses(ours, totals, samples, seconds)
         print(*(f"FAILED: {fault}" for fault in faults), *["Flat, and nothing was lost."] * (not faults), sep="\n", flush=True)
     return int(bool(faults))
 

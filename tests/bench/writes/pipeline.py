@@ -50,7 +50,7 @@ def written(options: Options) -> Iterator[Line]:
 def ages(options: Options, size: str, setups: list[str]) -> Iterator[Line]:
     with tempfile.NamedTemporaryFile() as result:
         command = [ROOT / "tests/bench/frames/run.py", "--work=forward", "--peers=dora", "--pipelines=python-process", f"--sizes={size}", f"--setups={','.join(setups)}",
-                   f"--rounds={options.rounds}", f"--seconds={2 * options.seconds}", f"--disk={options.disk}", f"--json={result.name}"]
+                   f"--rounds={options.rounds}", f"--seconds={1.5 * options.seconds}", f"--disk={options.disk}", f"--json={result.name}"]
         with subprocess.Popen(command, env={**os.environ, "SLUICE_BUILD": str(options.build)}, stdout=subprocess.PIPE, text=True) as child:
             try:
                 skips = [line for line in child.communicate()[0].splitlines() if line.startswith("skipped")]

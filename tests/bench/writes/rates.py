@@ -112,7 +112,7 @@ def persistent_puts(options: Options) -> Iterator[Line]:
 
 def puts_with_retention(options: Options) -> Iterator[Line]:
     def turn(server: servers.Sluice) -> Figures:
-        figures = server.replicated_load(**SMALL.shape(), warm=1.5, seconds=3 * options.seconds)
+        figures = server.replicated_load(**SMALL.shape(), warm=1.5, seconds=2 * options.seconds)
         time.sleep(1)  # the last versions expire outside the other system's turn
         server.settle()
         return figures

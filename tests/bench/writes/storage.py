@@ -19,7 +19,7 @@ from table import Line, Options, Row, alternate
 
 SENSORS, READINGS = 1000, 300_000
 SENSOR_PREFIX = f"{PREFIX}sensor/"
-COLD_VERSIONS, SCANS = 150_000, 20
+COLD_VERSIONS, COLD_READINGS, SCANS = 100_000, 150_000, 20
 DEFAULT_CACHE_BYTES = 256 * MIB
 
 
@@ -68,7 +68,7 @@ def scan_us(server: Sluice, sensor: int) -> float:
     began = time.perf_counter()
     response = server.cluster.http().call("GET", f"/v1/history/{SENSOR_PREFIX}{sensor:08}?data=true", Accept="application/x-ndjson")
     taken, versions = time.perf_counter() - began, response.body.count(b'"data"')
-    if versions != READINGS // SENSORS:
+    if versions != COLD_READINGS // SENSORS:
         raise RuntimeError(f"a scan returned {versions} versions and status {response.status}")
     return 1e6 * taken / versions
 
@@ -77,7 +77,7 @@ def cold(options: Options) -> Iterator[Line]:
     """Each turn restarts the node, which empties its caches but not the kernel's."""
     def prepare(server: Sluice) -> tuple[int, int]:
         server.pool(PREFIX, kind="persistent")
-        server.fill(prefix=SENSOR_PREFIX, readings=True, keys=SENSORS, count=READINGS)
+        server.fill(prefix=SENSOR_PREFIX, readings=True, keys=SENSORS, count=COLD_READINGS)
         return write_history(server, COLD_VERSIONS)
 
     def turn(server: Sluice, span: tuple[int, int]) -> Figures:
