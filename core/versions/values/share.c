@@ -76,11 +76,20 @@ static uint32_t digest_of(const struct value_part *part)
     return crc32c(part->crcs, value__pieces(part->span.size) * sizeof(*part->crcs));
 }
 
+/* Such a block may be a hole, and a crash can bring back what was there before. */
+static bool has_zero_block(const uint8_t *data, uint32_t size)
+{
+    for (uint32_t at = 0; at < size; at += VALUE_BLOCK_BYTES)
+        if (data[at] == 0 && memcmp(data + at, data + at + 1, MIN(size - at, VALUE_BLOCK_BYTES) - 1) == 0)
+            return true;
+    return false;
+}
+
 /* This also fails for blocks that were freed or are corrupt, so a repair never returns to them. */
 static bool file_holds(const struct value_device *device, struct value_span span, const uint8_t *data)
 {
     int handle = -1;
-    if (device->open(device->context, span.place.file, false, &handle) != 0)
+    if (has_zero_block(data, span.size) || device->open(device->context, span.place.file, false, &handle) != 0)
         return false;
     uint8_t *stored = memory__allocate(MIN(span.size, COMPARE_BYTES));
     bool equal = stored != NULL;

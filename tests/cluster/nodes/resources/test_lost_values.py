@@ -55,7 +55,8 @@ def flip(cluster, node):
     for path in (cluster.directory / f"node{node}" / "store").iterdir():
         if path.suffix in (".blob", ".values"):
             data = bytearray(path.read_bytes())
-            for at in (data.find(value[1000:1032]) for value in LOST.values()):
+            # The chunks have passed through a value file, which may still have their dead copy.
+            for at in (data.find(value[1000:1032]) for key, value in LOST.items() if (key, path.suffix) != ("cam/chunks", ".values")):
                 if at >= 0:
                     data[at + 32] ^= 1
                     found += 1
