@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/base/log/repeat.h"
+#include "core/base/memory/shared.h"
 #include "node/node__.h"
 #include "protocol/map/generation.h"
 
@@ -11,6 +12,8 @@
 #define DIAL_BACKOFF_MAX_NS (500 * NS_PER_MS)
 #define DIAL_LATE_NS        NS_PER_S
 #define ALIVE_NS            (400 * NS_PER_MS) /* several idle heartbeats */
+#define SPLIT_PARTS_MAX     12u
+#define SPLIT_BYTES_MAX     (12u << 10) /* the fabric takes 16 KiB before a payload in bulk */
 
 enum sluice_status links__open_fabric(const struct node *self, const struct fabric_identity *identity,
                                       struct fabric **out, char *error, size_t error_size)
@@ -276,6 +279,16 @@ void links__send_peer_stream(void *arg, uint16_t node, uint64_t stream, const st
     size_t head = 0;
     for (unsigned i = 0; payload != NULL && i < count; i++)
         head += parts[i].size;
+    /* With the value apart, the follower receives it as a shared value too, and entries that hand it on need no copy.
+     */
+    struct slice split[SPLIT_PARTS_MAX];
+    struct buf *value = shared_tail(payload);
+    if (value != NULL && value->size >= FABRIC_BULK_BYTES_MIN && count < SPLIT_PARTS_MAX &&
+        head + payload->size - value->size <= SPLIT_BYTES_MAX) {
+        parts = memcpy(split, parts, count * sizeof(*parts));
+        split[count++] = (struct slice){payload->data, payload->size - value->size};
+        payload = value;
+    }
     enum sluice_status status = fabric_send_stream(member->link, stream, (uint32_t)head, parts, count, payload, 0,
                                                    payload == NULL ? 0 : payload->size);
     if (status != SLUICE_OK && status != SLUICE_CLOSED)

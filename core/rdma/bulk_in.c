@@ -60,10 +60,13 @@ static void grant(struct fabric_link *link, struct fabric__bulk_in *in)
     }
 }
 
-/* A client's request is a log entry's body, whose last part is the value. */
+/* A client's request is a log entry's body, whose last part is the value. A node marks such a body by sending
+ * its start as the prefix. */
 static bool joinable(const struct fabric_link *link, const struct fabric__bulk_in *in)
 {
-    return link->peer.role == FABRIC_ROLE_CLIENT && in->prefix_size % 8 == 0 && in->payload_size % 8 == 0;
+    return (link->peer.role == FABRIC_ROLE_CLIENT ||
+            (in->prefix_size > 0 && link->fabric->options.identity.role == FABRIC_ROLE_NODE)) &&
+           in->prefix_size % 8 == 0 && in->payload_size % 8 == 0;
 }
 
 /* Takes over the reference to `value`, which may be NULL. */

@@ -113,6 +113,11 @@ bool shared_is_joined(const struct buf *buf)
     return buf != NULL && buf->free == view_free && view_of(buf)->value != NULL;
 }
 
+struct buf *shared_tail(const struct buf *buf)
+{
+    return shared_is_joined(buf) ? view_of(buf)->value : NULL;
+}
+
 struct buf *shared_map(int fd, uint32_t size, bool writable)
 {
     struct view *self = view_create(fd, 0, size, writable ? PROT_READ | PROT_WRITE : PROT_READ);

@@ -31,6 +31,8 @@ bool shared_is_value(const struct buf *buf);
  * value. NULL: too many mappings. */
 struct buf *shared_join(const void *head, uint32_t head_size, struct buf *value);
 bool shared_is_joined(const struct buf *buf);
+/* The value with which a joined buffer ends; borrowed. NULL: it is another kind of buffer. */
+struct buf *shared_tail(const struct buf *buf);
 /* The value that consists of exactly these bytes of `owner`, and their padding; borrowed from `owner`. NULL: none. */
 struct buf *shared_find(struct buf *owner, const void *data, uint64_t size);
 /* crc32c_extend over the first `size` bytes of any buffer, without reading a shared value again. */
